@@ -1,11 +1,35 @@
 """The construction of the commands that Pathmesh prints for an admin to paste."""
 
 import shlex
+from itertools import groupby
+
+_BACKTICK = r'''"$(printf '\140')"'''
+"""A backtick in a notation that every POSIX shell reads. The character itself would end the command in a hint's text."""
 
 
 def shell_command(*words: object) -> str:
-    """Return a command line in which a shell reads each argument as one literal word.
+    """Return one printable line in which a shell reads each argument as one literal word.
 
-    A backtick would end the command in a hint's text, so it is written as an escape sequence.
+    Quotes do not keep a program from reading a value with a leading dash as an option. Pathmesh's own names and labels cannot
+    begin with a dash. Before any other such value, pass `--`.
     """
-    return shlex.join(map(str, words)).replace("`", r"'$'\x60''")
+    return " ".join(_quote(str(word)) for word in words)
+
+
+def _quote(word: str) -> str:
+    parts = []
+    for is_printable, characters in groupby(word, str.isprintable):
+        text = "".join(characters)
+        if is_printable:
+            parts.append(shlex.quote(text).replace("`", f"'{_BACKTICK}'"))
+        else:
+            # A terminal acts on a pasted control character even within quotes.
+            parts.append("$'" + "".join(f"\\x{byte:02x}" for byte in _encode(text)) + "'")
+    return "".join(parts) or "''"
+
+
+def _encode(text: str) -> bytes:
+    try:
+        return text.encode("utf-8", "surrogateescape")  # restores the bytes of a file name that is not UTF-8
+    except UnicodeEncodeError:
+        return text.encode("utf-8", "surrogatepass")

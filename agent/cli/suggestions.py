@@ -5,6 +5,8 @@ from difflib import get_close_matches
 
 import click
 
+from store.shell import shell_command
+
 _SYNONYMS = (
     ("ls", "list"),
     ("show", "get", "info", "describe", "inspect", "view", "cat", "print"),
@@ -19,7 +21,7 @@ _SYNONYMS = (
 """Groups of verbs that other programs use for the same action."""
 
 _EQUIVALENTS = {
-    **{verb: f"systemctl {verb} pathmesh" for verb in ("start", "stop", "restart", "enable", "disable")},
+    **{verb: shell_command("systemctl", verb, "pathmesh") for verb in ("start", "stop", "restart", "enable", "disable")},
     **dict.fromkeys(("log", "logs"), "journalctl -u pathmesh"),
     **dict.fromkeys(("reload", "reconfigure", "sync"), "pathmesh apply --now"),
     **dict.fromkeys(("health", "cluster status", "node status", "lun status"), "pathmesh status"),
@@ -68,9 +70,9 @@ def _search_all_groups(ctx: click.Context, verb: str) -> Iterator[str]:
     assert isinstance(root, click.Group)
     for name in root.list_commands(ctx):
         if name == verb:
-            yield f"pathmesh {name}"
+            yield shell_command("pathmesh", name)
         elif name != "member" and verb in _subcommand_names(ctx, root.get_command(ctx, name)):  # `node` has the same names
-            yield f"pathmesh {name} {verb}"
+            yield shell_command("pathmesh", name, verb)
 
 
 def _subcommand_names(ctx: click.Context, command: click.Command | None) -> list[str]:

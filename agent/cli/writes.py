@@ -109,9 +109,9 @@ def _parse_digest(ctx: click.Context, param: click.Parameter, value: str | None)
     text = strip_punctuation(value).lower()
     if not _DIGEST.fullmatch(text):
         is_overrides = ctx.parent is not None and ctx.parent.command.name == "overrides"
-        kind, source = ("an overrides", "overrides show -o json") if is_overrides else ("a configuration", "status")
+        kind, source = ("an overrides", "pathmesh overrides show -o json") if is_overrides else ("a configuration", "pathmesh status")
         raise click.BadParameter(
-            f"{value!r} is not {kind} version: expected 8 or more hexadecimal digits, as shown by `pathmesh {source}`", ctx, param
+            f"{value!r} is not {kind} version: expected 8 or more hexadecimal digits, as shown by `{source}`", ctx, param
         )
     return text
 

@@ -35,6 +35,7 @@ from store.replica.auth.members import Role
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
 from store.replica.feature_level import SAN_LEVEL, TASKS_LEVEL
+from store.shell import shell_command
 from store.threads import run_in_worker
 
 MAX_INLINE_SECTIONS = 256
@@ -74,7 +75,7 @@ class ConflictOpen(ConflictError):
         super().__init__(
             f"cannot change {key}, because it has an open conflict",
             code="conflict-open",
-            hint=f"Run `pathmesh conflicts` to compare the versions, then `pathmesh resolve {key} --take N`",
+            hint=f"Run `pathmesh conflicts` to compare the versions, then `{shell_command('pathmesh', 'resolve', key, '--take', 'N')}`",
         )
         self.key = key
 
@@ -186,7 +187,8 @@ class EditWriter:
         missing = {prefix: needed for prefix, needed in _PREFIX_LEVELS.items() if needed > level}
         if required := max((needed for key in keys for prefix, needed in missing.items() if key.startswith(prefix)), default=0):
             message = f"the cluster is at feature level {level}, and this command requires level {required}"
-            hint = f"Upgrade all nodes, then check the effects with `pathmesh cluster level --raise {required} --dry-run`"
+            command = shell_command("pathmesh", "cluster", "level", "--raise", required, "--dry-run")
+            hint = f"Upgrade all nodes, then check the effects with `{command}`"
             raise UsageError(message, code="level-too-low", hint=hint)
 
     async def change(
@@ -296,16 +298,17 @@ class EditWriter:
                 raise UsageError(f"take: {take} is not between 1 and {len(dots)}", code="bad-take")
             value = siblings[dots[take - 1]].value
             if key.startswith(TASK_PREFIXES) and value is not None and "cancelled" not in value:
+                command = shell_command("pathmesh", "task", "cancel", key.rpartition("/")[2])
                 raise UsageError(
                     f"version {take} of {key} would start the task again",
                     code="bad-take",
-                    hint=f"Run `pathmesh task cancel {key.rpartition('/')[2]}`, and repeat the original command if it is still needed",
+                    hint=f"Run `{command}`, and repeat the original command if it is still needed",
                 )
         elif not in_document(key):
             raise UsageError(
                 f"the conflict in {key} cannot be resolved with a new value",
                 code="bad-take",
-                hint=f"Choose an existing version with `pathmesh resolve {key} --take N`",
+                hint=f"Choose an existing version with `{shell_command('pathmesh', 'resolve', key, '--take', 'N')}`",
             )
         elif key == OVERRIDES and value is not None:
             for sibling in siblings.values():

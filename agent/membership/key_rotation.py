@@ -41,6 +41,7 @@ from store.replica import feature_level
 from store.replica.auth.key_rotation import ballot, majority, replacement_value, rotation_value, successor_actor, voters
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role
 from store.replica.clocks import Actor, covers
+from store.shell import shell_command
 
 _POLL_SECONDS = 0.5
 _ANNOUNCE_SECONDS = 3.0
@@ -82,7 +83,7 @@ class KeyRotation:
         if new is not None and (change is None or change.actor != new.actor):
             hint = (
                 f"If {name} runs on another host, stop the agent on this one. Otherwise restore a backup that was made after the key "
-                f"rotation. If you have none, run `pathmesh node retire {name}` on {self._other_admin()}. "
+                f"rotation. If you have none, run `{shell_command('pathmesh', 'node', 'retire', name)}` on {self._other_admin()}. "
                 f"After that, {rejoin_steps(self._node, name)}"
             )
             message = f"the keys of {name} were replaced, and this host still has the old keys, so it is read-only"
@@ -303,7 +304,7 @@ class KeyRotation:
                 ),
                 code="too-few-votes",
                 hint=(
-                    f"Run `pathmesh node vote {self._identity.name}` as root on the other nodes. "
+                    f"Run `{shell_command('pathmesh', 'node', 'vote', self._identity.name)}` as root on the other nodes. "
                     "A vote expires when the cluster's nodes or their keys change"
                 ),
             )

@@ -20,6 +20,7 @@ from store.limits import limit
 from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
 from store.replica.clocks import Dot
+from store.shell import shell_command
 
 
 def _identifiers(node: Member | JoinRequest) -> set[bytes | str]:
@@ -191,10 +192,8 @@ class MemberAdmin:
         status = self.status_of(owner, boottime_ms())
         hints = ["Choose another name with `--name`"] if status == "online" else []
         if owner != self._identity.name:
-            hints.append(
-                f"If this host is a reinstalled {owner}, run `pathmesh node retire {owner}` on {self._identity.name}, "
-                "then join with the same token"
-            )
+            command = shell_command("pathmesh", "node", "retire", owner)
+            hints.append(f"If this host is a reinstalled {owner}, run `{command}` on {self._identity.name}, then join with the same token")
         case = "" if owner == name else f" ({name!r} differs only in upper and lower case)"
         raise UsageError(
             f"a node named {owner!r} is already registered and is {status}{case}", code=JoinCode.NAME_TAKEN, hint=". ".join(hints)

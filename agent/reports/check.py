@@ -17,6 +17,7 @@ from store.codes.revocation import KEY_REPLACED
 from store.errors import UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, Freshness, RollUp, Row
+from store.shell import shell_command
 from store.threads import run_in_thread
 
 _STALE_VIEW_CODES = frozenset({JOINING, CATCHING_UP, LEFT, RETIRED, NAME_TAKEN, KEY_REPLACED})
@@ -111,7 +112,7 @@ def _scope_to_lun(node: Node, part: Evidence, text: str) -> Evidence:
         if name in part.rows[kind]:
             return scope_to_resources(part, {kind: (name,)})
         if name in node.view.matrix.rows(kind):
-            hint = f"Run `pathmesh lun show {node.view.config.command_name(name)}` to see its nodes and storages"
+            hint = f"Run `{shell_command('pathmesh', 'lun', 'show', node.view.config.command_name(name))}` to see its nodes and storages"
             raise UsageError(f"LUN {part.name_of(name)} does not belong to the selected node or storage", code="not-found", hint=hint)
     raise names.not_found_error(text)
 

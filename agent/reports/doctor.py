@@ -1,6 +1,5 @@
 """The report for `pathmesh doctor`: this node's findings from the status, plus checks of connections, disk, clocks and settings."""
 
-import shlex
 import shutil
 from collections.abc import Collection, Iterator
 from ipaddress import ip_address
@@ -37,6 +36,7 @@ from store.health.cells import GOSSIP_REACH, MULTIPATH_MAP, STORAGE
 from store.replica.auth.key_rotation import successor_actor
 from store.replica.clocks import covers
 from store.replica.feature_level import BACKPORTS_LEVEL
+from store.shell import shell_command
 
 MIN_FREE_DISK_BYTES = 256 * 2**20
 _SEVERITY_ORDER = [*Severity]
@@ -121,7 +121,7 @@ def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) 
         problem = f"a host tried to connect with the old keys of {peer.name}, so it was probably restored from an older backup"
         hint = (
             f"Run `pathmesh doctor` on {peer.name} for the next steps. If {peer.name} has a new address, "
-            f"first run `pathmesh node find {peer.name} ADDRESS` on {node.identity.name}"
+            f"first run `{shell_command('pathmesh', 'node', 'find', peer.name, 'ADDRESS')}` on {node.identity.name}"
         )
     elif no_inbound and no_outbound:
         problem = f"no connection in either direction {since}"
@@ -149,12 +149,13 @@ def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
         return added
     changed_keys = me.actor == successor_actor(name, me.signing_key, me.curve_key)
     if changed_keys and not covers(engine.clock_of(peer.name) or {}, engine.replica.authors[me.actor][0].by):
-        added += f". If {peer.name} missed this node's key rotation and has moved, run `pathmesh node find {peer.name} ADDRESS` on {name}"
+        command = shell_command("pathmesh", "node", "find", peer.name, "ADDRESS")
+        added += f". If {peer.name} missed this node's key rotation and has moved, run `{command}` on {name}"
     if age_ms is not None:
         return added
     address = advertised_endpoint(node.settings.gossip.listen, node.settings.gossip.advertise)
     if me.endpoint != address:
-        find = shlex.join(["pathmesh", "node", "find", name, address])
+        find = shell_command("pathmesh", "node", "find", name, address)
         added += f". If keys were rotated while this node was offline, run `{find}` on {peer.name}"
     if engine.identity.restored:
         added += ". If keys were rotated after this node's backup was made, restore a newer backup or join this node again"

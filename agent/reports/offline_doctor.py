@@ -34,6 +34,7 @@ from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import PathmeshError
 from store.replica.checkpoint import decode_checkpoint
 from store.replica.clocks import Vector, join_clocks
+from store.shell import shell_command
 
 
 def check_offline(config: Path | None) -> list[Finding]:
@@ -77,7 +78,8 @@ def _check_state_dir(settings: Settings) -> Iterator[Finding]:
         yield finding(GUARD_DAMAGED, f"the guard file {directory / WATERMARK_FILE} is damaged: {error}")
         watermark = None
     if mode & 0o077:
-        yield finding(STATE_MODE, f"{directory} is accessible to other users (mode {mode:04o})", f"Run `chmod 700 {directory}`")
+        command = shell_command("chmod", "700", directory)
+        yield finding(STATE_MODE, f"{directory} is accessible to other users (mode {mode:04o})", f"Run `{command}`")
     if _is_locked(directory / "lock"):
         yield finding(ALREADY_RUNNING, f"{directory} is locked by a running process")
         return

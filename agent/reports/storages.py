@@ -16,6 +16,7 @@ from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, STORAGE, CellView
 from store.health.detail import read_detail
 from store.health.matrix import SEVERITY, CellState, EffectiveCell, Expectation, Freshness, Row, roll_up
+from store.shell import shell_command
 
 _MAP_PRESENT_STATES = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED, CellState.UNKNOWN})
 
@@ -153,9 +154,9 @@ def volumes_json(node: Node, storage_id: str, name: str) -> dict[str, Any]:
         )
     if not storage.offers_maps:
         hint = (
-            f"Run `lvs {storage.options['vgname']}` to list its logical volumes"
+            f"Run `{shell_command('lvs', storage.options['vgname'])}` to list its logical volumes"
             if "vgname" in storage.options
-            else f"If its LUNs are multipath maps, run `pathmesh storage set {storage_id} multipath=1`"
+            else f"If its LUNs are multipath maps, run `{shell_command('pathmesh', 'storage', 'set', storage_id, 'multipath=1')}`"
         )
         raise UsageError(f"the volumes of storage {storage_id} are not multipath maps", code="no-volumes", hint=hint)
     rows, nodes = view.matrix.rows(MULTIPATH_MAP), _enabled_nodes(storage, view)

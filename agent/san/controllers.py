@@ -6,13 +6,13 @@ has no effect until an admin stores it as a label. docs/reference/san.md lists t
 """
 
 import re
-import shlex
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from agent.san.labels import PortLabel
 from apply.cells.ports import ArrayPort, PortFacts
+from store.shell import shell_command
 
 LABEL, RULE = "label", "rule"
 
@@ -33,7 +33,7 @@ class Proposal(NamedTuple):
 
     def json(self) -> dict[str, Any]:
         """Return the form that the API shows, with the command that confirms the proposal."""
-        command = f"pathmesh san label {shlex.join(self.ports)} --controller {self.controller}"
+        command = shell_command("pathmesh", "san", "label", *self.ports, "--controller", self.controller)
         return {"controller": self.controller, "ports": list(self.ports), "basis": self.basis, "command": command}
 
 

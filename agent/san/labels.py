@@ -1,12 +1,12 @@
 """The labels that admins give to ports. Each port's labels are stored under `san/label/<port ID>`."""
 
-import shlex
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from store.document import SAN_PREFIX, Options
 from store.errors import UsageError
 from store.limits import limit
+from store.shell import shell_command
 
 LABEL_PREFIX = f"{SAN_PREFIX}label/"
 MAX_LABEL_CHARS = limit("label_chars")
@@ -53,7 +53,7 @@ def label_changes(current: Mapping[str, PortLabel], ports: Collection[str], give
         if len(ports) > 1:
             raise UsageError(f"the name {name!r} cannot be given to several ports", code="bad-label", hint="Name one port at a time")
         if owner := next((port for port, label in current.items() if label.name == name and port not in ports), None):
-            hint = f"Choose another name, or remove it with `pathmesh san label {shlex.quote(owner)} --name ''`"
+            hint = f"Choose another name, or remove it with `{shell_command('pathmesh', 'san', 'label', owner, '--name', '')}`"
             raise UsageError(f"the name {name!r} is already used by {owner}", code="bad-label", hint=hint)
     labels = {port: current.get(port, PortLabel())._replace(**given) for port in sorted(ports)}
     return {port: label for port, label in labels.items() if label != current.get(port, PortLabel())}

@@ -4,7 +4,6 @@ The URLs are secrets, so a problem names a line by its number and never quotes i
 """
 
 import re
-import shlex
 import stat
 import sys
 from importlib.util import find_spec
@@ -16,6 +15,7 @@ from agent.settings.schema import Settings
 from store.codes.finding import Finding, finding
 from store.codes.host import ALERT_FAILED
 from store.limits import limit
+from store.shell import shell_command
 from store.text_decoding import InvalidText, read_text
 
 SETTING = "alerts.notify"
@@ -93,7 +93,7 @@ def install_command() -> str:
     if Path(__file__).is_relative_to(_DEBIAN_DIRECTORY):  # the package runs on the system's Python
         return "apt install apprise"
     if Path(sys.prefix, "pipx_metadata.json").exists():
-        return shlex.join(["pipx", "inject", Path(sys.prefix).name, "apprise"])
+        return shell_command("pipx", "inject", Path(sys.prefix).name, "apprise")
     if find_spec("pip") is None:  # uv creates environments without pip
-        return shlex.join(["uv", "pip", "install", "--python", sys.executable, "apprise"])
-    return shlex.join([sys.executable, "-m", "pip", "install", "apprise"])
+        return shell_command("uv", "pip", "install", "--python", sys.executable, "apprise")
+    return shell_command(sys.executable, "-m", "pip", "install", "apprise")

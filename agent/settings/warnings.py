@@ -4,7 +4,6 @@ Check only a file without errors, because an invalid setting looks like one that
 """
 
 import os
-import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,6 +11,7 @@ from agent.settings.file import SettingIssue
 from agent.settings.schema import Settings
 from store.codes.finding import Finding, finding
 from store.codes.node_lifecycle import SECRET_FILE_OWNER, SETTING_IGNORED
+from store.shell import shell_command
 
 
 def settings_warnings(settings: Settings) -> list[SettingIssue]:
@@ -41,5 +41,5 @@ def _secrets_of_other_users(settings: Settings) -> Iterator[SettingIssue]:
         except OSError:  # The delivery reports a file that cannot be read.
             continue
         if owner not in (0, os.geteuid()):
-            hint = f"Run `chown root {shlex.quote(str(file))}`, and replace the secrets unless you trust that user"
+            hint = f"Run `{shell_command('chown', 'root', file)}`, and replace the secrets unless you trust that user"
             yield SettingIssue(f"alerts.{key}", f"specifies a file that user {owner} owns and can read or change", hint)

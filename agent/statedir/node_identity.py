@@ -1,7 +1,5 @@
 """The node's identity (name, cluster, and actor: its ID as an author of edits), its stored form, and hints on how to replace it."""
 
-import shlex
-
 import msgspec
 
 from agent.settings.schema import NodeSettings, Settings
@@ -9,6 +7,7 @@ from store.codes.node_lifecycle import DATABASE_CORRUPT, NOT_A_MEMBER
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError
 from store.replica.auth.members import Member
+from store.shell import shell_command
 
 
 class NodeIdentity(msgspec.Struct, frozen=True):
@@ -49,13 +48,13 @@ def decode_node_identity(data: bytes | None, settings: Settings) -> NodeIdentity
 
 def set_aside_command(node: NodeSettings) -> str:
     """Return a shell command, in backticks, that stops the agent and moves the node's state and keys into a new directory."""
-    directories = shlex.join(str(path) for path in (node.state_dir, node.keys_dir) if path.exists())
-    return f'`systemctl stop pathmesh && mv {directories} "$(mktemp -d ~/pathmesh-old.XXXXXX)"`'
+    directories = [path for path in (node.state_dir, node.keys_dir) if path.exists()]
+    return f'`systemctl stop pathmesh && {shell_command("mv", *directories)} "$(mktemp -d ~/pathmesh-old.XXXXXX)"`'
 
 
 def rejoin_steps(node: NodeSettings, name: str, *, rename: bool = False) -> str:
     """Return the steps that let this host join again. With `rename`, the admin has to choose another name."""
-    join = "`pathmesh join -` with another name in `--name`" if rename else f"`pathmesh join - --name {shlex.quote(name)}`"
+    join = "`pathmesh join -` with another name in `--name`" if rename else f"`{shell_command('pathmesh', 'join', '-', '--name', name)}`"
     return (
         f"run {set_aside_command(node)} on {name} (this host), then {join}, and paste a token from `pathmesh token create` on an admin node"
     )

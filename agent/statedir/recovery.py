@@ -59,6 +59,7 @@ from store.replica.auth.members import Member, registered_members
 from store.replica.checkpoint import decode_checkpoint
 from store.replica.edits import EditError, decode_edit
 from store.replica.replica import Replica
+from store.shell import shell_command
 from store.threads import run_in_thread
 
 BACKUP_META_KEY = "backup"
@@ -226,7 +227,7 @@ async def _recreate_database(settings: Settings, watermark: Watermark, damage: U
             f"{cause}, and the cluster has no other node with a copy",
             code=DATABASE_CORRUPT if damage is not None else DATABASE_LOST,
             hint=f"Keep the file and restore a backup. To start over instead, run {set_aside_command(settings.node)} on this host, "
-            f"then `pathmesh init --name {watermark.birth.name}`",
+            f"then `{shell_command('pathmesh', 'init', '--name', watermark.birth.name)}`",
         )
     notice = Finding(DATABASE_LOST, f"{cause}, so a new database was created", _RECOVERS_HINT)
     # A journal that outlived its database would be replayed into the new one.

@@ -4,7 +4,6 @@ The server behind a portal presents disks to the host, and a disk with the WWID 
 editor's change alone therefore does not authorize a portal.
 """
 
-import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address, ip_network
@@ -16,6 +15,7 @@ from store.codes.finding import Finding, finding_at
 from store.codes.storages import PORTAL_NOT_ALLOWED, SESSIONS_STAY
 from store.document import STORAGE_PREFIX
 from store.errors import abbreviate_list
+from store.shell import shell_command
 
 PORTAL_PREFIX = "cluster/portal/"
 """The key prefix for an admin's decision on a portal (the option `login`, yes or no). Only admins can write below `cluster/`."""
@@ -47,8 +47,8 @@ def login_portals(storages: Iterable[Storage]) -> frozenset[str]:
 
 def allow_portals_hint(portals: Iterable[str]) -> str:
     """Return the hint for portals that await approval."""
-    words = (f"'{portal}'" if portal.startswith("[") else portal for portal in sorted(portals))
-    return f"If this is your array, run `pathmesh storage allow {' '.join(words)}` on an admin node"
+    command = shell_command("pathmesh", "storage", "allow", *sorted(portals))
+    return f"If this is your array, run `{command}` on an admin node"
 
 
 def check_unapproved_portals(
@@ -95,7 +95,7 @@ def check_leftover_sessions(before: Model, after: Model, members: Collection[str
             continue
         nodes = _listed(node for node in members if storage.nodes is None or node in storage.nodes) or "its nodes"
         message = f"storage {storage.id}: the sessions and open-iscsi records for {target.name} at {', '.join(removed)} remain on {nodes}"
-        command = shlex.join(["iscsiadm", "-m", "node", "-T", target.name, "-p", removed[0]])
+        command = shell_command("iscsiadm", "-m", "node", "-T", target.name, "-p", removed[0])
         hint = f"When their paths are no longer in use, run `{command} --logout` and then `{command} -o delete` on each node"
         hint += ". Do the same for the other portals" if len(removed) > 1 else ""
         yield finding_at(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)

@@ -16,6 +16,7 @@ from apply.options.wwid_notations import PARTITION, interpret_wwid, naa_length_e
 from store.document import WWID_PREFIX, Document
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.limits import limit
+from store.shell import shell_command
 
 DeviceNamesByNode = Mapping[str, Mapping[str, str]]
 """By node: its device names, each with the WWID of its LUN."""
@@ -121,7 +122,8 @@ class LunNames:
     def not_found_error(self, text: str) -> UsageError:
         """Return the `not-found` error for a text that names no LUN that can be shown, with a suggestion."""
         if (wwid := self.find(text)) is not None and wwid not in self._stored:
-            hint = f"Run `pathmesh lun scan` to list the nodes that see the LUN, and `pathmesh lun add {wwid}` to add it"
+            command = shell_command("pathmesh", "lun", "add", wwid)
+            hint = f"Run `pathmesh lun scan` to list the nodes that see the LUN, and `{command}` to add it"
             return UsageError(f"LUN {wwid} is visible, but it is not configured and no node has a map for it", code="not-found", hint=hint)
         if not strip_decoration(text):
             return UsageError("the LUN name is empty", code="not-found", hint="Run `pathmesh lun ls` to list the LUNs")

@@ -18,6 +18,7 @@ from apply.files.allow_list import Addition, AllowList, active_lines
 from store import atomic_file
 from store.codes.host import WRITE_FAILED, WWIDS_READONLY
 from store.errors import UnavailableError
+from store.shell import shell_command
 from store.threads import run_uninterrupted
 
 ALLOW_LIST_LOCK_SECONDS = 30.0
@@ -160,7 +161,7 @@ async def _lock(path: Path, fd: int, wait: float) -> AsyncIterator[None]:
             raise WwidsError(
                 f"{path}: another process has held the lock for more than {wait:g} s",
                 code=WRITE_FAILED,
-                hint=f"Run `fuser -v {path}` to find the process. The usual cause is a stuck `multipath` command",
+                hint=f"Run `{shell_command('fuser', '-v', path)}` to find the process. The usual cause is a stuck `multipath` command",
             )
         await asyncio.sleep(_POLL_SECONDS)
     try:

@@ -18,6 +18,7 @@ from typing import NamedTuple
 from apply.options.portals import TARGET_NAME, canonical_portal
 from apply.options.values import split_list
 from store.limits import limit
+from store.shell import shell_command
 from store.text_decoding import InvalidText, read_text
 
 MAX_CHAP_BYTES = 255
@@ -93,12 +94,12 @@ def read_chap_file(path: Path) -> ChapFile:
 def _permission_errors(path: Path, status: os.stat_result) -> Iterator[ChapFileIssue]:
     """Yield errors for an unsafe owner or mode. The group bits also reflect access that an ACL grants."""
     if status.st_uid not in (0, os.geteuid()):
-        yield ChapFileIssue(
-            0, f"the file is owned by user {status.st_uid} instead of root. Run `chown root {path}` and change the passwords"
-        )
+        command = shell_command("chown", "root", path)
+        yield ChapFileIssue(0, f"the file is owned by user {status.st_uid} instead of root. Run `{command}` and change the passwords")
     if status.st_mode & 0o077:
+        command = shell_command("chmod", "600", path)
         yield ChapFileIssue(
-            0, f"the file is accessible to other users. Run `chmod 600 {path}`, and change the passwords if the file may have been read"
+            0, f"the file is accessible to other users. Run `{command}`, and change the passwords if the file may have been read"
         )
 
 

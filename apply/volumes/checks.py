@@ -16,6 +16,7 @@ from apply.options.wwid import device_path
 from apply.volumes.usage import classify_device
 from store.codes.storages import DEVICE_MISSING, WRONG_DEVICE
 from store.errors import UnavailableError, UsageError
+from store.shell import shell_command
 
 _LOGICAL_VOLUME = re.compile(r"(?!\.{1,2}$)[a-zA-Z0-9+_.][a-zA-Z0-9+_.-]{0,126}")
 """lvm(8), \"valid names\"."""
@@ -35,9 +36,8 @@ def usable_storage(model: Model, name: str, node: str) -> Storage:
     if storage is None:
         raise UsageError(f"storage {name[:80]!r} does not exist", code="not-found", hint="Run `pathmesh storage ls` to list the storages")
     if not storage.enabled:
-        raise UsageError(
-            f"storage {name} is disabled", code="storage-disabled", hint=f"To enable it, run `pathmesh storage set {name} --delete disable`"
-        )
+        command = shell_command("pathmesh", "storage", "set", name, "--delete", "disable")
+        raise UsageError(f"storage {name} is disabled", code="storage-disabled", hint=f"To enable it, run `{command}`")
     if not is_enabled_on(storage, node):
         on = ", ".join(sorted(storage.nodes or ()))
         raise UsageError(f"storage {name} is not enabled on {node}", code="not-on-node", hint=f"The storage is enabled on {on}")
@@ -49,7 +49,7 @@ def usable_storage(model: Model, name: str, node: str) -> Storage:
 def base_wwid(model: Model, storage: Storage) -> str:
     """Return the WWID of the base LUN of an `lvm` storage. Raises UsageError `no-base` or `broken-base`."""
     if storage.base is None:
-        hint = f"Run `pathmesh storage set {storage.id} base=STORAGE:WWID`"
+        hint = f"Run `{shell_command('pathmesh', 'storage', 'set', storage.id, 'base=STORAGE:WWID')}`"
         raise UsageError(f"storage {storage.id} has no underlying LUN, because its base is not set", code="no-base", hint=hint)
     base, wwid = model.storages[storage.base[0]], storage.base[1]
     if wwid not in volumes_of(base, model):
@@ -66,7 +66,7 @@ def resolve_volumes(model: Model, storage: Storage, volume: str | None) -> tuple
     wwid = volume.removeprefix(f"{storage.id}:")
     wwid = next((lun.wwid for lun in model.luns.values() if lun.alias == wwid), wwid)
     if wwid not in offered:
-        hint = f"Run `pathmesh storage volumes {storage.id}` to list the volumes"
+        hint = f"Run `{shell_command('pathmesh', 'storage', 'volumes', storage.id)}` to list the volumes"
         raise UsageError(f"storage {storage.id} has no volume {volume[:140]!r}", code="no-such-volume", hint=hint)
     return (wwid,)
 
@@ -78,7 +78,8 @@ def resolve_logical_volumes(storage: Storage, volumes: Collection[str]) -> tuple
         name = volume.removeprefix(f"{storage.id}:").removeprefix(f"{storage.options['vgname']}/")
         if not _LOGICAL_VOLUME.fullmatch(name):
             message = f"{volume[:140]!r} is not a valid logical volume name for storage {storage.id}"
-            raise UsageError(message, code="no-such-volume", hint=f"Run `lvs {storage.options['vgname']}` to list the logical volumes")
+            command = shell_command("lvs", storage.options["vgname"])
+            raise UsageError(message, code="no-such-volume", hint=f"Run `{command}` to list the logical volumes")
         names.append(name)
     return tuple(dict.fromkeys(names))
 

@@ -11,6 +11,7 @@ from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from store.codes.storages import COPIED_LUN, DUPLICATE_PV, DUPLICATE_VG, PV_MISSING, PV_ON_PATH, VG_MISSING, VG_NOT_ON_BASE
 from store.codes.table import hint_for
 from store.errors import UnavailableError, abbreviate_list
+from store.shell import shell_command
 
 _MAX_LISTED = 4
 
@@ -32,13 +33,15 @@ def check_activation(
         raise UnavailableError(f"LVM found {len(groups)} volume groups named {name}", code=DUPLICATE_VG)
     if groups[0].missing:
         message = f"volume group {name} is missing {groups[0].missing} of its devices on this node"
-        raise UnavailableError(message, code=PV_MISSING, hint=f"Run `pathmesh storage status {storage.id}` for details")
+        command = shell_command("pathmesh", "storage", "status", storage.id)
+        raise UnavailableError(message, code=PV_MISSING, hint=f"Run `{command}` for details")
     members = report.members(groups[0])
     path_devices = [device.name for device in members if is_single_path(device, model)]
     if path_devices:
         message = f"LVM would use volume group {name} through a single path: {', '.join(path_devices[:_MAX_LISTED])}"
         hint = "Make sure that multipathd has created the map and that LVM scans only maps (multipath_component_detection in lvm.conf). "
-        hint += f"Active volumes keep using the single path until you run `pathmesh storage deactivate {storage.id}`"
+        command = shell_command("pathmesh", "storage", "deactivate", storage.id)
+        hint += f"Active volumes keep using the single path until you run `{command}`"
         raise UnavailableError(message, code=PV_ON_PATH, hint=hint)
     if copies := copies_of(report, model, members):
         _refuse_copies(name, copies, model)
@@ -47,7 +50,8 @@ def check_activation(
         raise UnavailableError(message, code=DUPLICATE_PV)
     if storage.base is not None and not is_on_base(storage, model, members):
         message = f"volume group {name} is not on LUN {storage.base[1]}, so LVM may have found a copy"
-        hint = f"Correct the base with `pathmesh storage set {storage.id} base=STORAGE:WWID`, or make the correct LUN visible to this node"
+        command = shell_command("pathmesh", "storage", "set", storage.id, "base=STORAGE:WWID")
+        hint = f"Correct the base with `{command}`, or make the correct LUN visible to this node"
         raise UnavailableError(message, code=VG_NOT_ON_BASE, hint=hint)
     return groups[0], members
 

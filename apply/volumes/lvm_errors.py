@@ -7,6 +7,7 @@ from apply.host.run_command import ProgramOutput
 from apply.host.sandbox import LVM_DIRECTORIES, RESTART_HINT, blocked_directories, describe_blocked
 from store.codes.storages import LVM_FAILED
 from store.errors import UnavailableError
+from store.shell import shell_command
 
 _MISSING_TARGET = re.compile(r": (thin|snapshot|raid|mirror|cache|writecache|integrity|zero)[\w+-]* target support missing from kernel")
 """LVM's message if it cannot activate a segment type, such as `thin-pool` or `raid5_ls`. The group captures the type's family."""
@@ -30,8 +31,8 @@ def _missing_modules(stderr: str) -> list[str]:
 
 
 def _module_hint(modules: list[str]) -> str:
-    names = " ".join(modules)
+    load, list_names = shell_command("modprobe", "-a", *modules), shell_command("printf", r"%s\n", *modules)
     return (
-        f"The agent is not permitted to load kernel modules. Run `modprobe -a {names}` and try again. "
-        f"For later boots, run `printf '%s\\n' {names} >> /etc/modules-load.d/pathmesh-lvm.conf`"
+        f"The agent is not permitted to load kernel modules. Run `{load}` and try again. "
+        f"For later boots, run `{list_names} >> /etc/modules-load.d/pathmesh-lvm.conf`"
     )

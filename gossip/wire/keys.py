@@ -5,7 +5,6 @@ file stores the public key next to the secret one, so that an administrator can 
 """
 
 import hashlib
-import shlex
 import stat
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -21,6 +20,7 @@ from store import atomic_file
 from store.codes.node_lifecycle import KEY_MALFORMED, KEY_MISMATCH, KEY_MISSING, KEY_MODE, KEY_UNREADABLE, KEYS_NOT_WRITTEN
 from store.errors import UnavailableError, UsageError
 from store.replica.auth.key_rotation import possession_message, successor_actor
+from store.shell import shell_command
 
 MESH_FILE = "mesh.key"
 JOIN_FILE = "join.key"
@@ -155,7 +155,7 @@ def _check_mode(path: Path, wanted: int) -> None:
         raise UsageError(
             f"{path}: mode {mode:04o} gives other users access to secret keys",
             code=KEY_MODE,
-            hint=f"Run `chmod {wanted:o} {shlex.quote(str(path))}`",
+            hint=f"Run `{shell_command('chmod', f'{wanted:o}', path)}`",
         )
 
 

@@ -7,6 +7,8 @@ import re
 from collections.abc import Mapping
 from enum import StrEnum
 
+from store.shell import shell_command
+
 
 class Distribution(StrEnum):
     """A family of distributions with the same package manager and package names."""
@@ -50,7 +52,7 @@ UPDATE_INITRAMFS = "`update-initramfs -u`"
 DRACUT = "`dracut --force`"
 _DRACUT_FINDS_IMAGE = frozenset({Distribution.RED_HAT, Distribution.SUSE})
 """The families on which dracut's default output file is the image that boots. Arch Linux names its image after the kernel package."""
-_DRACUT_FOR_IMAGE = re.compile(r"`dracut --force /[\w./+~-]+ [\w.+~-]+`")
+_DRACUT_FOR_IMAGE = re.compile(r"`dracut --force ('?)/[\w./+~-]+\1 ('?)[\w.+~-]+\2`")
 _START_DAEMON = "Run `systemctl start multipathd`"
 _ENABLE_AND_START_DAEMON = (
     "If /etc/multipath.conf does not exist, create it with `mpathconf --enable`. Then run `systemctl start multipathd`"
@@ -84,7 +86,7 @@ def adapt_hint(hint: str, distribution: Distribution) -> str:
         verb, package = match[1] or "", match[2]
         if distribution not in _INSTALLERS:
             return f"Install {package} with the host's package manager" if verb else f"the host's package manager to install {package}"
-        return f"{verb}`{_INSTALLERS[distribution]} {_PACKAGES[distribution].get(package, package)}`"
+        return f"{verb}`{_INSTALLERS[distribution]} {shell_command(_PACKAGES[distribution].get(package, package))}`"
 
     hint = _APT_INSTALL.sub(install, hint)
     if distribution in _DRACUT_FINDS_IMAGE:

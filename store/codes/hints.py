@@ -11,7 +11,8 @@ from store.shell import shell_command
 
 NODE = "NODE"
 _COMMAND_OR_NODE = re.compile(rf"`[^`]*`|\b{NODE}\b")
-_PLACEHOLDER = re.compile(r"(?<![\w'.-])[A-Z]+(?![\w'.-])")
+_PLACEHOLDER = re.compile(r""" "'" | '[^']*' | (?<![\w'.-])([A-Z]+)(?![\w'.-]) """, re.VERBOSE)
+"""Group 1 is a placeholder. The other alternatives skip quoted text, where an inserted value would lose its own quotes."""
 _HOST_COMMAND = re.compile(
     r"`(?:apt|dmsetup|iscsiadm|iscsi-iname|journalctl|lvmdevices|modprobe|mpathpersist|multipathd?|nvme|pvesm status|pvs|systemctl|udevadm"
     r"|dnf|dracut|mpathconf|pacman|zypper|update-initramfs|vgchange|vgimportclone|vgrename|vgs"
@@ -24,16 +25,24 @@ _HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: (?:there|on
 
 def placeholders(hint: str) -> set[str]:
     """Return the placeholders that a hint contains."""
-    return {name for part in _COMMAND_OR_NODE.findall(hint) for name in _PLACEHOLDER.findall(part)}
+    return {name for part in _COMMAND_OR_NODE.findall(hint) for name in _PLACEHOLDER.findall(part) if name}
 
 
 def fill_placeholders(hint: str, values: Mapping[str, str]) -> str:
     """Return the hint with these values in place of their placeholders. Values inside commands are quoted for the shell."""
 
+    def replace_word(word: re.Match[str]) -> str:
+        if word[1] not in values:
+            return word[0]
+        value = values[word[1]]
+        # The name of a foreign map can begin with a dash. The placeholder stays, because the program would read an option.
+        looks_like_option = value.startswith("-") and word.string[word.start() - 1] == " "
+        return word[0] if looks_like_option else shell_command(value)
+
     def replace_part(part: re.Match[str]) -> str:
         if part[0] == NODE:
             return values.get(NODE, NODE)
-        return _PLACEHOLDER.sub(lambda word: shell_command(values[word[0]]) if word[0] in values else word[0], part[0])
+        return _PLACEHOLDER.sub(replace_word, part[0])
 
     return _COMMAND_OR_NODE.sub(replace_part, hint)
 

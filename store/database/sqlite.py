@@ -35,6 +35,7 @@ from store.errors import UnavailableError
 from store.failpoints import failpoint
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
+from store.shell import shell_command
 from store.threads import WorkerThread
 
 logger = logging.getLogger(__name__)
@@ -381,7 +382,7 @@ def _map_error(path: Path, error: StatementError) -> UnavailableError:
             return _corrupt_error(path, f"the header is damaged: {text}")
         if "locked" in text:
             return UnavailableError(
-                f"{path}: locked by another process", code=DATABASE_LOCKED, hint=f"Find the process with `fuser {path}`"
+                f"{path}: locked by another process", code=DATABASE_LOCKED, hint=f"Find the process with `{shell_command('fuser', path)}`"
             )
         if "readonly" in text or "read-only" in text or not os.access(path.parent, os.W_OK):
             return UnavailableError(f"{path}: {text}", code=DATABASE_READ_ONLY)

@@ -35,6 +35,7 @@ from store.codes.finding import finding_at
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, is_config_key
 from store.errors import UsageError
 from store.limits import limit
+from store.shell import shell_command
 
 
 class PatchBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -155,7 +156,8 @@ def _lun_key(node: Node, text: str, *, writing: bool = True) -> str:
     wwid = names.resolve_existing(text, writing=writing)
     if WWID_PREFIX + wwid in node.view.config.document:
         return WWID_PREFIX + wwid
-    hint = f"The LUN is visible. To add it, run `pathmesh lun add {wwid}`" if wwid in names.visible else names.hint(text)
+    command = shell_command("pathmesh", "lun", "add", wwid)
+    hint = f"The LUN is visible. To add it, run `{command}`" if wwid in names.visible else names.hint(text)
     raise _not_allow_listed(wwid, hint)
 
 

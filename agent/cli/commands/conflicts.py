@@ -28,6 +28,7 @@ from agent.cli.writes import (
 )
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
+from store.shell import shell_command
 from store.text_bounds import check_json_nesting
 from store.text_decoding import InvalidText, strip_punctuation
 
@@ -204,7 +205,7 @@ def _conflict_lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
                 f"  All nodes use version {number} until you resolve the conflict, because {printable_line(str(conflict['why_applied']))}."
             )
     lines += [explanation] if explanation else []
-    lines.append(f"  To keep version N, run: pathmesh resolve {key} --take N")
+    lines.append(f"  To keep version N, run: {shell_command('pathmesh', 'resolve', conflict['key'], '--take', 'N')}")
     return lines
 
 

@@ -10,6 +10,7 @@ from agent.cli.client import Response
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from store.errors import UsageError
+from store.shell import shell_command
 
 DUMP_TIMEOUT_SECONDS = 120.0
 
@@ -73,7 +74,8 @@ def record(console: Console, file: Path) -> None:
     _write(file, data)
     if console.output == "json":
         console.json({"file": str(file), "bytes": len(data)})
-    console.info(f"Saved the trace to {file} ({len(data):,} bytes). To replay it, run `./scripts/simulate --replay {file}`.")
+    command = shell_command("./scripts/simulate", "--replay", file)
+    console.info(f"Saved the trace to {file} ({len(data):,} bytes). To replay it, run `{command}`.")
 
 
 def _check_absent(file: Path) -> None:

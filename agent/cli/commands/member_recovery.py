@@ -25,6 +25,7 @@ from agent.cli.writes import (
 )
 from store.errors import PathmeshError, abbreviate_list
 from store.section_config import format_document, free_text_start, parse, to_display_text, to_document
+from store.shell import shell_command
 
 REVOKED_EDITS_ROUTE = "/v1/cluster/fallen"
 FIND_TIMEOUT_SECONDS = 30
@@ -78,7 +79,7 @@ def evict(console: Console, name: str, write: WriteOptions) -> None:
     for token in answer.get("tokens") or ():
         console.info(
             f"A join token of this node (role {token['role']}) is valid until {token['expires']}. "
-            f"To revoke it, run `pathmesh token revoke {token['id']}`."
+            f"To revoke it, run `{shell_command('pathmesh', 'token', 'revoke', token['id'])}`."
         )
     if answer.get("other_admins"):
         console.info(
@@ -129,7 +130,8 @@ def list_revoked(console: Console, confirm: bool, write: WriteOptions) -> None:
             else "nothing to confirm"
         )
     elif body["held"]:
-        console.info(f"To confirm, run on an admin node: pathmesh node revoked --confirm --digest {body['digest'][:12]}")
+        command = shell_command("pathmesh", "node", "revoked", "--confirm", "--digest", body["digest"][:12])
+        console.info(f"To confirm, run on an admin node: {command}")
 
 
 def _revoked_row(edit: Mapping[str, Any]) -> list[str]:
@@ -185,7 +187,7 @@ def promote(console: Console, source: str, write: WriteOptions) -> None:
 
 def warn_backups_obsolete(console: Console, name: str) -> None:
     """Advise the admin to make a new backup after this node's keys have changed."""
-    command = f"pathmesh backup ~/{name}-$(date +%F-%H%M%S).backup"
+    command = f"pathmesh backup ~/{shell_command(name)}-$(date +%F-%H%M%S).backup"
     console.info(f"Older backups of {name} are obsolete, because they contain the replaced keys. Run `{command}` on {name}.")
 
 

@@ -12,6 +12,7 @@ from agent.cli.console import Console
 from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest, state_cell
 from agent.cli.writes import Duration, WriteOptions, checked_client, succeed_if_exists, write_options
 from store.errors import PathmeshError, format_author
+from store.shell import shell_command
 
 TOKENS_ROUTE = "/v1/members/tokens"
 LEVEL_ROUTE = "/v1/cluster/level"
@@ -248,7 +249,8 @@ def level(console: Console, wanted: int | None, write: WriteOptions) -> None:
     else:
         console.info(f"the cluster is at feature level {body['level']}, and all nodes support level {body['highest']}")
         if body["highest"] > body["level"]:
-            console.info(f"To preview the effects of raising the level, run: pathmesh cluster level --raise {body['highest']} --dry-run")
+            command = shell_command("pathmesh", "cluster", "level", "--raise", body["highest"], "--dry-run")
+            console.info(f"To preview the effects of raising the level, run: {command}")
 
 
 def _print_level_changes(console: Console, body: Mapping[str, Any]) -> None:
@@ -303,7 +305,8 @@ def create(console: Console, ttl: int, uses: int, role: str) -> None:
         console.records(("id", "expires", "token"), [answer])
     else:
         console.lines([str(answer["token"])])
-        console.info(f"The token is valid until {answer.get('expires')}. To revoke it, run: pathmesh token revoke {answer.get('id')}")
+        command = shell_command("pathmesh", "token", "revoke", answer.get("id"))
+        console.info(f"The token is valid until {answer.get('expires')}. To revoke it, run: {command}")
 
 
 @token.command("ls")

@@ -6,6 +6,7 @@ from agent.cli.base import CliUsageError, Command
 from agent.cli.client import percent_encode
 from agent.cli.console import Console
 from agent.cli.output import FormattedValue, format_value
+from store.shell import shell_command
 
 WEB_SESSIONS_ROUTE = "/v1/web/sessions"
 FIRST_UNPRIVILEGED_PORT = 1024
@@ -43,9 +44,9 @@ def web_login(console: Console, local: bool) -> None:
     port = int(address.rpartition(":")[2])
     node = console.get("/v1/whoami")["node"]
     if port >= FIRST_UNPRIVILEGED_PORT:
-        console.info(f"On another machine, first open a tunnel: ssh -L {port}:{address} {node}")
+        console.info(f"On another machine, first open a tunnel: {shell_command('ssh', '-L', f'{port}:{address}', node)}")
     else:
-        console.info(f"On another machine, first open a tunnel: ssh -L {TUNNEL_PORT}:{address} {node}")
+        console.info(f"On another machine, first open a tunnel: {shell_command('ssh', '-L', f'{TUNNEL_PORT}:{address}', node)}")
         console.info(f"Then replace port {port} in the link with {TUNNEL_PORT}.")
 
 

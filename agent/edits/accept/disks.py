@@ -21,6 +21,7 @@ from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Row
 from store.replica.clocks import Dot
 from store.replica.feature_level import DISK_ACCEPTANCES_LEVEL
+from store.shell import shell_command
 
 
 class ConfirmedDisk(NamedTuple):
@@ -70,13 +71,14 @@ async def accept_size(view: ClusterView, writer: EditWriter, wwid: str, *, shown
     lun = view.config.model.alias_or_wwid(wwid)
     if wwid not in view.config.model.enabled_wwids:
         message = f"LUN {lun} is disabled or not configured, so Pathmesh does not track its size"
-        raise UsageError(message, code="nothing-to-accept", hint=f"Run `pathmesh lun show {lun}` to see its problems and how to fix them")
+        command = shell_command("pathmesh", "lun", "show", lun)
+        raise UsageError(message, code="nothing-to-accept", hint=f"Run `{command}` to see its problems and how to fix them")
     row = _require_row_with_problem(view, wwid, (LUN_SHRUNK,), "is not reported as shrunk")
     current = {node: report for node, report in sorted(disk_reports(row.nodes).items()) if report.current}
     sizes = {min(path_sizes) for node, report in current.items() if LUN_SHRUNK in report.risks and (path_sizes := _path_sizes(row, node))}
     sizes = sizes or {report.disk.accepted_size for report in current.values() if report.disk.accepted_size}
     if not sizes:
-        hint = f"Rescan the LUN's paths on a node that is online. `pathmesh lun show {lun}` lists the nodes"
+        hint = f"Rescan the LUN's paths on a node that is online. `{shell_command('pathmesh', 'lun', 'show', lun)}` lists the nodes"
         raise UsageError(f"no node can see the smaller size of LUN {lun} now", code="cell-unknown", hint=hint)
     _require_one_size(lun, sizes, "Rescan the LUN's paths on all nodes, then repeat the command")
     [size] = sizes
@@ -91,7 +93,8 @@ def _require_row_with_problem(view: ClusterView, wwid: str, codes: Collection[Co
     """Return the LUN's row, provided that it has one of these problems and that all nodes understand the acceptance."""
     row, lun = view.matrix.rows(MULTIPATH_MAP).get(wwid), view.config.model.alias_or_wwid(wwid)
     if row is None or not any(finding.code in codes for finding in row.findings):
-        raise UsageError(f"LUN {lun} {complaint}", code="nothing-to-accept", hint=f"Run `pathmesh lun show {lun}` to see its problems")
+        command = shell_command("pathmesh", "lun", "show", lun)
+        raise UsageError(f"LUN {lun} {complaint}", code="nothing-to-accept", hint=f"Run `{command}` to see its problems")
     if view.config.level < DISK_ACCEPTANCES_LEVEL:
         message = f"the cluster is at feature level {view.config.level}, and this command requires level {DISK_ACCEPTANCES_LEVEL}"
         hint = f"Upgrade all nodes, then check the effects with `pathmesh cluster level --raise {DISK_ACCEPTANCES_LEVEL} --dry-run`"

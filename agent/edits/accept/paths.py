@@ -16,6 +16,7 @@ from store.errors import ConflictError, UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
 from store.health.matrix import Freshness
 from store.replica.clocks import Dot
+from store.shell import shell_command
 
 _USABLE = frozenset({"active", "standby", "marginal"})
 _ENDED_BY_ACCEPTING = frozenset({NO_OPTIMIZED, FEWER_THAN_PEERS, MORE_THAN_PEERS, UNLIKE_PEER, MAP_VANISHED})
@@ -49,7 +50,7 @@ class NodePaths(NamedTuple):
         if self.failing:
             warnings.append(f"paths that are present but not usable remain expected: {abbreviate_list(self.failing, 3)}")
         if self.configured and 0 < len(self.kept) < self.expected:
-            command = f"pathmesh lun set {lun} expected-paths={len(self.kept)}"
+            command = shell_command("pathmesh", "lun", "set", lun, f"expected-paths={len(self.kept)}")
             warnings.append(f"expected-paths still requires {self.expected} paths (to lower it on all nodes, run `{command}`)")
         if self.from_proxmox and 0 < len(self.kept) < self.expected:
             warnings.append(f"Proxmox VE still expects {self.expected} paths (to lower that, edit the LUN's multipath entry there)")
@@ -167,16 +168,16 @@ def _node_paths(node: str, lun: str, cell: CellView) -> NodePaths:
 def _nothing_to_accept_error(lun: str, left_out: Mapping[str, str]) -> UsageError:
     gone = [name for name, code in left_out.items() if code == "no-paths"]
     if not gone:
-        return UsageError(
-            f"the status of LUN {lun} is unknown on all nodes", code="cell-unknown", hint=f"Run `pathmesh lun show {lun}` for details"
-        )
+        command = shell_command("pathmesh", "lun", "show", lun)
+        return UsageError(f"the status of LUN {lun} is unknown on all nodes", code="cell-unknown", hint=f"Run `{command}` for details")
     hint = f"{lost_lun_hint(lun)}. To stop expecting its paths on a single node, specify that node"
     return UsageError(f"no node sees a path of LUN {lun}", code="nothing-usable", hint=hint)
 
 
 def lost_lun_hint(lun: str) -> str:
     """Return a hint for a LUN that will not come back, for cases in which accepting its paths does not clear the problem."""
-    return f"If the LUN was removed permanently, run `pathmesh lun rm {lun}`. If only some nodes need it, list them in its option `nodes`"
+    command = shell_command("pathmesh", "lun", "rm", lun)
+    return f"If the LUN was removed permanently, run `{command}`. If only some nodes need it, list them in its option `nodes`"
 
 
 def _require_as_shown(lun: str, current: Mapping[str, Sequence[str]], shown: Mapping[str, Sequence[str]] | None) -> None:

@@ -27,6 +27,7 @@ from store.replica.auth.members import MEMBER_PREFIX
 from store.replica.clocks import ACTOR_BYTES, Dot, Vector
 from store.replica.edits import Edit, EditError, SignedEdit, decode_edit
 from store.replica.replica import Replica
+from store.shell import shell_command
 from store.text_decoding import strip_punctuation
 
 HISTORY_BATCH_SIZE = 256
@@ -52,10 +53,11 @@ class ChangedSince(ConflictError):
     """A key of the edit to revert has been changed again by a later edit."""
 
     def __init__(self, key: str, edit: Dot, by: str) -> None:
+        command = shell_command("pathmesh", "config", "history", key)
         super().__init__(
             f"cannot undo the change, because {key} was modified again by change {short_edit_id(edit)} ({by})",
             code="changed-since",
-            hint=f"Review `pathmesh config history {key}`. Revert the later change first, or edit the section manually",
+            hint=f"Review `{command}`. Revert the later change first, or edit the section manually",
         )
         self.key, self.edit = key, str(edit)
 

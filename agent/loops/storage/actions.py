@@ -42,6 +42,7 @@ from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.errors import MonitorModeError, UnavailableError, UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Freshness
+from store.shell import shell_command
 from store.threads import run_in_thread
 
 _MAX_LISTED = 4
@@ -93,7 +94,7 @@ class StorageActions:
             if storage.type == Scope.LVM:
                 return await self._activate_group(model, storage, volumes, everything=everything, dry_run=dry_run)
             if not storage.offers_maps:
-                hint = f"If its LUNs are multipath maps, run `pathmesh storage set {storage_id} multipath=1`"
+                hint = f"If its LUNs are multipath maps, run `{shell_command('pathmesh', 'storage', 'set', storage_id, 'multipath=1')}`"
                 raise UsageError(f"storage {storage_id} has no volumes to activate", code="no-volumes", hint=hint)
             named = [wwid for volume in volumes for wwid in resolve_volumes(model, storage, volume)]
             expected = self._view.config.expected
@@ -119,7 +120,7 @@ class StorageActions:
         self._check_group(storage, model, await lvm.report())
         if names and (unknown := sorted({*names} - await lvm.volumes(group))):
             message = f"volume group {group} has no volume {abbreviate_list(unknown, _MAX_LISTED)}"
-            raise UsageError(message, code="no-such-volume", hint=f"Run `lvs {group}` to list its volumes")
+            raise UsageError(message, code="no-such-volume", hint=f"Run `{shell_command('lvs', group)}` to list its volumes")
         elsewhere = remote_active_volumes(self._view, self._name, storage.id, names)
         if not dry_run:
             log.info("activating volumes", storage=storage.id, group=group, volumes=names or "all", elsewhere=elsewhere)
@@ -171,9 +172,8 @@ class StorageActions:
             check_creation(report, wwid, group, ())  # first, because LVM's report gives more specific errors
             if os.path.lexists(self._root / "dev" / group):
                 message = f"/dev/{group} already exists, so LVM cannot create a volume group named {group}"
-                raise UsageError(
-                    message, code="vg-exists", hint=f"Choose another name with `pathmesh storage set {storage_id} vgname=NAME`"
-                )
+                command = shell_command("pathmesh", "storage", "set", storage_id, "vgname=NAME")
+                raise UsageError(message, code="vg-exists", hint=f"Choose another name with `{command}`")
             if usage := await self._in_use.reason(wwid, model.luns[wwid].alias or ""):
                 message = f"LUN {self._lun_name(wwid)} is in use on this node: {usage}"
                 raise UsageError(message, code="in-use", hint="Choose another LUN, or stop using this LUN first")
@@ -241,7 +241,8 @@ class StorageActions:
             return
         names = abbreviate_list(sorted(others), _MAX_LISTED)
         detail = f"is shared with other nodes ({names})" if others else "may be shared with nodes that this node does not know yet"
-        hint = f"Activate only the volumes that this node needs with `pathmesh storage activate {storage.id} VOLUME…`, or use `--all`"
+        command = shell_command("pathmesh", "storage", "activate", storage.id)
+        hint = f"Activate only the volumes that this node needs with `{command} VOLUME…`, or use `--all`"
         raise UsageError(f"volume group {group} {detail}, which may be using its volumes", code="shared-group", hint=hint)
 
     def _checked_lvm(self) -> Lvm:
@@ -278,7 +279,7 @@ class StorageActions:
             raise UnavailableError(message, code=MAP_UNKNOWN)
         paths = cell.read(MapDetail).paths
         if paths["active"] + paths["marginal"] < 1:
-            hint = f"Run `pathmesh lun show {self._view.config.command_name(wwid)}` to check its paths"
+            hint = f"Run `{shell_command('pathmesh', 'lun', 'show', self._view.config.command_name(wwid))}` to check its paths"
             raise UnavailableError(f"LUN {self._lun_name(wwid)} has no usable path", code=NO_USABLE_PATH, hint=hint)
         self._check_single_disk(wwid)
 
@@ -306,11 +307,12 @@ class StorageActions:
             raise UsageError(f"LUN {self._lun_name(wwid)} is in use on {node}: {', '.join(uses[:3])}", code="in-use-elsewhere", hint=hint)
         if node := node_with_volume_group(self._view, self._name, storage.id, ignored):
             message = f"{node} already has a volume group {storage.options['vgname']}, which is not visible on this node"
-            raise UsageError(message, code="vg-exists", hint=f"Check `pathmesh storage status {storage.id}`, or choose another `vgname`")
+            command = shell_command("pathmesh", "storage", "status", storage.id)
+            raise UsageError(message, code="vg-exists", hint=f"Check `{command}`, or choose another `vgname`")
         if usage.unknown:
             reasons = abbreviate_list([f"{node}: {reason}" for node, reason in sorted(usage.unknown.items())], _MAX_LISTED)
             message = f"cannot verify that no other node uses LUN {self._lun_name(wwid)}: {reasons}"
-            options = " ".join(f"--ignore-node {node}" for node in sorted(usage.unknown)[:_MAX_LISTED])
+            options = " ".join(shell_command("--ignore-node", node) for node in sorted(usage.unknown)[:_MAX_LISTED])
             hint = f"Bring these nodes online. Alternatively, verify that they do not use the LUN, and repeat the command with `{options}`"
             raise UnavailableError(message, code=USERS_UNKNOWN, hint=hint)
 
@@ -323,7 +325,8 @@ class StorageActions:
             raise UnavailableError(message, code=STORAGES_NOT_LOOKED_AT)
         if active := single_paths(self._loop.usage.direct, group, model):
             message = f"volumes of {group.name} are active on a single path: {', '.join(active[:_MAX_LISTED])}"
-            hint = f"Stop the processes that use them, run `pathmesh storage deactivate {storage.id}`, then activate the storage again"
+            command = shell_command("pathmesh", "storage", "deactivate", storage.id)
+            hint = f"Stop the processes that use them, run `{command}`, then activate the storage again"
             raise UnavailableError(message, code=LV_ON_PATH, hint=hint)
         for wwid in sorted({device.wwid for device in members if device.kind in ("map", "partition")}):
             self._check_single_disk(wwid)
@@ -343,6 +346,6 @@ def _vg_name(storage: Storage) -> str:
     """
     group = storage.options.get("vgname", "")
     if not group:
-        hint = f"Run `pathmesh storage set {storage.id} vgname=NAME`"
+        hint = f"Run `{shell_command('pathmesh', 'storage', 'set', storage.id, 'vgname=NAME')}`"
         raise UsageError(f"storage {storage.id} does not specify a volume group", code="missing-option", hint=hint)
     return group

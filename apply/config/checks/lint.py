@@ -20,6 +20,7 @@ from store.codes.table import hint_for
 from store.document import DEFAULTS, WWID_PREFIX
 from store.errors import abbreviate_list
 from store.replica.feature_level import BACKPORTS_LEVEL
+from store.shell import shell_command
 
 SHARED_KEY_REASON = "each node needs its own key, because fencing one node with a shared key cuts all nodes off from the LUN"
 KEY_PER_NODE_HINT = hint_for(SHARED_KEY)
@@ -92,7 +93,7 @@ def keep_name_hint(wwid: str, name: str, wanted: str) -> str:
     if name == wwid:
         return f"Add {wwid} without an alias"
     try:
-        return f"Add {wwid} with `--alias {AliasType().parse(name)}`"
+        return f"Add {wwid} with `{shell_command('--alias', AliasType().parse(name))}`"
     except ValueError:
         return f"The name {name!r} cannot be kept. Stop using the map, and change references to /dev/mapper/{name} to /dev/mapper/{wanted}"
 

@@ -1,6 +1,5 @@
 """Checks of the overrides (free-form multipath.conf text): the options that they shadow, and the oldest node's support."""
 
-import shlex
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache, partial
 
@@ -16,6 +15,7 @@ from apply.syntax.overrides import check_overrides_text, limit_problems, problem
 from apply.syntax.reader import Statement, read_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding
+from store.shell import shell_command
 
 
 def advise_overrides(model: Model, hosts: HostFacts) -> list[Finding]:
@@ -51,7 +51,7 @@ def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator
                 message = f"{keyword} {value!r} takes precedence over {configured!r} in the defaults section of the configuration"
                 yield _precedence_problem(setting, message)
             elif section.keyword == "defaults" and configured is None and keyword in OPTIONS_BY_KEYWORD:
-                hint = f"To set it there, run `pathmesh defaults set {shlex.quote(f'{keyword}={value}')}`"
+                hint = f"To set it there, run `{shell_command('pathmesh', 'defaults', 'set', f'{keyword}={value}')}`"
                 yield _precedence_problem(setting, f"{keyword} can also be set in the defaults section of the configuration", hint)
             if section.keyword == "overrides":
                 yield from _check_shadowed_devices(setting, devices)

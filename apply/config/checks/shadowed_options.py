@@ -24,6 +24,7 @@ from store.codes.multipath_options import ALL_PORTS, ARRAY_KEEPS_ITS_OWN, DETECT
 from store.document import DEFAULTS, WWID_PREFIX, Document
 from store.errors import abbreviate_list
 from store.replica.feature_level import DEFAULTS_PER_LUN_LEVEL
+from store.shell import shell_command
 
 _DETECTED_VALUES: Mapping[str, frozenset[str]] = {
     "prio": frozenset({"alua", "sysfs"}),
@@ -138,6 +139,7 @@ def _workaround_hint(keyword: str, *, detected: bool) -> str:
             f"{DEFAULTS_PER_LUN_LEVEL}`. Add --dry-run to preview the changes"
         )
     if keyword in _PER_LUN and not detected:
-        return f"To override the array's value, run `pathmesh lun set LUN {keyword.replace('_', '-')}=VALUE`"
+        command = shell_command("pathmesh", "lun", "set", "LUN", keyword.replace("_", "-") + "=VALUE")
+        return f"To override the array's value, run `{command}`"
     section = "To override the array's value, set the option in a device section of the overrides"
     return f"{section}, and disable the detection there" if detected else section

@@ -14,6 +14,7 @@ from store.codes.multipath_options import LUN_NOT_SEEN, NO_WWID
 from store.codes.table import hint_for
 from store.document import STORAGE_PREFIX, WWID_PREFIX, Document
 from store.errors import abbreviate_list
+from store.shell import shell_command
 
 _MAX_LISTED = 4
 """The maximum number of LUNs that get a warning of their own."""
@@ -73,7 +74,8 @@ def check_mistyped_wwids(model: Model, hosts: HostFacts) -> Iterator[Finding]:
         suggestions = parsed.suggestions or parsed.wwids
         message = f"LUN {wwid}: this is not the WWID of any disk{f': {parsed.error}' if parsed.error else ''}"
         add = f"Add the LUN as {' or '.join(suggestions)}" if suggestions else "Add the intended LUN"
-        yield finding_at(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add}, then run `pathmesh lun rm {wwid}`", severity=Severity.WARNING)
+        command = shell_command("pathmesh", "lun", "rm", wwid)
+        yield finding_at(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add}, then run `{command}`", severity=Severity.WARNING)
 
 
 @lru_cache(maxsize=1)

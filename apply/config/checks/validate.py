@@ -24,6 +24,7 @@ from store.codes.multipath_options import OVERRIDES_ACCESS
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options, changed_keys, config_keys
 from store.errors import UsageError, abbreviate_list
 from store.section_config import MAX_CONFIG_BYTES, MAX_WWIDS, write_section
+from store.shell import shell_command
 
 # In an edit from another node, these may come from a newer version and are tolerated. In a local edit they are errors.
 _UNKNOWN = frozenset({"unknown-option", "unknown-section", "unknown-storage-type"})
@@ -123,7 +124,7 @@ def _reword_removed_base(problem: Finding, before: Document, after: Document) ->
 def _base_in_use_problem(storage: str, base: str) -> Finding:
     message = f"cannot remove {base}, because storage {storage} depends on it"
     hint = (
-        f"First run `pathmesh storage rm {storage}`, or give that storage another base. "
+        f"First run `{shell_command('pathmesh', 'storage', 'rm', storage)}`, or give that storage another base. "
         f"To do both in one change, run `pathmesh config edit`"
     )
     return finding_at("broken-base", STORAGE_PREFIX + storage, message, "base", hint)

@@ -18,6 +18,7 @@ from apply.syntax.reader import Statement
 from store.codes.entry import Severity
 from store.document import WWID_PREFIX, Document
 from store.errors import UsageError, quote_for_message
+from store.shell import shell_command
 
 _WWIDS_LINE = re.compile(r"/([^/\s]+)/")
 _GENERATED_NAME = re.compile(FRIENDLY_NAME.pattern + r"(?:-part\d+)?")
@@ -32,21 +33,22 @@ def read_bindings(text: str) -> Importer:
         imported, digits = ImportedFile(notes=list(parsed.notes)), WwidDigits(hosts.visible_wwids() or ())
         for name, wwid, position in rows:
             key = WWID_PREFIX + wwid
-            command = f"lun set {wwid} alias=" if key in document else f"lun add {wwid} --alias "
             present = imported.sections.get(key, document.get(key, {})).get("alias")
             if present == name:
                 continue
             if _GENERATED_NAME.fullmatch(name):
                 message = f"the name {name} is skipped: multipathd generated it, so it may refer to a different LUN on each node"
-                imported.note("import-name", key, position, message, f"To set an alias, run `pathmesh {command}NAME`", Severity.INFO)
+                command = _alias_command(wwid, "NAME", is_configured=key in document)
+                imported.note("import-name", key, position, message, f"To set an alias, run `{command}`", Severity.INFO)
             elif present:
                 message = f"the LUN keeps its current alias {present}"
-                imported.note("import-name", key, position, message, f"To rename the LUN, run `pathmesh {command}{name}`")
+                command = _alias_command(wwid, name, is_configured=key in document)
+                imported.note("import-name", key, position, message, f"To rename the LUN, run `{command}`")
             elif key in document or hosts.lun_reports(wwid):
                 imported.sections.setdefault(key, {})["alias"] = name
                 imported.positions[key, "alias"] = position
             else:
-                _note_unseen(imported, wwid, position, f"pathmesh {command}{name}", digits)
+                _note_unseen(imported, wwid, position, _alias_command(wwid, name, is_configured=False), digits)
         return plan_import(imported, document, hosts, models)
 
     return importer
@@ -72,7 +74,7 @@ def read_wwids(text: str) -> Importer:
                 imported.sections[key] = {}
                 imported.positions[key, ""] = position
             else:
-                _note_unseen(imported, wwid, position, f"pathmesh lun add {wwid}", digits)
+                _note_unseen(imported, wwid, position, shell_command("pathmesh", "lun", "add", wwid), digits)
         return plan_import(imported, document, hosts, models)
 
     return importer
@@ -114,3 +116,9 @@ def _parse_wwid(imported: ImportedFile, position: Statement, text: str) -> str:
         reason = error.message if text else f"{quote_for_message(text)} does not specify a LUN"
         imported.note(error.code, "", position, f"this line is skipped: {reason}", error.hint)
         return ""
+
+
+def _alias_command(wwid: str, alias: str, *, is_configured: bool) -> str:
+    if is_configured:
+        return shell_command("pathmesh", "lun", "set", wwid, f"alias={alias}")
+    return shell_command("pathmesh", "lun", "add", wwid, "--alias", alias)

@@ -22,6 +22,7 @@ from store.codes.entry import Severity
 from store.document import WWID_PREFIX, Document
 from store.errors import UsageError, quote_for_message
 from store.limits import limit
+from store.shell import shell_command
 from store.text_decoding import InvalidText, Issue
 
 _MAP_LINE = re.compile(r"(?:[a-z]+: )?(?:(\S+) \((\S+)\)|(\S+)) (?:dm-[0-9]+|undef)(?: .*)?")
@@ -201,7 +202,7 @@ def _import_lun(imported: ImportedFile, lun: ListedLun, document: Document) -> N
     imported.positions.setdefault((key, ""), position)
     if lun.name in ("", present, lun.wwid):
         return
-    hint = f"To set an alias, run `pathmesh lun set {present or lun.wwid} alias=NAME`"
+    hint = f"To set an alias, run `{shell_command('pathmesh', 'lun', 'set', present or lun.wwid, 'alias=NAME')}`"
     try:
         alias = normalize_option_value(Scope.WWID, "alias", lun.name)
     except UsageError as error:
@@ -212,7 +213,7 @@ def _import_lun(imported: ImportedFile, lun: ListedLun, document: Document) -> N
             imported.note("import-name", key, position, f"the name is skipped: {error.message}", hint)
         return
     if present:
-        hint = f"To rename the LUN, run `pathmesh lun set {present} alias={alias}`"
+        hint = f"To rename the LUN, run `{shell_command('pathmesh', 'lun', 'set', present, f'alias={alias}')}`"
         imported.note("import-name", key, position, f"the LUN keeps its current alias {present}", hint)
     else:
         options["alias"], imported.positions[key, "alias"] = alias, position

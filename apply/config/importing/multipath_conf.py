@@ -30,6 +30,7 @@ from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS, OVERRIDES, WWID_PREFIX, Document, Options, parse_bool
 from store.errors import UsageError
+from store.shell import shell_command
 
 OVERRIDE_SECTIONS = ("devices", "overrides", "blacklist", "blacklist_exceptions")
 """Sections that become overrides."""
@@ -332,7 +333,8 @@ def _note_exceptions(imported: ImportedFile) -> None:
             except UsageError:
                 continue
             message = f"LUN {wwid} has a blacklist exception but no multipath section, so the import does not add it to the configuration"
-            imported.note("import-exception", OVERRIDES, rule, message, f"To add the LUN, run `pathmesh lun add {wwid}`", Severity.INFO)
+            command = shell_command("pathmesh", "lun", "add", wwid)
+            imported.note("import-exception", OVERRIDES, rule, message, f"To add the LUN, run `{command}`", Severity.INFO)
 
 
 # -- conflicts with the document --------------------------------------------------------------------------------------

@@ -6,6 +6,7 @@ from agent.cli.base import CliUsageError, Command
 from agent.cli.console import Console
 from agent.cli.output import format_value, printable_line
 from agent.cli.writes import WriteOptions, checked_client, write_options
+from store.shell import shell_command
 
 AUDIT_ROUTE = "/v1/san/audit"
 
@@ -38,7 +39,8 @@ def audit(console: Console) -> None:
         return
     lines: list[str] = []
     for item in body["findings"]:
-        hint = f"Add paths that avoid it. If this is intended, run `pathmesh san accept {item['id']} --reason TEXT`"
+        command = shell_command("pathmesh", "san", "accept", item["id"], "--reason", "TEXT")
+        hint = f"Add paths that avoid it. If this is intended, run `{command}`"
         text = f": {item['id']}: {printable_line(item['message'])}"
         lines += console.problem_lines({**item, "hint": hint if item["severity"] == "warning" else ""}, text)
         lines += [f"  accepted: {printable_line(item['accepted']['reason'])}"] if item["accepted"] else []

@@ -1,6 +1,5 @@
 """The `pathmesh san` commands that change what the cluster knows about ports: `label` and `forget`."""
 
-import shlex
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -13,6 +12,7 @@ from agent.cli.console import Console
 from agent.cli.output import format_value
 from agent.cli.writes import WriteOptions, checked_client, write_options
 from store.errors import abbreviate_list
+from store.shell import shell_command
 
 LABELS_ROUTE = "/v1/san/labels"
 FORGET_ROUTE = "/v1/san/forget"
@@ -66,7 +66,7 @@ def _export(console: Console) -> None:
         return
     for entry in answer["labels"]:
         options = [word for field in _FIELDS if entry[field] for word in (f"--{field}", entry[field])]
-        console.lines([shlex.join(["pathmesh", "san", "label", entry["port"], *options])])
+        console.lines([shell_command("pathmesh", "san", "label", entry["port"], *options)])
 
 
 @click.command("forget", cls=Command)
