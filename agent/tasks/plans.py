@@ -5,13 +5,15 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from agent.tasks.report import TaskState, task_report
+from agent.tasks.resize_risks import activation_warnings, check_no_other_pvresize, choose_pvresize_node, pvresize_action, pvresize_warnings
 from agent.view.cluster_view import ClusterView
 from agent.view.lun_names import lun_names, resolve_lun
 from apply.cells.multipath_map import MapDetail
-from apply.cells.tasks import StepState
+from apply.cells.tasks import LunInspection, StepState
 from apply.tasks.task import Operation, Task
 from store.errors import ConflictError, UsageError, abbreviate_list, quote_for_message
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS
+from store.shell import shell_command
 
 MAX_NAMED = 8
 _MAX_NAME_CHARS = 128
@@ -56,24 +58,41 @@ def plan_rescan(view: ClusterView, task_id: str, nodes: Collection[str]) -> Plan
     return Plan(task=task, actions=actions, warnings=_unreachable_warnings(view, task))
 
 
-def plan_resize(view: ClusterView, task_id: str, lun: str, *, pvresize: bool) -> Plan:
-    """Plan to grow a LUN's map on all nodes. Every node takes part, because the reports of its maps may be out of date."""
-    wwid = resolve_lun(view, lun, writing=True)
-    nodes = tuple(sorted(view.config.members))
-    with_map = [name for name in nodes if has_map(view, name, wwid)]
-    if not with_map:
+def resizable_wwid(view: ClusterView, lun: str) -> str:
+    """Return the WWID of a LUN for which a resize can be planned. Raises `UsageError` and `ConflictError`."""
+    wwid, nodes = resolve_lun(view, lun, writing=True), sorted(view.config.members)
+    if not any(has_map(view, name, wwid) for name in nodes):
         if wwid not in view.config.monitored.luns:
             raise lun_names(view).not_found_error(lun)
         raise _no_map_error(view, wwid, nodes)
     check_no_active_task(view, wwid)
-    runner = _pvresize_node(view, with_map) if pvresize else ""
+    return wwid
+
+
+def plan_resize(
+    view: ClusterView, task_id: str, lun: str, *, pvresize: bool, answers: Mapping[str, LunInspection | str] | None = None
+) -> Plan:
+    """Plan to grow a LUN's map on all nodes. Every node takes part, because the reports of its maps may be out of date.
+
+    `answers` has each node's inspection of the LUN, or the reason why it is missing.
+    """
+    wwid, nodes = resizable_wwid(view, lun), tuple(sorted(view.config.members))
+    inspections = {name: answer for name, answer in (answers or {}).items() if isinstance(answer, LunInspection)}
+    with_map = {name: inspections.get(name, LunInspection()) for name in nodes if has_map(view, name, wwid)}
+    runner = choose_pvresize_node(view, wwid, with_map) if pvresize else ""
     task = Task(id=task_id, operation=Operation.RESIZE, nodes=nodes, wwid=wwid, name=lun_name(view, wwid), pvresize_node=runner)
     actions = {}
     for name in nodes:
         steps = ["Wait until all paths are up, and rescan them.", "Grow the map if all paths report the same larger size."]
-        steps += ["Run pvresize once every node has the new size."] if name == runner else []
+        steps += [pvresize_action(with_map[name])] if name == runner else []
         actions[name] = actions_on(view, name, steps if name in with_map else ["Nothing, unless the node has a map of the LUN by then."])
-    return Plan(task=task, actions=actions, warnings=_unreachable_warnings(view, task))
+    warnings = [*_unreachable_warnings(view, task), *activation_warnings(with_map)]
+    if runner:
+        check_no_other_pvresize(view, runner, with_map[runner].volume_group)
+        expected = view.config.expected[wwid].nodes if wwid in view.config.expected else ()
+        with_paths = (name for name, inspection in inspections.items() if inspection.devices)
+        warnings += pvresize_warnings(with_map, runner, shared=len({*with_map, *with_paths, *expected}) > 1)
+    return Plan(task=task, actions=actions, warnings=warnings)
 
 
 def _no_map_error(view: ClusterView, wwid: str, nodes: Sequence[str]) -> UsageError:
@@ -82,20 +101,16 @@ def _no_map_error(view: ClusterView, wwid: str, nodes: Sequence[str]) -> UsageEr
     if unreported := [node for node in nodes if view.cell(node, NODE_FACTS, "node") is None]:
         message = f"no map of LUN {name} is known, but these nodes have not reported yet: {abbreviate_list(unreported, MAX_NAMED)}"
         return UsageError(message, code="not-found", hint="Repeat the command when `pathmesh status` shows their maps")
-    return UsageError(f"no node has a map of LUN {name}", code="not-found", hint=f"Run `pathmesh lun show {wwid}` to see why")
-
-
-def _pvresize_node(view: ClusterView, with_map: Sequence[str]) -> str:
-    """Choose the node that runs `pvresize`. A node in monitor mode only shows the command, so it is the last choice."""
-    reachable = set(view.fresh_nodes())
-    return min(with_map, key=lambda name: (name not in reachable, view.node_facts(name).monitor_only, name != view.own_name, name))
+    return UsageError(
+        f"no node has a map of LUN {name}", code="not-found", hint=f"Run `{shell_command('pathmesh', 'lun', 'show', wwid)}` to see why"
+    )
 
 
 def _unreachable_warnings(view: ClusterView, task: Task) -> list[str]:
     unreachable = sorted(set(task.nodes).difference(view.fresh_nodes()))
     if not unreachable:
         return []
-    consequence = ", and pvresize waits for those that have the LUN" if task.pvresize_node else ""
+    consequence = ", and pvresize waits up to ten minutes for those that have the LUN" if task.pvresize_node else ""
     return [f"unreachable nodes do their part when they return{consequence}: {abbreviate_list(unreachable, MAX_NAMED)}"]
 
 
@@ -140,8 +155,9 @@ def check_no_active_task(view: ClusterView, wwid: str) -> None:
         active = [node["node"] for node in report["nodes"] if node["state"] in _ACTIVE_STEPS]
         if active and report["state"] in (TaskState.RUNNING, TaskState.WAITING):
             subject = f"{entry.task.operation} {entry.task.name or wwid}"
+            show, cancel = (shell_command("pathmesh", "task", verb, entry.id) for verb in ("show", "cancel"))
             raise ConflictError(
                 f"task {entry.id} ({subject}) has not finished on {abbreviate_list(active, MAX_NAMED)}",
                 code="task-open",
-                hint=f"Run `pathmesh task show {entry.id}` to see why, or cancel it with `pathmesh task cancel {entry.id}`",
+                hint=f"Run `{show}` to see why, or cancel it with `{cancel}`",
             )

@@ -5,9 +5,12 @@ from typing import Any, NamedTuple
 
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
+from store.codes.resize import PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, SCAN_INCOMPLETE
 from store.errors import abbreviate_list, format_precise_size
+from store.shell import shell_command
 
 RETIRED_EVERYWHERE = "Retired on all nodes. You can now unmap it on the array."
+DEAD_RETIRED_EVERYWHERE = "Retired on all nodes."
 _MAX_NAMED = 5
 _VERBS = {Operation.RESCAN: "Scanned", Operation.RESIZE: "Resized", Operation.RETIRE: "Retired", Operation.RETIRE_DEAD: "Retired"}
 _REASONS = {"pending": "not started yet", "running": "still running", "manual": "the commands must be run by hand"}
@@ -25,13 +28,12 @@ class Summary(NamedTuple):
 
 def summarize(entry: TaskEntry, task: Task, state: str, nodes: _Nodes, members: Collection[str]) -> Summary:
     """Describe a valid task. `nodes` are the items of its report, and `members` are the cluster's current nodes."""
-    done = [node["node"] for node in nodes if node["state"] == "done"]
-    progress = [f"{_VERBS[task.operation]} on {abbreviate_list(done, _MAX_NAMED)}."] if done else []
+    progress = _progress(task, [node for node in nodes if node["state"] == "done"])
     if entry.lun_added_again:
-        hint = f"Do not unmap the LUN because of this task. See `pathmesh task ls` and `pathmesh lun show {task.wwid}`"
+        hint = f"Do not unmap the LUN because of this task. See `pathmesh task ls` and `{_show_command(task)}`"
         return Summary(" ".join([*progress, "The LUN was added again, or a later change has replaced this retirement."]), hint)
     if state == "done":
-        return _completed(task, progress[0], sorted(set(members).difference(task.nodes)), nodes)
+        return _completed(task, " ".join(progress), sorted(set(members).difference(task.nodes)), nodes)
     sentences = [*([_WITHDRAWN[state]] if state in _WITHDRAWN else []), *progress, *_unfinished(nodes)]
     if task.operation is Operation.RETIRE:
         sentences.append("Do not unmap the LUN yet.")
@@ -41,7 +43,24 @@ def summarize(entry: TaskEntry, task: Task, state: str, nodes: _Nodes, members: 
 def found_again(task: Task, nodes: Sequence[str]) -> Summary:
     """Describe a completed retirement whose devices a later scan has brought back on these nodes."""
     message = f"The LUN was retired, but a later scan has found it again on {abbreviate_list(nodes, _MAX_NAMED)}."
-    return Summary(message, f"Run `pathmesh lun retire {task.wwid}` again before you unmap the LUN")
+    return Summary(message, f"Run `{shell_command('pathmesh', 'lun', 'retire', task.wwid)}` again before you unmap the LUN")
+
+
+def _progress(task: Task, done: _Nodes) -> list[str]:
+    """Return the sentences about the nodes that are done."""
+    unchanged = [node for node in done if task.operation is Operation.RESIZE and not _has_grown(node)]
+    groups = (
+        (_VERBS[task.operation], [node for node in done if node not in unchanged]),
+        ("No map had to grow", unchanged),
+        ("Some ports or sessions were not scanned", [node for node in done if node["code"] == SCAN_INCOMPLETE]),
+    )
+    return [f"{text} on {abbreviate_list([node['node'] for node in nodes], _MAX_NAMED)}." for text, nodes in groups if nodes]
+
+
+def _has_grown(node: Mapping[str, Any]) -> bool:
+    if node["grown"] is None:  # an older agent reports this only in its message
+        return not node["message"].startswith(("the map already has", "the LUN has no map"))
+    return bool(node["grown"])
 
 
 def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _Nodes) -> Summary:
@@ -49,17 +68,22 @@ def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _No
     sized = sorted((node["size_bytes"], node["node"]) for node in nodes if node["size_bytes"])
     if sized and sized[0][0] != sized[-1][0]:
         smallest, largest = (f"{format_precise_size(size)} on {name}" for size, name in (sized[0], sized[-1]))
-        hint = f"If `pathmesh lun show {task.wwid}` still reports different sizes, run `{repeat_command(task)}` again"
+        hint = f"If `{_show_command(task)}` still reports different sizes, run `{repeat_command(task)}` again"
         return Summary(f"The nodes finished with different sizes: {smallest}, and {largest}.", hint)
-    if not task.operation.retires:
-        unchanged = task.operation is Operation.RESIZE and not any(node["size_bytes"] for node in nodes)
-        return Summary(
-            "No node has a map of the LUN." if unchanged else progress if other_nodes else f"{_VERBS[task.operation]} on all nodes."
-        )
+    if task.operation is Operation.RESCAN:
+        is_partial = other_nodes or any(node["code"] == SCAN_INCOMPLETE for node in nodes)
+        return Summary(progress if is_partial else "Scanned on all nodes.")
+    if task.operation is Operation.RESIZE:
+        if not sized:
+            return Summary("No node has a map of the LUN.")
+        if not any(map(_has_grown, nodes)):
+            return Summary(f"No map has grown. The maps already had the LUN's size of {format_precise_size(sized[0][0])}.")
+        return Summary("Resized on all nodes." if all(map(_has_grown, nodes)) and not other_nodes else progress)
+    is_dead = task.operation is Operation.RETIRE_DEAD
     if other_nodes:
         message = f"{progress} Not done on {abbreviate_list(other_nodes, _MAX_NAMED)}, which joined the cluster later."
-        return Summary(message, f"Run `{repeat_command(task)}` again before you unmap the LUN")
-    return Summary(RETIRED_EVERYWHERE)
+        return Summary(message, f"Run `{repeat_command(task)}` again" + ("" if is_dead else " before you unmap the LUN"))
+    return Summary(DEAD_RETIRED_EVERYWHERE if is_dead else RETIRED_EVERYWHERE)
 
 
 def _unfinished(nodes: _Nodes) -> list[str]:
@@ -77,19 +101,35 @@ def _unfinished(nodes: _Nodes) -> list[str]:
 
 def _next_step(task: Task, state: str, nodes: _Nodes) -> str:
     repeat = repeat_command(task)
+    codes = {node["code"] for node in nodes}
+    if PVRESIZE_TOO_LATE in codes:
+        return f"The physical volume has not grown. When all nodes have the new size, run `{repeat}` again"
     if state == "failed":
         return f"Fix the cause, then run `{repeat}` again"
     if state in _WITHDRAWN and task.operation.retires:
-        return f"The LUN is no longer configured. Run `{repeat}` to finish, or `pathmesh lun add {task.wwid}` to keep the LUN"
+        add = shell_command("pathmesh", "lun", "add", task.wwid)
+        return f"The LUN is no longer configured. Run `{repeat}` to finish, or `{add}` to keep the LUN"
     if state in _WITHDRAWN:
         return f"Run `{repeat}` to start again"
     states = {node["state"] for node in nodes}
-    steps = [
-        *(["An unreachable node does its part when it returns within a week"] if "unknown" in states else []),
-        *(["A node in monitor mode reports that it is done after you have run its commands"] if "manual" in states else []),
-        f"The task continues. Run `pathmesh task show {task.id}` to see its progress",
-    ]
-    return ". ".join(steps)
+    show, cancel = (shell_command("pathmesh", "task", verb, task.id) for verb in ("show", "cancel"))
+    steps = ["An unreachable node does its part when it returns within a week"] if "unknown" in states else []
+    if PVRESIZE_MANUAL in codes:
+        steps.append(f"The physical volume has not grown yet. Run the command on {task.pvresize_node}")
+    elif "manual" in states and task.operation is Operation.RESCAN:
+        steps.append(
+            "A node in monitor mode notices your scan only if a new LUN appears on all paths. "
+            f"Otherwise the task stays open: end it with `{cancel}` when the other nodes are done"
+        )
+    elif "manual" in states:
+        steps.append("A node in monitor mode reports that it is done after you have run its commands")
+    if any(node["node"] == task.pvresize_node and node["state"] not in ("done", "manual") for node in nodes):
+        steps.append(f"If pvresize has not started ten minutes after the request, run `{repeat}` again when all nodes have the new size")
+    return ". ".join([*steps, f"The task continues. Run `{show}` to see its progress"])
+
+
+def _show_command(task: Task) -> str:
+    return shell_command("pathmesh", "lun", "show", task.wwid)
 
 
 def repeat_command(task: Task) -> str:
@@ -97,5 +137,5 @@ def repeat_command(task: Task) -> str:
     if task.operation is Operation.RESCAN:
         return "pathmesh lun rescan"
     if task.operation is Operation.RESIZE:
-        return f"pathmesh lun resize {task.wwid}" + (" --pvresize" if task.pvresize_node else "")
-    return f"pathmesh lun retire {task.wwid}" + (" --dead" if task.operation is Operation.RETIRE_DEAD else "")
+        return shell_command("pathmesh", "lun", "resize", task.wwid) + (" --pvresize" if task.pvresize_node else "")
+    return shell_command("pathmesh", "lun", "retire", task.wwid) + (" --dead" if task.operation is Operation.RETIRE_DEAD else "")

@@ -25,7 +25,7 @@ class StepState(StrEnum):
     SKIPPED = "skipped"
     """The node does nothing more, for example because the task was cancelled or is too old."""
     MANUAL = "manual"
-    """The node is in monitor mode, so an admin must run the commands. It changes to `DONE` when the node sees their effect."""
+    """An admin must run the commands, for example in monitor mode. It changes to `DONE` when the node sees their effect."""
 
     @property
     def final(self) -> bool:
@@ -55,7 +55,7 @@ class TaskProgress(Detail, frozen=True):
     notes: Sequence[str] = ()
     """Facts that the admin should know, for example that a device was left alone."""
     commands: Sequence[str] = ()
-    """The commands to run by hand on a node in monitor mode. They are only displayed."""
+    """The commands to run by hand on the node. They are only displayed."""
     size_bytes: int | None = None
     """The size of the map after a resize."""
     found: Sequence[FoundLun] = ()
@@ -100,6 +100,10 @@ class LunInspection(Detail, frozen=True):
     """The other physical volumes of the volume group, including missing ones."""
     inactive_volumes: Sequence[str] = ()
     """The inactive logical volumes on the LUN, as `group/volume`."""
+    autoactivated_groups: Sequence[str] | None = None
+    """The groups in which a resize can activate volumes. None means that this is not ruled out for any of `inactive_volumes`."""
+    needs_storage_lock: bool = False
+    """Whether the group is or may be a shared storage of Proxmox VE. The node checks this again before `pvresize`."""
     usable_paths: Sequence[str] = ()
     """The paths that work or are standby."""
     unmapped: bool = False

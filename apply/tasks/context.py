@@ -54,6 +54,8 @@ class TaskHost:
     """None on a simulated host, which has no LVM."""
     inspect: Callable[[str], Awaitable[LunInspection]]
     """Inspects the LUN with this WWID now. It changes nothing, and returns within a bounded time even if the LUN's I/O hangs."""
+    storage_cfg: Path | None = None
+    """Proxmox VE's storage.cfg, or None if it must not be read."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +75,8 @@ class TaskContext:
     """Returns the WWIDs that were retired on this node and have not been added again."""
     nodes_without_size: Callable[[int], Mapping[str, str]]
     """Returns the other nodes that have or expect the LUN and are not known to have a map of this size, each with the reason."""
+    proxmox_nodes: Callable[[], Sequence[str]] = tuple
+    """Returns the nodes that have the LUN and are known to run Proxmox VE."""
     is_recent: Callable[[], bool | None] = lambda: None
     """Returns whether the task was requested less than `RECENT_SECONDS` ago, or None if this node cannot tell at present."""
     booting: bool = False

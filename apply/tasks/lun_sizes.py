@@ -74,7 +74,9 @@ async def read_sizes(host: TaskHost, wwid: str) -> LunSizes:
     lun_bytes = _common_size(capacities, map_bytes or 0)
     if down and (lun_bytes != map_bytes or any(name not in disks or disks[name].size_bytes != lun_bytes for name in down)):
         raise _paths_down(down)
-    ignored = disks.keys() - usable.keys() - capacities.keys()
+    _require_safe_rescan(paths or confirmed, capacities, lun_bytes)
+    confirmed = [device for device in confirmed if capacities[device.name] or device.size_bytes == lun_bytes]
+    ignored = disks.keys() - usable.keys() - {device.name for device in confirmed}
     return LunSizes(
         map_name=mpath.name if mpath is not None else "",
         map_bytes=map_bytes or 0,
@@ -116,7 +118,7 @@ async def _confirmed_devices(host: TaskHost, wwid: str, devices: Sequence[ScsiDe
 
 
 def _common_size(capacities: dict[str, int | None], map_bytes: int) -> int:
-    """Return the size on which the devices agree. A standby path may refuse the question, so its size is checked after the rescan."""
+    """Return the size on which the devices agree. A standby path may refuse the question."""
     sizes = {name: size for name, size in capacities.items() if size}
     if smaller := [name for name, size in sizes.items() if size < map_bytes]:
         message = (
@@ -130,6 +132,15 @@ def _common_size(capacities: dict[str, int | None], map_bytes: int) -> int:
     if capacities and not sizes:
         raise CannotContinue(StepState.WAITING, RESIZE_SIZES_DIFFER, f"the array reports no size on {device_list(capacities)}")
     return max(sizes.values(), default=0)
+
+
+def _require_safe_rescan(paths: Sequence[ScsiDevice], capacities: dict[str, int | None], lun_bytes: int) -> None:
+    """Raise CannotContinue if a rescan is due while a path refuses READ CAPACITY. The kernel would store the size 0 for that path."""
+    refusing = [path.name for path in paths if not capacities[path.name]]
+    if refusing and any(path.size_bytes != lun_bytes for path in paths):
+        message = f"the array does not report the LUN's size on {device_list(refusing)}, and a rescan would set the size there to 0"
+        hint = "Check on the array whether the port is in standby. The resize continues when every path answers READ CAPACITY"
+        raise CannotContinue(StepState.WAITING, RESIZE_SIZES_DIFFER, message, hint)
 
 
 def _paths_down(names: set[str]) -> CannotContinue:

@@ -1,31 +1,134 @@
-"""The LVM part of a resize: finding the physical volume on a LUN's map, and growing it."""
+"""The LVM part of a resize: growing the physical volume on a LUN's map, or showing the command for that.
 
-from apply.cells.tasks import StepState
-from apply.tasks.context import TaskHost
-from apply.tasks.lun_sizes import CannotContinue
+The first matching row decides:
+
+    another node lacks the new size               waiting, or failed once the ten minutes are over; no command is shown
+    the volume has the full size                  done
+    only other nodes run Proxmox VE               failed, because this node cannot tell which lock is needed
+    storage lock, monitor mode, or too late       manual, until the volume has grown
+    the time of the request is unknown            waiting
+    otherwise                                     `pvresize` runs
+"""
+
+import re
+
+from msgspec.structs import replace
+
+from apply.cells.tasks import StepState, TaskProgress
+from apply.host.run_command import ProgramRunner
+from apply.tasks.context import Outcome, TaskContext
+from apply.tasks.lun_sizes import CannotContinue, LunSizes, read_sizes
+from apply.tasks.resize_record import read_record, update_record
+from apply.tasks.storage_lock import StorageLock, pvresize_command, read_storage_lock
 from apply.volumes.lvm import Lvm, PhysicalVolume
 from apply.volumes.vg_report import LvmDevice, LvmReport
-from store.codes.resize import PVRESIZE_FAILED
+from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, PVRESIZE_WAITING, RESIZE_SIZES_DIFFER
 from store.codes.storages import LVM_FAILED
-from store.errors import UnavailableError, format_precise_size
+from store.errors import UnavailableError, abbreviate_list, format_precise_size
 from store.failpoints import failpoint
+from store.shell import shell_command
+
+_MAX_NAMED = 8
 
 
-async def find_physical_volume(host: TaskHost, wwid: str, map_bytes: int) -> PhysicalVolume:
-    """Return the physical volume on a LUN's whole map, if `pvresize` cannot shrink it. Raises CannotContinue and UnavailableError."""
-    lvm = _lvm(host)
-    volume = await lvm.physical_volume(_only_volume(await lvm.report(), wwid).name)
-    size = format_precise_size(map_bytes)
-    if volume.size_bytes > map_bytes:
-        raise _refusal(f"it would shrink {volume.name} from {format_precise_size(volume.size_bytes)} to {size}")
-    if volume.device_bytes != map_bytes:
-        raise _refusal(f"LVM sees {volume.name} with {format_precise_size(volume.device_bytes)} instead of {size}")
-    return volume
+async def pvresize(context: TaskContext, sizes: LunSizes, progress: TaskProgress) -> Outcome:
+    """Make one pass after this node's map has grown, which `progress` describes. Raises CannotContinue and UnavailableError.
+
+    LVM runs without the lock of the applies, because it hangs while any other LUN does.
+    """
+    programs = context.host.programs
+    if not sizes.map_name:
+        raise _refusal("the LUN has no map on this node")
+    _require_all_nodes(context, sizes.map_bytes)
+    if programs is None or not programs.has("lvm"):
+        raise _refusal("LVM is not installed on this node")
+    context.report("pvresize")
+    lvm = Lvm(programs, context.host.root)
+    device = _only_volume(await lvm.report(), context.task.wwid)
+    if device.kind == "partition":
+        raise _partition_refusal(context, sizes.map_name, device, await _storage_lock(context, programs, device.group))
+    volume = await lvm.physical_volume(device.name)
+    _require_no_shrinking(volume, sizes.map_bytes)
+    if volume.can_grow:
+        await update_record(context.journal, volume_bytes=volume.size_bytes)
+        lock = await _storage_lock(context, programs, device.group)
+        await _confirm_sizes(context, sizes.map_bytes)
+        if reason := _reason_to_leave(context, device.group, lock):
+            await update_record(context.journal, left_to_admin=True)
+            return _manual(context.host.node, progress, reason, device, lock)
+        volume = await _grow(lvm, volume)
+    if 0 < read_record(context.journal).volume_bytes < volume.size_bytes:
+        progress = replace(progress, grown=True, hint=progress.hint if progress.code else "")
+    message = f"{progress.message}, and physical volume {volume.name} has {format_precise_size(volume.size_bytes)}"
+    return Outcome(StepState.DONE, replace(progress, message=message))
 
 
-async def grow_physical_volume(host: TaskHost, volume: PhysicalVolume) -> PhysicalVolume:
-    """Run `pvresize`, and return the volume as it is afterwards. Raises CannotContinue, and UnavailableError if LVM is still running."""
-    lvm = _lvm(host)
+def _require_all_nodes(context: TaskContext, size_bytes: int) -> None:
+    behind = context.nodes_without_size(size_bytes)
+    if not behind:
+        return
+    nodes = abbreviate_list([f"{node} ({reason})" for node, reason in sorted(behind.items())], _MAX_NAMED)
+    size = format_precise_size(size_bytes)
+    if context.is_recent() is False:
+        message = f"the map has {size}, but pvresize was not run, because ten minutes have passed and these nodes are behind: {nodes}"
+        raise CannotContinue(StepState.FAILED, PVRESIZE_TOO_LATE, message, f"When they are done, run `{_repeat_command(context)}` again")
+    raise CannotContinue(StepState.WAITING, PVRESIZE_WAITING, f"the map has {size}, and pvresize is waiting for {nodes}")
+
+
+async def _confirm_sizes(context: TaskContext, map_bytes: int) -> None:
+    """Ask the array and the peers again. `pvresize` sets the volume to this node's size of the map, even if that is smaller."""
+    async with context.exclusive():
+        now = await read_sizes(context.host, context.task.wwid)
+    if not now.map_bytes == now.lun_bytes == map_bytes:
+        raise CannotContinue(StepState.WAITING, RESIZE_SIZES_DIFFER, "the LUN's size has changed again, so pvresize was not run")
+    _require_all_nodes(context, map_bytes)
+
+
+async def _storage_lock(context: TaskContext, programs: ProgramRunner, group: str) -> StorageLock:
+    """Return the lock that the group needs. Raises CannotContinue if only another node can determine or take it."""
+    lock = await read_storage_lock(programs, context.host.root, context.host.storage_cfg, group)
+    if group and not lock.is_proxmox_host and (nodes := context.proxmox_nodes()):
+        reason = f"volume group {group} may be a shared storage of Proxmox VE on {abbreviate_list(nodes, _MAX_NAMED)}"
+        raise _refusal(reason, f"Make sure that Pathmesh is upgraded on {nodes[0]}, then run `{_repeat_command(context)}` there")
+    return lock
+
+
+def _reason_to_leave(context: TaskContext, group: str, lock: StorageLock) -> str:
+    """Return why the admin must run `pvresize`, or "" if it may start at this moment. Raises CannotContinue if that is unknown."""
+    if lock.storages:
+        return f"volume group {group} is the shared storage {abbreviate_list(lock.storages, _MAX_NAMED)} of Proxmox VE"
+    if lock.unknown:
+        return f"volume group {group} may be a shared storage of Proxmox VE ({lock.unknown})"
+    if context.host.read_only:
+        return "this node is in monitor mode"
+    is_recent = context.is_recent()
+    if is_recent is False:
+        return "the request may be more than ten minutes old"
+    if read_record(context.journal).left_to_admin:
+        return "this step was already left to you"
+    if is_recent is None:
+        message = "pvresize is waiting, because this node cannot tell whether the request is less than ten minutes old"
+        cancel = shell_command("pathmesh", "task", "cancel", context.task.id)
+        hint = f"If this persists, run `{cancel}`, and then `{_repeat_command(context)}` on {context.host.node}"
+        raise CannotContinue(StepState.WAITING, PVRESIZE_WAITING, message, hint)
+    return ""
+
+
+def _manual(node: str, progress: TaskProgress, reason: str, device: LvmDevice, lock: StorageLock) -> Outcome:
+    message = f"all nodes have the new size, but pvresize was not run, because {reason}"
+    hint = f"Run the command on {node}. {_precaution(lock)}"
+    commands = [pvresize_command(device.name, device.group, lock)]
+    return Outcome(
+        StepState.MANUAL, replace(progress, step="pvresize", code=PVRESIZE_MANUAL, message=message, hint=hint, commands=commands)
+    )
+
+
+def _precaution(lock: StorageLock) -> str:
+    return "It takes the storage's lock" if lock.required else "No node may change the group's volumes meanwhile"
+
+
+async def _grow(lvm: Lvm, volume: PhysicalVolume) -> PhysicalVolume:
+    """Run `pvresize`, and return the grown volume. Raises CannotContinue, and UnavailableError if LVM is still running."""
     try:
         await lvm.resize_physical_volume(volume.name)
     except UnavailableError as error:
@@ -33,23 +136,19 @@ async def grow_physical_volume(host: TaskHost, volume: PhysicalVolume) -> Physic
             raise
         raise CannotContinue(StepState.FAILED, PVRESIZE_FAILED, error.message, error.hint) from None
     failpoint("task.resize.volume_resized")
-    return await lvm.physical_volume(volume.name)
-
-
-def _lvm(host: TaskHost) -> Lvm:
-    if host.programs is None or not host.programs.has("lvm"):
-        raise _refusal("LVM is not installed on this node")
-    return Lvm(host.programs, host.root)
+    after = await lvm.physical_volume(volume.name)
+    if after.size_bytes <= volume.size_bytes:
+        message = f"pvresize reported success, but {volume.name} still has {format_precise_size(after.size_bytes)}"
+        hint = "Another node may have changed the volume group at the same time. Check it with `vgck` and `lvs`"
+        raise CannotContinue(StepState.FAILED, PVRESIZE_FAILED, message, hint)
+    return after
 
 
 def _only_volume(report: LvmReport, wwid: str) -> LvmDevice:
+    """Return the physical volume on the LUN's map, or on its last partition that has one."""
     volumes = [device for device in report.devices if device.wwid == wwid and device.is_pv]
-    if partition := next((device for device in volumes if device.kind == "partition"), None):
-        hint = (
-            "The maps have the new size. Grow the partition on one node, run `kpartx -u` for the map on every node, "
-            f"and then run `pvresize {partition.name}` on one node"
-        )
-        raise _refusal(f"the physical volume is on partition {partition.name}, which does not grow with the LUN", hint)
+    if partitions := [device for device in volumes if device.kind == "partition"]:
+        return max(partitions, key=lambda device: (len(device.name), device.name))
     if path := next((device for device in volumes if device.kind != "map"), None):
         raise _refusal(f"LVM uses path {path.name} instead of the map")
     if not volumes:
@@ -58,6 +157,33 @@ def _only_volume(report: LvmReport, wwid: str) -> LvmDevice:
     if copy := next((device for device in report.devices if device.uuid == volume.uuid and device.number != volume.number), None):
         raise _refusal(f"{copy.name} has the same LVM identifier as {volume.name}")
     return volume
+
+
+def _require_no_shrinking(volume: PhysicalVolume, map_bytes: int) -> None:
+    size = format_precise_size(map_bytes)
+    if volume.size_bytes > map_bytes:
+        raise _refusal(f"it would shrink {volume.name} from {format_precise_size(volume.size_bytes)} to {size}")
+    if volume.device_bytes != map_bytes:
+        raise _refusal(f"LVM sees {volume.name} with {format_precise_size(volume.device_bytes)} instead of {size}")
+
+
+def _partition_refusal(context: TaskContext, map_name: str, partition: LvmDevice, lock: StorageLock) -> CannotContinue:
+    # kpartx renames the partitions, even those in use, unless it is given the delimiter that they have.
+    name = re.fullmatch(rf"/dev/mapper/{re.escape(map_name)}(\D*)\d+", partition.name)
+    delimiter = name[1] if name else "-part"
+    # A name such as mpatha can belong to another LUN on the other nodes.
+    is_alias = context.configured().get(context.task.wwid) == map_name
+    device = f"/dev/mapper/{map_name}" if is_alias else f"/dev/disk/by-id/dm-uuid-mpath-{context.task.wwid}"
+    update, grow = shell_command("kpartx", "-u", "-p", delimiter, device), pvresize_command(partition.name, partition.group, lock)
+    hint = (
+        f"The maps have the new size. Grow the partition on one node, and run `{update}` on every node. "
+        f"Only then run `{grow}` on {context.host.node}. {_precaution(lock)}"
+    )
+    return _refusal(f"the physical volume is on partition {partition.name}, which does not grow with the LUN", hint)
+
+
+def _repeat_command(context: TaskContext) -> str:
+    return shell_command("pathmesh", "lun", "resize", context.task.wwid, "--pvresize")
 
 
 def _refusal(reason: str, hint: str = "") -> CannotContinue:

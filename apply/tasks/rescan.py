@@ -8,19 +8,24 @@ import msgspec
 from apply.cells.tasks import FoundLun, StepState, TaskProgress
 from apply.health.unconfigured_luns import is_local
 from apply.host.scsi.devices import Answer, ScsiDevice
+from apply.host.scsi.scan_scope import scan_scope, unreachable_ports
 from apply.multipathd.topology import sanitize
+from apply.tasks.activation import ActiveVolumes, activation_notes, read_active_volumes
 from apply.tasks.context import Outcome, TaskContext
+from apply.tasks.manual_scan import running_targets, scan_commands, was_scanned
 from apply.tasks.retire.manual import delete_command
+from store.codes.resize import SCAN_INCOMPLETE
 from store.errors import UnavailableError, abbreviate_list, amount
 from store.failpoints import failpoint
+from store.shell import shell_command
+from store.threads import run_in_thread
 
 MAX_FOUND_LUNS = 128
 """The number of LUNs that fit into a progress cell. New ones are listed first."""
-MAX_NOTES = 8
+MAX_NOTES = 48
 MAX_QUERIED_DEVICES = 256
 MAX_COMMAND_DEVICES = 16
 """The number of devices that fit into one displayed command."""
-SCAN_COMMAND = "echo '- - -' | tee /sys/class/scsi_host/host*/scan"
 
 
 class _Record(msgspec.Struct, frozen=True):
@@ -30,6 +35,10 @@ class _Record(msgspec.Struct, frozen=True):
     """The number of devices by WWID before the scan. A repeated scan finds nothing new, so this must survive a restart."""
     last_total: int
     """The number of devices in the previous pass. In monitor mode, the admin's scan is over when it stops changing."""
+    targets_before: tuple[str, ...] = ()
+    """The SCSI targets that had a running disk before the scan."""
+    active_before: ActiveVolumes | None = None
+    """None in the records of older versions."""
 
 
 async def rescan(context: TaskContext) -> Outcome:
@@ -43,7 +52,7 @@ async def rescan(context: TaskContext) -> Outcome:
             notes = await context.host.devices.scan_hosts()
         failpoint("task.rescan.scanned")
         await context.host.udev.settle()
-        return Outcome(StepState.DONE, await _result(context, await context.host.devices.disks(), record.paths_before, notes))
+        return await _finish(context, await context.host.devices.disks(), record, notes)
     except UnavailableError as error:
         return Outcome(StepState.FAILED, TaskProgress(step="scan", code=error.code, message=error.message, hint=error.hint))
 
@@ -52,7 +61,8 @@ async def _read_or_create_record(context: TaskContext) -> _Record:
     if context.journal.data:
         return msgspec.json.decode(context.journal.data, type=_Record)
     disks = await context.host.devices.disks()
-    record = _Record(dict(Counter(disk.wwid for disk in disks)), len(disks))
+    paths, targets = dict(Counter(disk.wwid for disk in disks)), tuple(sorted(running_targets(disks)))
+    record = _Record(paths, len(disks), targets, await read_active_volumes(context.host))
     await context.journal.save(msgspec.json.encode(record))
     failpoint("task.rescan.recorded")
     return record
@@ -60,13 +70,24 @@ async def _read_or_create_record(context: TaskContext) -> _Record:
 
 async def _watch_manual_scan(context: TaskContext, record: _Record) -> Outcome:
     disks = await context.host.devices.disks()
-    progress = await _result(context, disks, record.paths_before, ())
+    scope = await run_in_thread(scan_scope, context.host.root)
+    commands = scan_commands(scope)
     if len(disks) != record.last_total:
-        await context.journal.save(msgspec.json.encode(_Record(record.paths_before, len(disks))))
-    elif _added_paths(disks, record.paths_before):
-        return Outcome(StepState.DONE, progress)
+        await context.journal.save(msgspec.json.encode(msgspec.structs.replace(record, last_total=len(disks))))
+    elif not commands or was_scanned(disks, record.paths_before, record.targets_before, context.configured()):
+        return await _finish(context, disks, record, [*await run_in_thread(unreachable_ports, context.host.root), *scope.excluded])
+    progress = await _result(context, disks, record.paths_before, scope.excluded)
     message = "this node is in monitor mode: run the command there to scan for LUNs"
-    return Outcome(StepState.MANUAL, msgspec.structs.replace(progress, step="scan", message=message, commands=[SCAN_COMMAND]))
+    return Outcome(StepState.MANUAL, msgspec.structs.replace(progress, step="scan", message=message, commands=commands))
+
+
+async def _finish(context: TaskContext, disks: Sequence[ScsiDevice], record: _Record, not_scanned: Sequence[str]) -> Outcome:
+    added, activated = _added_paths(disks, record.paths_before), list[str]()
+    if added and record.active_before is not None:
+        activated = await activation_notes(context.host, record.active_before, added)
+    progress = await _result(context, disks, record.paths_before, not_scanned)
+    code = SCAN_INCOMPLETE if not_scanned else ""
+    return Outcome(StepState.DONE, msgspec.structs.replace(progress, code=code, notes=[*activated, *progress.notes]))
 
 
 def _added_paths(disks: Sequence[ScsiDevice], before: Mapping[str, int]) -> Counter[str]:
@@ -95,7 +116,8 @@ async def _result(context: TaskContext, disks: Sequence[ScsiDevice], before: Map
         notes[MAX_NOTES - 1 :] = [f"{len(notes) - MAX_NOTES + 1} more notes are omitted"]
     new = sum(lun.new for lun in found)
     message = f"found {amount(new, 'new LUN')}" if new else "found no new LUN"
-    commands = [delete_command(hiding), f"pathmesh lun rescan --node {context.host.node}"] if 0 < len(hiding) <= MAX_COMMAND_DEVICES else []
+    repeat = shell_command("pathmesh", "lun", "rescan", "--node", context.host.node)
+    commands = [delete_command(hiding), repeat] if 0 < len(hiding) <= MAX_COMMAND_DEVICES else []
     return TaskProgress(message=message, notes=[sanitize(note) for note in notes], commands=commands, found=found[:MAX_FOUND_LUNS])
 
 

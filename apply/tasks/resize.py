@@ -5,54 +5,80 @@ also if it shrinks the map. A `reconfigure` damages a map whose paths differ in 
 until the map's size is read back.
 """
 
-import shlex
-
 from msgspec.structs import replace
 
 from apply.cells.tasks import StepState, TaskProgress
 from apply.multipathd.client import CommandFailed
+from apply.tasks.activation import activation_notes, read_active_volumes
 from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.lun_sizes import CannotContinue, LunSizes, device_list, read_sizes
-from apply.tasks.pvresize import find_physical_volume, grow_physical_volume
+from apply.tasks.pvresize import pvresize
+from apply.tasks.resize_record import read_record, update_record
 from store.codes.maps import PATH_LEFT_OUT
-from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_WAITING, RESIZE_MAP_FAILED, RESIZE_SIZES_DIFFER
-from store.errors import UnavailableError, abbreviate_list, format_precise_size
+from store.codes.resize import PVRESIZE_FAILED, RESIZE_MAP_FAILED, RESIZE_SIZES_DIFFER
+from store.errors import UnavailableError, format_precise_size
 from store.failpoints import failpoint
+from store.shell import shell_command
 
+_MAX_NOTES = 16
 _NOT_GROWN_HINT = "If you expected a larger size, grow the LUN on the array and repeat the command"
 
 
 async def resize(context: TaskContext) -> Outcome:
-    """Make one pass."""
+    """Make one pass. Every outcome names the volumes that have become active so far."""
+    state, progress = await _resize(context)
+    return Outcome(state, replace(progress, notes=[*read_record(context.journal).notes, *progress.notes]))
+
+
+async def _resize(context: TaskContext) -> Outcome:
     progress, step = TaskProgress(), "check paths"
     try:
+        await _record_activations(context)  # those of an interrupted pass
         context.report(step)
         sizes = await read_sizes(context.host, context.task.wwid)
         if not context.journal.data:
-            await context.journal.save(str(sizes.map_bytes).encode())
+            await update_record(context.journal, map_bytes=sizes.map_bytes)
             failpoint("task.resize.recorded")
+        if sizes.must_grow and read_record(context.journal).left_to_admin:
+            # The other nodes have finished the task, so this node would be the only one to follow.
+            raise CannotContinue(StepState.FAILED, PVRESIZE_FAILED, "the LUN has grown again before pvresize was run")
         if context.host.read_only and (commands := _manual_commands(sizes)):
             message = f"this node is in monitor mode: run the commands there to grow the LUN to {format_precise_size(sizes.lun_bytes)}"
             return Outcome(StepState.MANUAL, TaskProgress(step="resize map", message=message, commands=commands, notes=sizes.notes))
         if not context.host.read_only and (sizes.stale or sizes.must_grow or (sizes.map_name and sizes.left_out)):
             step = "resize map"
-            sizes = await _grow(context)
-        progress = _result(sizes, former_bytes=int(context.journal.data))
+            try:
+                sizes = await _grow(context)
+            except CannotContinue:
+                await _record_activations(context)
+                raise
+            await _record_activations(context)
+        progress = _result(sizes, former_bytes=read_record(context.journal).map_bytes)
         if context.task.pvresize_node == context.host.node:
             step = "pvresize"
-            return await _pvresize(context, sizes, progress)
+            return await pvresize(context, sizes, progress)
         return Outcome(StepState.DONE, progress)
     except CannotContinue as stop:
         state, cause = stop.state, stop.progress
     except UnavailableError as error:
         state, cause = StepState.WAITING, TaskProgress(code=error.code, message=error.message, hint=error.hint)
-    return Outcome(state, replace(cause, step=step, size_bytes=progress.size_bytes, notes=progress.notes))
+    return Outcome(state, replace(cause, step=step, size_bytes=progress.size_bytes, grown=progress.grown, notes=progress.notes))
+
+
+async def _record_activations(context: TaskContext) -> None:
+    """Record the volumes that the last change has activated, so that later passes do not report those that a guest has started."""
+    record = read_record(context.journal)
+    if record.active_before is not None:
+        notes = await activation_notes(context.host, record.active_before, [context.task.wwid])
+        await update_record(context.journal, active_before=None, notes=tuple(dict.fromkeys((*record.notes, *notes)))[:_MAX_NOTES])
 
 
 async def _grow(context: TaskContext) -> LunSizes:
     """Rescan the paths, resize the map and add the paths that were left out. Return the sizes that are read back."""
     host, wwid = context.host, context.task.wwid
     async with context.exclusive():
+        if host.programs is not None:
+            await update_record(context.journal, active_before=await read_active_volumes(host))
         sizes = await read_sizes(host, wwid)  # an apply may have held the lock for a long time
         if sizes.stale:
             context.report("rescan paths")
@@ -101,56 +127,28 @@ def _manual_commands(sizes: LunSizes) -> list[str]:
     """Return the commands that remain to be run. A device that is outside a map of the right size may be so on purpose."""
     if not sizes.stale and not sizes.must_grow:
         return []
-    files = " ".join(f"/sys/block/{device.name}/device/rescan" for device in sizes.stale)
-    commands = [f"echo 1 | tee {files}"] if files else []
-    commands += [f"multipathd resize map {shlex.quote(sizes.map_name)}"] if sizes.must_grow else []
-    return commands + [f"multipathd add path {device.name}" for device in sizes.left_out if sizes.map_name and not device.holders]
+    files = [f"/sys/block/{device.name}/device/rescan" for device in sizes.stale]
+    commands = [f"echo 1 | {shell_command('tee', *files)}"] if files else []
+    commands += [shell_command("multipathd", "resize", "map", sizes.map_name)] if sizes.must_grow else []
+    return commands + [_add_path_command(device.name) for device in sizes.left_out if sizes.map_name and not device.holders]
+
+
+def _add_path_command(device: str) -> str:
+    return shell_command("multipathd", "add", "path", device)
 
 
 def _result(sizes: LunSizes, former_bytes: int) -> TaskProgress:
     if not sizes.map_name:
         paths = f", and its paths have {format_precise_size(sizes.lun_bytes)}" if sizes.left_out else ""
-        return TaskProgress(message=f"the LUN has no map on this node{paths}", notes=sizes.notes)
+        return TaskProgress(message=f"the LUN has no map on this node{paths}", grown=False, notes=sizes.notes)
     size = format_precise_size(sizes.map_bytes)
-    if 0 < former_bytes < sizes.map_bytes:
+    grown = 0 < former_bytes < sizes.map_bytes
+    if grown:
         progress = TaskProgress(message=f"the map has grown from {format_precise_size(former_bytes)} to {size}")
     else:
         progress = TaskProgress(message=f"the map already has the LUN's size of {size}", hint=_NOT_GROWN_HINT)
     if sizes.left_out:
         message = f"{progress.message}, but does not include {device_list(device.name for device in sizes.left_out)}"
-        hint = f"Unless the device is blacklisted or in use, run `multipathd add path {sizes.left_out[0].name}` on that node"
+        hint = f"Unless the device is blacklisted or in use, run `{_add_path_command(sizes.left_out[0].name)}` on that node"
         progress = TaskProgress(code=PATH_LEFT_OUT, message=message, hint=hint)
-    return replace(progress, size_bytes=sizes.map_bytes, notes=sizes.notes)
-
-
-async def _pvresize(context: TaskContext, sizes: LunSizes, progress: TaskProgress) -> Outcome:
-    """Grow the physical volume once every node has the new size.
-
-    `pvresize` sets the volume to this node's size of the map, even if that is smaller. The array is therefore asked again immediately
-    before. LVM runs without the lock, because it hangs while any other LUN does.
-    """
-    if not sizes.map_name:
-        raise CannotContinue(StepState.FAILED, PVRESIZE_FAILED, "pvresize was not run, because the LUN has no map on this node")
-    _require_all_nodes(context, sizes.map_bytes)
-    context.report("pvresize")
-    volume = await find_physical_volume(context.host, context.task.wwid, sizes.map_bytes)
-    if volume.can_grow:
-        if context.host.read_only:
-            message = "all nodes have the new size, but this node is in monitor mode: run the command there"
-            commands = [f"pvresize {shlex.quote(volume.name)}"]
-            return Outcome(StepState.MANUAL, replace(progress, step="pvresize", message=message, hint="", commands=commands))
-        async with context.exclusive():
-            now = await read_sizes(context.host, context.task.wwid)
-        if not now.map_bytes == now.lun_bytes == sizes.map_bytes:
-            raise CannotContinue(StepState.WAITING, RESIZE_SIZES_DIFFER, "the LUN's size has changed again, so pvresize was not run")
-        _require_all_nodes(context, sizes.map_bytes)
-        volume = await grow_physical_volume(context.host, volume)
-    message = f"{progress.message}, and physical volume {volume.name} has {format_precise_size(volume.size_bytes)}"
-    return Outcome(StepState.DONE, replace(progress, message=message))
-
-
-def _require_all_nodes(context: TaskContext, size_bytes: int) -> None:
-    if behind := context.nodes_without_size(size_bytes):
-        nodes = abbreviate_list([f"{node} ({reason})" for node, reason in sorted(behind.items())], 4)
-        message = f"the map has {format_precise_size(size_bytes)}, and pvresize is waiting for {nodes}"
-        raise CannotContinue(StepState.WAITING, PVRESIZE_WAITING, message)
+    return replace(progress, size_bytes=sizes.map_bytes, grown=grown, notes=sizes.notes)

@@ -45,13 +45,15 @@ class PhysicalVolume(NamedTuple):
     device_bytes: int
     data_offset: int
     extent_bytes: int
+    tail_bytes: int = 0
+    """The size of the second metadata area, which is at the end of the device."""
 
     @property
     def can_grow(self) -> bool:
         """Whether the device has room that the volume does not use."""
         if not self.extent_bytes:
             return self.size_bytes < self.device_bytes
-        return self.data_offset + self.size_bytes + self.extent_bytes <= self.device_bytes
+        return self.data_offset + self.size_bytes + self.extent_bytes + self.tail_bytes <= self.device_bytes
 
 
 class Lvm:
@@ -91,8 +93,30 @@ class Lvm:
         """Return whether LVM autoactivates any volume of a group, according to the group's metadata and this host's lvm.conf."""
         if not any(await self._volumes(group, "lv_autoactivation" if await self.supports_autoactivation_flag() else "lv_name")):
             return False
-        volume_list = await self._programs.run("lvm", "lvmconfig", "activation/auto_activation_volume_list", seconds=REPORT_SECONDS)
-        return volume_list.status != 0  # assume that an admin who configured this list has considered the group
+        # Assume that an admin who configured this list has considered the group.
+        return await self._setting("activation/auto_activation_volume_list") is None
+
+    async def activated_by_events(self, devices: Sequence[str]) -> set[str]:
+        """Return the volumes on these devices that a udev event may activate, as `group/volume`."""
+        if await self._setting("global/event_activation") == "0":
+            return set()
+        volume_list = await self._setting("activation/auto_activation_volume_list")
+        listed = set(re.findall(r'"([^"]*)"', volume_list or ""))
+        flags = (AUTOACTIVATION, "lv_autoactivation") if await self.supports_autoactivation_flag() else ()
+        volumes = set()
+        for row in await self.rows("lvs", ("vg_name", "lv_name", "vg_tags", "lv_tags", "lv_skip_activation", *flags), only=devices):
+            name = f"{row['vg_name']}/{row['lv_name']}"
+            tags = [f"@{tag}" for tag in f"{row['vg_tags']},{row['lv_tags']}".split(",") if tag]
+            may_match_host_tag = bool(tags) and "@*" in listed
+            is_allowed = volume_list is None or may_match_host_tag or not listed.isdisjoint((row["vg_name"], name, *tags))
+            if is_allowed and all(row[flag] for flag in flags) and not row["lv_skip_activation"]:
+                volumes.add(name)
+        return volumes
+
+    async def _setting(self, name: str) -> str | None:
+        """Return a value from this host's lvm.conf, or None if it is not set."""
+        output = await self._programs.run("lvm", "lvmconfig", name, seconds=REPORT_SECONDS)
+        return None if output.status else output.stdout.partition("=")[2].strip()
 
     async def volumes(self, group: str) -> frozenset[str]:
         """Return the names of a group's logical volumes."""
@@ -108,10 +132,11 @@ class Lvm:
 
     async def physical_volume(self, device: str) -> PhysicalVolume:
         """Return the sizes of the physical volume on a device."""
-        fields = ("pv_size", "dev_size", "pe_start", "vg_extent_size")
+        fields = ("pv_size", "dev_size", "pe_start", "vg_extent_size", "pv_mda_count", "pv_mda_size")
         try:
             [row] = await self.rows("pvs", fields, device, only=())
-            return PhysicalVolume(device, *(int(row[field] or 0) for field in fields))
+            size, device_size, offset, extent, areas, area_size = (int(row[field] or 0) for field in fields)
+            return PhysicalVolume(device, size, device_size, offset, extent, tail_bytes=area_size if areas > 1 else 0)
         except ValueError:
             raise UnavailableError(f"lvm's report on {device} cannot be read", code=LVM_GARBAGE) from None
 

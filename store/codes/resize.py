@@ -9,6 +9,12 @@ SCSI_FAILED = RESIZE_CODES.warning(
     "die SCSI-Geräte des Kernels konnten nicht gelesen oder geändert werden",
     "Check the node's kernel log, and its paths with `pathmesh matrix`",
 )
+SCAN_INCOMPLETE = RESIZE_CODES.info(
+    "scan-incomplete",
+    "some ports or sessions were not scanned",
+    "einige Ports oder Sitzungen wurden nicht durchsucht",
+    "If you expect a LUN behind a port that is down, restore the port and scan again",
+)
 RESIZE_PATH_DOWN = RESIZE_CODES.warning(
     "resize-path-down",
     "the resize is waiting for a path that is down",
@@ -37,7 +43,19 @@ PVRESIZE_WAITING = RESIZE_CODES.info(
     "pvresize-waiting",
     "pvresize is waiting until every node has the new size",
     "pvresize wartet, bis jeder Knoten die neue Größe hat",
-    "Bring the listed nodes online, and let them finish the resize. pvresize then runs automatically",
+    "Bring the listed nodes online, and let them finish the resize. pvresize starts only within ten minutes of the request",
+)
+PVRESIZE_MANUAL = RESIZE_CODES.info(
+    "pvresize-manual",
+    "the maps have the new size, and pvresize must be run by hand",
+    "die Maps haben die neue Größe, und pvresize muss von Hand ausgeführt werden",
+    "Run the command that the task shows, on the node that it names",
+)
+PVRESIZE_TOO_LATE = RESIZE_CODES.info(
+    "pvresize-too-late",
+    "pvresize was not run, because not every node had the new size within ten minutes",
+    "pvresize wurde nicht ausgeführt, weil nicht jeder Knoten binnen zehn Minuten die neue Größe hatte",
+    "When all nodes are done, run `pathmesh lun resize LUN --pvresize` again",
 )
 PVRESIZE_FAILED = RESIZE_CODES.warning(
     "pvresize-failed",

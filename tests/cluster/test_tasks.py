@@ -95,7 +95,8 @@ def test_a_resize_waits_for_a_failed_path_and_then_grows_a_map_in_use(site: Any)
         assert [site.map_size(node, wwid) for node in site.nodes] == [size, before, size]
         assert {disk["size_bytes"] for disk in site.disks(n2, wwid)} == {before}, "no path is rescanned while one is down"
     assert site.wait(task, n2="done")["n2"]["size_bytes"] == site.map_size(n2, wwid) == size
-    assert "Resized on all nodes." in n1.run("lun", "resize", name).stdout
+    assert n1.get(f"/v1/tasks/{task}")["message"] == "Resized on all nodes."
+    assert "No map has grown." in n1.run("lun", "resize", name).stdout
     wait_until_healthy(site)
 
 

@@ -113,6 +113,36 @@ def find_a_new_lun(nodes: list[Node], array: SharedArray) -> None:
     wait_healthy(nodes, NEW)
 
 
+def skip_a_session_with_manual_scanning(node: Node) -> None:
+    portal = node.guest.run("iscsiadm -m session").out.split()[2].partition(",")[0]
+    update = f"iscsiadm -m node -p {portal} -o update -n node.session.scan -v"
+    node.guest.run(f"{update} manual")
+    output = node.run("lun", "rescan", "--node", node.name, seconds=TASK_SECONDS).out
+    assert " ".join(output.split()).count("node.session.scan = manual") == 1, output
+    node.guest.run(f"{update} auto")
+
+
+def grow_a_shared_storage_of_proxmox(nodes: list[Node], array: SharedArray) -> None:
+    """Only n2 runs Proxmox VE. n1 has not seen the group since it booted, so the resize activates the volume there."""
+    n1, n2 = nodes
+    n2.guest.run(f"set -e; vgcreate vms {n2.disk(NEW, 'new')}; lvcreate -n disk -L 8M vms; mkdir -p /etc/pve")
+    n2.guest.write("/etc/pve/storage.cfg", "lvm: store\n\tvgname vms\n\tshared 1\n")
+    before = n2.guest.run("vgs -o vg_seqno vms").out
+    array.grow(NEW, 96)
+    result = n1.run("lun", "resize", "new", "--pvresize", "-o", "json", check=False, seconds=TASK_SECONDS)
+    answer = json.loads(result.out)
+    first, second = answer["task"]["nodes"]
+    assert "group vms on n1, even" in " ".join(answer["plan"]["warnings"]), answer
+    assert "vms/disk" in " ".join(first["notes"]) and second["notes"] == [], answer
+    assert (result.code, second["state"]) == (1, "manual") and "cfs_lock_storage" in second["commands"][0], answer
+    assert n2.guest.run("vgs -o vg_seqno vms").out == before
+
+    n1.guest.run("vgchange -an vms")
+    n2.guest.run("pvresize /dev/mapper/new")
+    wait_done(nodes, answer["task"]["id"])
+    n2.guest.run(": > /etc/pve/storage.cfg; vgremove -y vms")
+
+
 def grow_a_lun_that_is_being_written(nodes: list[Node], array: SharedArray) -> None:
     n1, n2 = nodes
     n2.guest.run(
@@ -268,7 +298,9 @@ def test_luns_are_found_grown_and_retired(guests: Callable[..., AbstractContextM
         set_up(nodes, array)
         check_that_the_agents_are_restricted(nodes)
         find_a_new_lun(nodes, array)
+        skip_a_session_with_manual_scanning(nodes[1])
         grow_a_lun_that_is_being_written(nodes, array)
+        grow_a_shared_storage_of_proxmox(nodes, array)
         refuse_to_retire_luns_in_use(nodes)
         reuse_the_number_during_a_retirement(nodes, array)
         retire_a_hanging_lun(nodes, array)

@@ -15,6 +15,7 @@ from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.multipathd.socket_activation import ADDRESSES
 from apply.tasks.context import TaskHost
 from apply.tasks.inspect import LunInspector
+from apply.tasks.resize_inspection import inspect_with_resize_risks
 
 
 def open_task_host(node: str, settings: Settings, client: MultipathdClient, host_programs: HostProgramRunner) -> TaskHost:
@@ -32,6 +33,7 @@ def open_task_host(node: str, settings: Settings, client: MultipathdClient, host
     programs = runner if real and multipath.storage_tools == "auto" else None
     timing = DaemonTiming(reconfigure=float(multipath.reconfigure_timeout_seconds))
     daemon = DaemonControl(client, timing, conversation=partial(client.conversation, patient=True))
+    inspector = LunInspector(root=root, paths=paths, daemon=daemon, devices=devices, programs=programs)
     return TaskHost(
         node=node,
         read_only=read_only,
@@ -41,5 +43,6 @@ def open_task_host(node: str, settings: Settings, client: MultipathdClient, host
         devices=devices,
         udev=Udev(runner) if real and multipath.udev == "auto" else NoUdev(),
         programs=programs,
-        inspect=LunInspector(root=root, paths=paths, daemon=daemon, devices=devices, programs=programs).inspect,
+        inspect=partial(inspect_with_resize_risks, inspector.inspect, programs, root, settings.storage_cfg),
+        storage_cfg=settings.storage_cfg,
     )

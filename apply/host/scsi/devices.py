@@ -68,7 +68,7 @@ class ScsiDevices(Protocol):
         """Make the kernel read the sizes again. A dead path also succeeds, so callers must read the sizes back."""
 
     async def scan_hosts(self) -> Sequence[str]:
-        """Scan all SCSI hosts and iSCSI sessions for new LUNs. Return a message for each one that could not be scanned."""
+        """Scan all SCSI hosts and iSCSI sessions for new LUNs. Return a message for each host, session or port that was not scanned."""
 
     async def delete(self, devices: Sequence[ScsiDevice]) -> None:
         """Delete the devices in parallel. Callers must list the disks again to see the result."""

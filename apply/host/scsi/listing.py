@@ -1,4 +1,4 @@
-"""The SCSI disks and SCSI hosts as sysfs lists them. These functions block, but send no command to a device."""
+"""The SCSI disks as sysfs lists them. These functions block, but send no command to a device."""
 
 import os
 import re
@@ -13,7 +13,6 @@ SECTOR_BYTES = 512
 _DISK = re.compile(r"sd[a-z]+")
 _ADDRESS = re.compile(r"[0-9]+:[0-9]+:[0-9]+:[0-9]+")
 _NUMERIC_WWID = re.compile(r"[23][0-9a-f]{16,}")
-_LOCAL_BUS = re.compile(r"/(?:ata|usb)[0-9]")
 
 
 def list_disks(root: Path) -> list[ScsiDevice]:
@@ -36,26 +35,10 @@ def map_size(root: Path, wwid: str) -> int | None:
     return None
 
 
-def scannable_hosts(root: Path) -> list[Path]:
-    """Return the directories of the SCSI hosts that can lead to an array. A scan of a SATA port would reset the link of a local disk."""
-    hosts = sorted((root / "sys/class/scsi_host").glob("host*"))
-    return [host for host in hosts if not _LOCAL_BUS.search(_location(root, host))]
-
-
-def disconnected_sessions(root: Path) -> list[str]:
-    """Return a message for each iSCSI session that is not logged in. A scan of such a session succeeds and finds nothing."""
-    messages = []
-    for session in sorted((root / "sys/class/iscsi_session").glob("session*")):
-        if read_attribute(f"{session}/state") != "LOGGED_IN":
-            target = read_attribute(f"{session}/targetname")
-            messages.append(f"iSCSI {session.name} to {target} was not scanned, because it is not logged in")
-    return messages
-
-
 def _read_disk(root: Path, name: str) -> ScsiDevice | None:
     """Return a disk's facts, or None if it was removed. Raises OSError if it exists but its holders are unknown."""
     directory, instance = root / "sys/block" / name, _instance(root, name)
-    location = _location(root, directory / "device")
+    location = sysfs_location(root, directory / "device")
     address = location.rpartition("/")[2]
     if instance is None or not _ADDRESS.fullmatch(address):
         return None
@@ -109,7 +92,8 @@ def _names(directory: Path) -> list[str]:
     return [entry.name for entry in directory.iterdir()]
 
 
-def _location(root: Path, link: Path) -> str:
+def sysfs_location(root: Path, link: Path) -> str:
+    """Return the place below /sys to which a link leads."""
     return os.path.realpath(link).removeprefix(os.path.realpath(root / "sys"))
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from apply.host.run_command import ProgramOutput
+from apply.host.run_command import HostProgramRunner, ProgramOutput
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.udev import NoUdev
 from apply.multipathd.client import CommandFailed
@@ -36,6 +36,9 @@ class FakeDisk:
     failed: bool = False
     """Whether multipathd has noticed that the path is down."""
     vendor: str = "LAB"
+    refuses_capacity: bool = False
+    address: str = ""
+    holders: tuple[str, ...] = ()
 
 
 @dataclass
@@ -75,6 +78,8 @@ class FakeHost:
     locked: bool = False
     lock_count: int = 0
     withdrawn: bool = False
+    recent: bool | None = True
+    proxmox_nodes: tuple[str, ...] = ()
 
     def add_lun(self, wwid: str, size: int, *names: str, map_name: str = "") -> None:
         self.table |= {name: FakeDisk(name, wwid, size, wwid, size) for name in names}
@@ -98,6 +103,7 @@ class FakeHost:
             udev=NoUdev(),
             programs=self.lvm,
             inspect=unused,
+            storage_cfg=self.root / "etc/pve/storage.cfg",
         )
         context = TaskContext(
             task=Task(id="0a1b2c3d", operation=operation, nodes=("n1",), **fields),
@@ -107,6 +113,8 @@ class FakeHost:
             report=lambda step: None,
             configured=lambda: self.configured,
             retired=lambda: self.retired,
+            is_recent=lambda: self.recent,
+            proxmox_nodes=lambda: self.proxmox_nodes,
             nodes_without_size=lambda size: {node: "another size" for node, theirs in self.peer_sizes.items() if theirs != size},
         )
         return await OPERATIONS[operation](context)
@@ -133,7 +141,18 @@ class FakeHost:
     async def disks(self) -> Sequence[ScsiDevice]:
         holders = {name: (f"mpath-{wwid}",) for wwid, mpath in self.maps.items() for name in mpath.paths}
         return [
-            ScsiDevice(d.name, d.name, "", frozenset({d.wwid}), d.size, "running", holders.get(d.name, ()), d.vendor, "DISK", d.wwid)
+            ScsiDevice(
+                d.name,
+                d.address or d.name,
+                "",
+                frozenset({d.wwid}),
+                d.size,
+                "running",
+                holders.get(d.name, d.holders),
+                d.vendor,
+                "DISK",
+                d.wwid,
+            )
             for d in self.table.values()
         ]
 
@@ -149,13 +168,14 @@ class FakeHost:
         return [identity(self.table[device.name]) for device in devices]
 
     async def capacities(self, devices: Sequence[ScsiDevice]) -> Sequence[int | None]:
-        return [disk.array_size if disk.responds and disk.array_wwid else None for disk in (self.table[d.name] for d in devices)]
+        disks = (self.table[device.name] for device in devices)
+        return [disk.array_size if disk.responds and disk.array_wwid and not disk.refuses_capacity else None for disk in disks]
 
     async def rescan(self, devices: Sequence[ScsiDevice]) -> None:
         self.after.pop("before rescan", lambda: None)()
         for disk in (self.table[device.name] for device in devices):
             if disk.responds:
-                disk.wwid, disk.size = disk.array_wwid or disk.wwid, disk.array_size if disk.array_wwid else 0
+                disk.wwid, disk.size = disk.array_wwid or disk.wwid, disk.array_size if disk.array_wwid and not disk.refuses_capacity else 0
         self._changed(f"rescan {' '.join(device.name for device in devices)}")
 
     async def scan_hosts(self) -> Sequence[str]:
@@ -207,6 +227,8 @@ class FakeLvm:
     size: int
     rows: list[dict[str, str]] = field(default_factory=list)
     error: str = ""
+    metadata_areas: int = 1
+    loses_resize: bool = False
     resized: list[str] = field(default_factory=list)
 
     def add_volume(self, name: str, dm_uuid: str) -> None:
@@ -223,8 +245,11 @@ class FakeLvm:
 
     async def run(self, *argv: str, seconds: float) -> ProgramOutput:
         assert not self.host.locked, "LVM can hang, so it must not run under the lock"
+        if argv[0] == "cat":
+            return await HostProgramRunner().run(*argv, seconds=seconds)
         self.host.after.pop("pvs", lambda: None)()
         sizes = {"pv_size": self.size, "dev_size": self.host.maps[self.wwid].size, "pe_start": MIB, "vg_extent_size": EXTENT}
+        sizes |= {"pv_mda_count": self.metadata_areas, "pv_mda_size": EXTENT}
         rows = self.rows if "--all" in argv else [{name: str(value) for name, value in sizes.items()}]
         return ProgramOutput(0, json.dumps({"report": [{"pv": rows}]}), "")
 
@@ -232,6 +257,8 @@ class FakeLvm:
         assert argv[:2] == ("lvm", "pvresize") and not self.host.locked and not self.host.read_only
         if self.error:
             return ProgramOutput(5, "", self.error)
+        if self.loses_resize:
+            return ProgramOutput(0, "", "")
         self.resized.append(argv[2])
         self.size = (self.host.maps[self.wwid].size - MIB) // EXTENT * EXTENT
         return ProgramOutput(0, "", "")

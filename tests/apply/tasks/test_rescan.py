@@ -47,6 +47,7 @@ async def test_new_paths_and_sessions_that_were_not_scanned_are_noted(host):
     host.undiscovered, host.scan_messages = [exported("sdc", CONFIGURED)], ["iSCSI session2 was not scanned"]
     _, progress = await host.run(Operation.RESCAN)
     assert (progress.message, list(progress.notes)) == ("found no new LUN", ["found new paths of pool", "iSCSI session2 was not scanned"])
+    assert progress.code == "scan-incomplete"
 
 
 @pytest.mark.parametrize(("now", "note"), [("", "the array no longer presents"), ("3600f", "hides another disk")])
@@ -103,3 +104,24 @@ async def test_monitor_mode_shows_the_command_until_a_manual_scan_has_ended(host
         assert (state, list(progress.commands)) == (StepState.MANUAL, ["echo '- - -' | tee /sys/class/scsi_host/host*/scan"])
     state, progress = await host.run(Operation.RESCAN)
     assert (state, list(progress.found)) == (StepState.DONE, FOUND)
+
+
+@pytest.mark.parametrize(
+    ("before", "arriving", "state"),
+    [
+        ("1", {CONFIGURED: "2"}, "manual"),
+        ("1", {CONFIGURED: "2", NEW: "2"}, "manual"),
+        ("12", {NEW: "2"}, "manual"),
+        ("", {CONFIGURED: "12", NEW: "12"}, "manual"),
+        ("1", {CONFIGURED: "2", NEW: "12"}, "done"),
+        ("12", {NEW: "34"}, "done"),
+    ],
+    ids=["a path returns", "with a new LUN", "a blocked port returns", "all ports return", "a scan follows", "a new array"],
+)
+async def test_monitor_mode_does_not_take_returning_paths_for_a_scan(before, arriving, state):
+    host = FakeHost(configured={CONFIGURED: "pool"}, read_only=True)
+    for luns in ({CONFIGURED: before}, arriving, {}):
+        for wwid, ports in luns.items():
+            host.table |= {wwid + port: FakeDisk(wwid + port, wwid, MIB, wwid, MIB, address=f"{port}:0:0:1") for port in ports}
+        outcome = await host.run(Operation.RESCAN)
+    assert outcome.state == state

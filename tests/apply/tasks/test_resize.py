@@ -83,6 +83,25 @@ async def test_a_doubtful_path_prevents_the_resize_whenever_it_appears(host, fau
     assert host.changes == (GROWTH[:1] if moment == "before rescan" else [])
 
 
+@pytest.mark.parametrize("read_only", [False, True])
+@pytest.mark.parametrize("has_map", [False, True])
+async def test_no_path_is_rescanned_while_one_refuses_read_capacity(host, read_only, has_map):
+    host.table["sdb"].refuses_capacity, host.read_only = True, read_only
+    if not has_map:
+        del host.maps[WWID]
+    state, progress = await resize(host)
+    assert (state, host.changes, list(progress.commands)) == (StepState.WAITING, [], []) and "on sdb," in progress.message
+    host.set_array_size(WWID, OLD)
+    assert (await resize(host)).state is StepState.DONE
+
+
+async def test_a_refusing_device_outside_the_map_is_left_alone(host):
+    host.add_lun(WWID, OLD, "sdc")
+    host.table["sdc"].refuses_capacity = True
+    state, progress = await resize(host)
+    assert (state, host.changes) == (StepState.DONE, GROWTH) and "sdc" in progress.notes[0]
+
+
 async def test_a_rescan_without_effect_is_noticed(host):
     host.after["before rescan"] = lambda: vars(host.table["sdb"]).update(responds=False)
     host.after["rescan"] = lambda: vars(host.table["sdb"]).update(responds=True)
@@ -208,6 +227,100 @@ async def test_a_volume_that_cannot_grow_fails_the_task_but_keeps_the_grown_map(
     state, progress = await resize(host, "n1")
     assert (state, progress.code, progress.size_bytes, lvm.resized) == (StepState.FAILED, "pvresize-failed", NEW, [])
     assert message in progress.message
+
+
+SHARED = "lvm: vms\n\tvgname data\n\tshared 1\n"
+
+
+def install_proxmox(host, storage_cfg):
+    (host.root / "etc/pve").mkdir(parents=True, exist_ok=True)
+    if storage_cfg is not None:
+        (host.root / "etc/pve/storage.cfg").write_text(storage_cfg)
+
+
+@pytest.mark.parametrize(
+    "storage_cfg",
+    [SHARED, f"{SHARED}\tdisable\n\tnodes elsewhere\n", None, SHARED.replace("lvm:", "plugin:"), f"lvm: a\n\tvgname pve\n{SHARED}"],
+    ids=["shared", "not for this node", "unreadable", "unknown type", "no empty line"],
+)
+async def test_a_possibly_shared_storage_of_proxmox_is_left_to_the_admin(host, storage_cfg):
+    install_proxmox(host, storage_cfg)
+    host.peer_sizes = {"n2": OLD}
+    assert not (await resize(host, "n1")).progress.commands
+    host.peer_sizes = {"n2": NEW}
+    state, progress = await resize(host, "n1")
+    [command] = progress.commands
+    assert state is StepState.MANUAL and "cfs_lock_storage" in command and "on n1" in progress.hint
+    assert not host.journal.data.isdigit(), "an older agent would continue with pvresize"
+    install_proxmox(host, "")
+    assert (await resize(host, "n1")).state is StepState.MANUAL
+    host.lvm.size = NEW - EXTENT
+    assert ((await resize(host, "n1")).state, host.lvm.resized) == (StepState.DONE, [])
+
+
+async def test_a_local_storage_of_proxmox_is_grown(host):
+    install_proxmox(host, SHARED.replace("data", "data2") + "\nlvm: own\n\tvgname data\n\nplugin: other\n\tshared 1\n")
+    host.proxmox_nodes = ("n1", "n2")
+    assert ((await resize(host, "n1")).state, host.lvm.resized) == (StepState.DONE, ["/dev/mapper/pool"])
+
+
+async def test_a_host_without_proxmox_does_not_change_a_lun_that_proxmox_has(host):
+    host.proxmox_nodes = ("n2",)
+    state, progress = await resize(host, "n1")
+    assert (state, list(progress.commands), host.lvm.resized) == (StepState.FAILED, [], []) and "n2" in progress.hint
+
+
+@pytest.mark.parametrize(("recent", "state", "commands"), [(False, "manual", ["pvresize /dev/mapper/pool"]), (None, "waiting", [])])
+async def test_the_age_is_checked_immediately_before_pvresize(host, recent, state, commands):
+    await resize(host)
+    host.after["lock"] = lambda: setattr(host, "recent", recent)
+    outcome = await resize(host, "n1")
+    assert (outcome.state, list(outcome.progress.commands), host.lvm.resized) == (state, commands, [])
+
+
+async def test_after_ten_minutes_the_nodes_that_are_behind_are_named(host):
+    host.recent, host.peer_sizes = False, {"n2": NEW, "n3": OLD}
+    state, progress = await resize(host, "n1")
+    assert (state, list(progress.commands), host.changes) == (StepState.FAILED, [], GROWTH)
+    assert progress.message.endswith("behind: n3 (another size)") and f"`pathmesh lun resize {WWID} --pvresize`" in progress.hint
+
+
+async def test_a_task_that_was_left_to_the_admin_does_not_follow_the_next_growth(host):
+    host.recent = False
+    await resize(host, "n1")
+    host.set_array_size(WWID, 2 * NEW)
+    state, progress = await resize(host, "n1")
+    assert (state, list(progress.commands), host.changes) == (StepState.FAILED, [], GROWTH)
+
+
+async def test_a_pvresize_without_effect_is_a_failure(host):
+    host.lvm.loses_resize = True
+    state, progress = await resize(host, "n1")
+    assert state is StepState.FAILED and "still has 60 MiB" in progress.message
+
+
+async def test_a_second_metadata_area_is_not_free_space(host):
+    host.lvm.size, host.lvm.metadata_areas = NEW - 2 * EXTENT, 2
+    assert ((await resize(host, "n1")).state, host.lvm.resized) == (StepState.DONE, [])
+
+
+async def test_a_result_says_whether_anything_has_grown(host):
+    for node, grown in (("", True), ("", False), ("n1", True), ("n1", False)):
+        host.journal.data = b""
+        _, progress = await resize(host, node)
+        assert (progress.grown, bool(progress.hint)) == (grown, not grown)
+
+
+@pytest.mark.parametrize(
+    ("partition", "alias", "arguments"),
+    [("pool-part1", "pool", "-part /dev/mapper/pool"), ("pool1", "", f"'' /dev/disk/by-id/dm-uuid-mpath-{WWID}")],
+)
+async def test_the_hint_for_a_partition_keeps_its_name_and_takes_the_lock(host, partition, alias, arguments):
+    install_proxmox(host, SHARED)
+    host.configured[WWID] = alias
+    host.lvm.add_volume(f"/dev/mapper/{partition}", f"part1-mpath-{WWID}")
+    update, grow = (await resize(host, "n1")).progress.hint.split("`")[1::2]
+    assert update == f"kpartx -u -p {arguments}" and "cfs_lock_storage" in grow and grow.endswith(f"/dev/mapper/{partition} vms")
 
 
 class Killed(BaseException):

@@ -14,11 +14,11 @@ from agent.edits.tasks import create_task, new_task_id
 from agent.edits.writer import ConflictOpen
 from agent.membership.admins import require_admin
 from agent.node import Node
-from agent.tasks.plans import Plan, plan_rescan, plan_resize
+from agent.tasks.plans import Plan, plan_rescan, plan_resize, resizable_wwid
 from agent.tasks.report import resolve_task_id, task_report
 from agent.tasks.retirement import draft_retirement, plan_retirement
 from store.document import TASK_PREFIX, WWID_PREFIX
-from store.errors import UsageError
+from store.errors import PathmeshError, UsageError
 from store.limits import limit
 
 INSPECTION_SECONDS = 30.0
@@ -36,7 +36,7 @@ class RescanBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ResizeBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Grow the map of `lun` on all nodes. With `pvresize`, one node then grows the physical volume."""
+    """Grow the map of `lun` on all nodes. With `pvresize`, one node then grows the physical volume or reports the command."""
 
     lun: _LunName
     pvresize: bool = False
@@ -63,7 +63,15 @@ async def post_rescan(node: Node, request: Request) -> Response:
 async def post_resize(node: Node, request: Request) -> Response:
     body = await body_as(request, ResizeBody)
     await _prepare(node)
-    return await _create(node, request, plan_resize(node.view, new_task_id(), body.lun, pvresize=body.pvresize), body.reason)
+    wwid = resizable_wwid(node.view, body.lun)
+    try:
+        answers = await node.host.tasks.inspect_everywhere(wwid, INSPECTION_SECONDS)
+    except PathmeshError as error:
+        if error.code != "busy" or body.pvresize:
+            raise
+        answers = {}  # a script may resize many LUNs in parallel, and the plan then warns that the risks are unknown
+    await _prepare(node)
+    return await _create(node, request, plan_resize(node.view, new_task_id(), wwid, pvresize=body.pvresize, answers=answers), body.reason)
 
 
 async def post_retire(node: Node, request: Request) -> Response:

@@ -12,6 +12,7 @@ from agent.cli.commands.tasks.screens import Json, node_detail, progress_lines
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
 from agent.cli.output import clip_line
+from store.shell import shell_command
 
 POLL_SECONDS = 0.25
 GRACE_SECONDS = 10.0
@@ -117,5 +118,6 @@ def follow(
             task, answered = fetch(), clock()
         except (AgentUnreachable, ApiError) as error:
             if (isinstance(error, ApiError) and error.status < 500) or clock() - answered >= RECONNECT_SECONDS:
-                error.hint = f"The task was created. Run `pathmesh task show {task['id']}` on any node to see its state"
+                show = shell_command("pathmesh", "task", "show", task["id"])
+                error.hint = f"The task was created. Run `{show}` on any node to see its state"
                 raise

@@ -14,11 +14,12 @@ from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
 from agent.cli.writes import Duration, WriteOptions, is_interactive
 from store.errors import UsageError, amount
+from store.shell import shell_command
 
 _Callback = TypeVar("_Callback", bound=Callable[..., Any])
 
 REQUEST_TIMEOUT_SECONDS = 90.0
-"""The agent answers a request to retire a LUN only after all nodes have inspected the LUN."""
+"""The agent answers a request to resize or retire a LUN only after all nodes have inspected the LUN."""
 DEFAULT_WAIT_SECONDS = 600
 
 
@@ -65,14 +66,19 @@ def rescan(console: Console, nodes: tuple[str, ...], options: TaskOptions) -> No
 
 @click.command("resize", cls=Command)
 @click.argument("lun")
-@click.option("--pvresize", is_flag=True, help="Also grow the LVM physical volume, once every node has the new size.")
+@click.option("--pvresize", is_flag=True, help="Also grow the LVM physical volume. No node may change the group's volumes meanwhile.")
 @task_options
 @click.pass_obj
 def resize(console: Console, lun: str, pvresize: bool, options: TaskOptions) -> None:
     """Grow a LUN's map on all nodes.
 
     Grow the LUN on the array first. Each node waits until all paths are up, rescans them, and resizes the map if they all report the
-    same larger size. The LUN can stay in use. A map is never shrunk.
+    same larger size. The LUN can stay in use. A map is never shrunk. A resize can make LVM activate volumes, and --dry-run names the
+    groups at risk.
+
+    With --pvresize, one node runs pvresize if every node has the new size within ten minutes. A change to the group's volumes on another
+    node at that moment can destroy the group. For a shared storage of Proxmox VE, Pathmesh only prints a command that takes the storage's
+    lock. The exit status is 1 unless the physical volume has its full size.
 
     \b
     Example:
@@ -165,7 +171,7 @@ def _finish(console: Console, title: str, answer: Json, options: TaskOptions, *,
         console.warn(warning)
     task = answer["task"]
     if options.wait_seconds is None:
-        console.info(f"Created task {task['id']}. Run `pathmesh task show {task['id']}` to see its progress.")
+        console.info(f"Created task {task['id']}. Run `{shell_command('pathmesh', 'task', 'show', task['id'])}` to see its progress.")
     else:
         console.info(f"Created task {task['id']}.")
         task = _wait(console, task, options.wait_seconds)
@@ -199,6 +205,7 @@ def _wait(console: Console, task: Json, seconds: int) -> Json:
         finally:
             display.close()
     except KeyboardInterrupt:
-        commands = f"Run `pathmesh task show {task_id}` to see its progress, or `pathmesh task cancel {task_id}` to stop it."
+        show, cancel = (shell_command("pathmesh", "task", verb, task_id) for verb in ("show", "cancel"))
+        commands = f"Run `{show}` to see its progress, or `{cancel}` to stop it."
         click.echo(f"Stopped waiting. Task {task_id} continues on the nodes. {commands}", err=True)
         raise

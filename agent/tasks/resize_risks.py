@@ -1,0 +1,96 @@
+"""The decisions and warnings about LVM in the plan of a resize."""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from agent.loops.tasks.peer_sizes import proxmox_nodes
+from agent.tasks.report import UNKNOWN, task_report
+from agent.view.cluster_view import ClusterView
+from apply.cells.tasks import LunInspection, StepState
+from store.codes.resize import PVRESIZE_FAILED
+from store.errors import ConflictError, UsageError, abbreviate_list
+from store.shell import shell_command
+
+_MAX_NAMED = 8
+_MAY_STILL_RUN = frozenset({StepState.PENDING, StepState.RUNNING, StepState.WAITING, UNKNOWN})
+
+Inspected = Mapping[str, LunInspection]
+"""The inspection of each node that has a map of the LUN. It is empty for a node that has not answered."""
+
+
+def choose_pvresize_node(view: ClusterView, wwid: str, inspected: Inspected) -> str:
+    """Choose the node that runs `pvresize` or shows its command. Raises `UsageError` if only older agents could do that.
+
+    If Proxmox VE has the LUN, only its hosts can decide on the storage lock.
+    """
+    locking = [name for name, inspection in inspected.items() if inspection.needs_storage_lock]
+    candidates: Sequence[str] = locking or [name for name in proxmox_nodes(view, wwid) if name in inspected] or list(inspected)
+    upgraded = [name for name in candidates if name == view.own_name or view.node_facts(name).guarded_tasks is True]
+    if not upgraded:
+        raise UsageError(
+            f"pvresize would run on an older agent, which can damage a shared group: {abbreviate_list(candidates, _MAX_NAMED)}",
+            code=PVRESIZE_FAILED,
+            hint="Upgrade Pathmesh on one of these nodes. To grow only the maps, omit --pvresize",
+        )
+    reachable = set(view.fresh_nodes())
+    return min(upgraded, key=lambda name: (name not in reachable, view.node_facts(name).monitor_only, name != view.own_name, name))
+
+
+def check_no_other_pvresize(view: ClusterView, runner: str, group: str) -> None:
+    """Raise `ConflictError` if another node may run `pvresize` in the same group. An empty `group` is unknown.
+
+    Two tasks that wait for the same node would start at the same moment, and LVM serializes only the commands of one host.
+    """
+    for entry in view.config.tasks.values():
+        task = entry.task
+        if task is None or task.cancelled or task.pvresize_node in ("", runner):
+            continue
+        groups = view.config.inferred_groups.get(task.wwid, ())
+        if group and groups and group not in groups:
+            continue
+        if any(part["node"] == task.pvresize_node and part["state"] in _MAY_STILL_RUN for part in task_report(view, task.id)["nodes"]):
+            raise ConflictError(
+                f"task {task.id} may still run pvresize on {task.pvresize_node}, possibly in the same volume group",
+                code="task-open",
+                hint=f"Wait until it has ended, or cancel it with `{shell_command('pathmesh', 'task', 'cancel', task.id)}`",
+            )
+
+
+def pvresize_action(inspection: LunInspection) -> str:
+    """Return the last step of the chosen node."""
+    if inspection.needs_storage_lock:
+        return "Show the command that runs pvresize under the storage's lock, once every node has the new size."
+    return "Run pvresize if every node has the new size within ten minutes."
+
+
+def pvresize_warnings(inspected: Inspected, runner: str, *, shared: bool) -> Iterator[str]:
+    """Yield the warnings about `pvresize` on `runner`. `shared` means that several nodes have or expect the LUN."""
+    name = inspected[runner].volume_group
+    group = f"volume group {name}" if name else "the volume group"
+    if inspected[runner].needs_storage_lock:
+        yield f"Pathmesh does not run pvresize, because Proxmox VE may change {group} at any time. You must run a command on {runner}"
+    elif shared:
+        yield (
+            f"several nodes see {group}. No node may create, change or remove its volumes until the task has ended, "
+            "because a change during pvresize can destroy the group"
+        )
+
+
+def activation_warnings(inspected: Inspected) -> Iterator[str]:
+    """Yield a warning for each group that LVM may activate when a map grows, and one for the nodes where that is unknown."""
+    nodes_by_group: dict[str, list[str]] = {}
+    for name, inspection in inspected.items():
+        groups = inspection.autoactivated_groups
+        if groups is None:
+            groups = [volume.partition("/")[0] for volume in inspection.inactive_volumes]
+        for group in set(groups):
+            nodes_by_group.setdefault(group, []).append(name)
+    for group, nodes in sorted(nodes_by_group.items()):
+        yield (
+            f"the resize can make LVM activate the volumes of group {group} on {abbreviate_list(nodes, _MAX_NAMED)}, even those that "
+            f"another node uses. To prevent that, first run `{shell_command('vgchange', '--setautoactivation', 'n', group)}` on one "
+            "node, while no node changes the group"
+        )
+    unknown = [name for name, inspection in inspected.items() if not inspection.lvm_known]
+    has_no_group = len(unknown) < len(inspected) and not any(inspection.volume_group for inspection in inspected.values())
+    if unknown and not has_no_group:
+        yield f"it is unknown whether the resize makes LVM activate volumes on {abbreviate_list(unknown, _MAX_NAMED)}"

@@ -1,0 +1,63 @@
+"""The node that a plan chooses for pvresize, and the plan's warnings about LVM."""
+
+from dataclasses import replace
+
+import pytest
+
+from agent.edits.tasks import create_task
+from agent.tasks.plans import plan_resize
+from apply.cells.tasks import TASK_PROGRESS
+from store.errors import PathmeshError
+from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
+from tests.agent.tasks import test_plans
+from tests.agent.tasks.test_plans import ID, A, B, free, map_of
+
+pytestmark = pytest.mark.anyio
+
+site = test_plans.site
+UPGRADED = Cell(NODE_FACTS, "node", "healthy", (), {"guarded_tasks": True})
+GROUP = free(volume_group="vms")
+
+
+def plan(site, second=GROUP, pvresize=True):
+    return plan_resize(site.view, ID, "pool", pvresize=pvresize, answers={"n1": GROUP, "n2": second})
+
+
+async def test_an_older_agent_is_never_chosen(site):
+    await site.report("n2", map_of(A))
+    with pytest.raises(PathmeshError, match=r"older agent.*: n2"):
+        plan(site)
+    await site.report("n1", map_of(A), Cell(NODE_FACTS, "node", "healthy", (), {"mode": "monitor"}))
+    assert plan(site).task.pvresize_node == "n1"
+    await site.report("n2", map_of(A), Cell(PROXMOX_STORAGES, "storages", "healthy", (), {}))
+    with pytest.raises(PathmeshError, match=r"older agent.*: n2"):
+        plan(site)
+
+
+async def test_the_plan_says_who_must_not_change_a_shared_group(site):
+    await site.report("n1", map_of(A))
+    await site.report("n2", map_of(A), UPGRADED)
+    [warning] = plan(site).warnings
+    assert warning.startswith("several nodes see volume group vms")
+    locked = plan(site, free(volume_group="vms", needs_storage_lock=True))
+    assert locked.task.pvresize_node == "n2" and "lock" in locked.actions["n2"][-1] and "does not run pvresize" in locked.warnings[0]
+
+
+async def test_two_nodes_never_run_pvresize_at_the_same_time(site):
+    await site.report("n1", map_of(A))
+    other = replace(plan(site).task, id="0000000b", wwid=B, pvresize_node="n2")
+    await create_task(site.view, site.writer, other, reason="", dry_run=False)
+    with pytest.raises(PathmeshError, match="task 0000000b may still run pvresize on n2"):
+        plan(site)
+    await site.report("n2", Cell(TASK_PROGRESS, other.id, "done", (), {}))
+    assert plan(site).task.pvresize_node == "n1"
+
+
+async def test_groups_that_may_be_activated_are_named_with_the_cure(site):
+    for node in ("n1", "n2"):
+        await site.report(node, map_of(A))
+    for groups in (["vms"], None):
+        [warning] = plan(site, free(inactive_volumes=["vms/a"], autoactivated_groups=groups), pvresize=False).warnings
+        assert "group vms on n2," in warning and "`vgchange --setautoactivation n vms`" in warning
+    assert plan(site, free(inactive_volumes=["vms/a"], autoactivated_groups=[]), pvresize=False).warnings == []
+    assert "unknown" in plan(site, "it did not answer", pvresize=False).warnings[0]

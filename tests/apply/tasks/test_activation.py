@@ -1,0 +1,120 @@
+"""The volumes that LVM may activate, and those that it has activated during a task."""
+
+import json
+from dataclasses import dataclass, field
+
+import pytest
+
+from apply.host.run_command import ProgramOutput
+from apply.tasks import activation
+from apply.tasks.task import Operation
+from tests.apply.host.scsi.fake_sysfs import FakeSysfs
+from tests.apply.tasks.fake_host import MIB, FakeDisk, FakeHost
+
+pytestmark = pytest.mark.anyio
+
+WWID = "3600a"
+VOLUME = {"vg_name": "vms", "lv_name": "a", "vg_autoactivation": "enabled", "lv_autoactivation": "enabled"}
+VOLUME |= {"vg_tags": "", "lv_tags": "", "lv_skip_activation": ""}
+LIST = "activation/auto_activation_volume_list"
+
+
+@dataclass
+class Programs:
+    """LVM and systemd. A unit is running until all its `steps` were made, one at each query."""
+
+    volume: dict = field(default_factory=dict)
+    settings: dict = field(default_factory=dict)
+    steps: list = field(default_factory=list)
+
+    def has(self, name):
+        return True
+
+    async def run(self, *argv, seconds):
+        if argv[0] == "systemctl":
+            self.steps.pop(0)()
+            return ProgramOutput(0, f"lvm-activate-vms.service loaded {'active running' if self.steps else 'failed failed'} vgchange\n", "")
+        if argv[1] == "lvmconfig":
+            return ProgramOutput(0 if argv[2] in self.settings else 5, f"name={self.settings.get(argv[2])}\n", "")
+        return ProgramOutput(0, "LVM version: 2.03.16" if argv[1] == "version" else json.dumps({"report": [{"lv": [self.volume]}]}), "")
+
+
+@pytest.fixture
+def stack(tmp_path):
+    """A function that activates a volume. dm-0 is the LUN's map, and dm-1 that of another LUN."""
+    sysfs, numbers = FakeSysfs(tmp_path), iter(range(100))
+
+    def add(name, below, uuid="LVM-" + "a" * 64):
+        number = next(numbers)
+        sysfs.write(sysfs.write(f"block/dm-{number}", dev=f"253:{number}") / "dm", name=name, uuid=uuid)
+        sysfs.write(f"block/{below}/holders/dm-{number}")
+
+    sysfs.write("block/sdc", dev="8:32")
+    add("pool", "sda", f"mpath-{WWID}")
+    add("other", "sdx", "mpath-3600b")
+    return add
+
+
+@pytest.fixture
+def host(tmp_path):
+    host = FakeHost(root=tmp_path, lvm=Programs())
+    host.add_lun(WWID, MIB, "sda", map_name="pool")
+    host.set_array_size(WWID, 2 * MIB)
+    return host
+
+
+async def test_a_resize_waits_for_systemd_and_names_only_its_own_activations(host, stack, monkeypatch):
+    monkeypatch.setattr(activation, "POLL_SECONDS", 0)
+    (host.root / "run/systemd/system").mkdir(parents=True)
+    stack("vms-earlier", "dm-0")
+    host.lvm.steps = [lambda: stack("unrelated-disk", "dm-1"), lambda: stack("vms-vm--101", "dm-0")]
+    host.peer_sizes = {"n2": MIB}
+    state, progress = await host.run(Operation.RESIZE, wwid=WWID, pvresize_node="n1")
+    [note] = progress.notes
+    assert state == "waiting" and ": vms/vm-101. " in note and "`vgchange --setautoactivation n vms`" in note
+    stack("vms-later", "dm-0")
+    assert (await host.run(Operation.RESIZE, wwid=WWID, pvresize_node="n1")).progress.notes == [note]
+
+
+async def test_an_interrupted_resize_names_volumes_on_another_lun_of_the_group(host, stack):
+    def activate_and_die():
+        stack("vms-a", "dm-1")
+        (host.root / "run/lvm/vgs_online/vms").mkdir(parents=True)
+        raise InterruptedError
+
+    host.after["resize"] = activate_and_die
+    with pytest.raises(InterruptedError):
+        await host.run(Operation.RESIZE, wwid=WWID)
+    assert "vms/a" in (await host.run(Operation.RESIZE, wwid=WWID)).progress.notes[0]
+
+
+async def test_a_busy_udev_is_reported(host, monkeypatch):
+    monkeypatch.setattr(activation, "ACTIVATION_SECONDS", 0)
+    (host.root / "run/udev/queue").mkdir(parents=True)
+    assert "may still be activating" in (await host.run(Operation.RESIZE, wwid=WWID)).progress.notes[0]
+
+
+async def test_a_rescan_names_a_volume_on_a_new_path(host, stack):
+    host.undiscovered = [FakeDisk("sdc", "3600c", MIB, "3600c", MIB, holders=("LVM-a",))]
+    host.after["scan"] = lambda: stack("moved-data", "sdc")
+    assert ": moved/data. " in (await host.run(Operation.RESCAN)).progress.notes[0]
+
+
+@pytest.mark.parametrize(
+    ("volume", "settings", "groups"),
+    [
+        ({}, {}, ["vms"]),
+        ({}, {LIST: '["root","vms"]'}, ["vms"]),
+        ({"vg_tags": "x,y"}, {LIST: '["@y"]'}, ["vms"]),
+        ({}, {LIST: '["root"]'}, []),
+        ({}, {"global/event_activation": "0"}, []),
+        ({"vg_autoactivation": ""}, {}, []),
+        ({"lv_autoactivation": ""}, {}, []),
+        ({"lv_skip_activation": "skip activation"}, {}, []),
+    ],
+)
+async def test_a_group_is_at_risk_until_lvm_has_activated_it_once(tmp_path, stack, volume, settings, groups):
+    programs = Programs(VOLUME | volume, settings)
+    assert await activation.groups_at_risk(programs, tmp_path, WWID, ["vms/a"]) == groups
+    (tmp_path / "run/lvm/vgs_online/vms").mkdir(parents=True)
+    assert await activation.groups_at_risk(programs, tmp_path, WWID, ["vms/a"]) == []
