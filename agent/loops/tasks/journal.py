@@ -32,6 +32,8 @@ class TaskRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     - `started`: an operation has been called, so the host may have been changed.
     - `data`: the operation's own record.
     - `finished`: the other nodes that have reported a final state.
+    - `seen`: the host's clocks when this node created or first saw the task.
+    - `age_when_seen`: an upper bound of the task's age in seconds at that moment, if one is known. It is 0 only on the author.
     """
 
     operation: str = ""
@@ -42,6 +44,8 @@ class TaskRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     progress: TaskProgress = TaskProgress()
     data: bytes = b""
     finished: tuple[str, ...] = ()
+    seen: ClockReading | None = None
+    age_when_seen: int | None = None
 
 
 _UNREADABLE = TaskRecord(
@@ -61,7 +65,7 @@ class TaskStore:
         self.removed: tuple[str, ...] = ()
         """The IDs of the tasks that disappeared last. An eviction can bring a task back by revoking its deletion, but it must not run."""
         self._records = records
-        self._clocks = clocks
+        self.read_clocks = clocks
         self._clock: PersistentClock | None = None
         self._lock = asyncio.Lock()
 
@@ -78,7 +82,7 @@ class TaskStore:
             tasks = {task_id: decode_record(data, TaskRecord) or _UNREADABLE for task_id, data in stored.items()}
             # Without the clock, the times of creation mean nothing.
             self.tasks = tasks if last else {task_id: msgspec.structs.replace(record, created_at=None) for task_id, record in tasks.items()}
-            self._clock = PersistentClock(self._clocks, last)
+            self._clock = PersistentClock(self.read_clocks, last)
 
     def now(self) -> float:
         """Return the seconds on the persistent clock."""

@@ -22,12 +22,13 @@ from agent.loops.tasks.journal import OperationJournal, TaskRecord, TaskStore
 from agent.loops.tasks.passes import Exclusive, run_pass, skipped
 from agent.loops.tasks.peer_sizes import nodes_without_size
 from agent.loops.tasks.peers import PeerReports
+from agent.loops.tasks.recency import answered_age, is_recent
 from agent.loops.tasks.report import TaskReport, open_retirements
 from agent.tasks.cleanup import TaskCleanup
 from agent.tasks.rules import AGE_STEP_SECONDS, Verdict, known_age
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
-from apply.cells.tasks import LunInspection, StepState, TaskProgress
+from apply.cells.tasks import TASK_PROGRESS, LunInspection, StepState, TaskProgress
 from apply.tasks.context import Outcome, TaskContext, TaskHost
 from apply.tasks.entry import TaskEntry, task_id_of
 from apply.tasks.task import RECENT_SECONDS, Operation, Task
@@ -121,7 +122,7 @@ class TaskLoop:
         """
         self._created[task_id] = asyncio.get_running_loop().time()
         await self._store.load()
-        await self._store.update(task_id, created_at=self._store.now())
+        await self._store.update(task_id, created_at=self._store.now(), seen=self._store.read_clocks(), age_when_seen=0)
         self._wake.set()
 
     async def inspect_everywhere(self, wwid: str, seconds: float) -> Mapping[str, LunInspection | str]:
@@ -230,6 +231,10 @@ class TaskLoop:
             fields["created_at"] = store.now() - (age or 0.0)
         if entry.task is not None and not record.operation:
             fields |= {"operation": entry.task.operation.value, "wwid": entry.task.wwid}
+        if record.seen is None:
+            fields["seen"] = store.read_clocks()
+        elif self._is_recent(entry.id) is None and (author := self._view.cell(entry.author, TASK_PROGRESS, entry.id)) is not None:
+            fields["age_when_seen"] = answered_age(record, author.read(TaskProgress))
         await store.update(entry.id, retired="", **fields)
 
     async def _seconds_until_due(self, entry: TaskEntry) -> float:
@@ -292,8 +297,9 @@ class TaskLoop:
         return await self._perform(context)
 
     def _is_recent(self, task_id: str) -> bool | None:
-        created = self._created.get(task_id)
-        return None if created is None else asyncio.get_running_loop().time() - created < RECENT_SECONDS
+        if (self._store.age(task_id) or 0.0) >= RECENT_SECONDS:  # a peer's report can reveal that this host's clocks stood still
+            return False
+        return is_recent(self._store.tasks[task_id], self._store.read_clocks())
 
     def _show_step(self, task_id: str, step: str) -> None:
         """Publish a step of the first pass. A waiting task keeps its state, which would otherwise alternate with every retry."""

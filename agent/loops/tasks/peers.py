@@ -8,7 +8,6 @@ from apply.cells.tasks import TASK_PROGRESS, StepState, TaskProgress
 from store.health.cells import CellView
 
 _STATES = {state.value: state for state in StepState}
-_EXISTING_MAP = frozenset({"healthy", "degraded", "failed", "unexpected"})
 
 
 class PeerProgress(NamedTuple):
@@ -17,6 +16,7 @@ class PeerProgress(NamedTuple):
     state: StepState
     age_seconds: int | None
     lists_this_node: bool
+    age_request: int
 
 
 class PeerReports:
@@ -41,4 +41,6 @@ class PeerReports:
 
     def _decode(self, cell: CellView) -> PeerProgress:
         progress = cell.read(TaskProgress)
-        return PeerProgress(_STATES.get(cell.state, StepState.PENDING), progress.age_seconds, self._view.own_name in progress.finished)
+        return PeerProgress(
+            _STATES.get(cell.state, StepState.PENDING), progress.age_seconds, self._view.own_name in progress.finished, progress.age_request
+        )

@@ -9,6 +9,7 @@ import msgspec
 from agent.loops.shared_state import HostState, TaskEffects
 from agent.loops.tasks.journal import TaskRecord, TaskStore
 from agent.loops.tasks.peers import PeerReports
+from agent.loops.tasks.recency import with_age_exchange
 from agent.tasks.rules import reported_age, withdrawal
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
@@ -87,6 +88,10 @@ class TaskReport:
 
     def _progress(self, task_id: str) -> tuple[str, Detail]:
         record, (state, progress) = self._store.tasks[task_id], self.outcome(task_id)
+        task = self._view.config.tasks[task_id].task
+        if task is not None and task.pvresize_node:
+            requests = (report.age_request for report in self._peers.of_task(task_id).values())
+            progress = with_age_exchange(progress, record, self._store.read_clocks(), requests)
         return state.value, msgspec.structs.replace(progress, age_seconds=reported_age(self._store.age(task_id)), finished=record.finished)
 
     def _cell(self, key: tuple[str, str], state: str, detail: Detail) -> Cell:

@@ -15,6 +15,7 @@ from agent.loops.tasks.journal import TaskStore
 from agent.loops.tasks.loop import TaskLoop
 from agent.loops.tasks.peer_sizes import nodes_without_size
 from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
+from agent.view.expiry.timers import ClockReading, read_clocks
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.tasks import INSPECTIONS_CELL, TASK_PROGRESS, InspectionRequest, Inspections, LunInspection, StepState, TaskProgress
 from apply.multipathd.client import DaemonStopped
@@ -61,6 +62,7 @@ class Agent:
         self.inspected: list[str] = []
         self.cells = [FACTS]
         self.caught_up = True
+        self.clocks: Callable[[], ClockReading] = read_clocks
         self._jobs: list[asyncio.Task[None]] = []
 
     async def start(self, *, restored: bool = False) -> None:
@@ -73,7 +75,14 @@ class Agent:
             "open_host": lambda: SimpleNamespace(inspect=self.inspect),
             "finish_poll": lambda: asyncio.sleep(0),
         }
-        self.tasks = TaskLoop(self.state, view=self.node.view, engine=engine, store=TaskStore(self.disk), perform=self._perform, **parts)
+        self.tasks = TaskLoop(
+            self.state,
+            view=self.node.view,
+            engine=engine,
+            store=TaskStore(self.disk, lambda: self.clocks()),
+            perform=self._perform,
+            **parts,
+        )
         await self.tasks.load()
         self._jobs = [asyncio.create_task(self.tasks.run()), asyncio.create_task(self._relay())]
 
@@ -104,8 +113,8 @@ class Agent:
         self.inspected.append(wwid)
         return LunInspection(complete=True, map_name=f"{self.node.name}:{wwid}")
 
-    async def create(self, operation: Operation = Operation.RESIZE, wwid: str = A, *, author_knows_age: bool = True) -> str:
-        task = Task(id=new_task_id(), operation=operation, nodes=tuple(sorted(self.node.view.config.members)), wwid=wwid)
+    async def create(self, operation: Operation = Operation.RESIZE, wwid: str = A, *, author_knows_age: bool = True, **fields: Any) -> str:
+        task = Task(id=new_task_id(), operation=operation, nodes=tuple(sorted(self.node.view.config.members)), wwid=wwid, **fields)
         if author_knows_age:
             await self.tasks.created(task.id)
         await create_task(self.node.view, self.node.writer, task)
