@@ -42,23 +42,29 @@ class RemovalGate:
             return Finding(FROZEN, message)
         return None
 
-    async def may_remove(self, config: ConfigView, *, explicit: bool = False) -> bool:
-        """Return whether this node knows enough to remove something from its host.
+    def is_caught_up(self, config: ConfigView) -> bool:
+        """Return whether this node has all edits that its peers can supply.
 
         All of these conditions must hold:
 
         - The node is an active member.
         - Since it started, it has caught up with a peer, or it is alone in the cluster. A restored database may omit members, so
           the members that the node remembers count too.
-        - It has every edit that it had at its last apply.
         - Its state is not the suspect side of a divergence.
 
-        If no remaining node can supply the missing edits, an admin must waive them by requesting an apply (`explicit`).
+        This is enough for a task, which names its LUN. An apply removes whatever the configuration lacks, and needs `may_remove`.
         """
         engine = self._engine
         remembered = engine.identity.bootstrap if engine.identity.restored else ()
         alone = len(config.members) <= 1 and all(member.name == engine.identity.name for member in remembered)
-        if engine.member is None or not engine.member.active or engine.in_doubt or not (alone or engine.caught_up):
+        return engine.member is not None and engine.member.active and not engine.in_doubt and (alone or engine.caught_up)
+
+    async def may_remove(self, config: ConfigView, *, explicit: bool = False) -> bool:
+        """Return whether this node may remove something from its host: it has caught up, and has every edit of its last apply.
+
+        If no remaining node can supply the missing edits, an admin must waive them by requesting an apply (`explicit`).
+        """
+        if not self.is_caught_up(config):
             return False
         if explicit:
             await self._applied_clock.accept_loss(config.clock)

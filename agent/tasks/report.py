@@ -1,18 +1,22 @@
 """The state of a task, derived from its entry and the nodes' progress cells. The API, the events and the dump all show this report."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 from enum import StrEnum
 from typing import Any, NamedTuple
 
+import msgspec
+
+from agent.tasks.history import DONE_BEFORE_RESTORE, reports_lun_added
 from agent.tasks.rules import is_expired, known_age
-from agent.tasks.summary import RETIRED_EVERYWHERE, Summary, found_again, summarize
+from agent.tasks.summary import RETIRED_EVERYWHERE, Summary, found_again, repeat_command, summarize
 from agent.view.cluster_view import ClusterView
 from agent.view.time_format import format_timestamp
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, StepState, TaskProgress
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
 from store.codes.table import hint_for
-from store.codes.tasks import TASK_AGE_UNKNOWN, TASK_LUN_ADDED
+from store.codes.tasks import TASK_AGE_UNKNOWN, TASK_DONE_BEFORE_RESTORE
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.health.matrix import Freshness
 from store.limits import limit
@@ -69,7 +73,7 @@ def task_report(view: ClusterView, task_id: str) -> dict[str, Any]:
         state, progress = (None, TaskProgress()) if cell is None else (cell.state, cell.read(TaskProgress))
         reports[name] = NodeReport(freshness is Freshness.FRESH, state, progress, has_left=freshness is Freshness.LEFT)
     entry = view.config.tasks[task_id]
-    report = build_report(entry, reports, view.config.model.enabled_wwids)
+    report = build_report(entry, _with_remembered_results(reports, view.own_name), view.config.model.enabled_wwids)
     if (
         entry.task is not None
         and report["message"] == RETIRED_EVERYWHERE
@@ -77,6 +81,16 @@ def task_report(view: ClusterView, task_id: str) -> dict[str, Any]:
     ):
         report |= found_again(entry.task, nodes)._asdict()
     return report
+
+
+def _with_remembered_results(reports: Mapping[str, NodeReport], own_name: str) -> Mapping[str, NodeReport]:
+    """Keep the nodes `done` that this node has seen succeed. A restored node reports another state until it has learned that."""
+    merged = dict(reports)
+    for name in reports[own_name].progress.done if own_name in reports else ():
+        if name in reports and reports[name].state != StepState.DONE:
+            progress = msgspec.structs.replace(DONE_BEFORE_RESTORE, lun_added_again=reports_lun_added(reports[name].progress))
+            merged[name] = reports[name]._replace(state=StepState.DONE, progress=progress)
+    return merged
 
 
 def _found_by_later_scans(view: ClusterView, retirement: TaskEntry, wwid: str) -> list[str]:
@@ -89,12 +103,18 @@ def _found_by_later_scans(view: ClusterView, retirement: TaskEntry, wwid: str) -
 
 def build_report(entry: TaskEntry, reports: Mapping[str, NodeReport], configured: Collection[str] = ()) -> dict[str, Any]:
     """Return a task's report. `reports` has an item for every current node, and `configured` has the WWIDs of the enabled LUNs."""
+    if entry.task is not None and entry.task.operation.retires and any(reports_lun_added(report.progress) for report in reports.values()):
+        entry = replace(entry, lun_added_again=True)
     task, reports = entry.task, _without_passing_age_notices(reports)
     nodes = [] if task is None else [_node_json(task, name, reports.get(name)) for name in task.nodes]
     state = _task_state(entry, nodes, reports.values())
     summary = Summary(f"The task is invalid: {entry.error}.") if task is None else summarize(entry, task, state, nodes, reports.keys())
-    done = {node["node"]: reports[node["node"]].progress for node in nodes if node["state"] == StepState.DONE}
-    luns = _found_luns(done, configured)
+    if task is not None and summary.message == RETIRED_EVERYWHERE and _only_restored_nodes_report(reports.values()):
+        message = "The LUN was retired, but all reachable nodes were restored since then, so it may have been added again."
+        summary = Summary(message, f"Do not unmap the LUN because of this task. To check, run `{repeat_command(task)}` again")
+    # A restored node has lost the result of its scan, which must not count as 0 paths.
+    scanned = [node["node"] for node in nodes if node["state"] == StepState.DONE and node["code"] != TASK_DONE_BEFORE_RESTORE]
+    luns = _found_luns({name: reports[name].progress for name in scanned}, configured)
     if any(not lun["retired"] for lun in luns) and not summary.hint:
         summary = summary._replace(hint="Run `pathmesh lun add WWID --alias NAME` to add a LUN")
     elif luns and not summary.hint:
@@ -115,6 +135,10 @@ def build_report(entry: TaskEntry, reports: Mapping[str, NodeReport], configured
     }
 
 
+def _only_restored_nodes_report(reports: Iterable[NodeReport]) -> bool:
+    return {report.progress.code for report in reports if report.reachable} == {TASK_DONE_BEFORE_RESTORE}
+
+
 def _without_passing_age_notices(reports: Mapping[str, NodeReport]) -> Mapping[str, NodeReport]:
     """Drop the notices that the task's age is unknown if a reachable node reports the age.
 
@@ -130,6 +154,8 @@ def _without_passing_age_notices(reports: Mapping[str, NodeReport]) -> Mapping[s
 
 def _node_json(task: Task, name: str, report: NodeReport | None) -> dict[str, Any]:
     state, progress = _effective_progress(report)
+    if task.cancelled and report is not None and state == UNKNOWN and not (report.reachable or report.has_left):
+        progress = TaskProgress(message="the node is unreachable, and may not have received the cancellation")
     max_lines, max_chars = limit("task_report_lines"), limit("task_report_chars")
     return {
         "node": name,
@@ -174,7 +200,7 @@ def _task_state(entry: TaskEntry, nodes: Sequence[Mapping[str, Any]], reports: I
         return TaskState.DONE
     if entry.in_conflict:
         return TaskState.CONFLICT
-    if entry.task.cancelled or entry.lun_added_again or any(node["code"] == TASK_LUN_ADDED for node in nodes):
+    if entry.task.cancelled or entry.lun_added_again:
         return TaskState.CANCELLED
     if StepState.RUNNING in states or any(node["state"] == StepState.PENDING and not node["code"] for node in nodes):
         return TaskState.RUNNING

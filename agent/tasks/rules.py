@@ -6,7 +6,7 @@ be resolved, and a cancellation can be revoked.
 """
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from typing import NamedTuple
 
@@ -22,6 +22,8 @@ AGE_STEP_SECONDS = 3600
 """The resolution of reported ages. A report changes only once per step."""
 MAX_AGE_SECONDS = 7 * DAY_SECONDS - 6 * AGE_STEP_SECONDS
 """The known age at which a task expires. It is less than a week, because each node that relays an age can lose up to one step."""
+RECONNECT_SECONDS = 5.0
+"""How long a node still counts as cut off after a peer has returned. A heartbeat can arrive before the news of missing edits."""
 _MAX_REPORTED_SECONDS = 365 * DAY_SECONDS
 
 
@@ -48,8 +50,8 @@ class NodeStanding:
     node: str
     level: int
     """The cluster's feature level."""
-    may_remove: bool
-    """The result of `RemovalGate.may_remove`: whether the node has caught up."""
+    caught_up: bool
+    """The result of `RemovalGate.is_caught_up`. It does not depend on an apply, which may be waiting for the task."""
     age_seconds: float | None
     """The result of `known_age`."""
     hold: Finding | None = None
@@ -58,16 +60,48 @@ class NodeStanding:
     """Whether the node had or received the task before it had caught up after a restore."""
     finished_according_to: Collection[str] = ()
     """The peers whose reports list this node as finished."""
+    cut_off_from: Collection[str] = ()
+    """All other members if this node is cut off (see `PeerContact`), and otherwise empty."""
+    lun_added_again: bool = False
+    """Whether this node remembers that the LUN was added again, which the entry may no longer show."""
+
+
+class PeerContact:
+    """The tracker of whether a node is cut off: from the loss of its last peer until a peer has been back for `RECONNECT_SECONDS`."""
+
+    def __init__(self) -> None:
+        self.has_had_contact = False
+        """Whether a peer's health has arrived since the start."""
+        self._connected_from: float | None = None
+
+    def update(self, has_fresh_peer: bool, now: float) -> None:
+        """Record the present state. Call this whenever the freshness of a peer changes."""
+        if not has_fresh_peer:
+            self._connected_from = None
+        elif self._connected_from is None:
+            # The first contact needs no delay, because a node that has just started is not caught up until it has compared its edits.
+            self._connected_from = now + RECONNECT_SECONDS if self.has_had_contact else now
+            self.has_had_contact = True
+
+    def is_cut_off(self, now: float) -> bool:
+        """Return whether the node may have missed a cancellation."""
+        return self._connected_from is None or now < self._connected_from
 
 
 def eligibility(entry: TaskEntry | None, standing: NodeStanding) -> Eligibility:
     """Decide whether a node whose journal has no final result may work on a task. `entry` is None if the task no longer exists."""
+    if entry is not None and standing.lun_added_again:
+        entry = replace(entry, lun_added_again=True)
     if (final := withdrawal(entry, standing.level) or _exclusion(entry, standing)) is not None:
         return final
     if standing.hold is not None:
         return Eligibility(Verdict.NOT_YET, standing.hold.code, standing.hold.message)
-    if not standing.may_remove:
+    if not standing.caught_up:
         return Eligibility(Verdict.NOT_YET, codes.TASK_CATCHING_UP, "this node has not caught up with the other nodes yet")
+    assert entry is not None and entry.task is not None
+    if entry.task.operation.retires and set(standing.cut_off_from).difference(entry.task.ignored_nodes):
+        message = "this node has lost contact with all other nodes, so it cannot know whether the task was cancelled"
+        return Eligibility(Verdict.NOT_YET, codes.TASK_CUT_OFF, message)
     if standing.age_seconds is None:
         return Eligibility(Verdict.NOT_YET, codes.TASK_AGE_UNKNOWN, "the task's age is unknown, because no reachable node reports it")
     return Eligibility(Verdict.RUN)

@@ -40,6 +40,7 @@ PROGRESS = TaskProgress(
     age_seconds=7200,
     finished=["n2"],
 )
+HISTORY = TaskProgress(age_request=7, answered_requests=[9], age_answer=2, finished=["n2"], done=["n2"], lun_added_again=True, grown=True)
 _INSPECTION = LunInspection(
     complete=True,
     unknown=["lvs did not respond"],
@@ -66,4 +67,5 @@ def task_files() -> Iterator[tuple[str, bytes]]:
     changes = {key: value for task in active for key, value in creation_changes(task).items()}
     yield "entries.json", json.dumps({**changes, **cancellation_changes(entry)}).encode()
     yield "progress.cell", msgspec.msgpack.encode(Cell(TASK_PROGRESS, last.id, StepState.MANUAL.value, (), PROGRESS.to_plain()))
+    yield "history.cell", msgspec.msgpack.encode(Cell(TASK_PROGRESS, last.id, StepState.DONE.value, (), HISTORY.to_plain()))
     yield "inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), INSPECTIONS.to_plain()))

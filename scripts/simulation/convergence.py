@@ -131,7 +131,7 @@ def find_divergence(world: World) -> str | None:
             continue  # it may know of edits that only a destroyed member has, and then correctly removes nothing from its host
         if not engine.caught_up:
             return f"{machine.label} is not caught up"
-        if machine.host != desired_host_config(machine):
+        if not machine.monitor_only and machine.host != desired_host_config(machine):
             return f"{machine.label} has not applied the configuration"
     now = world.now
     pairs = [(a, b) for a in (members if len(members) <= SMALL_CLUSTER_NODES else members[:8]) for b in members if a is not b]

@@ -23,6 +23,8 @@ from scripts.simulation.world.world import SMALL_CLUSTER_NODES, Action, World
 from store.replica.auth.members import Role
 from store.replica.feature_level import FIRST_LEVEL, LEVEL_KEY, TASKS_LEVEL, level_value
 
+MONITOR_SHARE = 0.2
+"""The share of the nodes that are in monitor mode in a run with tasks."""
 HUGE_CLUSTER_NODES = 256
 """Above this number of nodes, a simulated second takes several real seconds, so actions are scheduled closer together."""
 
@@ -118,13 +120,16 @@ def simulate(plan: RunPlan) -> RunResult:
         for machine in list(world.machines.values())[: 0 if plan.tasks else mix.old_nodes]:
             machine.max_level = random.randrange(FIRST_LEVEL, PROTOCOL_LEVEL)
         check = Checker(world)
-        if plan.tasks:
-            mix = _with_tasks(mix, check, Random(f"{plan.seed}/tasks"))
+        loops = TaskLoops(check, Random(f"{plan.seed}/tasks")) if plan.tasks else None
+        if loops is not None:
+            mix = _with_tasks(mix, loops, Random(f"{plan.seed}/modes"))
         gc.collect()
         gc.disable()  # a run creates almost no cyclic garbage, and scanning for it takes a fifth of the time
         try:
             _run_fault_phase(world, plan, mix, random)
             outcome.convergence_ms = converge(check)
+            if loops is not None:
+                loops.finish()
             if plan.thorough:
                 world.run(STEADY_MS + 5_000)
                 check.check_final()
@@ -146,9 +151,11 @@ def simulate(plan: RunPlan) -> RunResult:
     return outcome
 
 
-def _with_tasks(mix: SwarmConfig, check: Checker, random: Random) -> SwarmConfig:
-    """Start the task loops, and return the configuration with the actions that concern tasks."""
-    actions, weights = zip(*TaskActions(TaskLoops(check, random)).weighted(), strict=True)
+def _with_tasks(mix: SwarmConfig, loops: TaskLoops, random: Random) -> SwarmConfig:
+    """Put some nodes into monitor mode, and return the configuration with the actions that concern tasks."""
+    for machine in loops.world.machines.values():
+        machine.monitor_only = random.random() < MONITOR_SHARE
+    actions, weights = zip(*TaskActions(loops).weighted(), strict=True)
     return replace(mix, actions=mix.actions + actions, weights=mix.weights + weights)
 
 

@@ -9,11 +9,17 @@ TASK_CATCHING_UP = TASK_CODES.info(
     "the node starts the task once it has caught up with the other nodes",
     "der Knoten beginnt den Auftrag, sobald er den Stand der anderen Knoten hat",
 )
+TASK_CUT_OFF = TASK_CODES.info(
+    "task-cut-off",
+    "the node removes nothing while it is cut off, because the retirement may have been cancelled",
+    "der Knoten entfernt nichts, solange er abgeschnitten ist, weil die Stilllegung abgebrochen sein könnte",
+    "Restore the connection. If the other nodes are down, cancel the task and repeat the command with --ignore-node for each of them",
+)
 TASK_AGE_UNKNOWN = TASK_CODES.info(
     "task-age-unknown",
     "the node does not start the task, because no reachable node reports its age",
     "der Knoten beginnt den Auftrag nicht, weil kein erreichbarer Knoten dessen Alter meldet",
-    "Start the node that created the task, or repeat the command",
+    "Start the node that created the task, or cancel the task and repeat the command",
 )
 TASK_EXPIRED = TASK_CODES.info(
     "task-expired", "the task is a week old", "der Auftrag ist eine Woche alt", "Repeat the command if it is still needed"
@@ -43,6 +49,11 @@ TASK_RESTORED = TASK_CODES.info(
     "the node was restored from a backup, and does not repeat the task",
     "der Knoten wurde aus einer Sicherung wiederhergestellt und wiederholt den Auftrag nicht",
     "Repeat the command if it is still needed on this node",
+)
+TASK_DONE_BEFORE_RESTORE = TASK_CODES.info(
+    "task-done-before-restore",
+    "the node finished its part before it was restored from a backup",
+    "der Knoten hat seinen Teil beendet, bevor er aus einer Sicherung wiederhergestellt wurde",
 )
 TASK_LUN_NEEDED = TASK_CODES.info(
     "task-lun-needed",

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from agent.tasks import rules
+from agent.tasks import history, rules
 from apply.tasks import entry as entries
 from apply.tasks.entry import cancellation_changes, creation_changes, task_key, task_options
 from apply.tasks.task import Operation, Task
@@ -137,10 +137,12 @@ def author_lost_before_it_reported_the_age(story: Story) -> None:
 
 
 def database_restored(story: Story) -> None:
+    story.task = replace(story.task, ignored_nodes=("n1", "n2", "n4"))
     story.backup("n3")
     story.retire()
     story.split({"n3"}, loud=True)
     story.finish()
+    assert story.result("n3") == "done"
     story.restore("n3", whole=False)
     story.heal()
     story.expect_skipped("n3", "task-restored")
@@ -151,7 +153,52 @@ def machine_restored(story: Story) -> None:
     story.backup("n3")
     story.finish()
     story.restore("n3", whole=True)
-    story.expect_skipped("n3", "task-restored")
+    story.converge()
+    story.loops.finish()
+    assert story.result("n3") == "done"
+
+
+def cut_off_while_waiting(story: Story) -> None:
+    story.retire()
+    story.split({"n3"})
+    story.until(lambda: story.world.coverage["task-cut-off"], 30, "n3 knows that it is cut off")
+    story.cancel("n1")
+    story.finish()
+    story.heal()
+    story.expect_skipped("n3", "task-cancelled")
+
+
+def added_again_and_compacted(story: Story) -> None:
+    story.retire()
+    story.finish()
+    story.backup("n3")
+    story.write("n1", LUN, {})
+    story.wait(1)
+    story.write("n1", LUN, None)
+    story.world.compact_edits = 1
+    story.pass_days(0)
+    story.until(lambda: not any(machine.running.replica.registers.siblings(LUN) for machine in story.world.up), 120, "all have compacted")
+    story.restore("n3", whole=True)
+    story.until(lambda: story["n3"].disk.tasks[story.task.id].history.lun_added_again, 30, "n3 knows")
+
+
+def created_at_shutdown(story: Story) -> None:
+    story.stop("n2", "n3", "n4")
+    story.actions.request(story["n1"], story.task)
+    story.until(lambda: story.value("n1", task_key(story.task)), 5, "the task is stored")
+    story.kill("n1")
+    story.converge()
+    story.loops.finish()
+
+
+def monitor_node_restored(story: Story) -> None:
+    story["n3"].monitor_only = True
+    story.wipe("n3")
+    story.converge()
+    story.wait(1)
+    story.retire()
+    story.loops.finish()
+    assert story.result("n3") == "done" and LUN in story["n3"].host
 
 
 def restarted_alone(story: Story) -> None:
@@ -209,6 +256,33 @@ def accepting_any_prefix(patch: Patch) -> None:
     patch.setattr(entries, "parse_task", lambda key, options: parse(f"cluster/{key}", options))
 
 
+def forgetting_results(patch: Patch) -> None:
+    patch.setattr(history, "was_done_before_restore", lambda *_, **__: False)
+
+
+def overlooking_a_restore(patch: Patch) -> None:
+    forgetting_results(patch)
+    ignoring(inherited=False, finished_according_to=())(patch)
+
+
+def forgetting_an_added_lun(patch: Patch) -> None:
+    extend = history.extend_history
+    patch.setattr(history, "extend_history", lambda *arguments: extend(*arguments)._replace(lun_added_again=False))
+
+
+def not_storing_the_age(patch: Patch) -> None:
+    patch.setattr(TaskActions, "start_clock", lambda actions, machine, key, _: actions._loops.checker.on_created(key, machine, 0))
+
+
+def requiring_an_apply(patch: Patch) -> None:
+    advance = TaskLoops._advance
+
+    def mutant(loops: TaskLoops, machine: Any, task_id: str, entry: Any, record: Any, inherited: bool) -> Any:
+        return advance(loops, machine, task_id, entry, record, inherited) if machine.disk.applied else record
+
+    patch.setattr(TaskLoops, "_advance", mutant)
+
+
 CASES = [
     (cancelled_during_a_partition, ignoring(cancelled=False, lun_added_again=False), "it was cancelled"),
     (added_again_across_a_partition, ignoring(lun_added_again=False), "the LUN was added again"),
@@ -218,22 +292,27 @@ CASES = [
     (away_for_a_week, ignoring_reported_ages, "it is older than a week"),
     (author_lost_before_it_reported_the_age, counting_from_receipt, "its age is unknown"),
     (database_restored, ignoring(inherited=False), "the node has completed it before"),
-    (machine_restored, ignoring(inherited=False, finished_according_to=()), "the node has completed it before"),
-    (restarted_alone, ignoring(may_remove=True), "the node has not caught up"),
+    (machine_restored, overlooking_a_restore, "the node has completed it before"),
+    (restarted_alone, ignoring(caught_up=True, cut_off_from=()), "the node has not caught up"),
     (forged_by_an_editor, accepting_any_prefix, "its author is no admin"),
+    (cut_off_while_waiting, ignoring(cut_off_from=()), "the node is cut off"),
+    (machine_restored, forgetting_results, "a peer has seen it succeed"),
+    (added_again_and_compacted, forgetting_an_added_lun, "the LUN was added again"),
+    (created_at_shutdown, not_storing_the_age, "the node has caught up"),
+    (monitor_node_restored, requiring_an_apply, "the node has caught up"),
 ]
 NAMES = [scenario.__name__ for scenario, _, _ in CASES]
 
 
-@pytest.mark.parametrize("scenario", [scenario for scenario, _, _ in CASES], ids=NAMES)
-def test_a_node_does_not_run_the_task(story: Story, scenario: Callable[[Story], None]) -> None:
+@pytest.mark.parametrize("scenario", list(dict.fromkeys(scenario for scenario, _, _ in CASES)))
+def test_the_rules_keep_the_invariant(story: Story, scenario: Callable[[Story], None]) -> None:
     scenario(story)
 
 
 @pytest.mark.parametrize(("scenario", "mutate", "reason"), CASES, ids=NAMES)
 def test_the_checker_finds_a_missing_rule(story: Story, monkeypatch: Patch, scenario: Any, mutate: Any, reason: str) -> None:
     mutate(monkeypatch)
-    with pytest.raises(Violation, match=f"invariant 10 .* runs, although {reason}"):
+    with pytest.raises(Violation, match=f"invariant 10 .*, although {reason}"):
         scenario(story)
 
 
@@ -254,4 +333,5 @@ def test_random_runs_with_tasks() -> None:
     results = list(run_all([RunPlan(seed, tasks=True, churn=seed % 5 == 0) for seed in range(1, 13)], 1))
     assert [(result.seed, result.violation) for result in results if result.violation] == []
     coverage = sum((result.coverage for result in results), Counter[str]())
-    assert [name for name in ("task done", "task-cancelled", "task-restored", "task-lun-added", "edit fell") if not coverage[name]] == []
+    expected = ("task done", "task done in monitor mode", "task-cancelled", "task-cut-off", "task-restored", "task-lun-added", "edit fell")
+    assert [name for name in expected if not coverage[name]] == []

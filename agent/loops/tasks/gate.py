@@ -1,5 +1,6 @@
 """The collection of the facts from which `agent.tasks.rules` decides whether this node may work on a task."""
 
+import time
 from collections.abc import Collection
 
 from agent.loops.apply_loop import retained_wwids
@@ -7,7 +8,7 @@ from agent.loops.removal_gate import RemovalGate
 from agent.loops.shared_state import HostState
 from agent.loops.tasks.journal import TaskStore
 from agent.loops.tasks.peers import PeerReports
-from agent.tasks.rules import Eligibility, NodeStanding, Verdict, eligibility
+from agent.tasks.rules import Eligibility, NodeStanding, PeerContact, Verdict, eligibility
 from agent.view.cluster_view import ClusterView
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
@@ -35,32 +36,43 @@ class TaskGate:
         self._recovered = False
         """Whether this node has caught up after a restore. Until then, it may have run the tasks that it has or receives."""
         self._inherited: set[str] = set()
-        self._informed = False
-        """Whether a peer's health has arrived since the start. Before that, a node cannot know that peers have seen it finish."""
+        self._contact = PeerContact()
 
-    def track_startup(self, own_tasks: Collection[str]) -> None:
-        """Record the first fresh peer, and the tasks that a restored node has before it has caught up. Call this after every change.
+    def track_restore(self, own_tasks: Collection[str]) -> None:
+        """Record the tasks that a restored node has before it has caught up. Call this after every change.
 
         `own_tasks` were created by this process.
         """
-        self._informed = self._informed or any(node != self._view.own_name for node in self._view.fresh_nodes())
         if not self._recovered and self._engine.continuity is Continuity.RESTORED:  # also if only a peer revealed the restore
             self._inherited |= self._view.config.tasks.keys() - set(own_tasks)
             self._recovered = self._engine.caught_up
 
-    async def check(self, task_id: str) -> Eligibility:
+    def track_contact(self) -> None:
+        """Record whether a peer is reachable. Call this whenever the freshness of a node changes."""
+        self._contact.update(any(node != self._view.own_name for node in self._view.fresh_nodes()), time.monotonic())
+
+    def is_inherited(self, task_id: str) -> bool:
+        """Return whether this node had or received the task before it had caught up after a restore."""
+        return task_id in self._inherited
+
+    def check(self, task_id: str) -> Eligibility:
         """Decide whether this node may work on a task now. The task must have a record in the journal."""
+        self.track_contact()
         view = self._view
-        may_remove = await self._removal_gate.may_remove(view.config)
         config, entry = view.config, None if task_id in self._store.removed else view.config.tasks.get(task_id)
+        peers = config.members - {view.own_name}
+        # Before a peer's health has arrived, a node cannot know that peers have seen it finish.
+        is_informed = self._contact.has_had_contact or not peers
         standing = NodeStanding(
             node=view.own_name,
             level=config.level,
-            may_remove=may_remove and (self._informed or len(config.members) <= 1),
+            caught_up=is_informed and self._removal_gate.is_caught_up(config),
             age_seconds=self._store.age(task_id),
             hold=self._hold(entry),
-            inherited=task_id in self._inherited,
-            finished_according_to=[node for node, report in self._peers.of_task(task_id).items() if report.lists_this_node],
+            inherited=self.is_inherited(task_id),
+            finished_according_to=[node for node, report in self._peers.of_task(task_id).items() if report.saw_this_node_finish],
+            cut_off_from=peers if self._contact.is_cut_off(time.monotonic()) else (),
+            lun_added_again=self._store.tasks[task_id].lun_added_again,
         )
         decision = eligibility(entry, standing)
         if decision.verdict is Verdict.RUN and entry is not None and entry.task is not None:

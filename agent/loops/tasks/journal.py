@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from agent.tasks.history import TaskHistory
 from agent.view.expiry.timers import ClockReading, PersistentClock, PersistentTime, read_clocks
 from apply.cells.tasks import StepState, TaskProgress
 from apply.reconcile.journal_store import decode_record
@@ -31,7 +32,8 @@ class TaskRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     - `created_at`: the time of the task's creation on the persistent clock, or None if its age is unknown.
     - `started`: an operation has been called, so the host may have been changed.
     - `data`: the operation's own record.
-    - `finished`: the other nodes that have reported a final state.
+    - `finished`: the other nodes that have reported a final state. `done` has those that succeeded.
+    - `lun_added_again`: this node or a peer has seen that the LUN of a retirement was added again.
     - `seen`: the host's clocks when this node created or first saw the task.
     - `age_when_seen`: an upper bound of the task's age in seconds at that moment, if one is known. It is 0 only on the author.
     """
@@ -46,6 +48,12 @@ class TaskRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     finished: tuple[str, ...] = ()
     seen: ClockReading | None = None
     age_when_seen: int | None = None
+    done: tuple[str, ...] = ()
+    lun_added_again: bool = False
+
+    @property
+    def history(self) -> TaskHistory:
+        return TaskHistory(self.finished, self.done, self.lun_added_again)
 
 
 _UNREADABLE = TaskRecord(

@@ -25,6 +25,7 @@ from agent.loops.tasks.peers import PeerReports
 from agent.loops.tasks.recency import answered_age, is_recent
 from agent.loops.tasks.report import TaskReport, open_retirements
 from agent.tasks.cleanup import TaskCleanup
+from agent.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_done_before_restore
 from agent.tasks.rules import AGE_STEP_SECONDS, Verdict, known_age
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
@@ -35,7 +36,7 @@ from apply.tasks.task import RECENT_SECONDS, Operation, Task
 from gossip.engine import Engine
 from gossip.events import Publish
 from store.codes.table import hint_for
-from store.codes.tasks import TASK_JOURNAL
+from store.codes.tasks import TASK_DONE_BEFORE_RESTORE, TASK_JOURNAL
 from store.document import WWID_PREFIX
 from store.errors import PathmeshError
 
@@ -138,8 +139,10 @@ class TaskLoop:
         """Wake the loop if the change can affect a task."""
         if nodes := (change.health | change.freshness) - {self._state.name}:
             self._inspections.on_reports(nodes)
+        if change.freshness:
+            self._gate.track_contact()
         if nodes or change.keys or change.settled:
-            self._gate.track_startup(self._created.keys())
+            self._gate.track_restore(self._created.keys())
         concerns_tasks = any(task_id_of(key) or key.removeprefix(WWID_PREFIX) in self._store.retired for key in change.keys)
         if concerns_tasks or (self._store.tasks and (nodes or change.keys or change.settled)):
             self._wake.set()
@@ -177,7 +180,8 @@ class TaskLoop:
         store = self._store
         await store.load()
         self._expire_creations()
-        self._gate.track_startup(self._created.keys())
+        self._gate.track_contact()
+        self._gate.track_restore(self._created.keys())
         await self._forget_removed()
         if not self._view.config.tasks:
             return IDLE_SECONDS if store.tasks else None
@@ -186,6 +190,7 @@ class TaskLoop:
         ahead = list(self._active.values())
         for entry in entries.values():
             await self._record_reports(entry, fresh)
+            await self._recover_result(entry)
             if entry.id in self._active or store.tasks[entry.id].state.final:
                 continue
             if (delay := await self._seconds_until_due(entry)) > 0 or entry.task is None:
@@ -222,11 +227,10 @@ class TaskLoop:
                 self._state.apply.set()
 
     async def _record_reports(self, entry: TaskEntry, fresh: set[str]) -> None:
-        """Create the task's record if necessary, and add what the peers report: the task's age, and who has finished."""
+        """Create the task's record if necessary, and add what the peers report: the task's age and its history."""
         store, reports = self._store, self._peers.of_task(entry.id)
         record, own_age = store.tasks.get(entry.id, TaskRecord()), store.age(entry.id)
-        finished = {*record.finished, *(node for node, report in reports.items() if report.state.final)}
-        fields: dict[str, object] = {"finished": tuple(sorted(finished.intersection(entry.task.nodes if entry.task else ())))}
+        fields = extend_history(record.history, entry, reports, self._view.config.members)._asdict()
         if (age := known_age(own_age, (report.age_seconds for node, report in reports.items() if node in fresh))) != own_age:
             fields["created_at"] = store.now() - (age or 0.0)
         if entry.task is not None and not record.operation:
@@ -237,9 +241,18 @@ class TaskLoop:
             fields["age_when_seen"] = answered_age(record, author.read(TaskProgress))
         await store.update(entry.id, retired="", **fields)
 
+    async def _recover_result(self, entry: TaskEntry) -> None:
+        """Store that this node was done before its restore. This also replaces a `skipped` that preceded the peers' reports."""
+        record = self._store.tasks[entry.id]
+        if entry.id in self._active or record.progress.code == TASK_DONE_BEFORE_RESTORE:
+            return
+        if was_done_before_restore(entry, record.state, self._peers.of_task(entry.id), inherited=self._gate.is_inherited(entry.id)):
+            notes = record.progress.notes if record.state is StepState.DONE else ()
+            await self._store_outcome(entry.id, Outcome(StepState.DONE, msgspec.structs.replace(DONE_BEFORE_RESTORE, notes=notes)))
+
     async def _seconds_until_due(self, entry: TaskEntry) -> float:
         """Return 0 if a pass of an unfinished task is due, and otherwise when to check again. A task that must never run is ended."""
-        decision = await self._gate.check(entry.id)
+        decision = self._gate.check(entry.id)
         if decision.verdict is Verdict.NEVER:
             await self._store_outcome(entry.id, skipped(entry.task, self._store.tasks[entry.id], decision))
             return IDLE_SECONDS
@@ -279,7 +292,7 @@ class TaskLoop:
             self._wake.set()
 
     async def _may_run(self, task: Task) -> bool:
-        return (await self._gate.check(task.id)).verdict is Verdict.RUN
+        return self._gate.check(task.id).verdict is Verdict.RUN
 
     async def _call_operation(self, task: Task, exclusive: Exclusive) -> Outcome:
         context = TaskContext(
@@ -312,7 +325,7 @@ class TaskLoop:
         record, (state, progress) = self._store.tasks[task_id], outcome
         if state in (StepState.FAILED, StepState.SKIPPED) and not progress.step and task_id in self._report.shown:
             progress = msgspec.structs.replace(progress, step=self._report.shown[task_id].progress.step)
-        retired = record.wwid if state is StepState.DONE and Operation(record.operation).retires else ""
+        retired = record.wwid if state is StepState.DONE and Operation(record.operation).retires and not record.lun_added_again else ""
         await self._store.update(task_id, retired=retired, state=state, progress=progress)
         self._report.shown.pop(task_id, None)
         if (state, progress.code) != (record.state, record.progress.code):

@@ -19,6 +19,7 @@ from store.codes.host import INTERNAL
 from store.codes.table import hint_for
 from store.codes.tasks import TASK_LUN_ADDED, TASK_TIMEOUT
 from store.errors import PathmeshError
+from store.shell import shell_command
 
 PASS_SECONDS = 300.0
 """The time limit of a pass, which starts again when it gets the lock. Each step has its own, much shorter limit."""
@@ -96,4 +97,4 @@ def _stopped(state: StepState, code: str, message: str, hint: str) -> Outcome:
 def repeat_hint(task: Task) -> str:
     """Return the hint that repeats a task. It has the WWID, because a retired LUN has lost its alias."""
     words = ["retire", task.wwid, "--dead"] if task.operation is Operation.RETIRE_DEAD else [task.operation.value, task.wwid]
-    return f"To repeat the operation, run `pathmesh lun {' '.join(filter(None, words))}`"
+    return f"To repeat the operation, run `{shell_command('pathmesh', 'lun', *filter(None, words))}`"

@@ -92,7 +92,8 @@ class TaskReport:
         if task is not None and task.pvresize_node:
             requests = (report.age_request for report in self._peers.of_task(task_id).values())
             progress = with_age_exchange(progress, record, self._store.read_clocks(), requests)
-        return state.value, msgspec.structs.replace(progress, age_seconds=reported_age(self._store.age(task_id)), finished=record.finished)
+        age = reported_age(self._store.age(task_id))
+        return state.value, msgspec.structs.replace(progress, age_seconds=age, **record.history._asdict())
 
     def _cell(self, key: tuple[str, str], state: str, detail: Detail) -> Cell:
         before = self._cells.get(key)

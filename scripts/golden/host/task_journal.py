@@ -8,12 +8,15 @@ from agent.loops.tasks.journal import TaskRecord
 from agent.view.expiry.timers import ClockReading, PersistentTime
 from apply.cells.tasks import StepState, TaskProgress
 
+HISTORY_RECORD = TaskRecord("retire", seen=ClockReading("boot-1", 440.0, 1e9), age_when_seen=2, done=("n2",), lun_added_again=True)
+
 
 def task_journal_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     progress = TaskProgress("wait for users", "retire-users-remain", "data is still in use", notes=["a note"])
     record = TaskRecord("retire-dead", "3600000000000000a", 40.0, True, StepState.WAITING, progress, b"own data", ("n2",))
     yield "task.record", msgspec.msgpack.encode(record)
+    yield "history.record", msgspec.msgpack.encode(HISTORY_RECORD)
     yield "retired.record", msgspec.msgpack.encode(70.0)
     yield "removed.record", msgspec.msgpack.encode(("0000000b",))
     yield "clock.record", msgspec.msgpack.encode(PersistentTime(100.0, ClockReading("boot-1", 500.0, 1e9)))

@@ -1,5 +1,6 @@
 """Random actions that concern tasks: requests, cancellations, deletions, forgeries and the passing of days."""
 
+from dataclasses import replace
 from random import Random
 
 from apply.tasks.entry import cancellation_changes, creation_changes, task_key, task_options
@@ -46,10 +47,14 @@ class TaskActions:
         self._loops.checker.on_created(key, machine, self._loops.now)
 
     def create(self, world: World, random: Random) -> bool:
-        """Request a task on any node."""
-        if machines := world.up:
-            self.request(random.choice(machines), self.new_task(world, random.choice(list(Operation)), random.choice(WWIDS)))
-        return bool(machines)
+        """Request a task on any node. Sometimes all other nodes are excused."""
+        if not world.up:
+            return False
+        author, task = random.choice(world.up), self.new_task(world, random.choice(list(Operation)), random.choice(WWIDS))
+        if task.operation.retires and random.random() < 0.2:
+            task = replace(task, ignored_nodes=tuple(name for name in task.nodes if name != author.name))
+        self.request(author, task)
+        return True
 
     def cancel(self, world: World, random: Random) -> bool:
         """Cancel the newest task that a node knows."""
@@ -68,9 +73,9 @@ class TaskActions:
         return False
 
     def add_lun(self, world: World, random: Random) -> bool:
-        """Add a LUN, which may be in the middle of its retirement."""
+        """Add a LUN, which may be in the middle of its retirement, or remove it again."""
         if machines := world.up:
-            world.edit(random.choice(machines), {WWID_PREFIX + random.choice(WWIDS): {}})
+            world.edit(random.choice(machines), {WWID_PREFIX + random.choice(WWIDS): {} if random.random() < 0.7 else None})
         return bool(machines)
 
     def forge(self, world: World, random: Random) -> bool:

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
+from agent.tasks.history import TaskHistory
 from scripts.simulation.world.product_hooks import checkpoint_clock
 from store.replica.clocks import Dot
 
@@ -62,8 +63,7 @@ class TaskRecord:
     """Whether the node's configuration has ever contained the task."""
     result: str = ""
     """The final state of the node's part, or empty."""
-    finished: frozenset[str] = frozenset()
-    """The other nodes that this node has seen finish."""
+    history: TaskHistory = field(default_factory=TaskHistory)
 
 
 @dataclass(slots=True)

@@ -18,6 +18,8 @@ def apply_config(machine: Machine, observer: Observer, *, accept_loss: bool = Fa
     `accept_loss` means that an admin has confirmed that the edits which the node is missing are lost.
     """
     engine = machine.running
+    if machine.monitor_only:
+        return True
     if engine.damaged:
         return False
     observer.before_apply(machine, _unconfirmed_keys(machine))
@@ -28,7 +30,7 @@ def apply_config(machine: Machine, observer: Observer, *, accept_loss: bool = Fa
             host[key] = value
     surplus = sorted(host.keys() - wanted.keys())
     clock = engine.replica.registers.clock
-    if accept_loss and _is_synced(machine):
+    if accept_loss and is_synced(machine):
         machine.watermark.settle(clock, clock.get(machine.member.actor, 0))
     removing = may_remove(machine)
     if removing:
@@ -42,10 +44,11 @@ def apply_config(machine: Machine, observer: Observer, *, accept_loss: bool = Fa
 def may_remove(machine: Machine) -> bool:
     """Return whether the node has caught up, and has every edit that it had at its last apply."""
     clock = machine.running.replica.registers.clock
-    return _is_synced(machine) and clock_includes(clock, machine.disk.applied) and clock_includes(clock, machine.watermark.applied)
+    return is_synced(machine) and clock_includes(clock, machine.disk.applied) and clock_includes(clock, machine.watermark.applied)
 
 
-def _is_synced(machine: Machine) -> bool:
+def is_synced(machine: Machine) -> bool:
+    """Return whether the node has caught up, or is alone."""
     engine = machine.running
     remembered = engine.identity.bootstrap if engine.identity.restored else ()
     alone = len(engine.replica.registry.active) <= 1 and all(member.name == machine.name for member in remembered)

@@ -42,6 +42,8 @@ class Machine:
     bootstrap: tuple[Member, ...] = ()
     backup: MachineImage | None = None
     clone: bool = False
+    monitor_only: bool = False
+    """Whether the node is in monitor mode, in which it never applies."""
     retired: bool = False
     """Whether its removal has been announced to the cluster."""
     gone: bool = False

@@ -7,7 +7,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.tasks.rules import AGE_STEP_SECONDS, DAY_SECONDS, NodeStanding, Verdict, eligibility, known_age, reported_age
+from agent.tasks.rules import (
+    AGE_STEP_SECONDS,
+    DAY_SECONDS,
+    RECONNECT_SECONDS,
+    NodeStanding,
+    PeerContact,
+    Verdict,
+    eligibility,
+    known_age,
+    reported_age,
+)
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
 from store.codes.cluster import FROZEN
@@ -16,7 +26,7 @@ from store.replica.clocks import Dot
 
 TASK = Task(id="0123abcd", operation=Operation.RESCAN, nodes=("n1",))
 ENTRY = TaskEntry(id=TASK.id, key="task/0123abcd", task=TASK, dot=Dot(b"a" * 16, 1))
-READY = NodeStanding(node="n1", level=6, may_remove=True, age_seconds=0.0)
+READY = NodeStanding(node="n1", level=6, caught_up=True, age_seconds=0.0)
 
 
 @pytest.mark.parametrize(
@@ -25,11 +35,11 @@ READY = NodeStanding(node="n1", level=6, may_remove=True, age_seconds=0.0)
         ({"age_seconds": 6.7 * DAY_SECONDS}, Verdict.RUN, ""),
         ({"age_seconds": 7 * DAY_SECONDS}, Verdict.NEVER, "task-expired"),
         ({"age_seconds": None}, Verdict.NOT_YET, "task-age-unknown"),
-        ({"may_remove": False}, Verdict.NOT_YET, "task-catching-up"),
+        ({"caught_up": False}, Verdict.NOT_YET, "task-catching-up"),
         ({"hold": Finding(FROZEN, "frozen")}, Verdict.NOT_YET, "frozen"),
         ({"level": 5}, Verdict.NEVER, "task-invalid"),
         ({"node": "n2"}, Verdict.NEVER, "task-other-nodes"),
-        ({"inherited": True, "may_remove": False}, Verdict.NEVER, "task-restored"),
+        ({"inherited": True, "caught_up": False}, Verdict.NEVER, "task-restored"),
         ({"finished_according_to": ["n2"]}, Verdict.NEVER, "task-restored"),
     ],
 )
@@ -48,3 +58,10 @@ def test_relaying_an_age_never_raises_it_and_loses_less_than_a_step(age: int) ->
     relayed = known_age(None, [reported_age(age)])
     assert relayed is not None and age - AGE_STEP_SECONDS < relayed <= age
     assert known_age(age, [reported_age(relayed)]) == age and reported_age(relayed) == reported_age(age)
+
+
+def test_a_node_counts_as_cut_off_until_a_peer_has_been_back_for_a_while() -> None:
+    contact, back = PeerContact(), 20 + RECONNECT_SECONDS
+    for now, has_peer, cut_off in ((0, False, True), (1, True, False), (10, False, True), (20, True, True), (back, True, False)):
+        contact.update(has_peer, now)
+        assert contact.is_cut_off(now) == cut_off, now

@@ -14,7 +14,7 @@ from apply.cells.tasks import Inspections, TaskProgress
 from apply.tasks.entry import InvalidTask, creation_changes, parse_task, read_tasks, task_key, task_options
 from apply.tasks.task import Operation, Task
 from gossip.sync.pipelined_push import may_be_early
-from scripts.golden.tasks import INSPECTIONS, PROGRESS, TASKS
+from scripts.golden.tasks import HISTORY, INSPECTIONS, PROGRESS, TASKS
 from store.health.cells import Cell
 from store.health.detail import read_detail
 from store.limits import limit
@@ -41,7 +41,7 @@ def test_the_golden_entries_are_read(scribe: Any) -> None:
     assert (cancelled.author, cancelled.wall, cancelled.reason) == ("n2", 1_700_000_000, "unmapped by mistake")
 
 
-@pytest.mark.parametrize(("name", "detail"), [("progress.cell", PROGRESS), ("inspections.cell", INSPECTIONS)])
+@pytest.mark.parametrize(("name", "detail"), [("progress.cell", PROGRESS), ("history.cell", HISTORY), ("inspections.cell", INSPECTIONS)])
 def test_the_golden_cells_are_read(name: str, detail: TaskProgress | Inspections) -> None:
     cell = msgspec.msgpack.decode((GOLDEN / name).read_bytes(), type=Cell)
     assert msgspec.json.encode(read_detail(cell.detail, type(detail))) == msgspec.json.encode(detail)

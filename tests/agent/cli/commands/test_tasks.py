@@ -95,7 +95,8 @@ def test_a_retirement_with_an_ignored_node_succeeds_without_advising_to_unmap(ag
     assert printed_json(agent(f"task show {task['id'][:4]} --json")) == task and task["reason"] == "sold"
     assert "would be cancelled" in agent(f"task cancel {task['id']} --dry-run").stderr and agent.tasks() == [task]
     assert f"`pathmesh lun add {A}`" in agent(f"task cancel {task['id']}").stderr and agent.tasks()[0]["state"] == "cancelled"
-    assert "nothing to change" in agent(f"task cancel {task['id']}").stderr
+    repeated = agent(f"task cancel {task['id']}").stderr
+    assert "nothing to change" in repeated and "the cancellation has not reached n2, where" in repeated
     assert [agent(f"task show {text}").exit_code for text in ("zz", "a/b")] == [1, 2]
 
 

@@ -8,6 +8,7 @@ from agent.loops.tasks import journal
 from agent.loops.tasks.journal import CLOCK_RECORD, REMOVED_RECORD, RETIRED_PREFIX, TASKS_KIND, OperationJournal, TaskStore
 from agent.view.expiry.timers import ClockReading
 from apply.cells.tasks import StepState
+from scripts.golden.host.task_journal import HISTORY_RECORD
 from scripts.memory_records import MemoryRecords
 
 pytestmark = pytest.mark.anyio
@@ -34,6 +35,11 @@ async def test_the_released_format_is_read() -> None:
     assert (record.operation, record.wwid, record.started, record.finished) == ("retire-dead", "3600000000000000a", True, ("n2",))
     assert (record.state, record.progress.step, store.retired) == (StepState.WAITING, "wait for users", {"36b": 70.0})
     assert OperationJournal(store, "0000000a").data == b"own data" and store.removed == ("0000000b",)
+
+
+async def test_a_record_with_a_history_is_read() -> None:
+    store = await opened(await golden(task=(GOLDEN / "history.record").read_bytes()))
+    assert store.tasks["0000000a"] == HISTORY_RECORD
 
 
 @pytest.mark.parametrize(

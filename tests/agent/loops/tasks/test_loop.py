@@ -71,7 +71,7 @@ class Agent:
         continuity = Continuity.RESTORED if restored else self.node.engine.continuity
         engine: Any = SimpleNamespace(continuity=continuity, caught_up=True, replica=self.node.engine.replica)
         parts: dict[str, Any] = {
-            "removal_gate": SimpleNamespace(may_remove=self._may_remove, hold_reason=lambda: None),
+            "removal_gate": SimpleNamespace(is_caught_up=lambda _: self.caught_up, hold_reason=lambda: None),
             "open_host": lambda: SimpleNamespace(inspect=self.inspect),
             "finish_poll": lambda: asyncio.sleep(0),
         }
@@ -101,9 +101,6 @@ class Agent:
             self.node.runner.observe([*self.cells, *self.state.tasks.cells])
             self.node.tick()
             await asyncio.sleep(0.01)
-
-    async def _may_remove(self, _: object) -> bool:
-        return self.caught_up
 
     async def _perform(self, context: TaskContext) -> Outcome:
         self.passes.append(context.task.id)
@@ -326,7 +323,7 @@ async def test_a_node_that_has_lost_its_journal_does_not_repeat_a_task(cluster: 
     )
     n2.disk = Disk()
     await n2.start()
-    await n2.reports(task_id, "skipped", "task-restored")
+    await n2.reports(task_id, "done", "task-done-before-restore")
     assert n2.passes == [task_id]
 
 
