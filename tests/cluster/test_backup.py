@@ -72,7 +72,6 @@ def test_a_lun_missing_from_all_backups_stays_on_the_host_until_confirmed(member
     assert is_allow_listed(first, LUN_A) and all(is_allow_listed(node, LUN_B) for node in nodes[1:])
 
 
-@pytest.mark.nightly
 def test_a_restored_copy_is_a_clone_while_the_original_runs_and_replaces_it_otherwise(
     members: Any, check_failure: Any, tmp_path: Path
 ) -> None:

@@ -189,13 +189,6 @@ def stored(node: Node, scratch: Path) -> Stored:
     return Stored(base[0] if base else None, logged, compacted)
 
 
-def crashes() -> list[Any]:
-    """Return the failpoints outside log compaction. Most run nightly, because the tests of the reconciler crash at each step too."""
-    sample = ("store.commit.after", "apply.files.allow_list_file.appended", "apply.install.renamed", "apply.pruned")
-    names = sorted(name for name, drive in DRIVES.items() if drive is not force_compaction)
-    return [pytest.param(name, marks=() if name in sample else pytest.mark.nightly) for name in names]
-
-
 @pytest.mark.parametrize("name", [name for name, drive in DRIVES.items() if drive is force_compaction])
 def test_compaction_is_atomic(node: Node, name: str, tmp_path: Path) -> None:
     """Every edit is in either the log or the history, never in both, and the configuration does not change."""
@@ -235,7 +228,7 @@ def test_compaction_is_atomic(node: Node, name: str, tmp_path: Path) -> None:
     assert "Traceback" not in node.log("agent")
 
 
-@pytest.mark.parametrize("name", crashes())
+@pytest.mark.parametrize("name", sorted(name for name, drive in DRIVES.items() if drive is not force_compaction))
 def test_the_host_converges_after_a_crash(node: Node, name: str) -> None:
     drive = DRIVES[name]
     before = {LUN_A: "first"}

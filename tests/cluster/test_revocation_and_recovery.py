@@ -74,7 +74,6 @@ def test_two_sides_that_retired_each_other_detect_the_split(members):
     assert {section["id"] for section in n1.get("/v1/config")["sections"]} == {LUN_A, LUN_B}
 
 
-@pytest.mark.nightly
 def test_a_damaged_edit_is_fetched_again_and_affects_no_other_node(members):
     n1, n2 = members("editor", hosts=True).nodes
     n1.run("lun", "add", LUN_A, "--alias", "storage-one")

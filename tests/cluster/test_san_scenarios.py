@@ -21,7 +21,6 @@ pytestmark = pytest.mark.slow
 LUNS = 20
 SECONDS = 60
 FAILING_OR_VANISHING = pytest.mark.parametrize("vanish", [False, True], ids=["fail", "vanish"])
-VANISHING_NIGHTLY = pytest.mark.parametrize("vanish", [False, pytest.param(True, marks=pytest.mark.nightly)], ids=["fail", "vanish"])
 
 
 class Site:
@@ -137,7 +136,7 @@ def test_a_pulled_host_port(new_array: Callable[..., Site], vanish: bool) -> Non
     assert cause["parts"][0] == site.port("n2-hba0") and counts(cause) == (20, 1, 2), cause
 
 
-@VANISHING_NIGHTLY
+@FAILING_OR_VANISHING
 def test_a_dead_array_port(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("CT0.FC0", vanish=vanish)
@@ -155,14 +154,14 @@ def test_a_dead_controller(new_array: Callable[..., Site], vanish: bool) -> None
     assert cause["parts"] == [site.part("controller", "CT0.FC0")] and counts(cause) == (20, 3, 2), cause
 
 
-@VANISHING_NIGHTLY
+@FAILING_OR_VANISHING
 def test_a_dead_controller_that_is_unknown_gives_two_ports(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array(vendor="ACME", product="Disk")
     site.fail("CT0", vanish=vanish)
     assert sorted(cause["parts"] for cause in site.causes(60, 60)) == [[site.port("CT0.FC0")], [site.port("CT0.FC1")]]
 
 
-@VANISHING_NIGHTLY
+@FAILING_OR_VANISHING
 def test_a_dead_switch(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("A", vanish=vanish)
@@ -170,7 +169,7 @@ def test_a_dead_switch(new_array: Callable[..., Site], vanish: bool) -> None:
     assert cause["parts"] == [site.part("fabric", "CT0.FC0")] and counts(cause) == (20, 3, 2), cause
 
 
-@VANISHING_NIGHTLY
+@FAILING_OR_VANISHING
 def test_two_independent_faults(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("n1-hba0", "CT1.FC1", vanish=vanish)
@@ -179,7 +178,7 @@ def test_two_independent_faults(new_array: Callable[..., Site], vanish: bool) ->
     assert array["parts"] == [site.port("CT1.FC1")] and counts(array) == (20, 3, 1), array
 
 
-@VANISHING_NIGHTLY
+@FAILING_OR_VANISHING
 def test_a_removed_zone_blames_neither_port(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("n3-hba1+CT0.FC1", vanish=vanish)
@@ -197,7 +196,7 @@ def test_an_unmapped_lun_blames_no_part(new_array: Callable[..., Site], vanish: 
     assert {link["state"] for link in site.n1.get("/v1/san")["links"]} <= {"up", "degraded"}
 
 
-@VANISHING_NIGHTLY
+@FAILING_OR_VANISHING
 def test_two_paths_per_node_leave_three_suspects(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array(unzoned=["CT0.FC1", "CT1.FC0"])
     fabric = site.part("fabric", "CT0.FC0")

@@ -57,7 +57,6 @@ def crash_through(site: Any, failpoints: Sequence[str], operation: str, **reques
     return str(task)
 
 
-@pytest.mark.nightly
 def test_a_rescan_still_knows_which_lun_is_new(site: Any) -> None:
     name = site.san.export()
     site.san.write()
@@ -66,7 +65,6 @@ def test_a_rescan_still_knows_which_lun_is_new(site: Any) -> None:
     assert [lun["wwid"] for lun in site.nodes[0].get(f"/v1/tasks/{task}")["luns"] if lun["new"]] == [site.san.wwids[name]]
 
 
-@pytest.mark.nightly
 def test_a_resize_grows_the_map_and_adds_the_path_that_was_left_out(site: Any) -> None:
     (name, wwid), [node] = site.take_lun(), site.nodes
     size = site.san.grow(name)

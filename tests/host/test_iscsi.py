@@ -4,8 +4,6 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Any
 
-import pytest
-
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import Node, begin, each, wait_cells
@@ -44,7 +42,6 @@ def cut_a_portal_for_all_nodes(nodes: list[Node], target: Node, wwid: str) -> No
     assert n1.get("/v1/status")["causes"] == []
 
 
-@pytest.mark.nightly
 def test_a_portal_that_one_node_or_all_nodes_cannot_reach(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1", "n2", "n3", "target") as booted:
         *nodes, target = booted
