@@ -11,16 +11,36 @@ from scripts.hostlab.san import lun
 from tests.agent.pasting import commands_in
 
 WWID = lun(1)
-GROW = "truncate -s 96M /var/lib/lab-san/lun1.raw && echo fd_dev_size=100663296 > /sys/kernel/config/target/core/fileio_0/lun1/control"
 
 
 def hint_of(node, code):
     return wait_for(code, lambda: next((each["hint"] for each in node.get("/v1/status")["findings"] if each["code"] == code), None), 60)
 
 
-def paste(node, hint):
-    for words in commands_in(hint):
-        assert node.guest.run(shlex.join(words)).out.strip() == "ok", words
+def paste(node, hint, program):
+    """Run those commands of the hint that call `program`. Each must succeed."""
+    commands = [words for words in commands_in(hint) if words[0] == program]
+    assert commands, hint
+    for words in commands:
+        if program == "pathmesh":
+            node.run(*words[1:], seconds=180)
+        else:
+            assert node.guest.run(shlex.join(words)).out.strip() == "ok", words
+
+
+def grow_without_a_path(node, mebibytes):
+    """Grow the LUN while its second path is away, and return the hint for the path that multipathd then leaves out."""
+    node.san.delete(node.san.paths(WWID)[1].device)
+    node.guest.run(f"truncate -s {mebibytes}M /var/lib/lab-san/lun1.raw")
+    node.guest.run(f"echo fd_dev_size={mebibytes << 20} > /sys/kernel/config/target/core/fileio_0/lun1/control")
+    node.san.rescan()
+    return hint_of(node, "path-left-out")
+
+
+def check_grown_with_both_paths(node, mebibytes):
+    wait_for("both paths are back", lambda: node.lun(WWID)["nodes"]["n1"]["paths"]["usable"] == 2, 30)
+    assert "path-left-out" not in {each["code"] for each in node.get("/v1/status")["findings"]}
+    assert int(node.guest.run("blockdev --getsize64 /dev/mapper/data").out) == mebibytes << 20
 
 
 @pytest.mark.nightly
@@ -35,23 +55,22 @@ def test_the_commands_in_the_hints_cure_the_problems(guests):
         wait_cells(nodes, WWID, "healthy")
         wait_in_sync(nodes)
         read = f"dd if={n1.disk(WWID, 'data')} of=/dev/null bs=4k count=1 iflag=direct"
-        optimized, other = (path.device for path in n1.san.paths(WWID))
+        optimized = n1.san.paths(WWID)[0].device
 
         # The owning controller restarts, and I/O stays on the other one.
         n1.san.offline(optimized)
         wait_cells(nodes, WWID, "degraded")
         n1.guest.run(read)
         n1.san.online(optimized)
-        paste(n1, hint_of(n1, "non-optimized-group"))
+        paste(n1, hint_of(n1, "non-optimized-group"), "multipathd")
         n1.guest.run(read)
         wait_cells(nodes, WWID, "healthy")
 
-        # A path is away while the LUN grows.
-        n1.san.delete(other)
-        n1.guest.run(GROW)
-        n1.san.rescan()
-        hint = hint_of(n1, "path-left-out")
+        # The hint offers two cures: `lun resize`, and the same steps by hand.
+        paste(n1, grow_without_a_path(n1, 96), "pathmesh")
+        check_grown_with_both_paths(n1, 96)
+
+        hint = grow_without_a_path(n1, 128)
         n1.guest.run(f"echo 1 > /sys/block/{optimized}/device/rescan")
-        paste(n1, hint)
-        wait_for("both paths are back", lambda: n1.lun(WWID)["nodes"]["n1"]["paths"]["usable"] == 2, 30)
-        assert "path-left-out" not in {each["code"] for each in n1.get("/v1/status")["findings"]}
+        paste(n1, hint, "multipathd")
+        check_grown_with_both_paths(n1, 128)
