@@ -117,4 +117,7 @@ def check_that_a_missing_map_is_created(n1: Node) -> None:
     wait_for("the path is closed", lambda: not n1.guest.exists(f"/proc/{reader}/fd/0"), 30)
     # On a busy machine the map can take longer to appear than one apply waits for it.
     wait_for("an apply creates the map", lambda: n1.run("apply", "--now", check=False).code == 0, 90)
+    # The kernel must queue from the start. multipathd shows `off` for a number of retries until its first path check has finished.
+    assert "queue_if_no_path" in n1.guest.run("dmsetup table idle").out
+    wait_for("multipathd has checked a path", lambda: show(n1, "idle", "%N") in ("1", "2"), 30)
     assert show(n1, "idle", "%S %Q") == "96M 11 chk"
