@@ -199,6 +199,28 @@ def test_a_port_whose_luns_disagree_about_the_vendor_is_not_another_vendors() ->
     assert_unknown(ask(san, "CT0"), "the controller of array port 524a937000bb0201 is unknown")
 
 
+@pytest.mark.parametrize(
+    ("own_vendor", "other_vendor", "shares_a_lun", "answer"),
+    [
+        pytest.param("ACME", "HP", False, "yes", id="another vendor"),
+        pytest.param("ACME", "HP", True, "unknown", id="one array with two vendor names"),
+        pytest.param("ACME", "Acme", False, "unknown", id="the same vendor"),
+        pytest.param("ACME", "", False, "unknown", id="the port's vendor is unknown"),
+        pytest.param("", "HP", False, "unknown", id="the controller's vendor is unknown"),
+    ],
+)
+def test_a_port_without_a_controller_is_independent_only_in_another_vendors_array(
+    own_vendor: str, other_vendor: str, shares_a_lun: bool, answer: str
+) -> None:
+    own, partner, other = "fc:a0", "fc:a1", "fc:b0"
+    ports = [ArrayPort(own, own_vendor, "Disk"), ArrayPort(partner, own_vendor, "Disk"), ArrayPort(other, other_vendor, "Disk")]
+    labels = {own: PortLabel(controller="left"), partner: PortLabel(controller="right")}
+    luns = [working(("fc:1", own), ("fc:2", partner)), working(("fc:1", other))]
+    if shares_a_lun:
+        luns.append(working(("fc:1", other), ("fc:2", partner)))
+    assert ask(one_node(*luns, labels=labels, ports=ports), "left").answer == answer
+
+
 def test_a_lun_that_has_only_standby_paths_already_prevents_a_yes() -> None:
     site = scenario().set(PathState.FAILED, target=C0).set(PathState.STANDBY, target=C1)
     assert_unknown(ask(site, "C0"), "only standby paths lead to 20 LUNs")
