@@ -32,7 +32,9 @@ from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.node_facts import NodeFacts
 from apply.config.model import Model
 from apply.health.baseline import Acceptance
+from apply.health.classify import PathClass
 from apply.health.collect import HealthCollector, parse_acceptance
+from apply.health.holddown import GOOD_POLLS
 from apply.health.maps.disk_risks import read_disk_acceptances
 from apply.health.maps.inputs import MapUsage, PollContext, same_for_health
 from apply.health.nvme.sysfs import NvmeSysfs
@@ -67,6 +69,8 @@ MAX_PAUSE_QUERY_TIMEOUTS = 2
 """The limit of that pause, in query timeouts. It must stay well below the time after which peers consider a poll late."""
 MAX_POLL_DELAY_SECONDS = 30.0
 """How late a poll may be before the paths count as unobserved in the meantime."""
+FOLLOW_UP_POLL_SECONDS = 1.0
+"""The pause between polls while multipathd checks a path for the first time. No kernel event announces that the check has succeeded."""
 
 log = structlog.get_logger("host")
 
@@ -153,6 +157,8 @@ class PollLoop:
         self._has_no_devices = has_no_devices
         self.backports = BackportProbe(client, lambda: self.collector.facts.pid)
         self._last_duration = 0.0
+        self._follow_up_polls = 0
+        """How many more polls follow quickly. After a path's first check, the hold-down needs `GOOD_POLLS` of them."""
         self._complete_maps: set[str] = set()
         """The maps that apply is waiting for and that had all their paths at the last poll."""
         self._initiators = initiators
@@ -215,6 +221,8 @@ class PollLoop:
         regular = _poll_delay(settings.poll_interval_ms, time.time())
         if self.collector.facts.state in ("timeout", "busy"):  # the poll was long, but it only waited
             return regular
+        if self._follow_up_polls:
+            regular = min(regular, FOLLOW_UP_POLL_SECONDS)
         return max(regular, min(SLOW_POLL_PAUSE_FACTOR * self._last_duration, MAX_PAUSE_QUERY_TIMEOUTS * settings.query_timeout_ms / 1000))
 
     def _has_recovered(self) -> bool:
@@ -251,6 +259,8 @@ class PollLoop:
         except Exception as error:  # the loop must survive whatever the host's files and replies contain
             log.error("failed to collect path health", why=str(error), exc_info=not isinstance(error, PathmeshError))
             self._cells = [mark_unknown(cell, NOT_COLLECTED) if cell.kind == MULTIPATH_MAP else cell for cell in self._cells]
+        is_checking = observed and any(map(_awaits_first_check, self._cells))
+        self._follow_up_polls = GOOD_POLLS if is_checking else max(0, self._follow_up_polls - 1)
         if self.collector.awaits_usage and self._usage is not None:
             self._usage.request_scan()
         if not self._cells:
@@ -405,6 +415,13 @@ class PollLoop:
 def _poll_delay(interval_ms: int, wall: float) -> float:
     """Return the seconds until the next regular poll. Align it with a tick, unless the push rate limit could then delay its result."""
     return aligned_delay(interval_ms, wall) if interval_ms >= HEALTH_PUSH_INTERVAL_MS + TICK_MS else interval_ms / 1000
+
+
+def _awaits_first_check(cell: Cell) -> bool:
+    """Return whether a map that is not healthy has a path without a check result. This lasts at most `TRANSIENT_SECONDS`."""
+    if cell.kind != MULTIPATH_MAP or cell.state not in ("pending", "degraded", "failed"):
+        return False
+    return any(path["class"] == PathClass.TRANSIENT for path in cell.detail.get("path_list", ()))
 
 
 def _has_all_paths(cell: Cell) -> bool:

@@ -19,6 +19,7 @@ from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
 from apply.cells.apply_outcome import APPLY_ID, ApplyOutcome, ApplyState
 from apply.cells.node_facts import NodeFacts
 from apply.health.collect import BASELINES
+from apply.health.holddown import GOOD_POLLS
 from apply.host.sysfs import Sysfs
 from apply.multipathd.client import AgentOverloaded
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
@@ -471,3 +472,23 @@ async def test_slow_polls_lengthen_the_pause(memory_cluster: Any, tmp_path: Path
     loop._state.settings = MultipathSettings(poll_interval_ms=500)
     loop._last_duration = duration
     assert loop._pause() == pause
+
+
+@pytest.mark.parametrize("unchecked", [1, 2])
+async def test_polls_follow_quickly_until_the_first_path_checks_have_finished(memory_cluster: Any, tmp_path: Path, unchecked: int) -> None:
+    cluster = memory_cluster("n1")
+    await configure(cluster)
+    node = PolledNode(cluster["n1"], tmp_path)
+    ask = node.daemon.ask
+
+    async def still_checking(command: str) -> str:
+        return (await ask(command)).replace('"chk_st" : "ready"', '"chk_st" : "i/o pending"', unchecked)
+
+    node.daemon.ask = still_checking  # type: ignore[method-assign]
+    assert (await node.poll()).detail["paths"]["usable"] == 2 - unchecked
+    node.daemon.ask = ask  # type: ignore[method-assign]
+    for _ in range(GOOD_POLLS):
+        assert node.loop._pause() <= 10
+        await node.poll()
+    assert node.cell().state == "healthy"
+    assert node.loop._pause() > 50
