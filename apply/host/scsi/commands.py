@@ -1,6 +1,6 @@
-"""The two SCSI commands that Pathmesh sends to a disk: INQUIRY for page 0x83, and READ CAPACITY.
+"""The SCSI commands that Pathmesh sends to a disk: INQUIRY for page 0x83, TEST UNIT READY and READ CAPACITY.
 
-Both change nothing. The kernel accepts them through the SG_IO ioctl (scsi/sg.h) on a whole disk that is open for reading, without
+They change nothing. The kernel accepts them through the SG_IO ioctl (scsi/sg.h) on a whole disk that is open for reading, without
 CAP_SYS_RAWIO. The calls block, on an unreachable path for several times the timeout.
 """
 
@@ -19,13 +19,15 @@ from apply.host.vpd_page83 import VPD_PAGE_CODE, disk_wwids
 
 SG_IO = 0x2285
 COMMAND_TIMEOUT_MS = 3000
-_FROM_DEVICE = -3
+_NO_DATA, _FROM_DEVICE = -1, -3
 _SENSE_BYTES = 96
 _GOOD, _CHECK_CONDITION = 0x00, 0x02
 _RECOVERED_ERROR, _ILLEGAL_REQUEST, _UNIT_ATTENTION = 1, 5, 6
 _LUN_NOT_SUPPORTED = (_ILLEGAL_REQUEST, 0x25, 0x00)
 _NO_LUN_QUALIFIER = 3
-"""Qualifier 1 does not mean that the LUN is gone: a port in the ALUA state `unavailable` also reports it."""
+_NOT_CONNECTED_QUALIFIER = 1
+"""NetApp and IBM report this for a free LUN number, but so does a port in the ALUA state `unavailable`."""
+_TEST_UNIT_READY = bytes(6)
 _FIRST_PAGE_BYTES = 255
 """Old devices read only one byte of the allocation length, so a longer page is requested only if the device announces one."""
 _MAX_PAGE_BYTES = 4096
@@ -95,7 +97,7 @@ def send_command(file: int, command: bytes, length: int) -> Reply:
     )
     header = SgIoHeader(
         interface_id=ord("S"),
-        dxfer_direction=_FROM_DEVICE,
+        dxfer_direction=_FROM_DEVICE if length else _NO_DATA,
         cmd_len=len(command),
         mx_sb_len=_SENSE_BYTES,
         dxfer_len=length,
@@ -126,7 +128,12 @@ def ask_identity(send: SendCommand, vendor: str, product: str) -> Identity:
     if reply.data and _FIRST_PAGE_BYTES < _page_length(reply.data) <= _MAX_PAGE_BYTES:
         reply = _inquire(send, _page_length(reply.data))
     page = reply.data or b""
-    if reply.sense == _LUN_NOT_SUPPORTED or (page and page[0] >> 5 == _NO_LUN_QUALIFIER):
+    qualifier = page[0] >> 5 if page else 0
+    if reply.sense == _LUN_NOT_SUPPORTED or qualifier == _NO_LUN_QUALIFIER:
+        return Identity(Answer.UNMAPPED)
+    page_refused = reply.sense is not None and reply.sense[0] == _ILLEGAL_REQUEST
+    in_doubt = qualifier == _NOT_CONNECTED_QUALIFIER or page_refused
+    if in_doubt and _send_with_retries(send, _TEST_UNIT_READY, 0).sense == _LUN_NOT_SUPPORTED:
         return Identity(Answer.UNMAPPED)
     wwids = disk_wwids(page, vendor, product) if len(page) >= _page_length(page) else ()
     return Identity(Answer.IDENTIFIED, frozenset(wwids)) if wwids else Identity(Answer.SILENT)

@@ -26,7 +26,7 @@ class Disk:
         self.replies, self.commands, self.send = [], [], partial(send_command, -1)
 
     def ioctl(self, file, request, header):
-        assert (request, header.interface_id, header.dxfer_direction) == (SG_IO, ord("S"), -3)
+        assert (request, header.interface_id, header.dxfer_direction) == (SG_IO, ord("S"), -3 if header.dxfer_len else -1)
         self.commands.append(ctypes.string_at(header.cmdp, header.cmd_len).hex())
         reply = self.replies.pop(0)
         data, sense = reply.get("data", b"")[: header.dxfer_len], reply.get("sense", b"")
@@ -69,9 +69,16 @@ def test_the_header_has_the_size_of_the_kernels():
     ],
 )
 def test_only_a_clear_reply_identifies_a_disk_or_its_absence(disk, reply, answer):
-    disk.replies = [reply]
+    disk.replies = [reply, fixed(2, 0x04, 0x0C)]  # the ALUA state `unavailable`
     assert ask_identity(disk.send, "", "") == Identity(answer, frozenset({WWID} if answer is Answer.IDENTIFIED else ()))
-    assert disk.commands == ["12018300ff00"]
+    assert disk.commands[0] == "12018300ff00"
+
+
+@pytest.mark.parametrize("reply", [{"data": page(first_byte=0x3F)}, {"data": page(designator(3, NAA), first_byte=0x20)}, fixed(5, 0x24)])
+def test_a_doubtful_reply_means_unmapped_if_test_unit_ready_confirms_it(disk, reply):
+    disk.replies = [reply, fixed(6, 0x3F, 0x0E), fixed(5, 0x25)]
+    assert ask_identity(disk.send, "", "") == Identity(Answer.UNMAPPED)
+    assert disk.commands[1:] == ["000000000000"] * 2
 
 
 def test_a_long_page_is_read_completely(disk):
