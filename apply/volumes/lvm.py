@@ -13,18 +13,15 @@ import msgspec
 
 from apply.host.run_command import ProgramOutput, ProgramRunner
 from apply.volumes.lvm_errors import lvm_error
+from apply.volumes.signatures import read_signatures
 from apply.volumes.usage import classify_device
 from apply.volumes.vg_report import AUTOACTIVATION, PVS_FIELDS, LvmReport, parse_report
-from store.codes.storages import LVM_GARBAGE, PROBE_FAILED
+from store.codes.storages import LVM_GARBAGE
 from store.errors import UnavailableError
-from store.limits import MIB
 from store.threads import run_in_thread
 
 REPORT_SECONDS = 30.0
 CHANGE_SECONDS = 120.0
-SIGNATURE_PROBE_SECONDS = 15.0
-PROBED_MIB = 4
-"""How much of each end of a device must be readable before the device is believed to be empty."""
 PLAIN_REPORT = (
     'report { binary_values_as_numeric=0 compact_output=0 compact_output_cols="" prefixes=0 } log { command_names=0 report_command_log=0 }'
 )
@@ -168,31 +165,8 @@ class Lvm:
         return (await self._run(command, "--config", config, "--reportformat", "json", *arguments, seconds=REPORT_SECONDS)).stdout
 
     async def signatures(self, device: str) -> tuple[str, ...]:
-        """Return the types of all signatures that wipefs(8) finds on a device, such as file systems and partition tables.
-
-        wipefs reports neither a signature nor an error for unreadable sectors. Both ends of the device, where signatures are
-        stored, are therefore read with direct I/O first. Raises UnavailableError `probe-failed` if that fails.
-        """
-        await self._read_ends(device)
-        output = await self._probe(device, "wipefs", "--no-act", "--json", "--output", "TYPE", device)
-        try:
-            return tuple(sorted({str(entry["type"]) for entry in msgspec.json.decode(output.encode())["signatures"]}))
-        except (msgspec.MsgspecError, RecursionError, LookupError, TypeError):
-            raise _probe_error(device, "wipefs did not return a list of signatures") from None
-
-    async def _read_ends(self, device: str) -> None:
-        size = (await self._probe(device, "blockdev", "--getsize64", device)).strip()
-        if not size.isdecimal() or not int(size):
-            raise _probe_error(device, "its size is unknown")
-        dd = ("dd", f"if={device}", "of=/dev/null", f"bs={MIB}", "iflag=direct")
-        await self._probe(device, *dd, f"count={PROBED_MIB}")
-        await self._probe(device, *dd, f"skip={max(0, int(size) // MIB - PROBED_MIB)}")
-
-    async def _probe(self, device: str, *argv: str) -> str:
-        output = await self._programs.run(*argv, seconds=SIGNATURE_PROBE_SECONDS)
-        if output.status:
-            raise _probe_error(device, f"{argv[0]}: {output.error_summary}")
-        return output.stdout
+        """Return the types of all signatures on a device. See `read_signatures`."""
+        return tuple(sorted({signature.type for signature in await read_signatures(self._programs, device)}))
 
     async def create(self, name: str, device: str, *, autoactivate: bool = True) -> None:
         """Create the volume group `name` on a device, which also becomes a physical volume.
@@ -226,8 +200,3 @@ class Lvm:
         if output.status:
             raise lvm_error(command, output, self._root)
         return output
-
-
-def _probe_error(device: str, reason: str) -> UnavailableError:
-    hint = "An unreadable device may contain data. Check the kernel log and `pathmesh node maps`"
-    return UnavailableError(f"{device}: cannot determine whether it is empty: {reason}", code=PROBE_FAILED, hint=hint)
