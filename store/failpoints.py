@@ -45,7 +45,7 @@ FAILPOINTS: dict[str, str] = {
     "task.retire.recorded": "the LUN's paths are recorded, and the host is unchanged",
     "task.retire.queueing_recorded": "the intent to end a dead LUN's queueing is recorded, but its map still queues",
     "task.retire.queueing_ended": "`disablequeueing` was sent to multipathd, but the result is not read back",
-    "task.retire.path_dropped": "one path of a dead LUN is taken out of its map, which may queue again",
+    "task.retire.path_dropped": "the stale devices of a dead LUN are deleted, and its map may queue again",
     "task.retire.revived": "a LUN whose path has returned queues again, but the task's failure is not recorded",
     "task.retire.disallowed": "one entry of the LUN is removed from the allow-list, but its map still exists",
     "task.retire.map_removed": "`del map` was sent to multipathd, but the LUN's devices still exist",

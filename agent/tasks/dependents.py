@@ -7,6 +7,7 @@ from agent.view.cluster_view import ClusterView
 from apply.cells.storage import PROXMOX_PREFIX
 from apply.config.model import Model, Storage
 from store.errors import abbreviate_list
+from store.shell import shell_command
 
 
 class Dependent(NamedTuple):
@@ -24,7 +25,8 @@ def dependents(view: ClusterView, wwid: str, volume_groups: Collection[str], out
     """
     groups = {*volume_groups, *view.config.inferred_groups.get(wwid, ())}
     found = list(_configured_storages(view.config.model, wwid, groups))
-    consumers = view.proxmox.users.get(wwid, {})
+    # An `iscsi` storage only offers the LUNs of its target. The nodes report the guests and storages that use one of them.
+    consumers = {user: nodes for user, nodes in view.proxmox.users.get(wwid, {}).items() if user.type != "iscsi"}
     for name in sorted({user.storage.removeprefix(PROXMOX_PREFIX) for user, nodes in consumers.items() if nodes.reporting - {*outdated}}):
         found.append(Dependent(f"the Proxmox VE storage {name}", f"remove the storage {name} in Proxmox VE"))
     if nodes := [node for node in view.config.nodes_requesting(wwid) if node not in outdated]:
@@ -37,9 +39,10 @@ def _configured_storages(model: Model, wwid: str, groups: Collection[str]) -> It
     for _, storage in sorted(model.storages.items()):
         listed = storage.offers_maps and wwid in (storage.wwids or ())
         if listed and (others := sorted((storage.wwids or frozenset()) - {wwid})):
-            yield Dependent(f"storage {storage.id}", f"run `pathmesh storage set {storage.id} wwids={','.join(others)}`")
+            command = shell_command("pathmesh", "storage", "set", storage.id, f"wwids={','.join(others)}")
+            yield Dependent(f"storage {storage.id}", f"run `{command}`")
         elif listed or _is_on_lun(storage, model, wwid, groups):
-            yield Dependent(f"storage {storage.id}", f"run `pathmesh storage rm {storage.id}`")
+            yield Dependent(f"storage {storage.id}", f"run `{shell_command('pathmesh', 'storage', 'rm', storage.id)}`")
 
 
 def _is_on_lun(storage: Storage, model: Model, wwid: str, groups: Collection[str]) -> bool:

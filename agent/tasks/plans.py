@@ -32,6 +32,8 @@ class Plan:
     users: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """The users that will get I/O errors, by node."""
     inactive_volumes: Sequence[str] = ()
+    contents: Mapping[str, str] = field(default_factory=dict)
+    """The descriptions of the entries in `inactive_volumes` that are not logical volumes."""
     needs_override: bool = False
     """Whether queueing can be ended only with `lose_queued_writes`."""
     warnings: Sequence[str] = ()
@@ -45,6 +47,7 @@ class Plan:
                 {"node": name, "actions": list(steps), "users": list(self.users.get(name, ()))} for name, steps in self.actions.items()
             ],
             "inactive_volumes": list(self.inactive_volumes),
+            "contents": dict(self.contents),
             "needs_override": self.needs_override,
             "warnings": list(self.warnings),
         }
@@ -143,13 +146,14 @@ def check_node_names(names: Collection[str], members: Collection[str]) -> None:
         raise UsageError(f"the cluster has no node {quote_for_message(unknown[0])}", code="unknown-node", hint=hint)
 
 
-def check_no_active_task(view: ClusterView, wwid: str) -> None:
+def check_no_active_task(view: ClusterView, wwid: str, *, dead: bool = False) -> None:
     """Raise `ConflictError` if a reachable node is still working on a task for the LUN.
 
-    A task that has failed on a node, or that is left only to unreachable nodes or to an admin, can be repeated.
+    A task that has failed on a node, or that is left only to unreachable nodes or to an admin, can be repeated. The retirement of a
+    `dead` LUN does not wait for other operations, because they could never finish.
     """
     for entry in view.config.tasks.values():
-        if entry.task is None or entry.task.wwid != wwid:
+        if entry.task is None or entry.task.wwid != wwid or (dead and entry.task.operation is not Operation.RETIRE_DEAD):
             continue
         report = task_report(view, entry.id)
         active = [node["node"] for node in report["nodes"] if node["state"] in _ACTIVE_STEPS]

@@ -3,6 +3,8 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+import msgspec
+
 from agent.edits.writer import EditRejected
 from agent.tasks.dependents import dependents
 from agent.tasks.plans import MAX_NAMED, Plan, actions_on, check_no_active_task, check_node_names, has_map, lun_name
@@ -11,18 +13,20 @@ from agent.view.lun_names import lun_names, resolve_lun
 from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import LunInspection
 from apply.options.wwid_notations import resembles_wwid
-from apply.tasks.retire.refusals import refusals
-from apply.tasks.task import Operation, Task
+from apply.tasks.retire.refusals import may_be_dead, refusals, rescan_advice, with_dead_hint
+from apply.tasks.task import CONTENT_PREFIX, Operation, Task
 from store.codes.finding import Finding, finding_at
 from store.codes.retire import RETIRE_HAS_VOLUMES, RETIRE_MAYBE_OUTAGE, RETIRE_UNKNOWN
 from store.errors import UsageError, abbreviate_list, amount, quote_for_message
 from store.health.cells import MULTIPATH_MAP
 from store.limits import limit
+from store.shell import shell_command
 
 Answers = Mapping[str, LunInspection | str]
 """Each node's inspection of the LUN, or the reason why it has sent none."""
 
 _CONFIRMABLE = frozenset({RETIRE_HAS_VOLUMES, RETIRE_MAYBE_OUTAGE})
+_UNPROBED = {f"{CONTENT_PREFIX}unknown/0": "unknown contents, because only nodes with an older version can read the LUN"}
 
 
 class RetirementRefused(EditRejected):
@@ -37,7 +41,7 @@ def draft_retirement(view: ClusterView, task_id: str, lun: str, *, dead: bool, i
     """Return the task without confirmations. Raises the errors that are known before any node has inspected the LUN."""
     wwid, nodes = _resolve(view, lun), tuple(view.node_names())
     check_node_names(ignore_nodes, nodes)
-    check_no_active_task(view, wwid)
+    check_no_active_task(view, wwid, dead=dead)
     operation, ignored = Operation.RETIRE_DEAD if dead else Operation.RETIRE, tuple(sorted(set(ignore_nodes)))
     return Task(id=task_id, operation=operation, nodes=nodes, wwid=wwid, name=lun_name(view, wwid), ignored_nodes=ignored)
 
@@ -65,9 +69,10 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
 
     A node that the request ignores is excused only from not answering. What it does report counts like any other answer.
     """
-    check_no_active_task(view, request.wwid)
+    check_no_active_task(view, request.wwid, dead=request.operation is Operation.RETIRE_DEAD)
     silence = {name: "it did not answer" if name in view.config.members else "it has left the cluster" for name in view.node_names()}
     inspections = {name: _inspection(view, name, request.wwid, answers.get(name, reason)) for name, reason in silence.items()}
+    inspections = _with_unprobed_contents(inspections)
     found = {name: refusals(request, inspection) for name, inspection in inspections.items()}
     unknown = [name for name, problems in found.items() if any(problem.code == RETIRE_UNKNOWN for problem in problems)]
     task = replace(request, nodes=tuple(inspections), ignored_nodes=tuple(name for name in unknown if name in request.ignored_nodes))
@@ -80,18 +85,22 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
     if len(task.ignored_nodes) == len(task.nodes):
         hint = "Run `pathmesh lun retire` without --ignore-node to see why"
         problems.append(finding_at(RETIRE_UNKNOWN, "", "all nodes are ignored, so nothing is known about the LUN", hint=hint))
+    if not dead and any(map(may_be_dead, inspections.values())) and not any(item.usable_paths for item in inspections.values()):
+        problems = [with_dead_hint(task, item) if item.code in (RETIRE_UNKNOWN, "storage-depends") else item for item in problems]
     if problems:
         raise RetirementRefused(sorted(problems, key=lambda problem: problem.code in _CONFIRMABLE), unknown)
     unconfirmed = replace(task, lose_queued_writes=False)
     needs_override = any(problem.code == RETIRE_MAYBE_OUTAGE for item in inspections.values() for problem in refusals(unconfirmed, item))
     leftovers = [f"{title} depends on the LUN and stays configured: {removal}" for title, removal in needed_by]
+    of_nodes = _dead_warnings(view, inspections) if dead else _plain_warnings(task, inspections)
     return Plan(
         task=task,
         actions={name: actions_on(view, name, _actions(task, name, inspection)) for name, inspection in inspections.items()},
         users={name: _bounded(inspection.users) for name, inspection in inspections.items()},
         inactive_volumes=() if dead else sorted({volume for item in inspections.values() for volume in item.inactive_volumes}),
+        contents={key: text for item in inspections.values() for key, text in (item.contents or {}).items()},
         needs_override=needs_override,
-        warnings=[*_warnings(view, task, needs_override=needs_override), *leftovers],
+        warnings=[*_warnings(view, task, needs_override=needs_override), *of_nodes, *leftovers],
     )
 
 
@@ -101,6 +110,15 @@ def _inspection(view: ClusterView, node: str, wwid: str, answer: LunInspection |
         return answer
     detail = _map_detail(view, node, wwid) if node in view.fresh_nodes() else MapDetail()
     return LunInspection(unknown=[answer], users=detail.used_by or (), usable_paths=detail.path_ids("active", "standby", "marginal"))
+
+
+def _with_unprobed_contents(inspections: dict[str, LunInspection]) -> dict[str, LunInspection]:
+    """Require a confirmation if no node has probed the LUN, so that it does not get the plan of a blank one."""
+    readers = {name: item for name, item in inspections.items() if item.lvm_known and item.usable_paths}
+    if any(item.contents is not None or item.inactive_volumes for item in readers.values()):
+        return inspections
+    unprobed = {name: msgspec.structs.replace(item, contents=_UNPROBED, inactive_volumes=list(_UNPROBED)) for name, item in readers.items()}
+    return inspections | unprobed
 
 
 def _map_detail(view: ClusterView, node: str, wwid: str) -> MapDetail:
@@ -131,8 +149,8 @@ def _node_problems(task: Task, found: Mapping[str, Sequence[Finding]], excused: 
     for problem, names in nodes_by_problem.items():
         hint = problem.hint
         if problem.code == RETIRE_UNKNOWN:
-            options = " ".join(f"--ignore-node {name}" for name in names)
-            hint = f"Fix the cause and try again. If you are sure that the LUN is not used there, add `{options}`"
+            options = [word for name in names for word in ("--ignore-node", name)]
+            hint = f"Fix the cause and try again. If you are sure that the LUN is not used there, add `{shell_command(*options)}`"
         yield finding_at(
             problem.code, "", f"on {abbreviate_list(names, MAX_NAMED)}: {problem.message[: limit('task_report_chars')]}", hint=hint
         )
@@ -143,7 +161,13 @@ def _actions(task: Task, node: str, inspection: LunInspection) -> list[str]:
         return ["Check the LUN as soon as possible, and retire it if that is safe."]
     steps = []
     if inspection.map_name and task.operation is Operation.RETIRE_DEAD:
-        steps += ["End queueing, so that all waiting I/O fails.", "Wait until the LUN has no users."]
+        steps.append("End queueing, so that all waiting I/O fails.")
+        if inspection.users and inspection.contents is not None:
+            steps.append("Delete the path devices whose LUN number is free or reused, so that no write reaches another disk.")
+        if inspection.silent_paths:
+            silent = abbreviate_list(_bounded(inspection.silent_paths), MAX_NAMED)
+            steps.append(f"Leave the silent paths in the map, where only recheck_wwid protects them: {silent}.")
+        steps.append("Wait until the LUN has no users.")
     if inspection.foreign_allow_list_entry:
         steps.append("Remove the allow-list entry, which Pathmesh did not write.")
     elif inspection.map_name:
@@ -165,6 +189,28 @@ def _warnings(view: ClusterView, task: Task, *, needs_override: bool) -> Iterato
             yield f"{name} is ignored, but its last report lists users of the LUN: {abbreviate_list(_bounded(users), MAX_NAMED)}"
     if task.ignored_nodes and task.operation is Operation.RETIRE:
         yield f"keep the LUN mapped on the array until it is also retired on {abbreviate_list(task.ignored_nodes, MAX_NAMED)}"
+
+
+def _dead_warnings(view: ClusterView, inspections: Mapping[str, LunInspection]) -> Iterator[str]:
+    advice = "do not reuse the LUN's number on the array until the task is done"
+    older = [name for name, item in inspections.items() if item.contents is None and not view.node_facts(name).guarded_tasks]
+    if older:
+        yield f"the older agent on {abbreviate_list(older, MAX_NAMED)} can let writes reach another disk: upgrade it first, or {advice}"
+    if unprotected := [name for name, item in inspections.items() if item.map_name and item.silent_paths and not item.rechecks_wwid]:
+        yield f"recheck_wwid is not in effect on {abbreviate_list(unprotected, MAX_NAMED)}, so nothing protects the silent paths: {advice}"
+    nodes_by_entry: dict[str, list[str]] = {}
+    for name, inspection in inspections.items():
+        for entry in _bounded(inspection.listed_in):
+            nodes_by_entry.setdefault(entry, []).append(name)
+    for entry, names in nodes_by_entry.items():
+        yield f"on {abbreviate_list(names, MAX_NAMED)}, the LUN stays listed in {entry}"
+
+
+def _plain_warnings(task: Task, inspections: Mapping[str, LunInspection]) -> Iterator[str]:
+    if older := [name for name, item in inspections.items() if item.complete and item.contents is None]:
+        yield f"the older agent on {abbreviate_list(older, MAX_NAMED)} has not checked the configurations of stopped guests"
+    if storages := sorted({storage for item in inspections.values() for storage in _bounded(item.rescanned_by)}):
+        yield rescan_advice(task, storages)
 
 
 def _bounded(texts: Sequence[str]) -> list[str]:

@@ -1,6 +1,6 @@
 """The contents of the cells (health reports) with a node's progress in a task, and with its inspection of a LUN before a task."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
 from store.health.detail import Detail
@@ -84,7 +84,7 @@ class LunInspection(Detail, frozen=True):
     """
 
     complete: bool = False
-    """Whether the node could determine all facts, apart from those of LVM. Otherwise `unknown` has the reasons."""
+    """Whether the node could determine all facts, apart from those of `lvm_known`. Otherwise `unknown` has the reasons."""
     unknown: Sequence[str] = ()
     map_name: str = ""
     devices: Sequence[str] = ()
@@ -93,13 +93,14 @@ class LunInspection(Detail, frozen=True):
     boot: Sequence[str] = ()
     """The reasons why the host needs the LUN to boot or to run, such as its root file system."""
     listed_in: Sequence[str] = ()
-    """The entries of fstab and crypttab that refer to the LUN."""
+    """The entries of fstab, crypttab and the configurations of guests that refer to the LUN."""
     lvm_known: bool = False
+    """Whether the facts that only a plain retirement needs are known: the contents, the volumes and the guests' configurations."""
     volume_group: str = ""
     other_disks: Sequence[str] = ()
     """The other physical volumes of the volume group, including missing ones."""
     inactive_volumes: Sequence[str] = ()
-    """The inactive logical volumes on the LUN, as `group/volume`."""
+    """The inactive logical volumes on the LUN, as `group/volume`, and the IDs in `contents`. Older versions confirm both alike."""
     autoactivated_groups: Sequence[str] | None = None
     """The groups in which a resize can activate volumes. None means that this is not ruled out for any of `inactive_volumes`."""
     needs_storage_lock: bool = False
@@ -113,6 +114,13 @@ class LunInspection(Detail, frozen=True):
     """
     foreign_allow_list_entry: bool = False
     """Whether the allow-list has an entry for the LUN that Pathmesh did not write."""
+    contents: Mapping[str, str] | None = None
+    """The descriptions of the LUN's other contents by their IDs. None in older versions, which do not probe the LUN."""
+    silent_paths: Sequence[str] = ()
+    rechecks_wwid: bool = False
+    """Whether `recheck_wwid` is in effect for the map."""
+    rescanned_by: Sequence[str] = ()
+    """The Proxmox VE storages whose periodic scans will find the LUN again."""
 
 
 class InspectionRequest(Detail, frozen=True):

@@ -1,43 +1,49 @@
 """The inspection of one LUN on this host: its devices, its users, and whether the array still exports it. It changes nothing.
 
-Only the question to the path devices and LVM send commands to the array. Both have timeouts, and LVM is asked only while a path
-works, because it would otherwise hang and keep the map open.
+Only the question to the path devices, the probe of the contents and LVM send commands to the array. All have timeouts, and the LUN
+is read only while a path works.
 """
 
 import asyncio
+import contextlib
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 from apply.cells.tasks import LunInspection
+from apply.config import recheck_wwid
 from apply.files.allow_list import active_lines
 from apply.files.allow_list_file import read_allow_list
 from apply.files.friendly_names import parse_bindings
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
 from apply.host.run_command import ProgramRunner
-from apply.host.scsi.devices import ScsiDevices
+from apply.host.scsi.devices import ScsiDevice, ScsiDevices
 from apply.host.sysfs import read_or_empty
 from apply.multipathd.client import NotInstalled
 from apply.multipathd.control import DaemonControl
 from apply.multipathd.topology import DaemonSnapshot, Map, sanitize
-from apply.tasks.inspection.boot_files import LunNames, has_absent_file_system, read_references, references_to, system_mounts
-from apply.tasks.inspection.paths import Verdict, is_listed_as_path, verdict
+from apply.reconcile.maps.disabled_queueing import array_setting
+from apply.tasks.inspection.boot_files import LunNames, has_absent_file_system, links_for, read_references, references_to, system_mounts
+from apply.tasks.inspection.contents import PHYSICAL_VOLUME, Content, probe_contents
+from apply.tasks.inspection.hypervisors import HypervisorFacts, Hypervisors
+from apply.tasks.inspection.paths import STALE, USABLE_CHECKER_STATES, Verdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import LunStack, find_users, read_stack
 from apply.tasks.inspection.volumes import LunVolumes, has_lvm_label, read_volumes, volumes_without_lvm
 from apply.volumes.in_use import OPEN_COUNT_PROBE_SECONDS
-from apply.volumes.usage import OPEN_COUNTS_COMMAND, parse_open_counts
+from apply.volumes.usage import OPEN_COUNTS_COMMAND, MapDevice, parse_open_counts
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError
 from store.threads import run_in_thread
 
-LVM_SECONDS = 40.0
-"""The time for all LVM queries of one inspection."""
+READ_SECONDS = 40.0
+"""The time for the probe and all LVM queries of one inspection."""
 OPEN_COUNT_SAMPLES = 4
 OPEN_COUNT_PAUSE_SECONDS = 0.25
 """A map that is open for no known reason is counted again after this pause, because udev opens a device briefly after each event."""
 MAX_TEXTS = 32
 """The length of each list of descriptions. The inactive volumes are never shortened, because the admin confirms each of them."""
-_USABLE_CHECKER_STATES = frozenset({"ready", "ghost"})
+_SPANNING_FILE_SYSTEMS = frozenset({"btrfs", "bcachefs"})
 _ANSWERING = (Verdict.THIS_LUN, Verdict.UNVERIFIABLE)
 
 
@@ -48,8 +54,16 @@ class LunInspector:
     """
 
     def __init__(
-        self, *, root: Path, paths: HostPaths, daemon: DaemonControl, devices: ScsiDevices, programs: ProgramRunner | None
+        self,
+        *,
+        root: Path,
+        paths: HostPaths,
+        daemon: DaemonControl,
+        devices: ScsiDevices,
+        programs: ProgramRunner | None,
+        hypervisors: Hypervisors | None = None,
     ) -> None:
+        self._hypervisors = hypervisors
         self._root = root
         self._paths = paths
         self._daemon = daemon
@@ -66,7 +80,8 @@ class LunInspector:
             return LunInspection(unknown=_texts([f"{error.filename}: {error.strerror}"]))
 
     async def _inspect(self, wwid: str) -> LunInspection:
-        verdicts = await self._ask_paths(wwid)
+        disks = [device for device in await self._devices.disks() if is_listed_as_path(wwid, device)]
+        verdicts = await self._ask_paths(wwid, disks)
         live = await read_if_installed(self._daemon)
         mpath = live.maps.get(wwid) if live is not None else None
         devices = sorted(name for name, result in verdicts.items() if result is not Verdict.OTHER_DISK)
@@ -75,36 +90,45 @@ class LunInspector:
             unknown.append(f"only SCSI devices can be deleted, but the map has the path {others[0]}")
         if self._programs is not None and not await run_in_thread(read_or_empty, self._root / "proc/self/mountinfo"):
             unknown.append("the list of mounts cannot be read")
-        stack, users = await self._find_users(wwid, devices)
-        references = await run_in_thread(read_references, self._root)
-        probe_contents = await run_in_thread(has_absent_file_system, references, self._root)
-        volumes = await self._volumes(stack, mpath, verdicts, probe_contents=probe_contents)
+        # A probe such as `vgs` never ends on a map that queues for a LUN that is gone.
+        probes_hang = mpath is not None and mpath.queues and not usable
+        stack, users = await self._find_users(wwid, devices, with_probes=probes_hang)
+        hypervisors = await self._hypervisors.read() if self._hypervisors is not None else HypervisorFacts()
+        references = [*await run_in_thread(read_references, self._root), *hypervisors.references]
+        inside_volumes = await run_in_thread(has_absent_file_system, references, self._root)
+        contents, volumes = await self._read_lun(stack, mpath, verdicts, inside_volumes=inside_volumes)
         map_names, foreign_entry = await run_in_thread(self._read_multipath_files, wwid, live)
-        listed = await run_in_thread(references_to, references, LunNames(wwid, map_names, volumes.links), stack)
+        listed = await run_in_thread(references_to, references, _lun_names(wwid, map_names, contents, volumes), stack)
+        unread = [reason for reason in (volumes.unknown, hypervisors.unknown) if reason]
+        described = _describe_contents(contents, volumes)
+        targets = {name for disk in disks if disk.name in usable for name in disk.target_port.lower().split(",")}
         return LunInspection(
             complete=not unknown,
-            unknown=_texts([*unknown, *([volumes.unknown] if volumes.unknown else [])]),
+            unknown=_texts([*unknown, *unread]),
             map_name=sanitize(mpath.name if mpath else stack.map.name if stack.map else ""),
             devices=_texts(devices),
             users=_texts(users),
             boot=_texts([*system_mounts(stack), *(f"it is listed in {entry.text}" for entry in listed if entry.boot)]),
             listed_in=_texts(entry.text for entry in listed if not entry.boot),
-            lvm_known=not volumes.unknown,
+            lvm_known=not unread,
             volume_group=sanitize(", ".join(volumes.groups)),
             other_disks=_texts(volumes.other_disks),
-            inactive_volumes=tuple(volumes.inactive),
+            inactive_volumes=(*volumes.inactive, *described),
             usable_paths=_texts(usable),
-            unmapped=Verdict.UNMAPPED in verdicts.values() and {*verdicts.values()} <= {Verdict.UNMAPPED, Verdict.OTHER_DISK},
+            unmapped=Verdict.UNMAPPED in verdicts.values() and {*verdicts.values()} <= STALE,
             foreign_allow_list_entry=foreign_entry,
+            contents=described,
+            silent_paths=_texts(name for name in devices if verdicts[name] is Verdict.SILENT),
+            rechecks_wwid=bool(live and mpath and array_setting(live.config, mpath.device, recheck_wwid.KEYWORD) == "yes"),
+            rescanned_by=_texts(storage for target, storage in hypervisors.scanned_targets.items() if target in targets),
         )
 
-    async def _ask_paths(self, wwid: str) -> dict[str, Verdict]:
+    async def _ask_paths(self, wwid: str, devices: Sequence[ScsiDevice]) -> dict[str, Verdict]:
         """Return where each device that the kernel takes for a path of the LUN leads now, by name."""
-        devices = [device for device in await self._devices.disks() if is_listed_as_path(wwid, device)]
         answers = await self._devices.identify(devices) if devices else ()
         return {device.name: verdict(wwid, device, answer) for device, answer in zip(devices, answers, strict=True)}
 
-    async def _find_users(self, wwid: str, devices: Sequence[str]) -> tuple[LunStack, list[str]]:
+    async def _find_users(self, wwid: str, devices: Sequence[str], *, with_probes: bool) -> tuple[LunStack, list[str]]:
         """Return the LUN's stack and its users. A map that is open in every sample has a user, even if none can be named."""
         unexplained: frozenset[str] | None = None
         for _ in range(OPEN_COUNT_SAMPLES):
@@ -112,7 +136,8 @@ class LunInspector:
                 await asyncio.sleep(OPEN_COUNT_PAUSE_SECONDS)
             own_pids = await self._programs.wait_for_readers(1.0) if self._programs is not None else frozenset()
             stack = await run_in_thread(read_stack, wwid, devices, self._root)
-            users = await run_in_thread(find_users, stack, await self._open_counts() if stack.maps else {}, own_pids)
+            counts = await self._open_counts() if stack.maps else {}
+            users = await run_in_thread(partial(find_users, stack, counts, own_pids, with_probes=with_probes))
             unexplained = users.unexplained if unexplained is None else unexplained & users.unexplained
             if not unexplained:
                 break
@@ -130,29 +155,32 @@ class LunInspector:
             text = output.stdout
         return parse_open_counts(text)
 
-    async def _volumes(self, stack: LunStack, mpath: Map | None, verdicts: Mapping[str, Verdict], *, probe_contents: bool) -> LunVolumes:
-        """Return the facts of LVM, which is asked only if it can read the LUN."""
-        if self._programs is None:
-            labelled = await run_in_thread(has_lvm_label, stack)
-            return volumes_without_lvm(stack, unknown="it is a physical volume, and multipath.storage_tools is off" if labelled else "")
+    async def _read_lun(
+        self, stack: LunStack, mpath: Map | None, verdicts: Mapping[str, Verdict], *, inside_volumes: bool
+    ) -> tuple[Sequence[Content], LunVolumes]:
+        """Return the LUN's contents and the facts of LVM. If the LUN cannot be read, the latter have the reason."""
         answering = sorted(name for name, result in verdicts.items() if result in _ANSWERING)
-        if not self._programs.has("lvm") or (not answering and _is_gone(stack, verdicts)):
-            return volumes_without_lvm(stack)
-        if stack.map is None:
-            first = {*answering[:1]}
-            devices = [device for device in stack.paths if device.kernel.rstrip("0123456789") in first]
-        else:
-            serves_io = mpath is not None and mpath.dm_st != "suspend" and any(_serves_io(mpath, name) for name in answering)
-            devices = list(stack.maps) if serves_io else []
-        if not devices:
-            return volumes_without_lvm(stack, unknown="no path serves I/O, so its logical volumes cannot be listed")
+        if not answering and _is_gone(stack, verdicts):
+            return (), volumes_without_lvm(stack)
+        if stack.map is not None and self._programs is not None:
+            answering = [name for name in answering if mpath is not None and _serves_io(mpath, name)]
+        if not answering:
+            return (), volumes_without_lvm(stack, unknown="no path serves I/O, so its contents cannot be read")
+        if self._programs is None:
+            may_have_data = self._root == Path("/") or await run_in_thread(has_lvm_label, stack)
+            unknown = "its contents cannot be read, because multipath.storage_tools is off" if may_have_data else ""
+            return (), volumes_without_lvm(stack, unknown=unknown)
         try:
-            async with asyncio.timeout(LVM_SECONDS):
-                return await read_volumes(self._programs, stack, devices, probe_contents=probe_contents)
+            async with asyncio.timeout(READ_SECONDS):
+                path, contents = await _probe_any(self._programs, answering)
+                devices = _physical_volumes(stack, path, contents)
+                if not devices or not self._programs.has("lvm"):
+                    return contents, volumes_without_lvm(stack)
+                return contents, await read_volumes(self._programs, stack, devices, probe_contents=inside_volumes)
         except TimeoutError:
-            return volumes_without_lvm(stack, unknown=f"LVM did not list its logical volumes within {LVM_SECONDS:g} s")
+            return (), volumes_without_lvm(stack, unknown=f"its contents could not be read within {READ_SECONDS:g} s")
         except UnavailableError as error:
-            return volumes_without_lvm(stack, unknown=f"its logical volumes cannot be listed: {error.message}")
+            return (), volumes_without_lvm(stack, unknown=f"its contents cannot be read: {error.message}")
 
     def _read_multipath_files(self, wwid: str, live: DaemonSnapshot | None) -> tuple[set[str], bool]:
         """Return the names that the LUN's map has or would get, and whether the allow-list has a line that Pathmesh did not write."""
@@ -172,14 +200,58 @@ async def read_if_installed(daemon: DaemonControl) -> DaemonSnapshot | None:
         return None
 
 
+async def _probe_any(programs: ProgramRunner, paths: Sequence[str]) -> tuple[str, Sequence[Content]]:
+    """Return the first path that can be read, and the contents. A standby path answers an inquiry, but refuses to read."""
+    for path in paths[:-1]:
+        with contextlib.suppress(UnavailableError):
+            return path, await probe_contents(programs, f"/dev/{path}")
+    return paths[-1], await probe_contents(programs, f"/dev/{paths[-1]}")
+
+
+def _physical_volumes(stack: LunStack, path: str, contents: Sequence[Content]) -> list[MapDevice]:
+    """Return the devices that LVM must read. The partitions of a LUN with a map exist only as partition maps."""
+    places = {content.partition for content in contents if content.signature.type == PHYSICAL_VOLUME}
+    if not places:
+        return []
+    partition_maps = [device for device in stack.maps if device.partition]
+    if partition_maps and 0 not in places:
+        return partition_maps
+    return [device for device in stack.paths if device.kernel.rstrip("0123456789") == path]
+
+
+def _lun_names(wwid: str, map_names: set[str], contents: Sequence[Content], volumes: LunVolumes) -> LunNames:
+    """Return the LUN's names, including those of a file system that another node has created, and that udev has therefore not seen."""
+    links, spanning = set(volumes.links), set()
+    for signature, _ in contents:
+        links.update(links_for({"ID_FS_UUID": signature.uuid or "", "ID_FS_LABEL": signature.label or ""}))
+        if signature.type in _SPANNING_FILE_SYSTEMS and signature.uuid:
+            spanning.add(signature.uuid)
+    return LunNames(wwid, map_names, links, spanning)
+
+
+def _describe_contents(contents: Sequence[Content], volumes: LunVolumes) -> dict[str, str]:
+    """Return the descriptions by ID. A physical volume is left out if its logical volumes are listed."""
+    described = {}
+    for content in contents:
+        text = content.description
+        if content.signature.type == PHYSICAL_VOLUME:
+            if volumes.inactive:
+                continue
+            text += f" of volume group {', '.join(volumes.groups)}" if volumes.groups else ""
+        described[content.id] = sanitize(text)
+    return described
+
+
 def _usable_paths(mpath: Map | None, verdicts: Mapping[str, Verdict]) -> list[str]:
     """Return the paths that answer as this LUN, and those that multipathd finds usable unless their own answer says otherwise."""
-    checked = {path.dev for _, path in (mpath.paths() if mpath else ()) if path.chk_st in _USABLE_CHECKER_STATES}
-    refuted = {name for name, result in verdicts.items() if result in (Verdict.UNMAPPED, Verdict.OTHER_DISK)}
+    checked = {path.dev for _, path in (mpath.paths() if mpath else ()) if path.chk_st in USABLE_CHECKER_STATES}
+    refuted = {name for name, result in verdicts.items() if result in STALE}
     return sorted((checked - refuted) | {name for name, result in verdicts.items() if result in _ANSWERING})
 
 
 def _serves_io(mpath: Map, name: str) -> bool:
+    if mpath.dm_st == "suspend":
+        return False
     return any(path.dev == name and path.chk_st == "ready" and path.dm_st == "active" for _, path in mpath.paths())
 
 

@@ -7,6 +7,10 @@ RECENT_SECONDS = 600
 """How long after its request a task may start `pvresize`. Later, the admin may be changing the volume group again."""
 
 
+CONTENT_PREFIX = "-"
+"""The start of a confirmed name that stands for other contents than a logical volume. No volume group's name starts with it."""
+
+
 class Operation(StrEnum):
     """The operations that a task can name."""
 
@@ -38,7 +42,7 @@ class Task:
     pvresize_node: str = ""
     """The node that runs `pvresize` after a resize, if that was requested."""
     confirmed_volumes: tuple[str, ...] = ()
-    """The inactive logical volumes whose loss the admin confirmed, as `group/volume`."""
+    """The inactive logical volumes whose loss the admin confirmed, as `group/volume`, and the IDs of other contents."""
     lose_queued_writes: bool = False
     """Whether queueing may be ended although the array does not confirm that the LUN is gone."""
     cancelled: bool = False

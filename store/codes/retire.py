@@ -24,9 +24,9 @@ RETIRE_IN_USE = RETIRE_CODES.error(
 )
 RETIRE_LISTED = RETIRE_CODES.error(
     "retire-listed",
-    "fstab or crypttab refers to the LUN",
-    "fstab oder crypttab verweist auf die LUN",
-    "Remove the entry, because the next boot would wait for the device. Then run `pathmesh lun retire LUN` again",
+    "fstab, crypttab or the configuration of a guest or a storage refers to the LUN",
+    "fstab, crypttab oder die Konfiguration eines Gasts oder Speichers verweist auf die LUN",
+    "Remove the entry, because the host or the guest would miss the device at its next start. Then run `pathmesh lun retire LUN` again",
 )
 RETIRE_SHARED_GROUP = RETIRE_CODES.error(
     "retire-shared-group",
@@ -36,10 +36,9 @@ RETIRE_SHARED_GROUP = RETIRE_CODES.error(
 )
 RETIRE_HAS_VOLUMES = RETIRE_CODES.error(
     "retire-has-volumes",
-    "the LUN contains logical volumes whose loss was not confirmed",
-    "die LUN enthält logische Volumes, deren Verlust nicht bestätigt wurde",
-    "Move the volumes that you need, such as the disks of stopped guests. To give up the rest, "
-    "run `pathmesh lun retire LUN --with-volumes`",
+    "the LUN contains logical volumes or other data whose loss was not confirmed",
+    "die LUN enthält logische Volumes oder andere Daten, deren Verlust nicht bestätigt wurde",
+    "Move the data that you need, such as the disks of stopped guests. To give up the rest, run `pathmesh lun retire LUN --with-volumes`",
 )
 RETIRE_NOT_DEAD = RETIRE_CODES.error(
     "retire-not-dead",
@@ -58,6 +57,12 @@ RETIRE_USERS_REMAIN = RETIRE_CODES.warning(
     "I/O to the dead LUN now fails, but the LUN still has users",
     "E/A auf die tote LUN schlägt jetzt fehl, aber die LUN wird noch verwendet",
     "Stop the users, unmount the file systems and remove the logical volumes' devices with dmsetup. The node then finishes automatically",
+)
+RETIRE_DEVICE_REUSED = RETIRE_CODES.error(
+    "retire-device-reused",
+    "data at risk: a device of the dead LUN leads to another disk, and cannot be deleted because it is in use",
+    "Daten in Gefahr: ein Gerät der toten LUN führt zu einer anderen Platte und kann nicht gelöscht werden, weil es verwendet wird",
+    "Stop the users of the dead LUN or those of the device. Until then, applies wait, and you must not restart or reconfigure multipathd",
 )
 RETIRE_MAP_REMAINS = RETIRE_CODES.warning(
     "retire-map-remains",

@@ -160,7 +160,7 @@ def test_a_retirement_shows_refusals_and_asks_for_volumes_and_unknown_nodes(node
         ignore.check()
         expect(dialog.locator(".task-confirmation")).to_contain_text(VOLUME, timeout=SLOW_MS)
         expect(retire).to_be_disabled()
-        dialog.get_by_label("I no longer need these volumes").check()
+        dialog.get_by_label("I no longer need this data").check()
         with page.expect_request("**/v1/tasks/retire") as sent:
             retire.click()
         confirmed = {"ignore_nodes": ["n2"], "confirmed_volumes": [VOLUME], "dead": False, "lose_queued_writes": False}

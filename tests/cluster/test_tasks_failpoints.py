@@ -99,6 +99,7 @@ def test_a_dead_lun_stops_queueing_and_queues_again_if_it_returns(site: Any) -> 
     node.stop()
     site.san.unmapped.remove(name)
     site.san.write()
+    wait_for("a scan finds the LUN again", lambda: node.ask_host("scsi scan") and len(site.disks(node, wwid)) == 4)
     node.start_agent({"PATHMESH_FAILPOINT": REVIVED}, wait=False)
     wait_for_kill(node, REVIVED)
     node.start_agent()

@@ -112,7 +112,8 @@ USUAL_CAUSES: Mapping[str, str] = {
     "key-registered": "`reservation-key` was changed or removed while this node has a persistent reservation key registered on the LUN.",
     "waiting-io": "An unmanaged map has no usable path and is queueing I/O, which a `reconfigure` would fail.",
     "map-at-risk": (
-        "A LUN was resized on the array, and only some paths were rescanned or the new size is smaller. This includes unmanaged maps."
+        "A LUN was resized on the array, and only some paths were rescanned or the new size is smaller. "
+        "Or a LUN in use was unmapped, on all array ports or on some. This includes unmanaged maps."
     ),
     "map-harmed": (
         "`multipathd reconfigure` rebuilds all maps of the host. It can damage a map whose LUN is being resized, as in a forced apply."
@@ -301,12 +302,13 @@ USUAL_CAUSES: Mapping[str, str] = {
     "retire-unknown": "multipathd is stopped or busy, LVM hangs on a device, or no path of the LUN responds.",
     "retire-boot-disk": "The host boots from the SAN, and the LUN contains its root file system or its boot loader.",
     "retire-in-use": "A guest still runs, a file system is still mounted, or LVM activated the volumes automatically at boot.",
-    "retire-listed": "The file system was unmounted or the encrypted volume was closed, but its entry was left in the file.",
+    "retire-listed": "The file system was unmounted or the encrypted volume was closed, or the guest stopped, but the entry remains.",
     "retire-shared-group": "The volume group was extended with this LUN, or the data was moved off it without a `vgreduce` afterwards.",
     "retire-has-volumes": "Stopped guests or templates still have disks on the LUN, or a volume was created after the confirmation.",
     "retire-not-dead": "The LUN was unmapped for only some hosts or ports, or the paths were down because of an outage that has ended.",
     "retire-maybe-outage": "The fabric or the array is down, or the array removed the whole target together with its last LUN.",
     "retire-users-remain": "Guests and mounts keep a device open after I/O errors, and logical volumes stay active.",
+    "retire-device-reused": "The array gave the dead LUN's number to a new disk, and a program uses that disk through the old device.",
     "retire-map-remains": "udev or LVM is probing the map, multipathd is busy, or it created the map again after an event.",
     "retire-devices-remain": "A program began to use a path device, or a path stopped responding and its identity cannot be confirmed.",
     # Rescanning and resizing

@@ -15,6 +15,7 @@ from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.multipathd.socket_activation import ADDRESSES
 from apply.tasks.context import TaskHost
 from apply.tasks.inspect import LunInspector
+from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.resize_inspection import inspect_with_resize_risks
 
 
@@ -33,7 +34,8 @@ def open_task_host(node: str, settings: Settings, client: MultipathdClient, host
     programs = runner if real and multipath.storage_tools == "auto" else None
     timing = DaemonTiming(reconfigure=float(multipath.reconfigure_timeout_seconds))
     daemon = DaemonControl(client, timing, conversation=partial(client.conversation, patient=True))
-    inspector = LunInspector(root=root, paths=paths, daemon=daemon, devices=devices, programs=programs)
+    hypervisors = Hypervisors(root, runner, settings.proxmox_dir, settings.storage_cfg)
+    inspector = LunInspector(root=root, paths=paths, daemon=daemon, devices=devices, programs=programs, hypervisors=hypervisors)
     return TaskHost(
         node=node,
         read_only=read_only,

@@ -84,7 +84,9 @@ def _stopped_note(task: Task, record: TaskRecord) -> str:
     if record.state is StepState.MANUAL:
         return "do not run the commands that were listed for this node"
     if task.operation is Operation.RETIRE_DEAD:
-        return "the retirement was stopped and nothing is undone, so queueing may still be off, and the map or its paths may remain"
+        return (
+            "the retirement was stopped and nothing is undone, so queueing may still be off. If the LUN returns, run `pathmesh lun rescan`"
+        )
     if task.operation is Operation.RETIRE:
         return "the retirement was stopped and nothing is undone, so the map or its paths may remain"
     return "the task was stopped and nothing is undone"

@@ -35,6 +35,12 @@ def queueing_settings(config: Statement, arrays: Mapping[str, tuple[str, str]]) 
     return {wwid: _setting(luns.get(wwid, {}), overrides, *devices[array], defaults) for wwid, array in arrays.items()}
 
 
+def array_setting(config: Statement, array: tuple[str, str], keyword: str) -> str:
+    """Return the value in effect for an array (vendor and product) of a keyword that a LUN's section cannot set."""
+    layers = (config.merged("overrides"), *_devices(config, *array), config.merged("defaults"))
+    return next((layer[keyword] for layer in layers if keyword in layer), "")
+
+
 def _setting(*layers: Mapping[str, str]) -> str:
     features = ""
     for layer in layers:

@@ -38,6 +38,8 @@ class LunNames:
     wwid: str
     map_names: Collection[str]
     links: Collection[str]
+    spanning: Collection[str] = ()
+    """The UUIDs of the LUN's file systems that can have other disks as members."""
 
 
 def read_references(root: Path) -> list[Reference]:
@@ -73,8 +75,9 @@ def references_to(references: Collection[Reference], names: LunNames, stack: Lun
         present = kernel_name(device, stack.root)
         if present in own or refers_to_lun(device, names.wwid, ""):
             return True
-        if present and _is_block_device(present, stack.root):
-            return False  # a guest's disk can contain the labels and volume names that the host's own disk has
+        if present and (number := _device_number(present, stack.root)):
+            # A guest's disk can contain the labels and volume names that the host's own disk has, so only a fellow member counts.
+            return udev_properties(number, stack.root).get("ID_FS_UUID") in names.spanning
         return device in links or any(refers_to_lun(device, names.wwid, name) for name in names.map_names)
 
     return [entry for entry in references if refers(entry.device)]
@@ -105,6 +108,5 @@ def _entries(path: Path) -> list[list[str]]:
     return [fields for fields in lines if len(fields) > 1 and not fields[0].startswith("#")]
 
 
-def _is_block_device(name: str, root: Path) -> bool:
-    block = root / "sys" / "block"
-    return (block / name).exists() or (root / "sys" / "class" / "block" / name).exists()
+def _device_number(name: str, root: Path) -> str:
+    return read_or_empty(root / "sys/block" / name / "dev") or read_or_empty(root / "sys/class/block" / name / "dev")

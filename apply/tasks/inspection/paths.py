@@ -20,6 +20,11 @@ class Verdict(Enum):
     """The device answers as it did before, but the LUN's WWID is not derived from that answer, for example because udev assigned it."""
 
 
+STALE = frozenset({Verdict.UNMAPPED, Verdict.OTHER_DISK})
+"""The verdicts of a device that no longer leads to its LUN."""
+USABLE_CHECKER_STATES = frozenset({"ready", "ghost"})
+
+
 def verdict(wwid: str, device: ScsiDevice, identity: Identity) -> Verdict:
     """Return where a device leads, given its answer."""
     if identity.answer is not Answer.IDENTIFIED:

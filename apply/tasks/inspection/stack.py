@@ -89,7 +89,7 @@ def read_stack(wwid: str, disks: Collection[str], root: Path) -> LunStack:
         directory = directories.get(device.kernel, root / "sys" / "block" / device.kernel)
         if pool := imported_pool_on(directory, device.number, imported, root) if imported else "":
             pools[device.kernel] = pool
-        sources = {device.kernel, *_btrfs_members(device.kernel, root)}
+        sources = {device.kernel, *btrfs_members(device.kernel, root)}
         mounted[device.kernel] = [
             mount.where
             for mount in mounts
@@ -98,20 +98,24 @@ def read_stack(wwid: str, disks: Collection[str], root: Path) -> LunStack:
     return LunStack(root, maps, paths, above, mounted, pools)
 
 
-def find_users(stack: LunStack, open_counts: Mapping[str, int], own_pids: Collection[int] = ()) -> StackUsers:
+def find_users(stack: LunStack, open_counts: Mapping[str, int], own_pids: Collection[int] = (), *, with_probes: bool = False) -> StackUsers:
     """Return the users of a stack. `open_counts` is by device number, and `own_pids` are the agent's probes. This call blocks.
 
-    A partition map is no user unless it is used itself, and neither is a program that only probes a device.
+    A partition map is no user unless it is used itself. A program that only probes a device counts only `with_probes`.
     """
     root = stack.root
     numbers = [device.number for device in stack.devices]
-    probing_pids = {*own_pids, *_agent_and_udev_pids(root)}
-    openers, swaps, loops = find_openers(numbers, root, probing_pids), swap_devices(root), _loop_devices(root)
+    # The agent's own questions to a silent path keep it open.
+    probing_pids = {os.getpid()} if (root / "proc" / "self").is_symlink() else set()
+    if not with_probes:
+        probing_pids.update(own_pids, _udev_pids(root))
+    is_exempt = _is_multipathd if with_probes else is_probe
+    openers, swaps, loops = find_openers(numbers, root, probing_pids), swap_devices(root), loop_devices(root)
     users: list[str] = []
     unexplained: dict[str, str] = {}
     for device in stack.devices:
         uses = [*_kernel_uses(stack, device, swaps), *(f"backs {loop}" for loop in loops.get(device.kernel, ()))]
-        if programs := [_describe(program) for program in openers.get(device.number, ()) if not is_probe(program)]:
+        if programs := [_describe(program) for program in openers.get(device.number, ()) if not is_exempt(program)]:
             uses.append(f"is open by {', '.join(programs)}")
         if device in stack.above:
             uses = uses or ["is active" if device.volume else "is stacked on the LUN"]
@@ -140,7 +144,7 @@ def _kernel_uses(stack: LunStack, device: MapDevice, swaps: Collection[str]) -> 
         yield f"is part of ZFS pool {stack.pools[device.kernel]}"
     elif mounts := stack.mounts[device.kernel]:
         yield f"is mounted on {mounts[0]}"
-    elif any(stack.root.glob(f"sys/fs/*/{device.kernel}")) or _btrfs_members(device.kernel, stack.root):
+    elif any(stack.root.glob(f"sys/fs/*/{device.kernel}")) or btrfs_members(device.kernel, stack.root):
         yield "is mounted in another namespace, such as a container"
     if device.kernel in swaps:
         yield "is used as swap"
@@ -155,12 +159,12 @@ def _read_mounts(root: Path) -> list[Mount]:
     return mounts
 
 
-def _btrfs_members(kernel: str, root: Path) -> list[str]:
+def btrfs_members(kernel: str, root: Path) -> list[str]:
     """Return all devices of the mounted Btrfs file system that includes this device. mountinfo shows only one of them."""
     return [member.name for entry in root.glob(f"sys/fs/btrfs/*/devices/{kernel}") for member in entry.parent.glob("*")]
 
 
-def _loop_devices(root: Path) -> dict[str, list[str]]:
+def loop_devices(root: Path) -> dict[str, list[str]]:
     """Return the loop devices on each block device, by kernel name. They do not register as holders."""
     loops: dict[str, list[str]] = {}
     for backing in sorted(root.glob("sys/block/loop*/loop/backing_file")):
@@ -168,9 +172,12 @@ def _loop_devices(root: Path) -> dict[str, list[str]]:
     return loops
 
 
-def _agent_and_udev_pids(root: Path) -> set[int]:
-    """Return the IDs of this process, whose own questions to a silent path keep it open, and of udev's processes."""
-    pids = {os.getpid()} if (root / "proc" / "self").is_symlink() else set()
+def _is_multipathd(program: str) -> bool:
+    return program.partition(" ")[0] == "multipathd"
+
+
+def _udev_pids(root: Path) -> set[int]:
+    pids: set[int] = set()
     for group in (root / _UDEV_GROUP, root / _UDEV_GROUP / "udev"):
         pids.update(int(pid) for pid in read_or_empty(group / "cgroup.procs").split() if pid.isdecimal())
     return pids

@@ -8,17 +8,16 @@ from apply.host.run_command import ProgramRunner
 from apply.host.sysfs import read_or_empty
 from apply.host.udev_database import udev_properties
 from apply.tasks.inspection.boot_files import links_for
+from apply.tasks.inspection.contents import probe_at
 from apply.tasks.inspection.stack import LunStack
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import MapDevice, vg_in_dm_name
 from apply.volumes.vg_report import LvmDevice
-from store.codes.storages import LVM_GARBAGE, PROBE_FAILED
+from store.codes.storages import LVM_GARBAGE
 from store.errors import UnavailableError
 from store.threads import run_in_thread
 
-FILE_SYSTEM_PROBE_SECONDS = 10.0
-_NOTHING_FOUND = 2
-"""The exit status of blkid(8) for a place without a signature."""
+_VOLUME_FIELDS = ("vg_uuid", "vg_name", "lv_name", "lv_uuid")
 _SEGMENT_FIELDS = ("pv_uuid", "pe_start", "vg_extent_size", "pvseg_start", "vg_name", "lv_name", "seg_start")
 
 
@@ -43,7 +42,7 @@ def has_lvm_label(stack: LunStack) -> bool:
 
 
 async def read_volumes(programs: ProgramRunner, stack: LunStack, devices: Sequence[MapDevice], *, probe_contents: bool) -> LunVolumes:
-    """Return the volumes on `devices`, which are the map or one path, with their partitions. Raises UnavailableError.
+    """Return the volumes on `devices`, which are one path or the partitions. Raises UnavailableError.
 
     With `probe_contents`, the links include the UUIDs and labels of the file systems in inactive volumes.
     """
@@ -58,7 +57,9 @@ async def read_volumes(programs: ProgramRunner, stack: LunStack, devices: Sequen
         other_disks.append("the disks that contain the group's metadata")
     elif not others and any(group.missing for group in report.groups if group.uuid in groups):
         other_disks.append("a missing physical volume")
-    rows = await lvm.rows("lvs", ("vg_uuid", "vg_name", "lv_name", "lv_uuid"), only=nodes) if groups else []
+    rows = await lvm.rows("lvs", _VOLUME_FIELDS, only=nodes) if groups else []
+    if groups and not rows:  # lvs omits an exported group. pvs lists its volumes, with the internal ones in brackets.
+        rows = [row for row in await lvm.rows("pvs", _VOLUME_FIELDS, "--segments", only=nodes) if not row["lv_name"].startswith("[")]
     rows = [row for row in rows if row["vg_uuid"].replace("-", "") in groups and row["lv_name"]]
     active = {f"{vg_in_dm_name(device.name)}/{device.volume}" for device in stack.above if device.volume}
     inactive = {f"{row['vg_name']}/{row['lv_name']}" for row in rows} - active
@@ -88,12 +89,7 @@ async def _content_links(
             offset = int(row["pe_start"]) + int(row["pvseg_start"]) * int(row["vg_extent_size"])
         except ValueError:
             raise UnavailableError(f"lvm does not report where {volume} starts", code=LVM_GARBAGE) from None
-        output = await programs.run(
-            "blkid", "--probe", "--offset", str(offset), "--output", "udev", node, seconds=FILE_SYSTEM_PROBE_SECONDS
-        )
-        if output.status not in (0, _NOTHING_FOUND):
-            raise UnavailableError(f"blkid cannot identify the contents of {volume}: {output.error_summary}", code=PROBE_FAILED)
-        links += links_for(dict(line.split("=", 1) for line in output.stdout.splitlines() if "=" in line))
+        links += links_for(await probe_at(programs, node, offset))
     return links
 
 

@@ -1,20 +1,20 @@
 """The commands with which an admin retires a LUN on a node in monitor mode. This module does no I/O."""
 
-import shlex
 from collections.abc import Sequence
 
 from apply.host.scsi.devices import ScsiDevice
+from store.shell import shell_command
 
 
 def end_queueing_command(map_name: str) -> str:
     """Return the command that makes a dead LUN's I/O fail."""
-    return f"multipathd disablequeueing map {shlex.quote(map_name)}"
+    return shell_command("multipathd", "disablequeueing", "map", map_name)
 
 
 def delete_command(devices: Sequence[ScsiDevice]) -> str:
     """Return the command that deletes devices, by paths in sysfs that exist only while a device has both its address and its name."""
     files = (f"/sys/class/scsi_device/{device.address}/device/block/{device.name}/device/delete" for device in devices)
-    return f"echo 1 | tee {' '.join(files)}"
+    return f"echo 1 | {shell_command('tee', *files)}"
 
 
 def removal_commands(wwid: str, map_name: str, devices: Sequence[ScsiDevice], *, allowed: bool) -> list[str]:
@@ -22,7 +22,7 @@ def removal_commands(wwid: str, map_name: str, devices: Sequence[ScsiDevice], *,
 
     They may be pasted much later. The devices are therefore deleted only if the map could be removed.
     """
-    removal = [f"multipathd del map {shlex.quote(map_name)}"] if map_name else []
+    removal = [shell_command("multipathd", "del", "map", map_name)] if map_name else []
     removal += [delete_command(devices)] if devices else []
-    commands = [f"multipath -w {shlex.quote(wwid)}"] if allowed else []
+    commands = [shell_command("multipath", "-w", wwid)] if allowed else []
     return [*commands, " && ".join(removal)] if removal else commands

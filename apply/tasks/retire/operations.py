@@ -15,15 +15,18 @@ from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.inspect import read_if_installed
 from apply.tasks.inspection.paths import Verdict, map_uuid
 from apply.tasks.retire.choice import Choice, choose_devices
-from apply.tasks.retire.manual import end_queueing_command, removal_commands
-from apply.tasks.retire.refusals import listing, problem, refusals
+from apply.tasks.retire.manual import delete_command, end_queueing_command, removal_commands
+from apply.tasks.retire.refusals import listing, problem, refusals, rescan_advice
+from apply.tasks.retire.release import release_commands
 from apply.tasks.retire.steps import RetireSteps, queues
+from apply.tasks.stale_paths import deletable_devices
 from apply.tasks.task import Operation
 from store.codes.entry import Code
 from store.codes.finding import Finding
 from store.codes.retire import (
     RETIRE_BOOTING,
     RETIRE_BY_HAND,
+    RETIRE_DEVICE_REUSED,
     RETIRE_DEVICES_REMAIN,
     RETIRE_IN_USE,
     RETIRE_MAP_REMAINS,
@@ -33,6 +36,7 @@ from store.codes.retire import (
     RETIRE_USERS_REMAIN,
 )
 from store.errors import UnavailableError
+from store.threads import run_in_thread
 
 MAX_REMOVAL_ROUNDS = 4
 """How often one pass goes through the removal. The last round only confirms that nothing is left."""
@@ -90,6 +94,8 @@ class _Retirement:
         if reasons := self._refusals(inspection):
             await self._refuse(reasons, inspection)
         await self._steps.record_paths(inspection)
+        if inspection.rescanned_by:
+            self._notes.append(rescan_advice(self._task, inspection.rescanned_by))
         await self._remove(inspection)
 
     async def retire_dead(self) -> None:
@@ -108,7 +114,7 @@ class _Retirement:
                 await self._steps.record_paths(inspection)
         if reasons:
             await self._refuse(reasons, inspection)
-        self._notes += [f"remove the entry in {entry}, or the next boot may wait for the LUN" for entry in inspection.listed_in]
+        self._notes += [f"remove the entry in {entry}, because it refers to the dead LUN" for entry in inspection.listed_in]
         if inspection.users:
             await self._wait_for_users(inspection)
         await self._remove(inspection)
@@ -132,11 +138,13 @@ class _Retirement:
             raise _Stop(StepState.WAITING, first)
         self._notes += [reason.message for reason in reasons[1:]]
         alive = any(reason.code == RETIRE_NOT_DEAD for reason in reasons)
+        if alive and record.ended_queueing:
+            self._notes.append("run `pathmesh lun rescan` to bring back the paths that were deleted")
         if record.started and inspection.map_name and not self._host.read_only:
             async with self._context.exclusive():
                 await self._steps.allow_again()
                 if alive:
-                    await self._steps.revive(inspection.usable_paths)
+                    await self._steps.revive()
             if alive and record.ended_queueing:
                 self._notes.append("a path returned after queueing was ended: queueing is restored, but I/O may have failed meanwhile")
         raise _Stop(StepState.FAILED, first)
@@ -153,32 +161,58 @@ class _Retirement:
             raise self._stop(StepState.WAITING, RETIRE_MAP_REMAINS, f"map {mpath.name} still queues I/O after `disablequeueing`")
 
     async def _wait_for_users(self, inspection: LunInspection) -> None:
-        """End the pass of a dead LUN that has users."""
-        users, mpath = listing(inspection.users, "; "), await self._steps.daemon_map()
-        if self._host.read_only and mpath is not None and queues(mpath):
-            self._begin("end queueing")
-            message = f"this node is in monitor mode: run the command there, and then stop the users of {self._name}: {users}"
-            raise _Stop(StepState.MANUAL, problem(self._task, RETIRE_BY_HAND, message), [end_queueing_command(mpath.name)])
-        if mpath is None and inspection.map_name:
+        """End the pass of a dead LUN that has users, after making sure that their writes cannot reach another disk."""
+        users = listing(inspection.users, "; ")
+        stale, kept = await deletable_devices(self._host, self._task.wwid, await self._steps.ask_devices())
+        if self._host.read_only:
+            await self._ask_admin_to_isolate(stale, users)
+        elif stale or kept:
+            async with self._context.exclusive():
+                kept = await self._delete_stale_devices()
+        self._notes.append("if the array exports the LUN again, `pathmesh lun rescan` brings its paths back")
+        self._begin("wait for users")
+        commands = await run_in_thread(release_commands, self._task.wwid, self._host.root)
+        if kept:
+            message = (
+                f"another disk answers on {listing(list(kept))}, which cannot be deleted: {listing(list(kept.values()), '; ')}. "
+                f"That disk is at risk while {self._name} is in use: {users}"
+            )
+            raise _Stop(StepState.WAITING, problem(self._task, RETIRE_DEVICE_REUSED, message), commands)
+        if inspection.map_name and await self._steps.daemon_map() is None:
             message = f"multipathd does not know map {inspection.map_name}, so you must end its queueing with `dmsetup message`"
             raise self._stop(StepState.WAITING, RETIRE_MAP_REMAINS, message)
-        in_map = {path.dev for _, path in mpath.paths()} if mpath is not None and not self._host.read_only else set()
-        if in_map:
-            await self._drop_reusable_paths(in_map)
-        self._begin("wait for users")
-        raise self._stop(StepState.WAITING, RETIRE_USERS_REMAIN, f"I/O to {self._name} now fails, but it is still in use: {users}")
+        message = f"I/O to {self._name} now fails, but it is still in use: {users}"
+        raise _Stop(StepState.WAITING, problem(self._task, RETIRE_USERS_REMAIN, message), commands)
 
-    async def _drop_reusable_paths(self, in_map: set[str]) -> None:
-        """Take the paths whose LUN number is free or reused out of the map, so that the users' writes cannot reach another disk."""
-        holder = map_uuid(self._task.wwid)
-        answers = await self._steps.ask_devices()
-        free = [device for device, result in answers if result in (Verdict.UNMAPPED, Verdict.OTHER_DISK) and device.name in in_map]
-        if not free:
-            return
-        async with self._context.exclusive():
-            present = {(device.name, device.instance) for device in await self._host.devices.disks() if holder in device.holders}
-            await self._steps.take_out_of_map([device.name for device in free if (device.name, device.instance) in present])
-            await self._end_queueing()  # loading the new table turns it on again
+    async def _delete_stale_devices(self) -> dict[str, str]:
+        """Delete the devices whose LUN number is free or reused. Return the users of those that must stay. The lock is held."""
+        self._begin("delete devices")
+        answers = await self._steps.ask_devices()  # an apply may have held the lock for a long time
+        if any(result is Verdict.THIS_LUN for _, result in answers):
+            raise self._stop(StepState.WAITING, RETIRE_UNKNOWN, f"a path of {self._name} has just returned")
+        await self._end_queueing()
+        stale, kept = await deletable_devices(self._host, self._task.wwid, answers)
+        try:
+            left = await self._steps.delete_from_map(stale) if stale else []
+        finally:  # each new table activates the remaining paths, and turns queueing on again
+            await self._steps.fail_active_paths(kept)
+            await self._end_queueing()
+        if left:
+            raise self._stop(StepState.WAITING, RETIRE_MAP_REMAINS, f"the map of {self._name} still has the stale devices {listing(left)}")
+        return kept
+
+    async def _ask_admin_to_isolate(self, stale: Sequence[ScsiDevice], users: str) -> None:
+        """Return if the map neither queues nor has a stale device to delete. Otherwise end the pass with the commands for that."""
+        mpath = await self._steps.daemon_map()
+        end_queueing = [end_queueing_command(mpath.name)] if mpath is not None else []
+        commands = [*end_queueing] if mpath is not None and queues(mpath) else []
+        if stale:
+            await self._steps.record_dead()
+            commands += [delete_command(stale), "udevadm settle", *end_queueing]
+        if commands:
+            self._begin("end queueing")
+            message = f"this node is in monitor mode: run the commands there, and then stop the users of {self._name}: {users}"
+            raise _Stop(StepState.MANUAL, problem(self._task, RETIRE_BY_HAND, message), commands)
 
     # -- removal ------------------------------------------------------------------------------------------------------
 
@@ -206,7 +240,7 @@ class _Retirement:
                     return self._note_other_disks(choice)
                 await self._delete(choice, len(answers) - len(choice.other_disks), deleted)
         message = f"the map or the devices of {self._name} keep coming back, for example because a program scans for LUNs"
-        raise self._stop(StepState.WAITING, RETIRE_MAP_REMAINS, message)
+        raise self._stop(StepState.WAITING, RETIRE_MAP_REMAINS, f"{message}. Stop that program until the LUN is unmapped")
 
     async def _remove_map(self) -> None:
         self._begin("remove map")

@@ -41,6 +41,7 @@ class RetireRecord(msgspec.Struct, frozen=True):
     reused: tuple[RecordedPath, ...] = ()
     """The devices that have answered as another disk. They are left alone even if they stop answering."""
     ended_queueing: bool = False
+    """Whether the LUN was found dead in this boot, so that its queueing may be ended and its stale devices deleted."""
     disallowed: bool = False
     """Whether the task removed the LUN from the allow-list."""
     foreign_entry: bool = False

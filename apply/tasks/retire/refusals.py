@@ -20,6 +20,7 @@ from store.codes.retire import (
     RETIRE_UNKNOWN,
 )
 from store.codes.table import hint_for
+from store.shell import shell_command
 
 _MAX_NAMED = 8
 """How many users, volumes or devices one message names."""
@@ -31,7 +32,29 @@ def refusals(task: Task, inspection: LunInspection) -> list[Finding]:
     `retire-unknown` means that the node's answer is unknown, and comes last. The task's confirmations remove `retire-has-volumes`
     and `retire-maybe-outage`. Nothing overrides the others.
     """
-    return [problem(task, code, message) for code, message in _reasons(task, inspection)]
+    problems = [problem(task, code, message) for code, message in _reasons(task, inspection)]
+    if task.operation is Operation.RETIRE and may_be_dead(inspection):
+        return [item if item.code in (RETIRE_BOOT_DISK, RETIRE_UNKNOWN) else with_dead_hint(task, item) for item in problems]
+    return problems
+
+
+def may_be_dead(inspection: LunInspection) -> bool:
+    """Return whether the node has the LUN, but no usable path to it."""
+    return bool(inspection.map_name or inspection.devices) and not inspection.usable_paths
+
+
+def with_dead_hint(task: Task, refusal: Finding) -> Finding:
+    """Return the refusal of a plain retirement with `--dead` as its first advice. The users of such a LUN cannot be stopped."""
+    command = shell_command("pathmesh", "lun", "retire", task.wwid, "--dead")
+    return refusal._replace(hint=f"If the array has removed the LUN, run `{command}`. Otherwise: {refusal.hint}")
+
+
+def rescan_advice(task: Task, storages: Sequence[str]) -> str:
+    """Return the order of steps for a LUN that these Proxmox VE storages find again."""
+    return (
+        f"Proxmox VE rescans its storage {listing(storages)}, which brings the path devices back. After this retirement, "
+        f"unmap the LUN on the array, and then run `{shell_command('pathmesh', 'lun', 'retire', task.wwid)}` once more"
+    )
 
 
 def problem(task: Task, code: Code, message: str) -> Finding:
@@ -63,8 +86,11 @@ def _live_reasons(task: Task, name: str, inspection: LunInspection) -> Iterator[
         group = f"volume group {inspection.volume_group}" if inspection.volume_group else "a volume group"
         yield RETIRE_SHARED_GROUP, f"{name} is part of {group} with other disks: {listing(inspection.other_disks)}"
     confirmed = set(task.confirmed_volumes)
-    if unconfirmed := [volume for volume in inspection.inactive_volumes if volume not in confirmed]:
-        yield RETIRE_HAS_VOLUMES, f"{name} contains inactive logical volumes: {listing(unconfirmed)}"
+    unconfirmed, contents = [item for item in inspection.inactive_volumes if item not in confirmed], inspection.contents or {}
+    if volumes := [item for item in unconfirmed if item not in contents]:
+        yield RETIRE_HAS_VOLUMES, f"{name} contains inactive logical volumes: {listing(volumes)}"
+    if others := [contents[item] for item in unconfirmed if item in contents]:
+        yield RETIRE_HAS_VOLUMES, f"{name} contains {listing(others, '; ')}"
 
 
 def _dead_reasons(task: Task, name: str, inspection: LunInspection) -> Iterator[tuple[Code, str]]:

@@ -1,6 +1,7 @@
 """The individual steps of a retirement on one host. Each is idempotent, and the caller holds the lock for those that change the host."""
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
@@ -16,11 +17,15 @@ from apply.tasks.inspection.paths import Verdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import find_users, read_stack
 from apply.tasks.retire.choice import devices_to_ask
 from apply.tasks.retire.record import RetireRecord, decode_record, encode_record
+from apply.tasks.retire.release import table_devices
 from store.failpoints import failpoint
 from store.threads import run_in_thread
 
 _BOOT_ID = "proc/sys/kernel/random/boot_id"
 _RESTORE_ATTEMPTS = 3
+TABLE_SECONDS = 10.0
+"""How long multipathd may take to load a table without the deleted devices. It usually needs less than a second."""
+_TABLE_POLL_SECONDS = 0.1
 
 
 class RetireSteps:
@@ -93,29 +98,53 @@ class RetireSteps:
 
     # -- a dead LUN's I/O ---------------------------------------------------------------------------------------------
 
+    async def record_dead(self) -> None:
+        """Record that the LUN was found dead. Once its devices are deleted, the array can no longer confirm that."""
+        await self._save(replace(self.record, ended_queueing=True))
+
     async def end_queueing(self, mpath: Map) -> None:
         """Make the map fail its queued and future I/O. The caller reads the result back."""
-        await self._save(replace(self.record, ended_queueing=True))
+        await self.record_dead()
         failpoint("task.retire.queueing_recorded")
         await self._host.daemon.disable_queueing(mpath.name)
         failpoint("task.retire.queueing_ended")
 
-    async def take_out_of_map(self, names: Sequence[str]) -> None:
-        """Make multipathd drop these paths of the LUN's map. The devices themselves stay."""
-        for name in names:
-            await self._send(f"del path {name}")
-            failpoint("task.retire.path_dropped")
+    async def delete_from_map(self, devices: Sequence[ScsiDevice]) -> list[str]:
+        """Delete stale devices, and wait for a table without them. Return the names of those that the table still has.
 
-    async def revive(self, paths: Sequence[str]) -> None:
-        """Give a LUN that turned out to be alive its usable paths and its queueing back."""
+        `del path` must never replace this. multipathd stops checking such a path, and the next `reconfigure` puts it back.
+        """
+        await self.record_dead()
+        await self._host.devices.delete(devices)
+        failpoint("task.retire.path_dropped")
+        clock = asyncio.get_running_loop().time
+        deadline, names = clock() + TABLE_SECONDS, {device.name for device in devices}
+        while True:
+            left = names & await self._table()
+            if not left or clock() >= deadline:
+                return sorted(left)
+            await asyncio.sleep(_TABLE_POLL_SECONDS)
+
+    async def _table(self) -> set[str]:
+        """Return the map's paths. multipathd can stop listing a deleted device before it has loaded the new table."""
         mpath = await self.daemon_map()
         if mpath is None:
-            return
-        for name in sorted(set(paths) - {path.dev for _, path in mpath.paths()}):
-            await self._send(f"add path {name}")
-        if self.record.ended_queueing:
+            return set()
+        return {path.dev for _, path in mpath.paths()} | await run_in_thread(table_devices, mpath.sysfs, self._host.root)
+
+    async def fail_active_paths(self, names: Collection[str]) -> None:
+        """Stop the map from sending I/O to these paths. Without `recheck_wwid`, multipathd reinstates a path to another disk."""
+        mpath = await self.daemon_map() if names else None
+        for _, path in mpath.paths() if mpath is not None else ():
+            if path.dev in names and path.dm_st == "active":
+                await self._send(f"fail path {path.dev}")
+
+    async def revive(self) -> None:
+        """Give a LUN that turned out to be alive its queueing back. No path is added, because that would also activate stale ones."""
+        mpath = await self.daemon_map()
+        if mpath is not None and self.record.ended_queueing:
             await self._send(f'restorequeueing map "{mpath.name}"')
-        failpoint("task.retire.revived")
+            failpoint("task.retire.revived")
 
     # -- removal ------------------------------------------------------------------------------------------------------
 

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.anyio
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 ID = "0123abcd"
-FREE = {"complete": True, "lvm_known": True, "map_name": "pool", "devices": ["sdb", "sdc"]}
+FREE = {"complete": True, "lvm_known": True, "map_name": "pool", "devices": ["sdb", "sdc"], "contents": {}}
 SAN = {"storage/san": {"type": "multipath"}}
 ON_A = {**SAN, "storage/vms": {"type": "lvm", "vgname": "vms", "base": f"san:{A}"}}
 
@@ -56,7 +56,9 @@ class Site:
     def retire(self, second: LunInspection | str, lun: str = "pool", *, first: LunInspection | None = None, **request: Any) -> Plan:
         dry_run, dead, ignored = request.pop("dry_run", False), request.pop("dead", False), request.pop("ignore", ())
         task = replace(draft_retirement(self.view, ID, lun, dead=dead, ignore_nodes=ignored), **request)
-        return plan_retirement(self.view, task, {"n1": first or free(unmapped=dead), "n2": second}, dry_run=dry_run)
+        return plan_retirement(
+            self.view, task, {"n1": first or free(unmapped=dead, usable_paths=[] if dead else ["sdb"]), "n2": second}, dry_run=dry_run
+        )
 
     def refusal(self, second: LunInspection | str, lun: str = "pool", **request: Any) -> list[str]:
         with pytest.raises(PathmeshError) as error:
@@ -83,9 +85,51 @@ async def test_the_plan_lists_the_steps_of_each_node(site: Site) -> None:
     ]
 
 
+async def test_a_lun_that_only_older_agents_can_read_needs_a_confirmation(site: Site) -> None:
+    older = free(contents=None, usable_paths=["sdb"])
+    assert site.retire(older).warnings == ["the older agent on n2 has not checked the configurations of stopped guests"]
+    assert "unknown contents" in site.refusal(older, first=free())[0]
+    confirmed = tuple(site.retire(older, first=free(), dry_run=True).inactive_volumes)
+    assert site.retire(older, first=free(), confirmed_volumes=confirmed).task.confirmed_volumes == ("-unknown/0",)
+
+
+@pytest.mark.parametrize(
+    ("facts", "warning"),
+    [
+        ({"contents": None}, "the older agent on n2 can let writes reach another disk"),
+        ({"silent_paths": ["sdc"]}, "recheck_wwid is not in effect on n2"),
+        ({"silent_paths": ["sdc"], "rechecks_wwid": True}, ""),
+        ({"listed_in": ["/etc/fstab"]}, "on n2, the LUN stays listed in /etc/fstab"),
+    ],
+)
+async def test_the_plan_for_a_dead_lun_names_the_remaining_risks(site: Site, facts: dict[str, Any], warning: str) -> None:
+    plan = site.retire(free(unmapped=True, **facts), dead=True)
+    assert [text.startswith(warning) for text in plan.warnings] == [True] * bool(warning)
+    assert ("only recheck_wwid protects them: sdc" in str(plan.actions["n2"])) == ("silent_paths" in facts)
+
+
+async def test_a_plain_retirement_of_a_dead_lun_leads_to_dead_and_does_not_block_it(site: Site) -> None:
+    assert "--dead`" in site.refusal("it is unreachable", first=free(unmapped=True))[0]
+    await create_task(site.view, site.writer, site.retire(free()).task, reason="", dry_run=False)
+    await site.report("n2", Cell(TASK_PROGRESS, ID, "waiting", (), {}))
+    assert site.refusal(free())[0].startswith("task-open")
+    assert site.retire(free(unmapped=True), dead=True).task.wwid == A
+
+
+async def test_an_iscsi_storage_of_proxmox_is_no_dependency(site: Site) -> None:
+    await site.report(
+        "n2", Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {"proxmox:san": {"type": "iscsi", "luns": [A]}}})
+    )
+    assert A in site.view.proxmox.users
+    [advice] = site.retire(free(rescanned_by=["san"])).warnings
+    assert advice.endswith(f"unmap the LUN on the array, and then run `pathmesh lun retire {A}` once more")
+
+
 async def test_all_reasons_are_given_with_their_nodes(site: Site) -> None:
     await site.configure(ON_A)
-    used, listed, storage = site.refusal(free(users=["VM 100"], listed_in=["/etc/fstab"]), first=free(users=["VM 100"]))
+    used, listed, storage = site.refusal(
+        free(users=["VM 100"], usable_paths=["sdb"], listed_in=["/etc/fstab"]), first=free(users=["VM 100"], usable_paths=["sdb"])
+    )
     assert used.startswith("retire-in-use: on n1, n2: pool is in use: VM 100") and listed.startswith("retire-listed: on n2: ")
     assert storage == "storage-depends: storage vms depends on pool. First run `pathmesh storage rm vms`"
 

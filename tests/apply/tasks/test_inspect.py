@@ -15,6 +15,7 @@ from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.syntax.reader import read_conf
 from apply.tasks import inspect
+from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.retire.refusals import refusals
 from apply.tasks.task import Operation, Task
 from apply.volumes.vg_report import PVS_FIELDS
@@ -42,6 +43,10 @@ class Host:
         self.has_map = True
         self.open_counts: Callable[[], dict[str, int]] = lambda: {"dm-0": 1}
         self.reports: dict[str, list[dict[str, str]]] = {"pvs": [], "lvs": [], "segments": []}
+        self.signatures: list[dict[str, str]] = []
+        self.unreadable: set[str] = set()
+        self.features = self.defaults = ""
+        self.hypervisors: Hypervisors | None = None
         self.lvm_hangs = False
         self.calls: list[tuple[str, ...]] = []
         for name in ("vda", "sda", "sdb"):
@@ -95,6 +100,7 @@ class Host:
         self.reports["pvs"].append(row | {"vg_name": "my-vg", "vg_uuid": GROUP_UUID, "pv_missing": "" if kernel else "missing"})
 
     def inactive_volume(self) -> None:
+        self.signatures = [{"type": "dos"}]
         self.physical_volume("dm-1", "P1")
         self.reports["lvs"].append({"vg_uuid": GROUP_UUID, "vg_name": "my-vg", "lv_name": "vm-1", "lv_uuid": "I" * 32})
         place = {"pe_start": "1048576", "vg_extent_size": "4194304", "pvseg_start": "2", "seg_start": "0"}
@@ -103,16 +109,18 @@ class Host:
     async def inspect(self) -> LunInspection:
         fake: Any = self
         paths = HostPaths(self.root / "etc/multipath", self.root / "state")
-        return await inspect.LunInspector(root=self.root, paths=paths, daemon=fake, devices=fake, programs=fake).inspect(WWID)
+        return await inspect.LunInspector(
+            root=self.root, paths=paths, daemon=fake, devices=fake, programs=fake, hypervisors=self.hypervisors
+        ).inspect(WWID)
 
     async def read(self) -> DaemonSnapshot:
         state = "active" if self.checker == "ready" else "failed"
         group = PathGroup(paths=tuple(DaemonPath(dev, dm_st=state, chk_st=self.checker) for dev in self.answers))
-        maps = (Map(WWID, "old", "dm-0", dm_st="active", path_groups=(group,)),) if self.has_map else ()
-        return DaemonSnapshot(1, read_conf("defaults {\n}\n"), Topology(maps), {})
+        maps = (Map(WWID, "old", "dm-0", dm_st="active", features=self.features, path_groups=(group,)),) if self.has_map else ()
+        return DaemonSnapshot(1, read_conf(f"defaults {{\n{self.defaults}\n}}\n"), Topology(maps), {})
 
     async def disks(self) -> list[ScsiDevice]:
-        return [ScsiDevice(name, "1:0:0:1", "port", frozenset({WWID}), 1, "running", ()) for name in self.answers]
+        return [ScsiDevice(name, "1:0:0:1", "iqn.2004-04.com.example:a,1", frozenset({WWID}), 1, "running", ()) for name in self.answers]
 
     async def identify(self, devices: Sequence[ScsiDevice]) -> list[Identity]:
         return [self.answers[device.name] for device in devices]
@@ -128,6 +136,19 @@ class Host:
         if argv[0] == "dmsetup":
             counts = self.open_counts().items()
             return ProgramOutput(0, "".join(f"{self.numbers[name].replace(':', ' ')} {count}\n" for name, count in counts), "")
+        if argv[0] == "dd" and argv[1].removeprefix("if=/dev/") in self.unreadable:
+            return ProgramOutput(1, "", "Input/output error")
+        outputs = {
+            "blockdev": str(64 << 20),
+            "dd": "",
+            "cmp": "",
+            "partx": "1 2048 8192\n",
+            "wipefs": json.dumps({"signatures": self.signatures}),
+        }
+        if argv[0] in outputs:
+            return ProgramOutput(0, outputs[argv[0]], "")
+        if argv[0] == "blkid" and "--size" in argv:
+            return ProgramOutput(0, "ID_FS_TYPE=LVM2_member\n", "")
         if argv[0] == "blkid":
             return ProgramOutput(0, "ID_FS_UUID=inside\n", "") if str(9 << 20) in argv else ProgramOutput(2, "", "")
         if self.lvm_hangs:
@@ -159,7 +180,7 @@ async def test_an_unused_partition_map_and_probing_programs_are_no_users(host: H
     host.process(12, "mdadm", "dm-1")
     host.write("sys/fs/cgroup/system.slice/systemd-udevd.service/udev/cgroup.procs", "12")
     host.open_counts = lambda: {"dm-0": 2, "dm-1": 1}
-    expected = LunInspection(True, (), "old", ("sda", "sdb"), (), (), (), True, "", (), (), ("sda", "sdb"))
+    expected = LunInspection(True, (), "old", ("sda", "sdb"), (), (), (), True, "", (), (), ("sda", "sdb"), contents={})
     assert await host.inspect() == expected
     assert codes(expected) == []
 
@@ -247,21 +268,23 @@ async def test_fstab_and_crypttab_are_matched_by_every_name(host: Host, table: s
 async def test_lvm_reads_only_this_lun_and_lists_inactive_volumes_and_other_disks(host: Host) -> None:
     host.inactive_volume()
     inspection = await host.inspect()
-    assert (inspection.volume_group, inspection.inactive_volumes, host.lvm_devices) == ("my-vg", ("my-vg/vm-1",), {"/dev/dm-0,/dev/dm-1"})
-    assert (codes(inspection), codes(inspection, confirmed_volumes=("my-vg/vm-1",))) == (["retire-has-volumes"], [])
+    confirmed = ("my-vg/vm-1", "-dos/0")
+    assert (inspection.volume_group, inspection.inactive_volumes, host.lvm_devices) == ("my-vg", confirmed, {"/dev/dm-1"})
+    assert [codes(inspection, confirmed_volumes=names) for names in (confirmed[1:], confirmed)] == [["retire-has-volumes"], []]
     host.add("dm-5", "second", f"mpath-{OTHER}")
     host.udev("dm-5", ID_FS_UUID="P-2")
     host.physical_volume(None, "P-2")
     host.physical_volume(None, "P3")
     inspection = await host.inspect()
     assert inspection.other_disks == ("physical volume P3", "second")
-    assert codes(inspection, confirmed_volumes=("my-vg/vm-1",)) == ["retire-shared-group"]
+    assert codes(inspection, confirmed_volumes=confirmed) == ["retire-shared-group"]
 
 
 async def test_without_a_map_lvm_reads_one_answering_path(host: Host) -> None:
     for kernel in ("dm-0", "dm-1"):
         (host.root / "sys/block" / kernel).rename(host.root / kernel)
     host.has_map, host.answers["sda"] = False, SILENT
+    host.signatures = [{"type": "dos"}]
     inspection = await host.inspect()
     assert (inspection.map_name, inspection.users, inspection.lvm_known, host.lvm_devices) == ("", (), True, {"/dev/sdb,/dev/sdb1"})
 
@@ -295,10 +318,11 @@ async def test_the_users_of_a_disk_that_reuses_the_number_do_not_count(host: Hos
 
 
 async def test_a_hanging_lvm_makes_the_answer_unknown(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(inspect, "LVM_SECONDS", 0.01)
+    monkeypatch.setattr(inspect, "READ_SECONDS", 0.01)
+    host.inactive_volume()
     host.lvm_hangs = True
     inspection = await host.inspect()
-    assert (inspection.unknown, codes(inspection)) == (("LVM did not list its logical volumes within 0.01 s",), ["retire-unknown"])
+    assert (inspection.unknown, codes(inspection)) == (("its contents could not be read within 0.01 s",), ["retire-unknown"])
 
 
 @pytest.mark.parametrize("operation", [Operation.RETIRE, Operation.RETIRE_DEAD])

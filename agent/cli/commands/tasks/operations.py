@@ -12,8 +12,9 @@ from agent.cli.commands.tasks.follow import display_for, follow, succeeded
 from agent.cli.commands.tasks.screens import Json, lun_title, plan_lines, show_task
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
+from agent.cli.output import printable_line
 from agent.cli.writes import Duration, WriteOptions, is_interactive
-from store.errors import UsageError, amount
+from store.errors import UsageError, abbreviate_list, amount
 from store.shell import shell_command
 
 _Callback = TypeVar("_Callback", bound=Callable[..., Any])
@@ -90,7 +91,7 @@ def resize(console: Console, lun: str, pvresize: bool, options: TaskOptions) -> 
 @click.command("retire", cls=Command)
 @click.argument("lun")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation. This does not imply --with-volumes or --lose-queued-writes.")
-@click.option("--with-volumes", is_flag=True, help="Retire the LUN although it contains inactive logical volumes.")
+@click.option("--with-volumes", is_flag=True, help="Retire the LUN although it is not blank.")
 @click.option("--ignore-node", "ignored", multiple=True, metavar="N", help="Proceed although node N does not answer. Can be repeated.")
 @click.option("--dead", is_flag=True, help="Retire a LUN that the array has already removed. Its users get I/O errors.")
 @click.option("--lose-queued-writes", is_flag=True, help="With --dead, proceed although the array does not confirm that the LUN is gone.")
@@ -145,9 +146,12 @@ def _confirm(plan: Json, *, yes: bool, with_volumes: bool, lose_queued_writes: b
         )
     may_ask = not yes and is_interactive()
     if plan["inactive_volumes"] and not with_volumes:
-        volumes = amount(len(plan["inactive_volumes"]), "inactive logical volume")
+        contents = list((plan.get("contents") or {}).values())
+        if count := len(plan["inactive_volumes"]) - len(contents):
+            contents.insert(0, amount(count, "inactive logical volume"))
+        volumes = printable_line(abbreviate_list(contents, 3))
         if not may_ask:
-            hint = "Check that no guest needs them, then add --with-volumes"
+            hint = "Check that the data is no longer needed, then add --with-volumes"
             raise UsageError(f"nothing was changed, because the LUN contains {volumes}", code="confirmation-required", hint=hint)
         click.confirm(f"Make {volumes} unavailable on all nodes?", default=False, abort=True, err=True)
     if may_ask:

@@ -108,7 +108,11 @@ def plan_lines(title: str, plan: Json) -> Iterator[str]:
         yield from (f"    {printable_line(action)}" for action in actions)
     if users := [f"  {printable(node['node'])}: {printable_line(user)}" for node in plan["nodes"] for user in node["users"]]:
         yield from ("These users of the LUN will get I/O errors:", *users)
-    if plan["inactive_volumes"]:
+    contents = plan.get("contents") or {}
+    if volumes := [volume for volume in plan["inactive_volumes"] if volume not in contents]:
         yield "These inactive logical volumes are on the LUN, and may be the disks of stopped guests:"
-        yield from (f"  {printable(volume)}" for volume in plan["inactive_volumes"])
+        yield from (f"  {printable(volume)}" for volume in volumes)
+    if contents:
+        yield "The LUN is not blank. It contains:"
+        yield from (f"  {printable_line(text)}" for text in contents.values())
     yield from (f"warning: {printable_line(warning)}" for warning in plan["warnings"])

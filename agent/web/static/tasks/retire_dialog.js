@@ -67,11 +67,16 @@ class RetireDialog {
     for (const node of problem?.unknownNodes ?? []) this.#offerToIgnore(node);
     this.#confirmations.clear();
     fill(this.#confirmationList, plan && [
-      plan.inactive_volumes.length > 0 && this.#confirmation("volumes", t("tasks.retire.volumes", { n: plan.inactive_volumes.length }), textList(plan.inactive_volumes)),
+      plan.inactive_volumes.length > 0 && this.#confirmContents(plan),
       this.#dead.input.checked && this.#confirmation("errors", t("tasks.retire.errors")),
       plan.needs_override && this.#confirmation("writes", t("tasks.retire.writes")),
     ]);
     this.#confirmationList.hidden = this.#confirmations.size === 0;
+  }
+
+  #confirmContents({ inactive_volumes: names, contents = {} }) {
+    const risk = Object.keys(contents).length > 0 ? t("tasks.retire.contents") : t("tasks.retire.volumes", { n: names.length });
+    return this.#confirmation("volumes", risk, textList(names.map((name) => contents[name] ?? name)));
   }
 
   #offerToIgnore(node) {

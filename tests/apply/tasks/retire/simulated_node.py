@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from apply.files.host_paths import HostPaths
-from apply.host.scsi.devices import ScsiDevice
+from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.scsi.simulated import SimulatedScsiDevices
 from apply.host.udev import NoUdev
 from apply.multipathd.client import READ_COMMANDS, MultipathdClient
@@ -26,6 +26,7 @@ class Node(SimulatedHost):
     """A host with the LUN `old` on sda and sdb, and a bystander on sdc and sdd.
 
     `changes` lists the commands that changed the host. `after` has a function to run once after a command that starts with the key.
+    The devices in `reused` answer as another disk, and those in `holders` have further holders.
     """
 
     def __init__(self, root: Path) -> None:
@@ -41,6 +42,9 @@ class Node(SimulatedHost):
         self.after: dict[str, Hook] = {}
         self.before_lock: Hook | None = None
         self.undeletable: set[str] = set()
+        self.reused: set[str] = set()
+        self.holders: dict[str, tuple[str, ...]] = {}
+        self.identified: list[str] = []
         self.booting = False
         self._locked = False
         self.paths.conf_dir.mkdir(parents=True)
@@ -69,11 +73,10 @@ class Node(SimulatedHost):
         staged.write_text("\n".join(lines) + "\n")
         staged.replace(self.luns)
 
-    async def run(self, operation: Operation = Operation.RETIRE, *, read_only: bool = False, **fields: Any) -> Outcome:
-        """Make one pass."""
+    def host(self, *, read_only: bool = False) -> TaskHost:
         daemon, devices = DaemonControl(self, DaemonTiming()), _Devices(self, read_only=read_only)
         inspector = LunInspector(root=self.tree, paths=self.paths, daemon=daemon, devices=devices, programs=None)
-        host = TaskHost(
+        return TaskHost(
             node="n1",
             read_only=read_only,
             paths=self.paths,
@@ -84,9 +87,12 @@ class Node(SimulatedHost):
             programs=None,
             inspect=inspector.inspect,
         )
+
+    async def run(self, operation: Operation = Operation.RETIRE, *, read_only: bool = False, **fields: Any) -> Outcome:
+        """Make one pass."""
         context = TaskContext(
             task=Task(id="0000000a", operation=operation, nodes=("n1",), wwid=WWID, name="old", **fields),
-            host=host,
+            host=self.host(read_only=read_only),
             journal=self,
             exclusive=self._exclusive,
             report=lambda step: None,
@@ -144,3 +150,11 @@ class _Devices(SimulatedScsiDevices):
     async def delete(self, devices: Sequence[ScsiDevice]) -> None:
         self._node.note_change(f"delete {' '.join(device.name for device in devices)}")
         await super().delete([device for device in devices if device.name not in self._node.undeletable])
+
+    async def disks(self) -> Sequence[ScsiDevice]:
+        return [disk._replace(holders=disk.holders + self._node.holders.get(disk.name, ())) for disk in await super().disks()]
+
+    async def identify(self, devices: Sequence[ScsiDevice]) -> Sequence[Identity]:
+        self._node.identified += [device.name for device in devices]
+        successor, answers = Identity(Answer.IDENTIFIED, frozenset({SUCCESSOR})), await super().identify(devices)
+        return [successor if device.name in self._node.reused else answer for device, answer in zip(devices, answers, strict=True)]

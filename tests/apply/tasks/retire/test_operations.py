@@ -26,6 +26,7 @@ DEAD = Operation.RETIRE_DEAD
 ALL_DISKS = ["sda", "sdb", "sdc", "sdd"]
 UNTOUCHED = ([WWID, BYSTANDER], [WWID, BYSTANDER], ALL_DISKS)
 RETIRED = ([BYSTANDER], [BYSTANDER], ["sdc", "sdd"])
+ONLY_MAP = ([WWID, BYSTANDER], [WWID, BYSTANDER], ["sdc", "sdd"])
 ONLY_DEVICES = ([BYSTANDER], [BYSTANDER], ALL_DISKS)
 
 
@@ -195,8 +196,9 @@ async def test_a_dead_lun_stops_queueing_and_is_removed_once_its_users_are_gone(
     outcome = await node.run(DEAD)
     assert result(outcome) == (StepState.WAITING, "retire-users-remain")
     assert "old is open by dd" in outcome.progress.message
-    assert node.changes[:3] == ['disablequeueing map "old"', "del path sda", "del path sdb"]
-    assert (await node.queueing(), await node.state()) == ("off", UNTOUCHED)
+    assert node.changes[:2] == ['disablequeueing map "old"', "delete sda sdb"]
+    assert (await node.queueing(), await node.state()) == ("off", ONLY_MAP)
+    assert outcome.progress.commands == ["fuser --kill /dev/mapper/old"] and "`pathmesh lun rescan`" in outcome.progress.notes[0]
     await node.client.ask("restorequeueing map old")
     node.change(sda="offline", sdb="offline")  # the array's confirmation is not needed a second time
     assert result(await node.run(DEAD)) == (StepState.WAITING, "retire-users-remain")
@@ -226,10 +228,10 @@ async def test_the_override_retires_a_silent_lun(node: Node) -> None:
     assert ((await node.run(DEAD, lose_queued_writes=True)).state, await node.state()) == (StepState.DONE, RETIRED)
 
 
-async def test_a_path_with_a_free_lun_number_is_dropped_although_another_is_silent(node: Node) -> None:
+async def test_a_path_with_a_free_lun_number_is_deleted_although_another_is_silent(node: Node) -> None:
     node.change(unmapped=True, open=True, sda="offline")
     assert result(await node.run(DEAD, lose_queued_writes=True)) == (StepState.WAITING, "retire-users-remain")
-    assert [change for change in node.changes if change.startswith("del path")] == ["del path sdb"]
+    assert [change for change in node.changes if change.startswith("del")] == ["delete sdb"]
 
 
 async def test_the_paths_are_checked_after_the_wait_for_the_lock(node: Node) -> None:
@@ -242,7 +244,8 @@ async def test_the_paths_are_checked_after_the_wait_for_the_lock(node: Node) -> 
 async def test_a_lun_that_returns_gets_its_paths_and_its_queueing_back(node: Node) -> None:
     node.change(unmapped=True, open=True)
     await node.run(DEAD)
-    node.change(unmapped=False)
+    await changing(node, unmapped=False)()
+    await node.client.ask("scsi scan")
     outcome = await node.run(DEAD)
     assert result(outcome) == (StepState.FAILED, "retire-not-dead")
     assert "I/O may have failed" in outcome.progress.notes[-1]
@@ -251,14 +254,45 @@ async def test_a_lun_that_returns_gets_its_paths_and_its_queueing_back(node: Nod
     assert (await node.queueing(), await node.state()) == ("on", UNTOUCHED)
 
 
-async def test_a_disk_that_got_the_dead_luns_number_leaves_the_map_and_is_never_deleted(node: Node) -> None:
+async def test_a_silent_path_that_returns_as_another_disk_is_deleted_unless_something_holds_it(node: Node) -> None:
     node.change(sda="offline", sdb="offline", open=True)
     await node.run(DEAD, lose_queued_writes=True)
-    node.change(sda="ready", sdb="ready", reused_by=SUCCESSOR)
+    assert await node.state() == UNTOUCHED
+    node.change(sda="ready", sdb="ready")
+    node.reused = {"sda", "sdb"}
+
+    async def activate_a_volume() -> None:
+        node.holders["sdb"] = ("LVM-new",)
+
+    node.before_lock = activate_a_volume
+    outcome = await node.run(DEAD, lose_queued_writes=True)
+    assert result(outcome) == (StepState.WAITING, "retire-device-reused") and "sdb is held by LVM-new" in outcome.progress.message
+    assert (await node.disks(), await node.queueing()) == (["sdb", "sdc", "sdd"], "off") and "fail path sdb" in node.changes
+    node.holders.clear()
     assert result(await node.run(DEAD, lose_queued_writes=True)) == (StepState.WAITING, "retire-users-remain")
-    assert {"del path sda", "del path sdb"} <= set(node.changes)
-    node.change(sda="offline", sdb="offline", open=False)
-    assert ((await node.run(DEAD, lose_queued_writes=True)).state, await node.state()) == (StepState.DONE, ONLY_DEVICES)
+    assert await node.state() == ONLY_MAP
+
+
+async def test_the_stale_devices_of_a_map_that_never_queued_are_deleted_too(node: Node) -> None:
+    await node.client.ask("disablequeueing map old")
+    node.change(unmapped=True, open=True)
+    for _ in range(2):
+        assert (result(await node.run(DEAD)), await node.state()) == ((StepState.WAITING, "retire-users-remain"), ONLY_MAP)
+
+
+async def test_no_device_is_deleted_if_the_lun_returns_during_the_wait_for_the_lock(node: Node) -> None:
+    await node.client.ask("disablequeueing map old")
+    node.change(unmapped=True, open=True)
+    node.before_lock = changing(node, unmapped=False)
+    assert ((await node.run(DEAD)).state, node.changes) == (StepState.WAITING, [])
+
+
+async def test_a_stale_device_that_stays_in_the_table_is_reported(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(steps, "TABLE_SECONDS", 0.0)
+    node.change(unmapped=True, open=True)
+    node.undeletable = {"sdb"}
+    outcome = await node.run(DEAD)
+    assert (outcome.progress.message, await node.queueing()) == ("the map of old still has the stale devices sdb", "off")
 
 
 @pytest.mark.parametrize("point", ["queueing_recorded", "queueing_ended", "path_dropped"])
@@ -282,13 +316,27 @@ async def test_a_node_in_monitor_mode_lists_the_remaining_commands(node: Node) -
     assert (await node.run(read_only=True)).progress.commands == [f"echo 1 | tee {files}"]
     for disk in json.loads(await node.client.ask("show scsi disks"))[:2]:
         await node.client.ask(f"scsi delete {disk['name']} {disk['instance']}")
-    assert ((await node.run(read_only=True)).state, node.changes) == (StepState.DONE, [])
+    outcome = await node.run(read_only=True)
+    assert (outcome.state, node.changes) == (StepState.DONE, [])
+    assert decode_record(node.data).foreign_entry and not outcome.progress.notes, "the admin has removed the entry, not the node"
+
+
+async def test_a_refusal_undoes_nothing_once_the_node_is_in_monitor_mode(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    kill_at(monkeypatch, "task.retire.disallowed")
+    with pytest.raises(Killed):
+        await node.run()
+    node.change(mount="/srv/data")
+    assert result(await node.run(read_only=True)) == (StepState.FAILED, "retire-in-use")
+    assert node.active == [BYSTANDER]
 
 
 async def test_monitor_mode_shows_no_removal_while_a_dead_lun_has_users(node: Node) -> None:
     node.change(unmapped=True, open=True)
     outcome = await node.run(DEAD, read_only=True)
-    assert (outcome.state, outcome.progress.commands) == (StepState.MANUAL, ["multipathd disablequeueing map old"])
+    first, deletion, _, last = outcome.progress.commands
+    assert (outcome.state, {first, last}, deletion.count("/delete")) == (StepState.MANUAL, {"multipathd disablequeueing map old"}, 2)
+    for disk in json.loads(await node.client.ask("show scsi disks"))[:2]:
+        await node.client.ask(f"scsi delete {disk['name']} {disk['instance']}")
     await node.client.ask("disablequeueing map old")
     assert result(await node.run(DEAD, read_only=True)) == (StepState.WAITING, "retire-users-remain")
     node.change(open=False)
@@ -301,7 +349,7 @@ async def test_the_arrays_confirmation_is_required_again_after_a_reboot(node: No
     await node.run(DEAD)
     node.data = encode_record(replace(decode_record(node.data), boot_id="an earlier boot"))
     await changing(node, unmapped=False)()
-    for command in ("add path sda", "add path sdb", "restorequeueing map old"):
+    for command in ("scsi scan", "restorequeueing map old"):
         await node.client.ask(command)
     node.change(sda="offline", sdb="offline")
     assert (result(await node.run(DEAD)), await node.queueing()) == ((StepState.FAILED, "retire-maybe-outage"), "on")

@@ -1,0 +1,184 @@
+"""What a retirement finds on an unused LUN, and in the files that refer to it."""
+
+import struct
+import subprocess
+from types import SimpleNamespace
+
+import pytest
+
+from apply.host.run_command import HostProgramRunner, ProgramOutput
+from apply.tasks import inspect
+from apply.tasks.entry import creation_changes
+from apply.tasks.inspection.contents import probe_contents
+from apply.tasks.inspection.hypervisors import Hypervisors
+from apply.tasks.inspection.paths import Verdict
+from apply.tasks.retire.refusals import refusals
+from apply.tasks.retire.release import release_commands
+from apply.tasks.stale_paths import deletable_devices
+from apply.tasks.task import Operation, Task
+from tests.apply.tasks.test_inspect import OTHER, SILENT, UNMAPPED, WWID, Host, codes
+
+pytestmark = pytest.mark.anyio
+
+SIZE = 16 << 20
+
+
+@pytest.fixture
+def host(tmp_path, monkeypatch):
+    monkeypatch.setattr(inspect, "OPEN_COUNT_PAUSE_SECONDS", 0.0)
+    host = Host(tmp_path)
+    host.hypervisors = Hypervisors(tmp_path, HostProgramRunner(), tmp_path / "etc/pve", tmp_path / "etc/pve/storage.cfg")
+    return host
+
+
+class OnFile(HostProgramRunner):
+    """The real programs, on a file in place of a block device."""
+
+    async def run(self, *argv, seconds):
+        if argv[0] == "blockdev":
+            return ProgramOutput(0, str(SIZE), "")
+        return await super().run(*(word for word in argv if word != "iflag=direct"), seconds=seconds)
+
+
+MBR = bytes(446) + struct.pack("<4xB3xII", 0x83, 2048, 16384) + bytes(48) + b"\x55\xaa"
+
+
+@pytest.mark.parametrize(
+    ("start", "command", "expected"),
+    [
+        (b"", "", []),
+        (bytes(1 << 20) + b"rows of a database", "", ["data without a known signature"]),
+        (b"LUKS\xba\xbe\x00\x01", "", ["an encrypted volume (LUKS)"]),
+        (b"", "/sbin/mkfs.ext4 -q -L payroll disk", ['a file system (ext4) with the label "payroll"']),
+        (
+            MBR,
+            "/sbin/mkfs.ext4 -qF -E nodiscard,offset=1048576 disk 8M",
+            ["a partition table (dos)", "a file system (ext4) in partition 1"],
+        ),
+    ],
+    ids=["blank", "raw", "luks", "ext4", "partition"],
+)
+async def test_the_probe_names_the_contents_and_changes_nothing(tmp_path, start, command, expected):
+    disk = tmp_path / "disk"
+    disk.write_bytes(start.ljust(SIZE, b"\0"))
+    subprocess.run(command.split() or ["true"], cwd=tmp_path, check=True)
+    before = disk.read_bytes()
+    contents = await probe_contents(OnFile(), str(disk))
+    assert [content.description for content in contents] == expected and disk.read_bytes() == before
+    confirmed = tuple(content.id for content in contents)
+    assert creation_changes(Task(id="0000000a", operation=Operation.RETIRE, nodes=("n1",), wwid=WWID, confirmed_volumes=confirmed))
+
+
+async def test_a_confirmation_covers_only_the_contents_that_were_shown(host):
+    host.signatures = [{"type": "linux_raid_member", "uuid": "1"}]
+    first = await host.inspect()
+    assert (codes(first), codes(first, confirmed_volumes=first.inactive_volumes)) == (["retire-has-volumes"], [])
+    host.signatures = [{"type": "linux_raid_member", "uuid": "2"}]
+    assert codes(await host.inspect(), confirmed_volumes=first.inactive_volumes) == ["retire-has-volumes"]
+
+
+async def test_only_a_readable_path_is_probed_and_an_unreadable_lun_is_unknown(host):
+    host.signatures, host.unreadable = [{"type": "LVM2_member"}], {"sda"}
+    assert list((await host.inspect()).contents.values()) == ["an LVM physical volume"]
+    assert host.lvm_devices == {"/dev/sdb,/dev/sdb1"} and "dm-" not in str(host.calls)
+    host.unreadable.add("sdb")
+    inspection = await host.inspect()
+    assert codes(inspection) == ["retire-unknown"] and "Input/output error" in inspection.unknown[0]
+
+
+@pytest.mark.parametrize("spec", ["UUID=f00d", "/dev/vdb"])
+@pytest.mark.parametrize(("kind", "listed"), [("btrfs", True), ("ext4", False)])
+async def test_fstab_counts_if_it_names_another_member_but_not_a_clone(host, spec, kind, listed):
+    host.signatures = [{"type": kind, "uuid": "f00d"}]
+    host.add("vdb")
+    host.udev("vdb", ID_FS_UUID="f00d")
+    host.link("dev/disk/by-uuid/f00d", "../../vdb")
+    host.write("etc/fstab", f"{spec} /srv {kind} noauto 0 0")
+    assert ("retire-listed" in codes(await host.inspect())) == listed
+
+
+VM, REMOTE_VM, DOMAIN = "pve/nodes/n1/qemu-server/104.conf", "pve/nodes/n2/qemu-server/104.conf", "libvirt/qemu/db.xml"
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "user"),
+    [
+        (VM, f"scsi1: /dev/disk/by-id/dm-uuid-mpath-{WWID},size=64M", "VM 104"),
+        (VM, "[snapshot]\nvirtio0: file=/dev/sdb1", "VM 104"),
+        (VM, "args: -drive file=/dev/mapper/old,if=none", "VM 104"),
+        (REMOTE_VM, f"unused0: san:0.0.3.scsi-{WWID}", "VM 104"),
+        ("pve/nodes/n1/lxc/200.conf", "mp0: /dev/mapper/old-part1,mp=/srv", "container 200"),
+        ("pve/storage.cfg", f"lvm: vms\n\tvgname vms\n\tbase san:0.0.3.scsi-{WWID}", "storage vms"),
+        (DOMAIN, "<domain><disk><source dev='/dev/mapper/old'/></disk></domain>", "libvirt guest db"),
+        (DOMAIN, "<domain><disk><source pool='san' volume='unit:0:0:1'/></disk></domain>", "libvirt guest db"),
+        (DOMAIN, "<domain><disk><source pool='san' volume='unit:0:0:11'/></disk></domain>", ""),
+        (DOMAIN, "<domain><description>was on /dev/mapper/old</description></domain>", ""),
+        (REMOTE_VM, "scsi1: /dev/sdb", ""),
+        (VM, f"#scsi1: /dev/mapper/old\nscsi2: /dev/mapper/older\nscsi3: san:0.0.3.scsi-{OTHER}", ""),
+    ],
+)
+async def test_the_configuration_of_a_stopped_guest_refuses_only_a_plain_retirement(host, file, text, user):
+    host.link("etc/pve/local", "nodes/n1")
+    host.link("dev/disk/by-path/ip-10.0.0.1:3260-iscsi-iqn.a-lun-1", "../../sda")
+    host.write("etc/libvirt/storage/san.xml", "<pool type='iscsi'><source><device path='iqn.a'/></source></pool>")
+    host.write(f"etc/{file}", text)
+    host.answers = {"sda": UNMAPPED, "sdb": UNMAPPED}
+    inspection = await host.inspect()
+    assert [user in entry for entry in inspection.listed_in] == [True] * bool(user)
+    assert (codes(inspection), codes(inspection, Operation.RETIRE_DEAD)) == (["retire-listed"] * bool(user), [])
+
+
+@pytest.mark.parametrize("file", [f"etc/{DOMAIN}", "usr/bin/pmxcfs"])
+async def test_a_broken_domain_or_an_unmounted_pmxcfs_is_unknown(host, file):
+    host.write(file, "<domain")
+    host.answers = {"sda": UNMAPPED, "sdb": UNMAPPED}
+    inspection = await host.inspect()
+    assert (codes(inspection), codes(inspection, Operation.RETIRE_DEAD)) == (["retire-unknown"], [])
+
+
+async def test_only_the_iscsi_storage_of_the_luns_target_rescans_it(host):
+    host.write("etc/pve/storage.cfg", "".join(f"iscsi: san-{n}\n\tportal p\n\ttarget iqn.2004-04.com.example:{n}\n\n" for n in "ab"))
+    inspection = await host.inspect()
+    assert (inspection.rescanned_by, codes(inspection)) == (("san-a",), [])
+
+
+async def test_a_probe_that_hangs_on_an_unmapped_lun_leads_to_dead(host):
+    host.features = "1 queue_if_no_path"
+    host.process(10, "vgs", "dm-0")
+    host.process(11, "multipathd", "sda")
+    assert (await host.inspect()).users == ()
+    host.answers = {"sda": UNMAPPED, "sdb": UNMAPPED}
+    [refusal] = refusals(Task(id="a", operation=Operation.RETIRE, nodes=(), wwid=WWID), await host.inspect())
+    assert refusal.message.endswith("is in use: old is open by vgs") and f"`pathmesh lun retire {WWID} --dead`" in refusal.hint
+
+
+@pytest.mark.parametrize("value", ["yes", "no"])
+async def test_silent_paths_are_reported_with_their_protection(host, value):
+    host.answers["sdb"], host.defaults = SILENT, f'recheck_wwid "{value}"'
+    inspection = await host.inspect()
+    assert (inspection.silent_paths, inspection.rechecks_wwid) == (("sdb",), value == "yes")
+
+
+async def test_a_device_of_another_disk_stays_while_any_program_but_multipathd_has_it_open(host):
+    host.mount("dm-1", "/srv")
+    for pid, (program, target) in enumerate([("multipathd", "sda"), ("dd", "dm-0"), ("dd", "/srv/file"), ("lvm", "sdb")], 10):
+        host.process(pid, program, target)
+    sda, sdb = await host.disks()
+    answers = [(sda, Verdict.OTHER_DISK), (sdb, Verdict.OTHER_DISK)]
+    assert await deletable_devices(SimpleNamespace(root=host.root), WWID, answers) == ([sda], {"sdb": "sdb is open by lvm"})
+
+
+def test_the_users_are_released_from_the_top_unless_they_have_other_disks(host):
+    host.add_volume()
+    host.add("dm-3", "secret", "CRYPT-1", on=("dm-2",))
+    host.mount("dm-3", "/srv")
+    host.process(10, "kvm", "dm-0", "/qemu.slice/104.scope")
+    assert release_commands(WWID, host.root) == [
+        "fuser --kill --mount /dev/mapper/secret",
+        "umount --all-targets /dev/mapper/secret",
+        "dmsetup remove --retry /dev/mapper/secret",
+        "dmsetup remove --retry /dev/mapper/my--vg-data",
+        "qm stop 104",
+    ]
+    host.link("sys/block/dm-2/slaves/vda", "../../vda")
+    assert release_commands(WWID, host.root) == ["qm stop 104"]
