@@ -27,6 +27,7 @@ RESOURCE_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
 """The kinds of resource that hold data, and whose states therefore determine the cluster's state."""
 _DAEMON_BLOCKERS = frozenset({DISABLED_CMDLINE, MODULE_MISSING})
 """Codes that explain why multipathd cannot run."""
+_BEING_RETIRED = "The LUN is being retired with `--dead`. Stop its users, and do not add its paths to the map"
 _SEVERITY_RANK = {severity: rank for rank, severity in enumerate(Severity)}
 _UNREACHABLE_CODES: Mapping[Freshness, Code] = {
     Freshness.OFFLINE: REPORTER_OFFLINE,
@@ -64,6 +65,8 @@ class Evidence:
     """The warnings of the SAN's audit."""
     distributions: Mapping[str, Distribution] = field(default_factory=dict)
     """The distributions of the nodes that need other hints than Debian."""
+    dead_luns: Sequence[Finding] = ()
+    """The reasons why `lun retire --dead` is waiting, each for one LUN on one node."""
 
 
 @dataclass(frozen=True)
@@ -93,9 +96,13 @@ def diagnose_cluster(evidence: Evidence) -> ClusterDiagnosis:
 
 
 def _resource_findings(evidence: Evidence) -> Iterator[Finding]:
+    yield from evidence.dead_luns
+    dead = {item.wwid for item in evidence.dead_luns}
     for kind in RESOURCE_KINDS:
         for item in _row_findings(evidence, kind):
-            for problem in with_direct_use(item, evidence.direct):
+            # The usual hints would bring the paths back, and a stale one among them.
+            advised = item._replace(hint=_BEING_RETIRED) if dead and item.wwid in dead else item
+            for problem in with_direct_use(advised, evidence.direct):
                 yield from evidence.outages.with_causes(problem)
     yield from direct_use_findings(evidence.direct, evidence.rows)
 

@@ -29,6 +29,7 @@ def scope_to_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
         notes={name: notes for name, notes in evidence.notes.items() if name in nodes},
         direct={key: disks for key, disks in evidence.direct.items() if key[1] in reporters},
         own=tuple(_findings_on(evidence.own, reporters)),
+        dead_luns=tuple(_findings_on(evidence.dead_luns, reporters)),
         recent=tuple(_findings_on(evidence.recent, reporters)),
     )
 
@@ -80,6 +81,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         storages_on=evidence.storages_on,
         aliases=evidence.aliases,
         direct=direct,
+        dead_luns=[item for item in evidence.dead_luns if item.wwid in ids.get(MULTIPATH_MAP, ())],
         outages=evidence.outages,
         distributions=evidence.distributions,
     )

@@ -161,13 +161,15 @@ ALL_PATHS_FAILED = MAP_CODES.error(
     "all-paths-failed",
     "all paths have failed",
     "alle Pfade sind ausgefallen",
-    "Restore at least one path. Check the fabric, the array ports and the cables",
+    "Restore at least one path. Check the fabric, the array ports and the cables. "
+    "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`",
 )
 NO_PATHS = MAP_CODES.error(
     "no-paths",
     "the map has no paths",
     "die Map hat keine Pfade",
-    "Check the zoning, the LUN masking and the iSCSI sessions of this node",
+    "Check the zoning, the LUN masking and the iSCSI sessions of this node, then run `pathmesh lun rescan`. "
+    "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`",
 )
 SUSPENDED = MAP_CODES.error(
     "suspended",
@@ -335,7 +337,8 @@ IO_HANGS = FLAG_CODES.error(
     "io-hangs",
     "I/O hangs because no path is usable or the map is suspended",
     "I/O hängt, weil kein Pfad nutzbar oder die Map angehalten ist",
-    "Restore a path (`pathmesh lun show LUN` lists the failed ones). To fail the queued I/O instead, which loses its data, run "
+    "Restore a path (`pathmesh lun show LUN` lists the failed ones). "
+    "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`. To fail the queued I/O instead, which loses its data, run "
     "`multipathd disablequeueing map MAP` on NODE. The option `no-path-retry` limits how long I/O is queued",
 )
 COMMON_CAUSE = FLAG_CODES.warning(
