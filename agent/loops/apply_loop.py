@@ -56,7 +56,7 @@ DRIFT_CHECK_SECONDS = 60.0
 HOLD_RECHECK_SECONDS = 10.0
 """How often a host whose changes are on hold checks whether the hold has ended."""
 AT_RISK_RECHECK_SECONDS = 5.0
-"""How often an apply that waits for the sizes of a map checks them again."""
+"""How often an apply that waits for a map checks it again."""
 _HOST = "host"
 _PURGE = "purge"
 
@@ -274,7 +274,7 @@ class ApplyLoop:
     async def _converge(self, config: ConfigView, *, force: bool, may_harm: bool) -> ApplyOutcome:
         desired = await self._desired_state(config, explicit=force)
         if may_harm:
-            log.warning("applying with --force: maps whose paths differ in size or whose LUN has shrunk may be damaged")
+            log.warning("applying with --force: maps of resized LUNs may be damaged, and maps with stale paths may write to other disks")
             desired = replace(desired, may_harm=True)
         return _with_lun_aliases(await self._reconciler.converge(desired, force=force), config)
 

@@ -6,9 +6,9 @@ immediately by a poll. The poll loop wakes the apply loop when multipathd starts
 
 import asyncio
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -44,7 +44,7 @@ from apply.files.find_multipaths import choose_find_multipaths
 from apply.files.host_paths import HostPaths
 from apply.files.initramfs import Initramfs
 from apply.files.other_managers import other_manager_notes
-from apply.files.render import NAMES_DROP_IN, keeping_overrides, render_diff, render_drop_ins
+from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, keeping_overrides, render_diff, render_drop_ins
 from apply.health.baseline import Baseline
 from apply.health.identify_paths import identify_path
 from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
@@ -97,6 +97,7 @@ class Host:
         self._state = HostState(name, multipath)
         self._view = view
         self._paths = HostPaths(multipath.etc_dir, settings.node.state_dir)
+        open_host = cache(partial(_open_task_host, name, settings, client, programs))
         reconciler = Reconciler(
             self._paths,
             client,
@@ -109,6 +110,7 @@ class Host:
             facts=devices,
             sizes=Sysfs(),  # not `devices`, whose cache of sizes the poll uses from another thread
             direct_use=direct_use,
+            stale_paths=partial(_stale_path_errors, open_host, in_use),
             node=name,
             accept_renames=multipath.accept_renames,
             read_only=self.monitor_only,
@@ -164,7 +166,7 @@ class Host:
             engine=engine,
             store=TaskStore(records),
             removal_gate=removal_gate,
-            open_host=partial(_open_task_host, name, settings, client, programs),
+            open_host=open_host,
             finish_poll=self._poll_loop.collector.finish_poll,
             is_booting=lambda: multipath.storage_tools == "auto" and self._poll_loop.is_booting(view.config),
         )
@@ -284,8 +286,8 @@ class Host:
         rendered = keeping_overrides(rendered, preview.overrides)
         current = DropIns(self._paths.conf_dir, self._paths.backup_dir).installed()
         unchanged = {name: current[name] for name in preview.unchanged_files & current.keys() & rendered.files.keys()}
-        friendly = {NAMES_DROP_IN: preview.friendly_names} if preview.friendly_names else {}
-        rendered = replace(rendered, files={**rendered.files, **friendly, **unchanged})
+        planned = {name: file for name, file in ((NAMES_DROP_IN, preview.friendly_names), (MAIN_DROP_IN, preview.main)) if file}
+        rendered = replace(rendered, files={**rendered.files, **planned, **unchanged})
         return {
             "files": {name: file.content.decode() for name, file in sorted(rendered.files.items())},
             "diff": render_diff(self._paths.conf_dir, {name: file.content for name, file in current.items()}, rendered),
@@ -293,6 +295,14 @@ class Host:
             "mode": self._state.settings.mode,
             **_preview_json(preview),
         }
+
+
+async def _stale_path_errors(
+    open_host: Callable[[], TaskHost], in_use: HostUsageCheck, wwids: Collection[str], dead: Collection[str]
+) -> Mapping[str, Finding]:
+    from apply.tasks.stale_paths import stale_path_errors  # imported lazily, because it is needed only while a path has failed
+
+    return await stale_path_errors(open_host(), in_use, wwids, dead)
 
 
 def _open_task_host(name: str, settings: Settings, client: MultipathdClient, programs: HostProgramRunner) -> TaskHost:

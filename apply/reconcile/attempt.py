@@ -43,6 +43,7 @@ class Attempt:
     - `queueing`: the LUNs that retain their `no_path_retry` for now, by WWID.
     - `reassigned`: removed LUNs whose alias goes to another LUN, by WWID, each with the user of its map (empty if unused).
     - `sacrificed`: the maps that a forced apply may damage.
+    - `forced_with_stale_paths`: those among them whose writes may reach another disk.
     """
 
     desired: DesiredState
@@ -66,6 +67,7 @@ class Attempt:
     changed: bool = False
     reassigned: Mapping[str, str] = field(default_factory=dict)
     sacrificed: frozenset[str] = frozenset()
+    forced_with_stale_paths: frozenset[str] = frozenset()
 
     @property
     def open_journal(self) -> Journal:
@@ -242,6 +244,7 @@ class ApplyPreview:
     - `refused`: the reasons why nothing would be written.
     - `daemon`: False if multipathd was unreachable, so that nothing is known about maps.
     - `kept_names`: the names in use that stay although their LUNs are no longer configured, by WWID.
+    - `main`: the main file, if it keeps the sections of such LUNs.
     - `friendly_names`: the file with the names of maps that were never configured.
     - `unchanged_files`: the managed files that stay unchanged, even if their headers are outdated.
     - `overrides`: the last verified overrides file.
@@ -256,6 +259,7 @@ class ApplyPreview:
     refused: tuple[Finding, ...] = ()
     daemon: bool = True
     kept_names: Mapping[str, str] = field(default_factory=dict)
+    main: RenderedFile | None = None
     friendly_names: RenderedFile | None = None
     unchanged_files: frozenset[str] = frozenset()
     overrides: RenderedFile | None = None
@@ -276,6 +280,7 @@ def build_preview(attempt: Attempt, refused: Sequence[Finding]) -> ApplyPreview:
         daemon=live is not None,
         kept_names={wwid: name for wwid, (name, _) in attempt.retained_names.items() if wwid in rendered.main.luns}
         | attempt.retiring_names,
+        main=attempt.main if attempt.retained_names or attempt.retiring_names else None,
         friendly_names=rendered.files.get(NAMES_DROP_IN),
         unchanged_files=frozenset(rendered.files.keys() - attempt.plan.install.keys()),
         overrides=attempt.saved.get(OVERRIDES_DROP_IN),

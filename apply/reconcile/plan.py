@@ -204,13 +204,13 @@ def _removes_settings(present: MainFile, wanted: MainFile, configured: Collectio
 def leaving_names(desired: DesiredState, verified: Mapping[str, RenderedFile], owned: Collection[str]) -> dict[str, str]:
     """Return the names that the `verified` main file gives to LUNs that are no longer configured, by WWID.
 
-    These names may be in use. A LUN without an alias is included only if its allow-list line is managed. That line stays while the
-    map is in use, so the rest of the map's configuration must stay too. A name that another LUN is to get is excluded.
+    These names may be in use. A LUN without an alias is included only if it has options or its allow-list line is managed. Both
+    stay while the map is in use. A name that another LUN is to get is excluded.
     """
     luns = read_main_file(rendered_text(verified.get(MAIN_DROP_IN))).luns
     leaving = {wwid: luns[wwid].get("alias", wwid) for wwid in keys_not_in(luns, desired.allow_list) - desired.retiring}
     taken = set(wanted_names(desired).values()) if leaving else ()
-    return {wwid: name for wwid, name in sorted(leaving.items()) if name not in taken and (name != wwid or wwid in owned)}
+    return {wwid: name for wwid, name in sorted(leaving.items()) if name not in taken and (len(luns[wwid]) > 1 or wwid in owned)}
 
 
 def reassigned_names(desired: DesiredState, verified: MainFile) -> dict[str, str]:

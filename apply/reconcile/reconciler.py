@@ -2,7 +2,7 @@
 
 An attempt is a transaction with a write-ahead journal:
 
-    names        retain the names of maps in use whose LUNs were removed, and record the names of unmanaged maps
+    names        retain the settings of maps in use whose LUNs were removed, and record the names of unmanaged maps
     preflight    check that no unmanaged map is renamed, dropped or hidden, and that every name is free
     sizes        wait if a `reconfigure` would damage a map (`apply.reconcile.maps.reconfigure_guard`)
     stage        write every file that may be needed under a temporary name, so that a full disk is detected before any change
@@ -52,10 +52,10 @@ from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps import queued_io
 from apply.reconcile.maps.missing import DirectUse, MissingMaps
-from apply.reconcile.maps.reconfigure_guard import KernelSizes, MapGuard, MapsAtRisk
+from apply.reconcile.maps.reconfigure_guard import KernelSizes, MapGuard, MapsAtRisk, StalePathCheck
 from apply.reconcile.maps.registrations import ReservationKeys, check_reservation_keys
 from apply.reconcile.maps.repair import MapRepairer
-from apply.reconcile.maps.retiring import with_retiring_luns
+from apply.reconcile.maps.retiring import with_retiring_luns, with_saved_sections
 from apply.reconcile.maps.unlisted_luns import find_multipaths_notes
 from apply.reconcile.plan import (
     DesiredState,
@@ -100,8 +100,8 @@ class Reconciler:
     `node` is the name of this host in hints. If `read_only` is set, `recover` and `converge`, which are the only methods that write to
     the host, raise MonitorModeError.
 
-    `in_use`, `attached` (the WWIDs that the kernel has), `udev`, `facts` (about paths), `sizes` and `direct_use` inspect the real
-    host. Their defaults suit a simulated host.
+    `in_use`, `attached` (the WWIDs that the kernel has), `udev`, `facts` (about paths), `sizes`, `direct_use` and `stale_paths`
+    inspect the real host. Their defaults suit a simulated host.
     """
 
     def __init__(
@@ -117,6 +117,7 @@ class Reconciler:
         facts: PathFacts | None = None,
         sizes: KernelSizes | None = None,
         direct_use: DirectUse | None = None,
+        stale_paths: StalePathCheck | None = None,
         node: str = "this node",
         accept_renames: bool = False,
         read_only: bool = False,
@@ -135,11 +136,11 @@ class Reconciler:
         self._in_use = in_use or NullUsageCheck()
         self._ownership = AllowListOwnership(paths.wwids, self._store, clock, self._in_use, failpoint)
         self._dropins = DropIns(paths.conf_dir, paths.backup_dir)
-        self._map_guard = MapGuard(self._daemon, records, self._in_use, sizes, clock, node)
+        self._map_guard = MapGuard(self._daemon, records, self._in_use, sizes, clock, node, stale_paths)
         self._steps = ReconcileSteps(
             paths, self._dropins, self._store, self._ownership, self._daemon, self._map_guard, attached, udev or NoUdev(), failpoint
         )
-        self._repairer = MapRepairer(self._daemon, records, facts or NoFacts())
+        self._repairer = MapRepairer(self._daemon, records, facts or NoFacts(), self._map_guard)
         missing = MissingMaps(self._daemon, self._map_guard, direct_use, node)
         self._transaction = ApplyTransaction(
             paths, self._store, self._ownership, self._steps, self._repairer, self._map_guard, missing, self._in_use, clock, failpoint
@@ -269,6 +270,8 @@ class Reconciler:
         desired, names = await with_names_in_use(desired, saved, records.owned, self._in_use)
         if desired.rendered.with_overrides is not None:
             desired = replace(desired, rendered=await run_in_thread(keeping_overrides, desired.rendered, saved.get(OVERRIDES_DROP_IN)))
+        if names:
+            desired = await run_in_thread(with_saved_sections, desired, saved, names)
         if desired.retiring:
             desired = await run_in_thread(with_retiring_luns, desired, saved)
         preserved = preserved_names(records, saved, present, self._paths)

@@ -85,7 +85,8 @@ class SharedArray:
         self._run("grow", wwid, str(mebibytes))
 
     def fill(self, wwid: str) -> None:
-        """Write random data to the first 4 MiB of a disk, on the array itself."""
+        """Write random data to the first 4 MiB of a disk, on the array itself. The disk need not be mapped yet."""
+        self._guest.run(["truncate", "--size=>64M", self._file(wwid)])
         self._guest.run(f"dd if=/dev/urandom of={self._file(wwid)} bs=1M count=4 conv=notrunc,fsync")
 
     def checksum(self, wwid: str) -> str:

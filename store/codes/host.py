@@ -152,12 +152,13 @@ WAITING_IO = APPLY_CODES.error(
     "waiting-io",
     "the apply is postponed because it would fail queued I/O",
     "das Anwenden ist verschoben, weil wartendes I/O dabei fehlschlagen würde",
-    "Restore a path. To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP`",
+    "Restore a path. If the array has removed the LUN, run `pathmesh lun retire MAP --dead`. "
+    "To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP`",
 )
 MAP_AT_RISK = APPLY_CODES.warning(
     "map-at-risk",
-    "the apply is postponed because it would damage the map of a resized LUN",
-    "das Anwenden ist verschoben, weil es die Map einer LUN mit geänderter Größe beschädigen würde",
+    "the apply is postponed because it could damage a map, or send its writes to another disk",
+    "das Anwenden ist verschoben, weil es eine Map beschädigen oder auf eine andere Platte schreiben könnte",
     "Run `pathmesh apply` to see the map and the repair. The apply continues automatically after the repair",
 )
 MAP_HARMED = APPLY_CODES.warning(

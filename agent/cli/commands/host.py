@@ -84,7 +84,7 @@ def _other_changes(body: Mapping[str, Any]) -> Iterator[str]:
 @click.command(cls=Command)
 @click.option("--now", is_flag=True, help="Apply the configuration again immediately.")
 @click.option(
-    "--force", is_flag=True, help="With --now: apply even if this damages a map whose paths differ in size or whose LUN has shrunk."
+    "--force", is_flag=True, help="With --now: apply even if this damages the map of a resized LUN, or lets writes reach another disk."
 )
 @click.pass_obj
 def apply(console: Console, now: bool, force: bool) -> None:

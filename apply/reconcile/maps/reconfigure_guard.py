@@ -1,6 +1,7 @@
 """The guard around every `multipathd reconfigure`, which rebuilds all maps of the host, including those of other programs.
 
-    check    before an apply writes anything: it waits if a map would be damaged irreversibly (`sizes`)
+    check    before an apply writes anything: it waits if a map would be damaged irreversibly (`sizes`), or could write to
+             another disk (`StalePathCheck`)
     before   immediately before each `reconfigure`: check again, and record every map
     after    when multipathd is idle again: repeat `disablequeueing` where it was in force (`disabled_queueing`)
     finish   at the end of the apply: report the changes that the edit did not ask for (`side_effects`)
@@ -9,7 +10,7 @@ The data for a repair is stored before `reconfigure` is sent, so that `resume` c
 """
 
 import contextlib
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Protocol
 
 import msgspec
@@ -47,6 +48,13 @@ class KernelSizes(Protocol):
     def disks_except(self, known: Collection[str]) -> Mapping[str, str]: ...
 
 
+StalePathCheck = Callable[[Collection[str], Collection[str]], Awaitable[Mapping[str, Finding]]]
+"""A function that returns an error for each of the given maps that must not get a new table, because a path may lead to another disk.
+
+Its arguments are the WWIDs to check and those of the dead LUNs. See `apply.tasks.stale_paths`.
+"""
+
+
 class MapsAtRisk(UnavailableError):
     """A `reconfigure` was not run because it would damage maps. `errors` has one entry for each of them."""
 
@@ -70,7 +78,14 @@ class MapGuard:
     """The guard of one host, whose name is `node`. `clock` returns unix seconds. A simulated host has no `kernel`."""
 
     def __init__(
-        self, daemon: DaemonControl, records: Records, in_use: UsageCheck, kernel: KernelSizes | None, clock: Callable[[], float], node: str
+        self,
+        daemon: DaemonControl,
+        records: Records,
+        in_use: UsageCheck,
+        kernel: KernelSizes | None,
+        clock: Callable[[], float],
+        node: str,
+        stale_paths: StalePathCheck | None = None,
     ) -> None:
         self._daemon = daemon
         self._records = records
@@ -78,6 +93,7 @@ class MapGuard:
         self._kernel = kernel
         self._clock = clock
         self._node = node
+        self._stale_paths = stale_paths
         self._first: tuple[float, MapStates] | None = None
         """The time of the first `reconfigure` since the last report, and the maps before it."""
         self._completed = False
@@ -146,6 +162,15 @@ class MapGuard:
         rounded = await self._daemon.read_map_states()
         return rounded if self._kernel is None else await run_in_thread(_with_exact_sizes, rounded, self._kernel)
 
+    async def maps_with_stale_paths(self, snapshot: MapStates, dead: Collection[str] = ()) -> Mapping[str, Finding]:
+        """Return the result of the `StalePathCheck`. No device is asked while all paths work. Raises MultipathdError."""
+        suspects = []
+        for wwid, state in snapshot.maps.items():
+            all_paths_work = 0 < len(snapshot.paths.get(wwid, ())) <= state.active_paths
+            if wwid in dead or not all_paths_work:
+                suspects.append(wwid)
+        return await self._stale_paths(suspects, dead) if suspects and self._stale_paths is not None else {}
+
     async def _risks(self, attempt: Attempt, snapshot: MapStates, at_risk: Mapping[str, Finding]) -> list[Finding]:
         errors = []
         for wwid, error in sorted(at_risk.items()):
@@ -154,6 +179,11 @@ class MapGuard:
                 attempt.sacrificed |= {wwid}
             elif not removed:
                 errors.append(error)
+        stale = await self.maps_with_stale_paths(snapshot, attempt.desired.dead)
+        if not attempt.desired.may_harm:
+            return truncate_errors([*errors, *dict.fromkeys(stale.values())])
+        attempt.sacrificed = attempt.sacrificed.union(stale)
+        attempt.forced_with_stale_paths = attempt.forced_with_stale_paths.union(stale)
         return truncate_errors(errors)
 
     async def _repeat_disabling(self) -> None:

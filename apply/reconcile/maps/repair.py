@@ -1,6 +1,6 @@
 """Repair of individual maps after a `reconfigure`. Pending repairs are stored, and carried out as soon as that is safe.
 
-There are three repairs. Each is made once, and never on a map that is suspended or has no usable path:
+There are three repairs. Each is made once, and never on a map that is suspended, has no usable path or has a stale one:
 
 - A map that Pathmesh's `reconfigure` rebuilt without some paths is reloaded when they are back. This includes unmanaged maps.
 - A map that Pathmesh renamed is reloaded, on multipath-tools up to 0.9.4.
@@ -22,6 +22,7 @@ from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps import repair_rules
 from apply.reconcile.maps.drift import find_drift, has_stale_queueing, queued_io_message
+from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
 from store.codes.finding import Finding
 from store.codes.maps import MAP_DIFFERS
@@ -47,7 +48,8 @@ _GROUPING = (
 class MapRepairer:
     """Tracks and performs the pending map repairs of one host. `facts` identify paths more precisely than the daemon does."""
 
-    def __init__(self, daemon: DaemonControl, records: Records, facts: PathFacts) -> None:
+    def __init__(self, daemon: DaemonControl, records: Records, facts: PathFacts, guard: MapGuard) -> None:
+        self._guard = guard
         self._daemon = daemon
         self._records = records
         self._facts = facts
@@ -142,6 +144,9 @@ class MapRepairer:
             for wwid, repair in pending.items()
             if wwid not in live.topology.unreadable
         }
+        if RepairAction.LOAD in due.values():
+            stale = await self._guard.maps_with_stale_paths(await self._guard.snapshot())
+            due = {wwid: step for wwid, step in due.items() if wwid not in stale}
         await self._store({wwid: PendingRepair() for wwid, step in due.items() if step is RepairAction.FORGET})
         loaded = [wwid for wwid, step in due.items() if step is RepairAction.LOAD and await self._daemon.reload_map(live.names[wwid])]
         ended = [

@@ -1,12 +1,13 @@
-"""Preservation of the settings of LUNs that a task is retiring.
+"""Preservation of the settings of LUNs that are no longer configured, but whose maps are in use or left to a task.
 
 The edit that creates the task also removes the LUN from the configuration. Until the task has checked this host, the map may be in use
 or have queued I/O, so it keeps its name and its options. The edit alone then changes no file and needs no `reconfigure`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 
+from apply.config import recheck_wwid
 from apply.files.header import with_body
 from apply.files.main_file import read_main_file
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, Rendered, RenderedFile, rendered_text
@@ -21,16 +22,25 @@ def with_retiring_luns(desired: DesiredState, verified: Mapping[str, RenderedFil
     """
     if not desired.retiring or MAIN_DROP_IN not in verified:
         return desired
-    saved, rendered = read_main_file(rendered_text(verified[MAIN_DROP_IN])), desired.rendered
     if desired.empty:
+        saved = read_main_file(rendered_text(verified[MAIN_DROP_IN]))
         overrides = read_conf(rendered_text(verified.get(OVERRIDES_DROP_IN)))
         return replace(desired, rendered=Rendered(dict(verified), (), saved, overrides), empty=False)
-    sections = {wwid: saved.luns[wwid] for wwid in desired.retiring if wwid in saved.luns}
+    return with_saved_sections(desired, verified, desired.retiring)
+
+
+def with_saved_sections(desired: DesiredState, verified: Mapping[str, RenderedFile], wwids: Collection[str]) -> DesiredState:
+    """Return the desired state with the sections that these LUNs have in the `verified` main file."""
+    saved, rendered = read_main_file(rendered_text(verified[MAIN_DROP_IN])), desired.rendered
+    sections = {wwid: saved.luns[wwid] for wwid in wwids if wwid in saved.luns}
     if not sections:
         return desired
     taken = set(wanted_names(desired).values())
     main = replace(rendered.main, luns={**rendered.main.luns, **sections})
     main = main.without_aliases([wwid for wwid, section in sections.items() if section.get("alias") in taken])
+    if desired.empty:  # the options that a LUN's section cannot contain must outlast the last configured LUN
+        protection = {keyword: value for keyword, value in saved.defaults.items() if keyword == recheck_wwid.KEYWORD}
+        main = replace(main, defaults={**protection, **main.defaults}, overrides=saved.overrides)
     file = rendered.files[MAIN_DROP_IN]
     has_key = any("reservation_key" in section for section in sections.values())
     file = RenderedFile(with_body(file.content, main.text()), verified[MAIN_DROP_IN].mode & file.mode if has_key else file.mode)

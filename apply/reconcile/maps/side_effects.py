@@ -22,6 +22,9 @@ SideEffect = tuple[Code, str]
 def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[Finding]:
     """Return a note for each unrequested difference between the two snapshots."""
     notes = []
+    for wwid in sorted(attempt.forced_with_stale_paths & before.maps.keys()):
+        message = f"a forced apply may have sent writes of {map_title(wwid, before.maps[wwid])} to another disk through a stale path"
+        notes.append(Finding(MAP_HARMED, message, "Check the data of any disk that has received this LUN's number", ids=(wwid,)))
     changed = changed_keys(before.maps, after.maps) | changed_keys(before.paths, after.paths)
     for wwid in sorted(changed & before.maps.keys()):
         old, new = before.maps[wwid], after.maps.get(wwid)

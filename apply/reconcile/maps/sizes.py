@@ -4,13 +4,13 @@ multipathd rejects a map whose paths differ in size: it removes an unused one, a
 than the map, multipathd shrinks the map. A path of size 0 belongs to an unmapped LUN, and multipathd ignores its size.
 """
 
-import shlex
 from collections.abc import Iterable, Mapping
 
 from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.reconcile.plan import abbreviate_names
 from store.codes.finding import Finding
 from store.codes.host import MAP_AT_RISK
+from store.shell import shell_command
 
 
 def sizes_differ(paths: Mapping[str, PathState]) -> bool:
@@ -73,13 +73,13 @@ def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], no
         "Applying would remove the map or disable its queueing"
     )
     hint = (
-        f"Restore any failed paths and run `pathmesh lun resize {shlex.quote(wwid)}`. "
-        f"By hand: {_rescan(stale, node)}, then run `multipathd resize map {shlex.quote(state.name)}` there. "
+        f"Restore any failed paths and run `{shell_command('pathmesh', 'lun', 'resize', wwid)}`. "
+        f"By hand: {_rescan(stale, node)}, then run `{shell_command('multipathd', 'resize', 'map', state.name)}` there. "
         "The apply continues automatically"
     )
     return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
 
 
 def _rescan(devices: Iterable[str], node: str) -> str:
-    files = [shlex.quote(f"/sys/block/{device}/device/rescan") for device in sorted(devices) if device.startswith("sd")]
-    return f"rescan the paths on {node}" + (f" with `echo 1 | tee {' '.join(files)}`" if files else "")
+    files = [f"/sys/block/{device}/device/rescan" for device in sorted(devices) if device.startswith("sd")]
+    return f"rescan the paths on {node}" + (f" with `echo 1 | {shell_command('tee', *files)}`" if files else "")

@@ -7,9 +7,10 @@ from pathlib import Path
 import pytest
 
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
-from apply.config.model import Lun
+from apply.config.model import Lun, Model
 from apply.files.allow_list_file import disable
-from tests.apply.reconcile.maps.test_reconfigure_guard import DATA, DEVICES, OTHER, Host, data, desired, other
+from apply.files.render import render_drop_ins
+from tests.apply.reconcile.maps.test_reconfigure_guard import DATA, DEVICES, FOREIGN, OTHER, Host, data, desired, other
 
 pytestmark = pytest.mark.anyio
 
@@ -68,3 +69,20 @@ async def test_a_dead_lun_does_not_queue_again_even_if_its_setting_changes(host:
     host.write_local('no_path_retry "queue"')
     await apply_retiring(host, other("7"), dead=True)
     assert 'disablequeueing map "data"' in host.commands and await host.show("data", "%Q") == "off"
+
+
+@pytest.mark.parametrize("last", [False, True])
+@pytest.mark.parametrize("lun", [data(), Lun(FOREIGN, None, options={"no_path_retry": "5"})], ids=["alias", "foreign-line"])
+async def test_a_removed_lun_keeps_its_options_while_its_map_is_in_use(host: Host, lun: Lun, last: bool) -> None:
+    await host.apply(lun, other())
+    host.use(lun.wwid)
+    remaining = {} if last else {OTHER: other("7")}
+    state, model = desired(*remaining.values()), Model(luns=remaining, empty=last)
+    state = replace(state, rendering=lambda names: render_drop_ins(model, digest="d", tools_version=(0, 9, 4), retained=names))
+    for _ in range(2):
+        await host.agent().converge(state)
+        assert await host.show(lun.alias or lun.wwid, "%Q") == "5 chk"
+    host.used.clear()
+    host.change()
+    await host.agent().converge(state)
+    assert not any(lun.wwid in file.read_text() for file in host.paths.conf_dir.iterdir())

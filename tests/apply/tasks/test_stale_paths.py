@@ -1,0 +1,105 @@
+"""An apply while a map has a path that no longer leads to its LUN, on a simulated host."""
+
+import tempfile
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from apply.cells.apply_outcome import ApplyState
+from apply.config.model import Lun
+from apply.reconcile.reconciler import Reconciler
+from apply.tasks.stale_paths import stale_path_errors
+from apply.tasks.task import Operation
+from scripts.memory_records import MemoryRecords
+from store.errors import UnavailableError
+from tests.apply.reconcile.maps.test_reconfigure_guard import TIMING, desired
+from tests.apply.tasks.retire.simulated_node import BYSTANDER, SUCCESSOR, WWID, Node
+
+pytestmark = pytest.mark.anyio
+
+
+class ApplyingNode(Node):
+    """A node on which only the bystander is configured."""
+
+    def __init__(self, root):
+        super().__init__(root)
+        self.records, self.hooks, self.access = MemoryRecords(), {}, self.host()
+
+    async def edit(self, **fields):
+        reconciler = Reconciler(
+            self.paths,
+            self.client,
+            self.records,
+            timing=TIMING,
+            stale_paths=partial(stale_path_errors, self.access, self),
+            failpoint=lambda point: self.hooks.pop(point, lambda: None)(),
+        )
+        return await reconciler.converge(replace(desired(Lun(BYSTANDER, "edited")), **fields))
+
+    async def is_edited(self):
+        return (await self.names())[BYSTANDER] == "edited"
+
+
+@pytest.fixture
+async def node():
+    with tempfile.TemporaryDirectory() as directory:
+        async with ApplyingNode(Path(directory)).running() as running:
+            running.change(open=True)
+            yield running
+
+
+async def test_an_apply_waits_for_an_unmapped_lun_until_its_devices_are_deleted(node):
+    node.change(unmapped=True)
+    outcome = await node.edit()
+    [error] = outcome.errors
+    assert (outcome.state, error.code, await node.is_edited()) == (ApplyState.PENDING, "map-at-risk", False)
+    assert '"LUN not supported" on sda, sdb' in error.message and f"`pathmesh lun retire {WWID} --dead`" in error.hint
+    await node.run(Operation.RETIRE_DEAD)
+    assert (await node.edit()).state is ApplyState.IN_SYNC
+
+
+@pytest.mark.parametrize("verb", ["fail", "del"])
+async def test_a_lun_with_a_working_path_loses_only_its_stale_device(node, verb):
+    await node.client.ask(f"{verb} path sdb")
+    node.reused = {"sdb"}
+    if verb == "del":  # the simulator has no sysfs, in which the guard would notice the device
+        [error] = (await stale_path_errors(node.access, node, [WWID], ())).values()
+    else:
+        [error] = (await node.edit()).errors
+    assert "another disk answers on sdb" in error.message and node.identified == ["sdb"]
+    assert "`echo 1 | tee /sys/class/scsi_device/1:0:0:1/device/block/sdb/device/delete`" in error.hint and "--dead" not in error.hint
+
+
+@pytest.mark.parametrize("change", [{}, {"sda": "offline", "sdb": "faulty"}, {"unmapped": True, "open": False}])
+async def test_working_paths_silent_paths_and_unused_maps_delay_nothing(node, change):
+    node.change(**change)
+    assert (await node.edit()).state is ApplyState.IN_SYNC
+    assert bool(node.identified) == bool(change)
+
+
+async def test_the_paths_are_asked_again_just_before_the_reconfigure(node):
+    node.hooks["apply.installed"] = lambda: node.change(unmapped=True)
+    assert ((await node.edit()).state, await node.is_edited()) == (ApplyState.PENDING, False)
+
+
+async def test_the_working_paths_of_a_dead_lun_are_asked_too(node):
+    node.change(reused_by=SUCCESSOR)
+    assert (await node.edit(dead=frozenset({WWID}))).state is ApplyState.PENDING
+
+
+async def test_paths_that_cannot_be_asked_are_not_safe(node, monkeypatch):
+    async def refuse(devices):
+        raise UnavailableError("the agent may not send SCSI commands", code="scsi-failed")
+
+    monkeypatch.setattr(node.access.devices, "identify", refuse)
+    node.change(unmapped=True)
+    [error] = (await node.edit()).errors
+    assert "may not send SCSI commands" in error.message and not await node.is_edited()
+
+
+async def test_a_forced_apply_names_the_risk(node):
+    node.change(unmapped=True)
+    outcome = await node.edit(may_harm=True)
+    assert await node.is_edited() and any("to another disk" in note.message for note in outcome.notes)
