@@ -528,15 +528,18 @@ async def test_a_map_in_use_keeps_its_exception_from_a_local_blacklist(host: Hos
         assert ((await host.converge(EMPTY)).state, host.files().keys(), host.active) == (ApplyState.IN_SYNC, {"10-local.conf"}, [])
 
 
-async def test_options_of_a_lun_in_use_are_removed_only_with_permission_to_remove(host: Host) -> None:
+async def test_options_of_a_lun_are_removed_only_once_it_is_free_and_with_permission_to_remove(host: Host) -> None:
     async with host.running():
         await host.converge(desired(Lun(A, "a", options={"no_path_retry": "18"}), Lun(B, "b")))
         host.used[A] = "swap"
         before = host.files()
+        assert (await host.converge(desired(Lun(B, "b"), digest="d2"))).state is ApplyState.IN_SYNC
+        assert host.files() == before
+        host.used.clear()
         assert (await host.converge(desired(Lun(B, "b"), digest="d2", may_remove=False))).state is ApplyState.PENDING
         assert host.files() == before
         assert (await host.converge(desired(Lun(B, "b"), digest="d2"))).state is ApplyState.IN_SYNC
-        assert "18" not in host.files()[MAIN_DROP_IN].decode() and (await host.names())[A] == "a"
+        assert "no_path_retry" not in host.files()[MAIN_DROP_IN].decode() and A not in await host.names()
 
 
 async def test_a_teardown_waits_for_the_names_in_use_of_hand_made_lines_too(host: Host) -> None:

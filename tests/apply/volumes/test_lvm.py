@@ -130,7 +130,8 @@ async def test_signatures(host: Any, tmp_path: Path, output: str, found: tuple[s
         "blockdev --getsize64 /dev/x",
         "dd if=/dev/x of=/dev/null bs=1048576 iflag=direct count=4",
         "dd if=/dev/x of=/dev/null bs=1048576 iflag=direct skip=10236",
-        "wipefs --no-act --json --output TYPE /dev/x",
+        "dd if=/dev/x of=/dev/null bs=1048576 iflag=nocache count=0",
+        "wipefs --no-act --json --output TYPE,UUID,LABEL /dev/x",
     ]
 
 
