@@ -85,8 +85,11 @@ def _queueing_changes(old: MapState, new: MapState) -> Iterator[SideEffect]:
             yield MAP_CHANGED, "the map queues I/O again until its retries run out"
         elif old.active_paths or not new.queueing.endswith(" chk"):
             yield MAP_HARMED, "the map now queues I/O when no path is usable"
-    elif old.queues and old.queueing != new.queueing and (not counting or "on" in (old.queueing, new.queueing)):
-        yield MAP_HARMED, f"its queueing changed from `{old.queueing}` to `{new.queueing}`"
+    elif old.queues and old.queueing != new.queueing:
+        # Until a path check has finished, multipathd shows `off` instead of the number of retries, although the map queues.
+        unchecked = any(state.queueing == "off" and not state.active_paths for state in (old, new))
+        if not (counting or unchecked) or "on" in (old.queueing, new.queueing):
+            yield MAP_HARMED, f"its queueing changed from `{old.queueing}` to `{new.queueing}`"
 
 
 def _path_changes(old: Mapping[str, PathState], new: Mapping[str, PathState]) -> Iterator[SideEffect]:
