@@ -81,7 +81,7 @@ def activation_warnings(inspected: Inspected) -> Iterator[str]:
     for name, inspection in inspected.items():
         groups = inspection.autoactivated_groups
         if groups is None:
-            groups = [volume.partition("/")[0] for volume in inspection.inactive_volumes]
+            groups = [volume.partition("/")[0] for volume in inspection.logical_volumes]
         for group in set(groups):
             nodes_by_group.setdefault(group, []).append(name)
     for group, nodes in sorted(nodes_by_group.items()):

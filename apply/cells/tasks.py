@@ -102,7 +102,7 @@ class LunInspection(Detail, frozen=True):
     inactive_volumes: Sequence[str] = ()
     """The inactive logical volumes on the LUN, as `group/volume`, and the IDs in `contents`. Older versions confirm both alike."""
     autoactivated_groups: Sequence[str] | None = None
-    """The groups in which a resize can activate volumes. None means that this is not ruled out for any of `inactive_volumes`."""
+    """The groups in which a resize can activate volumes. None means that this is not ruled out for any of `logical_volumes`."""
     needs_storage_lock: bool = False
     """Whether the group is or may be a shared storage of Proxmox VE. The node checks this again before `pvresize`."""
     usable_paths: Sequence[str] = ()
@@ -121,6 +121,11 @@ class LunInspection(Detail, frozen=True):
     """Whether `recheck_wwid` is in effect for the map."""
     rescanned_by: Sequence[str] = ()
     """The Proxmox VE storages whose periodic scans will find the LUN again."""
+
+    @property
+    def logical_volumes(self) -> list[str]:
+        """The entries of `inactive_volumes` that are logical volumes."""
+        return [name for name in self.inactive_volumes if name not in (self.contents or ())]
 
 
 class InspectionRequest(Detail, frozen=True):

@@ -25,7 +25,7 @@ async def inspect_with_resize_risks(
     lock = await read_storage_lock(programs, root, storage_cfg, inspection.volume_group)
     try:
         async with asyncio.timeout(LVM_SECONDS):
-            at_risk = await groups_at_risk(programs, root, wwid, inspection.inactive_volumes)
+            at_risk = await groups_at_risk(programs, root, wwid, inspection.logical_volumes)
     except (TimeoutError, UnavailableError):
         at_risk = None
     return replace(inspection, needs_storage_lock=lock.required, autoactivated_groups=at_risk)
