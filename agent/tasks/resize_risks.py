@@ -2,12 +2,13 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from agent.loops.tasks.peer_sizes import proxmox_nodes
 from agent.tasks.report import UNKNOWN, task_report
 from agent.view.cluster_view import ClusterView
+from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import LunInspection, StepState
 from store.codes.resize import PVRESIZE_FAILED
 from store.errors import ConflictError, UsageError, abbreviate_list
+from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES
 from store.shell import shell_command
 
 _MAX_NAMED = 8
@@ -15,6 +16,12 @@ _MAY_STILL_RUN = frozenset({StepState.PENDING, StepState.RUNNING, StepState.WAIT
 
 Inspected = Mapping[str, LunInspection]
 """The inspection of each node that has a map of the LUN. It is empty for a node that has not answered."""
+
+
+def proxmox_nodes(view: ClusterView, wwid: str) -> list[str]:
+    """Return the nodes that report the LUN, and also report a storage of Proxmox VE on any LUN."""
+    with_lun = (node for node in sorted(view.config.members) if view.cell(node, MULTIPATH_MAP, wwid) is not None)
+    return [node for node in with_lun if view.cell(node, PROXMOX_STORAGES, "storages") is not None]
 
 
 def choose_pvresize_node(view: ClusterView, wwid: str, inspected: Inspected) -> str:
@@ -44,7 +51,9 @@ def check_no_other_pvresize(view: ClusterView, runner: str, group: str) -> None:
         task = entry.task
         if task is None or task.cancelled or task.pvresize_node in ("", runner):
             continue
-        groups = view.config.inferred_groups.get(task.wwid, ())
+        cell = view.cell(task.pvresize_node, MULTIPATH_MAP, task.wwid)
+        uses = cell.read(MapDetail).used_by if cell is not None else ()
+        groups = [use.removeprefix("pv:") for use in uses or () if use.startswith("pv:")]
         if group and groups and group not in groups:
             continue
         if any(part["node"] == task.pvresize_node and part["state"] in _MAY_STILL_RUN for part in task_report(view, task.id)["nodes"]):

@@ -1,4 +1,4 @@
-"""The sizes and the Proxmox VE storages that the other nodes report for a LUN, which decide whether `pvresize` is safe."""
+"""The sizes that the other nodes report for a LUN, which decide whether `pvresize` is safe."""
 
 from collections.abc import Mapping
 
@@ -6,7 +6,7 @@ from agent.diagnosis.map_detail import read_map_detail
 from agent.view.cluster_view import ClusterView
 from apply.cells.tasks import StepState
 from store.errors import format_precise_size
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, CellView
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, CellView
 
 _STATES = {state.value: state for state in StepState}
 _EXISTING_MAP = frozenset({"healthy", "degraded", "failed", "unexpected"})
@@ -31,12 +31,6 @@ def nodes_without_size(view: ClusterView, wwid: str, size: int) -> Mapping[str, 
         elif reason := _size_problem(cell, size, used_directly=used_directly):
             reasons[node] = reason
     return reasons
-
-
-def proxmox_nodes(view: ClusterView, wwid: str) -> list[str]:
-    """Return the nodes that report the LUN, and also report a storage of Proxmox VE on any LUN."""
-    with_lun = (node for node in sorted(view.config.members) if view.cell(node, MULTIPATH_MAP, wwid) is not None)
-    return [node for node in with_lun if view.cell(node, PROXMOX_STORAGES, "storages") is not None]
 
 
 def _size_problem(cell: CellView | None, size: int, *, used_directly: bool) -> str:
