@@ -9,7 +9,7 @@ import msgspec
 
 from agent.tasks.history import DONE_BEFORE_RESTORE, reports_lun_added
 from agent.tasks.rules import is_expired, known_age
-from agent.tasks.summary import RETIRED_EVERYWHERE, Summary, found_again, repeat_command, summarize
+from agent.tasks.summary import DEAD_RETIRED_EVERYWHERE, RETIRED_EVERYWHERE, Summary, found_again, repeat_command, summarize
 from agent.view.cluster_view import ClusterView
 from agent.view.time_format import format_timestamp
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, StepState, TaskProgress
@@ -76,7 +76,7 @@ def task_report(view: ClusterView, task_id: str) -> dict[str, Any]:
     report = build_report(entry, _with_remembered_results(reports, view.own_name), view.config.model.enabled_wwids)
     if (
         entry.task is not None
-        and report["message"] == RETIRED_EVERYWHERE
+        and report["message"] in (RETIRED_EVERYWHERE, DEAD_RETIRED_EVERYWHERE)
         and (nodes := _found_by_later_scans(view, entry, entry.task.wwid))
     ):
         report |= found_again(entry.task, nodes)._asdict()

@@ -28,7 +28,7 @@ MAX_COMMAND_DEVICES = 16
 """The number of devices that fit into one displayed command."""
 
 
-class _Record(msgspec.Struct, frozen=True):
+class RescanRecord(msgspec.Struct, frozen=True):
     """The journal's content."""
 
     paths_before: dict[str, int]
@@ -57,18 +57,18 @@ async def rescan(context: TaskContext) -> Outcome:
         return Outcome(StepState.FAILED, TaskProgress(step="scan", code=error.code, message=error.message, hint=error.hint))
 
 
-async def _read_or_create_record(context: TaskContext) -> _Record:
+async def _read_or_create_record(context: TaskContext) -> RescanRecord:
     if context.journal.data:
-        return msgspec.json.decode(context.journal.data, type=_Record)
+        return msgspec.json.decode(context.journal.data, type=RescanRecord)
     disks = await context.host.devices.disks()
     paths, targets = dict(Counter(disk.wwid for disk in disks)), tuple(sorted(running_targets(disks)))
-    record = _Record(paths, len(disks), targets, await read_active_volumes(context.host))
+    record = RescanRecord(paths, len(disks), targets, await read_active_volumes(context.host))
     await context.journal.save(msgspec.json.encode(record))
     failpoint("task.rescan.recorded")
     return record
 
 
-async def _watch_manual_scan(context: TaskContext, record: _Record) -> Outcome:
+async def _watch_manual_scan(context: TaskContext, record: RescanRecord) -> Outcome:
     disks = await context.host.devices.disks()
     scope = await run_in_thread(scan_scope, context.host.root)
     commands = scan_commands(scope)
@@ -81,7 +81,7 @@ async def _watch_manual_scan(context: TaskContext, record: _Record) -> Outcome:
     return Outcome(StepState.MANUAL, msgspec.structs.replace(progress, step="scan", message=message, commands=commands))
 
 
-async def _finish(context: TaskContext, disks: Sequence[ScsiDevice], record: _Record, not_scanned: Sequence[str]) -> Outcome:
+async def _finish(context: TaskContext, disks: Sequence[ScsiDevice], record: RescanRecord, not_scanned: Sequence[str]) -> Outcome:
     added, activated = _added_paths(disks, record.paths_before), list[str]()
     if added and record.active_before is not None:
         activated = await activation_notes(context.host, record.active_before, added)

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
+from apply.host.iscsi_records import discovery_records, replaced_settings, session_records, update_iscsi_record
 from apply.host.iscsi_sessions import count_iscsi_sessions
 from apply.host.run_command import ProgramOutput, ProgramRunner
 from apply.host.sandbox import ISCSI_DIRECTORIES, RESTART_HINT, blocked_directories, describe_blocked
 from apply.volumes import chap_file
 from apply.volumes.chap_file import ChapCredentials, ChapFile
-from apply.volumes.iscsi_records import discovery_records, replaced_settings, session_records, update_iscsi_record
 from store.codes.entry import Code
 from store.codes.host import PERMISSION
 from store.codes.storages import ISCSID_DOWN, LOGIN_FAILED, LOGIN_REFUSED, PORTAL_UNREACHABLE

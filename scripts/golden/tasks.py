@@ -58,6 +58,7 @@ _INSPECTION = LunInspection(
     foreign_allow_list_entry=True,
 )
 INSPECTIONS = Inspections([InspectionRequest(7, _OTHER)], [InspectionAnswer("n2", 9, _INSPECTION)])
+RESIZE_INSPECTIONS = Inspections([], [InspectionAnswer("n2", 9, LunInspection(autoactivated_groups=["vg"], needs_storage_lock=True))])
 
 
 def task_files() -> Iterator[tuple[str, bytes]]:
@@ -69,3 +70,4 @@ def task_files() -> Iterator[tuple[str, bytes]]:
     yield "progress.cell", msgspec.msgpack.encode(Cell(TASK_PROGRESS, last.id, StepState.MANUAL.value, (), PROGRESS.to_plain()))
     yield "history.cell", msgspec.msgpack.encode(Cell(TASK_PROGRESS, last.id, StepState.DONE.value, (), HISTORY.to_plain()))
     yield "inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), INSPECTIONS.to_plain()))
+    yield "resize-inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), RESIZE_INSPECTIONS.to_plain()))

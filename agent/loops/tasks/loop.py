@@ -26,6 +26,7 @@ from agent.loops.tasks.recency import answered_age, is_recent
 from agent.loops.tasks.report import TaskReport, open_retirements
 from agent.tasks.cleanup import TaskCleanup
 from agent.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_done_before_restore
+from agent.tasks.resize_risks import proxmox_nodes
 from agent.tasks.rules import AGE_STEP_SECONDS, Verdict, known_age
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
@@ -304,6 +305,7 @@ class TaskLoop:
             configured=lambda: {wwid: lun.alias or "" for wwid, lun in self._view.config.model.luns.items()},
             retired=lambda: tuple(self._store.retired),
             nodes_without_size=partial(nodes_without_size, self._view, task.wwid),
+            proxmox_nodes=partial(proxmox_nodes, self._view, task.wwid),
             is_recent=partial(self._is_recent, task.id),
             booting=self._is_booting(),
         )

@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.host.iscsi_records import ISCSI_RECORD_DIRS, session_records
 from apply.host.scsi.listing import sysfs_location
 from apply.host.sysfs import read_or_empty
 from apply.options.portals import DEFAULT_INTERFACE
-from apply.volumes.iscsi_records import ISCSI_RECORD_DIRS, session_records
 
 ALL_TARGETS = "- - -"
 _LOCAL_BUS = re.compile(r"/(?:ata|usb)[0-9]")

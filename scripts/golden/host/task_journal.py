@@ -7,8 +7,16 @@ import msgspec
 from agent.loops.tasks.journal import TaskRecord
 from agent.view.expiry.timers import ClockReading, PersistentTime
 from apply.cells.tasks import StepState, TaskProgress
+from apply.tasks.activation import ActiveVolumes
+from apply.tasks.rescan import RescanRecord
+from apply.tasks.resize_record import ResizeRecord
 
 HISTORY_RECORD = TaskRecord("retire", seen=ClockReading("boot-1", 440.0, 1e9), age_when_seen=2, done=("n2",), lun_added_again=True)
+_ACTIVE = ActiveVolumes(("vg/a",), ("vg",))
+OPERATION_RECORDS = {
+    "resize.json": ResizeRecord(2**30, _ACTIVE, ("a note",), 2**29, left_to_admin=True),
+    "rescan.json": RescanRecord({"3600000000000000a": 2}, 2, ("1:0:0", "2:0:0"), _ACTIVE),
+}
 
 
 def task_journal_files() -> Iterator[tuple[str, bytes]]:
@@ -20,3 +28,5 @@ def task_journal_files() -> Iterator[tuple[str, bytes]]:
     yield "retired.record", msgspec.msgpack.encode(70.0)
     yield "removed.record", msgspec.msgpack.encode(("0000000b",))
     yield "clock.record", msgspec.msgpack.encode(PersistentTime(100.0, ClockReading("boot-1", 500.0, 1e9)))
+    for name, data in OPERATION_RECORDS.items():
+        yield name, msgspec.json.encode(data)

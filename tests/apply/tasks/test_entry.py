@@ -14,7 +14,8 @@ from apply.cells.tasks import Inspections, TaskProgress
 from apply.tasks.entry import InvalidTask, creation_changes, parse_task, read_tasks, task_key, task_options
 from apply.tasks.task import Operation, Task
 from gossip.sync.pipelined_push import may_be_early
-from scripts.golden.tasks import HISTORY, INSPECTIONS, PROGRESS, TASKS
+from scripts.golden.host.task_journal import OPERATION_RECORDS
+from scripts.golden.tasks import HISTORY, INSPECTIONS, PROGRESS, RESIZE_INSPECTIONS, TASKS
 from store.health.cells import Cell
 from store.health.detail import read_detail
 from store.limits import limit
@@ -41,7 +42,15 @@ def test_the_golden_entries_are_read(scribe: Any) -> None:
     assert (cancelled.author, cancelled.wall, cancelled.reason) == ("n2", 1_700_000_000, "unmapped by mistake")
 
 
-@pytest.mark.parametrize(("name", "detail"), [("progress.cell", PROGRESS), ("history.cell", HISTORY), ("inspections.cell", INSPECTIONS)])
+@pytest.mark.parametrize(
+    ("name", "detail"),
+    [
+        ("progress.cell", PROGRESS),
+        ("history.cell", HISTORY),
+        ("inspections.cell", INSPECTIONS),
+        ("resize-inspections.cell", RESIZE_INSPECTIONS),
+    ],
+)
 def test_the_golden_cells_are_read(name: str, detail: TaskProgress | Inspections) -> None:
     cell = msgspec.msgpack.decode((GOLDEN / name).read_bytes(), type=Cell)
     assert msgspec.json.encode(read_detail(cell.detail, type(detail))) == msgspec.json.encode(detail)
@@ -108,3 +117,8 @@ def test_a_lun_counts_as_added_again_after_any_later_edit_of_it(scribe: Any) -> 
     assert read(scribe, created, {key: {}})[RETIRE.id].lun_added_again
     assert read(scribe, created, {key: {}}, {key: None})[RETIRE.id].lun_added_again
     assert not read(scribe, {key: {}}, creation_changes(RESIZE))[RETIRE.id].lun_added_again
+
+
+def test_the_golden_records_of_operations_are_read() -> None:
+    for name, record in OPERATION_RECORDS.items():
+        assert msgspec.json.decode((GOLDEN.parent / "journal-1" / name).read_bytes(), type=type(record)) == record

@@ -8,9 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.volumes import chap_file, iscsi, iscsi_records
+from apply.host import iscsi_records
+from apply.host.iscsi_records import discovery_records, session_records, update_iscsi_record, with_values
+from apply.volumes import chap_file, iscsi
 from apply.volumes.iscsi import login, prepare_discovery
-from apply.volumes.iscsi_records import discovery_records, session_records, update_iscsi_record, with_values
 from store.errors import UnavailableError
 from tests.apply.volumes.iscsi_host import AUTH, DISCOVERY, IscsiHost, values
 
