@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
-from store.codes.resize import PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, SCAN_INCOMPLETE
+from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, SCAN_INCOMPLETE
 from store.errors import abbreviate_list, format_precise_size
 from store.shell import shell_command
 
@@ -104,6 +104,8 @@ def _next_step(task: Task, state: str, nodes: _Nodes) -> str:
     codes = {node["code"] for node in nodes}
     if PVRESIZE_TOO_LATE in codes:
         return f"The physical volume has not grown. When all nodes have the new size, run `{repeat}` again"
+    if PVRESIZE_FAILED in codes:  # repeating does not always help, for example on a partition
+        return f"The physical volume has not grown. Follow the hint of {task.pvresize_node}"
     if state == "failed":
         return f"Fix the cause, then run `{repeat}` again"
     if state in _WITHDRAWN and task.operation.retires:
