@@ -58,7 +58,7 @@ def check_no_other_pvresize(view: ClusterView, runner: str, group: str) -> None:
             continue
         if any(part["node"] == task.pvresize_node and part["state"] in _MAY_STILL_RUN for part in task_report(view, task.id)["nodes"]):
             raise ConflictError(
-                f"task {task.id} may still run pvresize on {task.pvresize_node}, possibly in the same volume group",
+                f"the pvresize step of task {task.id} is still open on {task.pvresize_node}, possibly for the same volume group",
                 code="task-open",
                 hint=f"Wait until it has ended, or cancel it with `{shell_command('pathmesh', 'task', 'cancel', task.id)}`",
             )

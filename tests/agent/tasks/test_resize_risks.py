@@ -47,7 +47,7 @@ async def test_two_nodes_never_run_pvresize_at_the_same_time(site):
     await site.report("n1", map_of(A))
     other = replace(plan(site).task, id="0000000b", wwid=B, pvresize_node="n2")
     await create_task(site.view, site.writer, other, reason="", dry_run=False)
-    with pytest.raises(PathmeshError, match="task 0000000b may still run pvresize on n2"):
+    with pytest.raises(PathmeshError, match="task 0000000b is still open on n2"):
         plan(site)
     await site.report("n2", map_of(B, used_by=["pv:another"]))
     assert plan(site).task.pvresize_node == "n1"
