@@ -9,6 +9,7 @@ from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, is_usable, path_classes
 from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot, Map
 from apply.syntax.effective_value import same_value
+from store.shell import shell_command
 
 _IGNORED_FEATURES = frozenset({QUEUE_FEATURE, "retain_attached_hw_handler"})
 """Feature words that are controlled by other options."""
@@ -59,7 +60,8 @@ def has_stale_queueing(mpath: Map) -> bool:
 
 def queued_io_message(name: str) -> str:
     """Return the message for a map that queues although it should not, while no path serves I/O."""
-    return f"I/O is queued until a path is usable. `multipathd disablequeueing map {name}` stops the queueing, but the queued I/O is lost"
+    command = shell_command("multipathd", "disablequeueing", "map", name)
+    return f"I/O is queued until a path is usable. `{command}` stops the queueing, but the queued I/O is lost"
 
 
 def _map_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
