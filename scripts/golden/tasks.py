@@ -59,6 +59,10 @@ _INSPECTION = LunInspection(
 )
 INSPECTIONS = Inspections([InspectionRequest(7, _OTHER)], [InspectionAnswer("n2", 9, _INSPECTION)])
 RESIZE_INSPECTIONS = Inspections([], [InspectionAnswer("n2", 9, LunInspection(autoactivated_groups=["vg"], needs_storage_lock=True))])
+_PROBED = LunInspection(
+    inactive_volumes=["-xfs/1"], contents={"-xfs/1": "a file system (xfs)"}, silent_paths=["sdc"], rechecks_wwid=True, rescanned_by=["san"]
+)
+CONTENT_INSPECTIONS = Inspections([], [InspectionAnswer("n2", 9, _PROBED)])
 
 
 def task_files() -> Iterator[tuple[str, bytes]]:
@@ -71,3 +75,4 @@ def task_files() -> Iterator[tuple[str, bytes]]:
     yield "history.cell", msgspec.msgpack.encode(Cell(TASK_PROGRESS, last.id, StepState.DONE.value, (), HISTORY.to_plain()))
     yield "inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), INSPECTIONS.to_plain()))
     yield "resize-inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), RESIZE_INSPECTIONS.to_plain()))
+    yield "content-inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), CONTENT_INSPECTIONS.to_plain()))

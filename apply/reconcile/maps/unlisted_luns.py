@@ -9,6 +9,7 @@ from apply.reconcile.plan import DesiredState, abbreviate_names
 from store.codes.finding import Finding
 from store.codes.host import FIND_MULTIPATHS_HOST, FIND_MULTIPATHS_PINNED
 from store.document import keys_not_in
+from store.shell import shell_command
 
 
 def find_multipaths_notes(desired: DesiredState, live: DaemonSnapshot) -> Iterator[Finding]:
@@ -17,7 +18,7 @@ def find_multipaths_notes(desired: DesiredState, live: DaemonSnapshot) -> Iterat
     if desired.empty:
         return
     if choice.host_decides:
-        origin = f"`find_multipaths {choice.host_value}` from {choice.source}" if choice.source else "multipathd's default"
+        origin = f"`find_multipaths {shell_command(choice.host_value)}` from {choice.source}" if choice.source else "multipathd's default"
         effect = ", so LUNs that are not configured also get maps" if choice.maps_every_lun else ""
         yield Finding(FIND_MULTIPATHS_HOST, f"Pathmesh does not set find_multipaths on this host: {origin} applies{effect}")
     elif _is_unconfirmed(choice) and live.config.merged("defaults").get(FIND_MULTIPATHS) == "strict":
@@ -34,7 +35,7 @@ def _is_unconfirmed(choice: FindMultipaths) -> bool:
 def _withheld_warning(choice: FindMultipaths, wwids: list[str]) -> Finding:
     message = (
         f"no map for {abbreviate_names(wwids)}, because Pathmesh's `find_multipaths strict` "
-        f"takes precedence over `find_multipaths {choice.host_value}` in {choice.source}"
+        f"takes precedence over `find_multipaths {shell_command(choice.host_value)}` in {choice.source}"
     )
     overrides_hint = (
         "Remove `find_multipaths` from the overrides (see `pathmesh overrides show`). To keep `strict` on this node, set "
