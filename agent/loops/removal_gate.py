@@ -59,6 +59,10 @@ class RemovalGate:
         alone = len(config.members) <= 1 and all(member.name == engine.identity.name for member in remembered)
         return engine.member is not None and engine.member.active and not engine.in_doubt and (alone or engine.caught_up)
 
+    async def record_tasks_resumed(self) -> None:
+        """Record that a restored node runs tasks again. This permits no removal by an apply. Raises PathmeshError."""
+        await self._applied_clock.record_tasks_resumed()
+
     async def may_remove(self, config: ConfigView, *, explicit: bool = False) -> bool:
         """Return whether this node may remove something from its host: it has caught up, and has every edit of its last apply.
 

@@ -20,6 +20,8 @@ from store.replica.clocks import Vector, dominates, join_clocks, meet_clocks
 APPLIED_RECORD_KIND = "applied"
 RESTORE_KIND = "restore"
 """The kind and id of the record that `pathmesh restore` writes."""
+TASKS_RESUMED = b"tasks"
+"""The value of that record once the node has caught up and runs new tasks. It is empty before. Older versions ignore the value."""
 _RECORD_ID = "clock"
 
 
@@ -44,6 +46,12 @@ class AppliedClock:
         """
         self._unknown = self._unknown and bool(await self._records.load(RESTORE_KIND))
         return self._unknown
+
+    async def record_tasks_resumed(self) -> None:
+        """Durably record that the next start is not another restore, which would end the open tasks. `is_unknown` does not change."""
+        async with self._lock:
+            if await self.is_unknown():
+                await self._records.change(RESTORE_KIND, {RESTORE_KIND: TASKS_RESUMED})
 
     async def read(self) -> dict[bytes, int]:
         """Return the clock that was last applied. It is empty if nothing was ever applied."""

@@ -22,7 +22,7 @@ from pathlib import Path
 import msgspec
 
 from agent.settings.schema import Settings
-from agent.statedir.applied_clock import RESTORE_KIND
+from agent.statedir.applied_clock import RESTORE_KIND, TASKS_RESUMED
 from agent.statedir.key_change import KeyChange, identity_after_change, install_decided_keys, watermark_after_change
 from agent.statedir.node_identity import NodeIdentity, decode_node_identity, encode_node_identity, not_a_member_error, set_aside_command
 from agent.statedir.restore_swap import finish_if_interrupted
@@ -155,14 +155,17 @@ async def _open_existing(
         others = {m.name for m in (*members, *remembered)} - {identity.name}
         hint = _RECOVERS_HINT if others else _NO_PEERS_HINT
         notices: tuple[Finding, ...] = ()
+        resumed = False
         if watermark is None:
             notices = (Finding(GUARD_MISSING, _watermark_missing_message(directory, watermark_error), hint),)
-        elif BACKUP_META_KEY in loaded.meta and await database.load_records(RESTORE_KIND):
+        elif BACKUP_META_KEY in loaded.meta and (marker := await database.load_records(RESTORE_KIND)):
             message = f"{database.path}: restored from the backup of {loaded.meta[BACKUP_META_KEY].decode()}"
             notices = (Finding(DATABASE_RESTORED, message, _FROM_BACKUP_HINT),)
+            rolled_back_again = not msgspec.structs.replace(watermark, restored=True).is_consistent_with(epoch, clock)
+            resumed = marker.get(RESTORE_KIND) == TASKS_RESUMED and not rolled_back_again
         elif not watermark.is_consistent_with(epoch, clock):
             notices = (Finding(DATABASE_RESTORED, _rollback_message(database, watermark, epoch, counter), hint),)
-        restored = bool(notices) or previous.restored
+        restored = (bool(notices) and not resumed) or previous.restored
         updated = Watermark(
             identity,
             epoch=max(epoch, previous.epoch) + 1,

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
 from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, SCAN_INCOMPLETE
+from store.codes.tasks import TASK_DONE_BEFORE_RESTORE
 from store.errors import abbreviate_list, format_precise_size
 from store.shell import shell_command
 
@@ -48,10 +49,13 @@ def found_again(task: Task, nodes: Sequence[str]) -> Summary:
 
 def _progress(task: Task, done: _Nodes) -> list[str]:
     """Return the sentences about the nodes that are done."""
+    forgotten = [node for node in done if task.operation is Operation.RESIZE and node["code"] == TASK_DONE_BEFORE_RESTORE]
+    done = [node for node in done if node not in forgotten]
     unchanged = [node for node in done if task.operation is Operation.RESIZE and not _has_grown(node)]
     groups = (
         (_VERBS[task.operation], [node for node in done if node not in unchanged]),
         ("No map had to grow", unchanged),
+        ("Finished before a restore", forgotten),
         ("Some ports or sessions were not scanned", [node for node in done if node["code"] == SCAN_INCOMPLETE]),
     )
     return [f"{text} on {abbreviate_list([node['node'] for node in nodes], _MAX_NAMED)}." for text, nodes in groups if nodes]
@@ -74,6 +78,8 @@ def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _No
         is_partial = other_nodes or any(node["code"] == SCAN_INCOMPLETE for node in nodes)
         return Summary(progress if is_partial else "Scanned on all nodes.")
     if task.operation is Operation.RESIZE:
+        if any(node["code"] == TASK_DONE_BEFORE_RESTORE for node in nodes):  # it is unknown whether their maps grew
+            return Summary(progress)
         if not sized:
             return Summary("No node has a map of the LUN.")
         if not any(map(_has_grown, nodes)):

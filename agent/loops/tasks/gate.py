@@ -6,7 +6,7 @@ from collections.abc import Collection
 from agent.loops.apply_loop import retained_wwids
 from agent.loops.removal_gate import RemovalGate
 from agent.loops.shared_state import HostState
-from agent.loops.tasks.journal import TaskStore
+from agent.loops.tasks.journal import TaskRecord, TaskStore
 from agent.loops.tasks.peers import PeerReports
 from agent.tasks.rules import Eligibility, NodeStanding, PeerContact, Verdict, eligibility
 from agent.view.cluster_view import ClusterView
@@ -36,6 +36,7 @@ class TaskGate:
         self._recovered = False
         """Whether this node has caught up after a restore. Until then, it may have run the tasks that it has or receives."""
         self._inherited: set[str] = set()
+        self._resumed = False
         self._contact = PeerContact()
 
     def track_restore(self, own_tasks: Collection[str]) -> None:
@@ -46,6 +47,15 @@ class TaskGate:
         if not self._recovered and self._engine.continuity is Continuity.RESTORED:  # also if only a peer revealed the restore
             self._inherited |= self._view.config.tasks.keys() - set(own_tasks)
             self._recovered = self._engine.caught_up
+
+    async def record_resumption(self) -> None:
+        """Let the new tasks of a restored node survive a restart. Call this after `check` has permitted a pass. Raises PathmeshError."""
+        if self._resumed or self._engine.continuity is not Continuity.RESTORED:
+            return
+        inherited = self._inherited.intersection(self._view.config.tasks)
+        if all(self._store.tasks.get(task_id, TaskRecord()).state.final for task_id in inherited):
+            await self._removal_gate.record_tasks_resumed()
+            self._resumed = True
 
     def track_contact(self) -> None:
         """Record whether a peer is reachable. Call this whenever the freshness of a node changes."""

@@ -269,6 +269,7 @@ class TaskLoop:
         """Make one pass, and store and publish its outcome."""
         store, shown = self._store, self._report.shown
         try:
+            await self._gate.record_resumption()
             if not store.tasks[task.id].started:
                 await store.update(task.id, started=True, state=StepState.RUNNING)
             if task.id in shown and shown[task.id].state is StepState.PENDING:

@@ -73,7 +73,7 @@ def skipped(task: Task | None, record: TaskRecord, decision: Eligibility) -> Out
     notes, hint = list(record.progress.notes), hint_for(decision.code)
     if record.started and task is not None:
         notes.append(_stopped_note(task, record))
-        if task.operation.retires and decision.code == TASK_LUN_ADDED:
+        if record.lun_added_again or decision.code == TASK_LUN_ADDED:
             hint = "If the LUN has lost paths on this node, run `pathmesh lun rescan`"
         hint = hint or repeat_hint(task)
     progress = TaskProgress(step=record.progress.step, code=decision.code, message=decision.message, hint=hint, notes=notes)

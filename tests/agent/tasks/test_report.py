@@ -123,3 +123,11 @@ def test_the_hint_of_a_node_that_is_done_is_shown(capsys: pytest.CaptureFixture[
     left_out = NodeReport(True, "done", TaskProgress(size_bytes=1 << 30, hint="Run `multipathd add path sdc`"))
     show_task(Console(), report({"n1": DONE, "n2": left_out}, replace(RETIRE, operation=Operation.RESIZE)), heading=False)
     assert "n2: hint: Run `multipathd add path sdc`" in capsys.readouterr().out
+
+
+def test_a_result_that_a_restore_has_erased_is_not_guessed() -> None:
+    first = NodeReport(True, "done", TaskProgress(size_bytes=2**30, grown=False, found=[FoundLun(WWID, 2)]))
+    reports = {"n1": first, "n2": NodeReport(True, "done", TaskProgress(code="task-done-before-restore"))}
+    resize, rescan = (report(reports, replace(RETIRE, operation=operation)) for operation in (Operation.RESIZE, Operation.RESCAN))
+    assert resize["message"] == "No map had to grow on n1. Finished before a restore on n2."
+    assert rescan["luns"][0]["paths"] == {"n1": 2}

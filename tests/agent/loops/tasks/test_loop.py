@@ -71,7 +71,9 @@ class Agent:
         continuity = Continuity.RESTORED if restored else self.node.engine.continuity
         engine: Any = SimpleNamespace(continuity=continuity, caught_up=True, replica=self.node.engine.replica)
         parts: dict[str, Any] = {
-            "removal_gate": SimpleNamespace(is_caught_up=lambda _: self.caught_up, hold_reason=lambda: None),
+            "removal_gate": SimpleNamespace(
+                is_caught_up=lambda _: self.caught_up, hold_reason=lambda: None, record_tasks_resumed=lambda: asyncio.sleep(0)
+            ),
             "open_host": lambda: SimpleNamespace(inspect=self.inspect),
             "finish_poll": lambda: asyncio.sleep(0),
         }

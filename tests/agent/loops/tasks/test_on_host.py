@@ -15,11 +15,11 @@ DATA, OTHER, SPARE = (f"36001405000000010000400080000000{digit}" for digit in "0
 SIZE = 64 << 20
 
 
-def lun_file(data: str = "", first_path: str = "", other: str = "") -> str:
-    """Return a LUN file with three LUNs. The arguments are added to the first LUN, to its first path and to the second LUN."""
+def lun_file(data: str = "", first_path: str = "") -> str:
+    """Return a LUN file with three LUNs. The arguments are added to the first LUN and to its first path."""
     text = ""
-    for wwid, devices, extra in ((DATA, "ab", data), (OTHER, "cd", other), (SPARE, "ef", "")):
-        text += f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "SAN"\nsize_bytes = {SIZE}\n{extra}\n'
+    for wwid, devices in ((DATA, "ab"), (OTHER, "cd"), (SPARE, "ef")):
+        text += f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "SAN"\nsize_bytes = {SIZE}\n{data if wwid == DATA else ""}\n'
         text += "".join(f'[[lun.path]]\ndev = "sd{letter}"\n{first_path if letter == "a" else ""}\n' for letter in devices)
     return text
 
@@ -29,9 +29,9 @@ class Agent:
         self.node = node
         self.etc: Path = node.settings.multipath.etc_dir
 
-    def set_luns(self, data: str = "", first_path: str = "", other: str = "") -> None:
+    def set_luns(self, data: str = "", first_path: str = "") -> None:
         file = self.etc.with_name("luns.toml")
-        file.with_suffix(".new").write_text(lun_file(data, first_path, other))
+        file.with_suffix(".new").write_text(lun_file(data, first_path))
         file.with_suffix(".new").replace(file)
 
     def add(self, wwid: str, **options: str) -> None:
