@@ -270,7 +270,7 @@ class Reconciler:
         desired, names = await with_names_in_use(desired, saved, records.owned, self._in_use)
         if desired.rendered.with_overrides is not None:
             desired = replace(desired, rendered=await run_in_thread(keeping_overrides, desired.rendered, saved.get(OVERRIDES_DROP_IN)))
-        if names:
+        if names and desired.may_remove:  # otherwise the LUN may only be missing from a restored database, and the plan must wait
             desired = await run_in_thread(with_saved_sections, desired, saved, names)
         if desired.retiring:
             desired = await run_in_thread(with_retiring_luns, desired, saved)

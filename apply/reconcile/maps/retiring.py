@@ -24,6 +24,8 @@ def with_retiring_luns(desired: DesiredState, verified: Mapping[str, RenderedFil
         return desired
     if desired.empty:
         saved = read_main_file(rendered_text(verified[MAIN_DROP_IN]))
+        if not desired.may_remove and saved.luns.keys() - desired.retiring:
+            return desired  # the plan waits, because a restored node that counted as in sync could later remove these LUNs
         overrides = read_conf(rendered_text(verified.get(OVERRIDES_DROP_IN)))
         return replace(desired, rendered=Rendered(dict(verified), (), saved, overrides), empty=False)
     return with_saved_sections(desired, verified, desired.retiring)

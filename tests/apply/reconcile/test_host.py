@@ -535,9 +535,9 @@ async def test_options_of_a_lun_are_removed_only_once_it_is_free_and_with_permis
         before = host.files()
         assert (await host.converge(desired(Lun(B, "b"), digest="d2"))).state is ApplyState.IN_SYNC
         assert host.files() == before
-        host.used.clear()
         assert (await host.converge(desired(Lun(B, "b"), digest="d2", may_remove=False))).state is ApplyState.PENDING
         assert host.files() == before
+        host.used.clear()
         assert (await host.converge(desired(Lun(B, "b"), digest="d2"))).state is ApplyState.IN_SYNC
         assert "no_path_retry" not in host.files()[MAIN_DROP_IN].decode() and A not in await host.names()
 

@@ -45,6 +45,18 @@ def test_a_dead_lun_is_retired_while_the_apply_waits(restored: Any, live_node: A
         assert f"/{OTHER}/" in agent.managed_text(), "a task must not permit other removals"
 
 
+def test_a_dead_lun_is_retired_while_the_apply_waits_for_its_stale_paths(restored: Any, live_node: Any) -> None:
+    with live_node(restored, luns=lun_file()) as node:
+        agent = Agent(node)
+        agent.set_luns("open = true\nunmapped = true")
+        agent.add(OTHER, alias="other")
+        agent.add(OTHER[:-1] + "f", alias="new")
+        [error] = node.ask("POST", "/v1/apply").json["apply"]["errors"]
+        assert error["code"] == "map-at-risk" and "--dead" in error["hint"]
+        agent.wait_until(agent.start("retire", lun="data", dead=True), "waiting")
+        wait_for("the apply continues", lambda: '"new"' in agent.managed_text())
+
+
 def test_a_node_in_monitor_mode_takes_part(restored: Any, live_node: Any) -> None:
     settings = replace(restored, multipath=replace(restored.multipath, mode="monitor"))
     with live_node(settings, luns=lun_file()) as node:

@@ -86,3 +86,9 @@ async def test_a_removed_lun_keeps_its_options_while_its_map_is_in_use(host: Hos
     host.change()
     await host.agent().converge(state)
     assert not any(lun.wwid in file.read_text() for file in host.paths.conf_dir.iterdir())
+
+
+async def test_retiring_the_last_known_lun_does_not_put_a_restored_node_in_sync(host: Host) -> None:
+    host.asked.clear()
+    outcome = await host.agent().converge(replace(desired(), retiring=frozenset({DATA}), may_remove=False))
+    assert (outcome.state, host.commands) == (ApplyState.PENDING, [])
