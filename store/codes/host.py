@@ -157,8 +157,8 @@ WAITING_IO = APPLY_CODES.error(
 )
 MAP_AT_RISK = APPLY_CODES.warning(
     "map-at-risk",
-    "the apply is postponed because it could damage a map, or send its writes to another disk",
-    "das Anwenden ist verschoben, weil es eine Map beschädigen oder auf eine andere Platte schreiben könnte",
+    "the apply is postponed because it could damage a map or another disk",
+    "das Anwenden ist verschoben, weil es eine Map oder eine andere Platte beschädigen könnte",
     "Run `pathmesh apply` to see the map and the repair. The apply continues automatically after the repair",
 )
 MAP_HARMED = APPLY_CODES.warning(

@@ -60,8 +60,8 @@ RETIRE_USERS_REMAIN = RETIRE_CODES.warning(
 )
 RETIRE_DEVICE_REUSED = RETIRE_CODES.error(
     "retire-device-reused",
-    "data at risk: a device of the dead LUN leads to another disk, and cannot be deleted because it is in use",
-    "Daten in Gefahr: ein Gerät der toten LUN führt zu einer anderen Platte und kann nicht gelöscht werden, weil es verwendet wird",
+    "data at risk: a device of the dead LUN is in use for another disk",
+    "Daten in Gefahr: ein Gerät der toten LUN wird für eine andere Platte verwendet",
     "Stop the users of the dead LUN or those of the device. Until then, applies wait, and you must not restart or reconfigure multipathd",
 )
 RETIRE_MAP_REMAINS = RETIRE_CODES.warning(
