@@ -300,7 +300,7 @@ class Host:
 async def _stale_path_errors(
     open_host: Callable[[], TaskHost], in_use: HostUsageCheck, wwids: Collection[str], dead: Collection[str]
 ) -> Mapping[str, Finding]:
-    from apply.tasks.stale_paths import stale_path_errors  # imported lazily, because it is needed only while a path has failed
+    from apply.tasks.retire.stale_paths import stale_path_errors  # imported lazily, because it is needed only while a path has failed
 
     return await stale_path_errors(open_host(), in_use, wwids, dead)
 

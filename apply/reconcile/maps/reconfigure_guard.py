@@ -51,7 +51,7 @@ class KernelSizes(Protocol):
 StalePathCheck = Callable[[Collection[str], Collection[str]], Awaitable[Mapping[str, Finding]]]
 """A function that returns an error for each of the given maps that must not get a new table, because a path may lead to another disk.
 
-Its arguments are the WWIDs to check and those of the dead LUNs. See `apply.tasks.stale_paths`.
+Its arguments are the WWIDs to check and those of the dead LUNs. See `apply.tasks.retire.stale_paths`.
 """
 
 

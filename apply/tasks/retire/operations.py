@@ -18,8 +18,8 @@ from apply.tasks.retire.choice import Choice, choose_devices
 from apply.tasks.retire.manual import delete_command, end_queueing_command, removal_commands
 from apply.tasks.retire.refusals import listing, problem, refusals, rescan_advice
 from apply.tasks.retire.release import release_commands
+from apply.tasks.retire.stale_paths import deletable_devices
 from apply.tasks.retire.steps import RetireSteps, queues
-from apply.tasks.stale_paths import deletable_devices
 from apply.tasks.task import Operation
 from store.codes.entry import Code
 from store.codes.finding import Finding

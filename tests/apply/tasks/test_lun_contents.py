@@ -14,7 +14,7 @@ from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.inspection.paths import Verdict
 from apply.tasks.retire.refusals import refusals
 from apply.tasks.retire.release import release_commands
-from apply.tasks.stale_paths import deletable_devices
+from apply.tasks.retire.stale_paths import deletable_devices
 from apply.tasks.task import Operation, Task
 from tests.apply.tasks.test_inspect import OTHER, SILENT, UNMAPPED, WWID, Host, codes
 

@@ -10,7 +10,7 @@ import pytest
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.reconcile.reconciler import Reconciler
-from apply.tasks.stale_paths import stale_path_errors
+from apply.tasks.retire.stale_paths import stale_path_errors
 from apply.tasks.task import Operation
 from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
