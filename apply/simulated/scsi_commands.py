@@ -5,6 +5,7 @@
     show scsi identity DEV INSTANCE     the response to an INQUIRY, as a JSON list of the answer and the WWID
     show scsi capacity DEV INSTANCE     the response to a READ CAPACITY in bytes as JSON, or null
     scsi rescan DEV INSTANCE            read the size and the WWID again
+    scsi offline DEV INSTANCE           make the device reject all commands until it is deleted
     scsi delete DEV INSTANCE            delete the device
     scsi scan                           find new LUNs and deleted devices
 
@@ -35,9 +36,9 @@ def execute_scsi_command(daemon: SimulatedDaemon, command: str) -> str:
             return json.dumps(disks.inquire(dev) if _exists(daemon, dev, instance) else (SILENT, "")) + "\n"
         case ["show", "scsi", "capacity", dev, instance]:
             return json.dumps(disks.capacity(dev) if _exists(daemon, dev, instance) else None) + "\n"
-        case ["scsi", "rescan" | "delete" as action, dev, instance]:
+        case ["scsi", "rescan" | "offline" | "delete" as action, dev, instance]:
             if _exists(daemon, dev, instance):
-                (disks.rescan if action == "rescan" else disks.delete)(dev)
+                {"rescan": disks.rescan, "offline": disks.take_offline, "delete": disks.delete}[action](dev)
         case ["scsi", "scan"]:
             disks.scan()
         case _:

@@ -20,10 +20,13 @@ class _Disk:
     present: bool
     size_bytes: int | None = None
     """The size that the kernel read last, or None if it still has the file's."""
+    offline: bool = False
 
     def as_seen(self) -> PathSpec:
         """Return the path as multipathd sees it."""
         path = self.path if self.size_bytes is None else replace(self.path, size_bytes=self.size_bytes)
+        if self.offline:
+            return replace(path, state=PathCondition.OFFLINE)
         return replace(path, state=PathCondition.FAULTY) if self.lun.array.unmapped and path.state.alive else path
 
 
@@ -64,7 +67,7 @@ class ScsiDisks:
     def inquire(self, dev: str) -> tuple[str, str]:
         """Return how an existing device responds to an INQUIRY, and the WWID in the response, if any."""
         disk = self._disks[dev]
-        if not disk.path.state.usable or dev in self._cut:
+        if disk.offline or not disk.path.state.usable or dev in self._cut:
             return SILENT, ""
         if disk.lun.array.unmapped or disk.path.size_bytes == 0:
             return UNMAPPED, ""
@@ -83,9 +86,13 @@ class ScsiDisks:
             disk.wwid = wwid or disk.wwid
             self._stale = True
 
+    def take_offline(self, dev: str) -> None:
+        """Make an existing device silent."""
+        self._disks[dev].offline = self._stale = True
+
     def delete(self, dev: str) -> None:
         """Delete an existing device, even if it is in use."""
-        self._disks[dev].present = False
+        self._disks[dev].present = self._disks[dev].offline = False
         self._stale = True
 
     def scan(self) -> None:

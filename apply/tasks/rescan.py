@@ -14,6 +14,7 @@ from apply.tasks.activation import ActiveVolumes, activation_notes, read_active_
 from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.manual_scan import running_targets, scan_commands, was_scanned
 from apply.tasks.retire.manual import delete_command
+from apply.tasks.retire.stale_paths import check_before_scan
 from store.codes.resize import SCAN_INCOMPLETE
 from store.errors import UnavailableError, abbreviate_list, amount
 from store.failpoints import failpoint
@@ -44,11 +45,14 @@ class RescanRecord(msgspec.Struct, frozen=True):
 async def rescan(context: TaskContext) -> Outcome:
     """Make one pass."""
     try:
+        if context.host.read_only and not context.journal.data:
+            await check_before_scan(context.host, context.configured())
         record = await _read_or_create_record(context)
         if context.host.read_only:
             return await _watch_manual_scan(context, record)
         async with context.exclusive():
             context.report("scan")
+            await check_before_scan(context.host, context.configured())
             notes = await context.host.devices.scan_hosts()
         failpoint("task.rescan.scanned")
         await context.host.udev.settle()

@@ -388,8 +388,8 @@ MIXED_LUN_NUMBERS = FLAG_CODES.info(
     "mixed-lun-numbers",
     "the paths have different LUN numbers",
     "die Pfade haben verschiedene LUN-Nummern",
-    "Run `pathmesh node maps NODE` to see the numbers. If a path is left over from an earlier mapping, delete it and rescan. "
-    "To detect such paths automatically, run `pathmesh defaults set recheck-wwid=yes`",
+    "Run `pathmesh node maps NODE` to see the numbers. If a path is left over from an earlier mapping, delete it. "
+    "`pathmesh lun rescan` reports whether such a path leads to another disk, which `recheck-wwid=yes` detects only after a failure",
 )
 
 DRIFT_CODES = CodeGroup("Drift between nodes", "`pathmesh status` and `pathmesh lun show` list drift as information.")

@@ -15,6 +15,12 @@ SCAN_INCOMPLETE = RESIZE_CODES.info(
     "einige Ports oder Sitzungen wurden nicht durchsucht",
     "If you expect a LUN behind a port that is down, restore the port and scan again",
 )
+SCAN_OTHER_DISK = RESIZE_CODES.error(
+    "scan-other-disk",
+    "data at risk: the node did not scan, because a LUN's path leads to another disk",
+    "Daten in Gefahr: der Knoten hat nicht gesucht, weil ein Pfad einer LUN zu einer anderen Platte führt",
+    "Restore the former mapping on the array, or delete the stale devices. Then run `pathmesh lun rescan` again",
+)
 RESIZE_PATH_DOWN = RESIZE_CODES.warning(
     "resize-path-down",
     "the resize is waiting for a path that is down",

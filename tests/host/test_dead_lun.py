@@ -101,6 +101,7 @@ def edit_without_a_task(node, array):
     with reused_numbers(array, 10):
         edit(node, 7)
         wait_for("the apply waits for the reused numbers", lambda: waits_because("another disk answers"), 60, 1)
+        assert wait_part(node, post(node, "rescan")["task"]["id"], "n1", "failed")["code"] == "scan-other-disk"
     for number in NUMBERS.values():
         array.unmap(number)
     wait_for("the apply waits for the free numbers", lambda: waits_because("LUN not supported"), 60, 1)

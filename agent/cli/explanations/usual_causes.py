@@ -315,6 +315,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "scsi-failed": "A path stopped responding during the command, or the agent runs with a read-only /sys or without access to /dev.",
     "resize-path-down": "A link, a switch or a controller is down. multipathd cannot resize a map while one path has the old size.",
     "resize-sizes-differ": "The array is still growing the LUN, or a path failed during the rescan.",
+    "scan-other-disk": "A LUN was unmapped or given a new number on the array, and another LUN has received its former number.",
     "resize-other-disk": "The LUN was unmapped on the array without being retired, and another LUN was mapped with the same number.",
     "resize-map-failed": "The map was being created, removed or reloaded at the same time, or the kernel rejected its new table.",
     "pvresize-failed": "The LUN is not a physical volume as a whole, LVM sees a copy of it, or its volume group is incomplete.",

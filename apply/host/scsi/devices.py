@@ -48,7 +48,7 @@ class Identity(NamedTuple):
 class ScsiDevices(Protocol):
     """The SCSI disks of a host. No method blocks the event loop, and each returns within a bounded time, even if a device hangs.
 
-    Methods raise PathmeshError, and those that change the host raise MonitorModeError in monitor mode. `rescan` and `delete` skip a
+    Methods raise PathmeshError, and those that change the host raise MonitorModeError in monitor mode. Those that change devices skip a
     device that is no longer the one that was listed.
     """
 
@@ -69,6 +69,9 @@ class ScsiDevices(Protocol):
 
     async def scan_hosts(self) -> Sequence[str]:
         """Scan all SCSI hosts and iSCSI sessions for new LUNs. Return a message for each host, session or port that was not scanned."""
+
+    async def take_offline(self, devices: Sequence[ScsiDevice]) -> None:
+        """Make the devices reject all I/O. Unlike a deletion, this does not make multipathd load a new table."""
 
     async def delete(self, devices: Sequence[ScsiDevice]) -> None:
         """Delete the devices in parallel. Callers must list the disks again to see the result."""

@@ -81,6 +81,10 @@ class KernelScsiDevices:
         """Make the kernel read the sizes of the devices again."""
         await self._trigger(self._scans, "rescan", devices)
 
+    async def take_offline(self, devices: Sequence[ScsiDevice]) -> None:
+        """Make the devices reject all I/O."""
+        await self._trigger(self._deletions, "disable", devices, attribute="state", value=b"offline\n")
+
     async def delete(self, devices: Sequence[ScsiDevice]) -> None:
         """Delete the devices in parallel."""
         await self._trigger(self._deletions, "delete", devices)
@@ -137,12 +141,16 @@ class KernelScsiDevices:
         except OSError:  # an offline device cannot be opened
             return None
 
-    async def _trigger(self, threads: BlockingCalls, action: str, devices: Sequence[ScsiDevice]) -> None:
-        """Write to the attribute `action` of each device."""
+    async def _trigger(
+        self, threads: BlockingCalls, action: str, devices: Sequence[ScsiDevice], *, attribute: str = "", value: bytes = b"1"
+    ) -> None:
+        """Write to an attribute of each device, by default to the one named `action`."""
         self._require_writable(f"{action} SCSI devices")
         block = self._root / "sys/block"
         calls = {
-            device.name: partial(_write, block / device.name / "device" / action, b"1", partial(listing.is_same_device, self._root, device))
+            device.name: partial(
+                _write, block / device.name / "device" / (attribute or action), value, partial(listing.is_same_device, self._root, device)
+            )
             for device in devices
         }
         if errors := _errors(await threads.run(calls, self._timing.write), self._timing.write):

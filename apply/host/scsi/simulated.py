@@ -58,6 +58,9 @@ class SimulatedScsiDevices:
         await self._change("scan the SCSI hosts", ["scsi scan"])
         return []
 
+    async def take_offline(self, devices: Sequence[ScsiDevice]) -> None:
+        await self._change("disable SCSI disks", [f"scsi offline {device.name} {device.instance}" for device in devices])
+
     async def delete(self, devices: Sequence[ScsiDevice]) -> None:
         await self._change("delete SCSI disks", [f"scsi delete {device.name} {device.instance}" for device in devices])
 

@@ -33,12 +33,15 @@ class MissingMaps:
         if not missing:
             return False, {}
         snapshot, requested, skipped = await self._guard.snapshot(), False, {}
+        stale = await self._guard.maps_with_stale_paths(snapshot, wanted=missing)
         for wwid in missing:
             paths = snapshot.paths.get(wwid)
             if wwid in snapshot.maps or not paths:
                 continue
             if self._direct_use is not None and (use := await self._direct_use(paths)):
                 skipped[wwid] = self._skipped(wwid, use, "Stop using the path device directly")
+            elif wwid in stale:
+                skipped[wwid] = stale[wwid]
             elif sizes_differ(paths):
                 skipped[wwid] = self._skipped(wwid, "its paths differ in size", "Rescan its paths")
             else:

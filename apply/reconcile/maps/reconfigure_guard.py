@@ -162,9 +162,14 @@ class MapGuard:
         rounded = await self._daemon.read_map_states()
         return rounded if self._kernel is None else await run_in_thread(_with_exact_sizes, rounded, self._kernel)
 
-    async def maps_with_stale_paths(self, snapshot: MapStates, dead: Collection[str] = ()) -> Mapping[str, Finding]:
-        """Return the result of the `StalePathCheck`. No device is asked while all paths work. Raises MultipathdError."""
-        suspects = []
+    async def maps_with_stale_paths(
+        self, snapshot: MapStates, dead: Collection[str] = (), wanted: Collection[str] = ()
+    ) -> Mapping[str, Finding]:
+        """Return the result of the `StalePathCheck`. Raises MultipathdError.
+
+        No device is asked while all paths work, unless one of the `wanted` LUNs is about to get a map.
+        """
+        suspects = [wwid for wwid in snapshot.paths.keys() - snapshot.maps.keys() if wwid in wanted]
         for wwid, state in snapshot.maps.items():
             all_paths_work = 0 < len(snapshot.paths.get(wwid, ())) <= state.active_paths
             if wwid in dead or not all_paths_work:
@@ -179,7 +184,7 @@ class MapGuard:
                 attempt.sacrificed |= {wwid}
             elif not removed:
                 errors.append(error)
-        stale = await self.maps_with_stale_paths(snapshot, attempt.desired.dead)
+        stale = await self.maps_with_stale_paths(snapshot, attempt.desired.dead, attempt.names)
         if not attempt.desired.may_harm:
             return truncate_errors([*errors, *dict.fromkeys(stale.values())])
         attempt.sacrificed = attempt.sacrificed.union(stale)

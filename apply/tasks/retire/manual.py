@@ -12,9 +12,19 @@ def end_queueing_command(map_name: str) -> str:
 
 
 def delete_command(devices: Sequence[ScsiDevice]) -> str:
-    """Return the command that deletes devices, by paths in sysfs that exist only while a device has both its address and its name."""
-    files = (f"/sys/class/scsi_device/{device.address}/device/block/{device.name}/device/delete" for device in devices)
-    return f"echo 1 | {shell_command('tee', *files)}"
+    """Return the command that deletes devices."""
+    return f"echo 1 | {shell_command('tee', *_attributes(devices, 'delete'))}"
+
+
+def stale_deletion_commands(devices: Sequence[ScsiDevice]) -> list[str]:
+    """Return the commands that delete stale paths of a map. The first deletion would activate the other paths unless they are offline."""
+    offline = [f"echo offline | {shell_command('tee', *_attributes(devices, 'state'))}"] if len(devices) > 1 else []
+    return [*offline, delete_command(devices)]
+
+
+def _attributes(devices: Sequence[ScsiDevice], name: str) -> list[str]:
+    """Return paths in sysfs that exist only while a device has both its address and its name."""
+    return [f"/sys/class/scsi_device/{device.address}/device/block/{device.name}/device/{name}" for device in devices]
 
 
 def removal_commands(wwid: str, map_name: str, devices: Sequence[ScsiDevice], *, allowed: bool) -> list[str]:

@@ -15,7 +15,7 @@ from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.inspect import read_if_installed
 from apply.tasks.inspection.paths import Verdict, map_uuid
 from apply.tasks.retire.choice import Choice, choose_devices
-from apply.tasks.retire.manual import delete_command, end_queueing_command, removal_commands
+from apply.tasks.retire.manual import end_queueing_command, removal_commands, stale_deletion_commands
 from apply.tasks.retire.refusals import listing, problem, refusals, rescan_advice
 from apply.tasks.retire.release import release_commands
 from apply.tasks.retire.stale_paths import deletable_devices
@@ -165,7 +165,7 @@ class _Retirement:
         users = listing(inspection.users, "; ")
         stale, kept = await deletable_devices(self._host, self._task.wwid, await self._steps.ask_devices())
         if self._host.read_only:
-            await self._ask_admin_to_isolate(stale, users)
+            await self._ask_admin_to_isolate([] if kept else stale, users)
         elif stale or kept:
             async with self._context.exclusive():
                 kept = await self._delete_stale_devices()
@@ -192,6 +192,9 @@ class _Retirement:
             raise self._stop(StepState.WAITING, RETIRE_UNKNOWN, f"a path of {self._name} has just returned")
         await self._end_queueing()
         stale, kept = await deletable_devices(self._host, self._task.wwid, answers)
+        await self._steps.take_offline(stale)
+        if kept.keys() & await self._steps.paths_in_state("failed"):
+            return kept  # the table that follows a deletion would open this path to the other disk
         try:
             left = await self._steps.delete_from_map(stale) if stale else []
         finally:  # each new table activates the remaining paths, and turns queueing on again
@@ -208,7 +211,7 @@ class _Retirement:
         commands = [*end_queueing] if mpath is not None and queues(mpath) else []
         if stale:
             await self._steps.record_dead()
-            commands += [delete_command(stale), "udevadm settle", *end_queueing]
+            commands += [*stale_deletion_commands(stale), "udevadm settle", *end_queueing]
         if commands:
             self._begin("end queueing")
             message = f"this node is in monitor mode: run the commands there, and then stop the users of {self._name}: {users}"

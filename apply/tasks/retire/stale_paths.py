@@ -1,10 +1,10 @@
-"""The stale path devices of maps in use: those that answer "LUN not supported", or as another disk.
+"""The stale path devices of maps: those that answer "LUN not supported", or as another disk.
 
 The kernel starts each new table of a map with all paths active, and multipathd does not verify their WWIDs when it loads one. If the
 array has given the LUN's number to a new disk, the map's queued writes then land on that disk, even with `recheck_wwid yes`.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence, Set
 from dataclasses import replace
 
 from apply.host.scsi.devices import ScsiDevice
@@ -13,30 +13,35 @@ from apply.reconcile.verify import MAX_APPLY_ERRORS
 from apply.tasks.context import TaskHost
 from apply.tasks.inspection.paths import STALE, USABLE_CHECKER_STATES, Verdict, is_listed_as_path, map_uuid, verdict
 from apply.tasks.inspection.stack import find_users, read_stack
-from apply.tasks.retire.manual import delete_command
+from apply.tasks.retire.manual import stale_deletion_commands
 from apply.tasks.retire.refusals import listing
 from apply.volumes.in_use import UsageCheck
 from store.codes.finding import Finding
 from store.codes.host import MAP_AT_RISK
-from store.codes.resize import SCSI_FAILED
+from store.codes.resize import SCAN_OTHER_DISK, SCSI_FAILED
 from store.codes.storages import STORAGE_TOOLS_OFF
 from store.codes.table import hint_for
 from store.errors import UnavailableError
 from store.shell import shell_command
 from store.threads import run_in_thread
 
+_QUERY_BATCH = 256
+"""The number of devices that share the time limit of one query."""
+
 Answers = Sequence[tuple[ScsiDevice, Verdict]]
 
 
 async def stale_path_errors(host: TaskHost, in_use: UsageCheck, wwids: Collection[str], dead: Collection[str]) -> dict[str, Finding]:
-    """Return an error for each of these maps that must not get a new table, by WWID. Raises MultipathdError.
+    """Return an error for each of these LUNs whose map must not get a new table, by WWID. Raises MultipathdError.
 
-    Only failed paths are asked, except for the `dead` LUNs, whose working paths can only lead to another disk.
+    Only failed paths are asked, except for the `dead` LUNs, whose working paths can only lead to another disk. All devices
+    of a LUN without a map are asked, because multipathd would build the map from their cached WWIDs.
     """
     live = await host.daemon.read()
     maps = {wwid: live.maps[wwid] for wwid in sorted(wwids) if wwid in live.maps}
+    working = {name for wwid, mpath in maps.items() if wwid not in dead for name in _working_paths(mpath)}
     try:
-        answers = await _ask_failed_paths(host, maps, dead)
+        answers = await _ask(host, set(wwids), [device for device in await host.devices.disks() if device.name not in working])
     except UnavailableError as error:
         if error.code == STORAGE_TOOLS_OFF:  # this multipathd is neither the host's nor a simulator, so it has no disks to ask
             return {}
@@ -45,12 +50,31 @@ async def stale_path_errors(host: TaskHost, in_use: UsageCheck, wwids: Collectio
         return {wwid: unknown for wwid, mpath in maps.items() if await _is_used(host, in_use, mpath)}
     errors: dict[str, Finding] = {}
     for wwid, of_map in answers.items():
-        if not any(result in STALE for _, result in of_map):
-            continue
-        # An unmapped array port affects every LUN. The apply waits anyway, and each check of the use runs a program.
-        if len(errors) > MAX_APPLY_ERRORS or await _is_used(host, in_use, maps[wwid]):
-            errors[wwid] = await _error(host, maps[wwid], of_map)
+        results, mpath = {result for _, result in of_map}, maps.get(wwid)
+        # A path to another disk would stay active, so it also endangers the later users of an unused map.
+        at_risk = Verdict.OTHER_DISK in results
+        if not at_risk and Verdict.UNMAPPED in results and mpath is not None:
+            # An unmapped array port affects every LUN. The apply waits anyway, and each check of the use runs a program.
+            at_risk = len(errors) > MAX_APPLY_ERRORS or await _is_used(host, in_use, mpath)
+        if at_risk:
+            errors[wwid] = await _error(host, wwid, mpath, of_map)
     return errors
+
+
+async def check_before_scan(host: TaskHost, aliases: Mapping[str, str]) -> None:
+    """Raise UnavailableError if a device of a map, or of a configured LUN (`aliases` by WWID), leads to another disk.
+
+    If the scan found a new path of that LUN, multipathd would load a new table and keep using the device.
+    """
+    disks, prefix = await host.devices.disks(), map_uuid("")
+    mapped = {holder.removeprefix(prefix) for disk in disks for holder in disk.holders if holder.startswith(prefix)}
+    for wwid, answers in (await _ask(host, mapped.union(aliases), disks)).items():
+        if names := [device.name for device, result in answers if result is Verdict.OTHER_DISK]:
+            message = (
+                f"nothing was scanned, because writes to {aliases.get(wwid) or wwid} could reach another disk through {listing(names)}"
+            )
+            hint = f"{await _deletion_hint(host, wwid, answers)}. Then repeat the scan, and check the data of both disks"
+            raise UnavailableError(message, code=SCAN_OTHER_DISK, hint=hint)
 
 
 async def deletable_devices(host: TaskHost, wwid: str, answers: Answers) -> tuple[list[ScsiDevice], dict[str, str]]:
@@ -79,20 +103,20 @@ async def _other_users(host: TaskHost, wwid: str, device: ScsiDevice) -> list[st
     return users
 
 
-async def _ask_failed_paths(host: TaskHost, maps: Mapping[str, Map], dead: Collection[str]) -> Mapping[str, Answers]:
-    """Return the answers by WWID. They include the devices outside the table that have the map's WWID, which `reconfigure` adds."""
-    working = {name for wwid, mpath in maps.items() if wwid not in dead for name in _working_paths(mpath)}
-    by_holder = {map_uuid(wwid): wwid for wwid in maps}
+async def _ask(host: TaskHost, wwids: Set[str], disks: Sequence[ScsiDevice]) -> Mapping[str, Answers]:
+    """Ask those of the disks that are in these LUNs' maps or have their WWIDs, and return the answers by WWID."""
+    by_holder = {map_uuid(wwid): wwid for wwid in wwids}
     asked: list[tuple[str, ScsiDevice]] = []
-    for device in await host.devices.disks():
-        if device.name in working or device.state != "running":  # a blocked or offline device is silent
-            continue
-        owners = {by_holder[holder] for holder in device.holders if holder in by_holder} | (maps.keys() & device.wwids)
-        asked += [(wwid, device) for wwid in sorted(owners)]
-    identities = await host.devices.identify([device for _, device in asked]) if asked else ()
+    for device in disks:
+        if device.state == "running":  # a blocked or offline device is silent
+            owners = {by_holder[holder] for holder in device.holders if holder in by_holder} | (wwids & device.wwids)
+            asked += [(wwid, device) for wwid in sorted(owners)]
     answers: dict[str, list[tuple[ScsiDevice, Verdict]]] = {}
-    for (wwid, device), identity in zip(asked, identities, strict=True):
-        answers.setdefault(wwid, []).append((device, verdict(wwid, device, identity)))
+    for start in range(0, len(asked), _QUERY_BATCH):
+        batch = asked[start : start + _QUERY_BATCH]
+        identities = await host.devices.identify([device for _, device in batch])
+        for (wwid, device), identity in zip(batch, identities, strict=True):
+            answers.setdefault(wwid, []).append((device, verdict(wwid, device, identity)))
     return answers
 
 
@@ -107,20 +131,26 @@ async def _is_used(host: TaskHost, in_use: UsageCheck, mpath: Map) -> bool:
     return host.programs is None and await run_in_thread(lambda: bool(find_users(read_stack(mpath.uuid, (), host.root), {}).named))
 
 
-async def _error(host: TaskHost, mpath: Map, answers: Answers) -> Finding:
-    wwid, facts = mpath.uuid, []
+async def _error(host: TaskHost, wwid: str, mpath: Map | None, answers: Answers) -> Finding:
+    facts = []
     for wanted, text in ((Verdict.UNMAPPED, 'the array answers "LUN not supported"'), (Verdict.OTHER_DISK, "another disk answers")):
         if names := [device.name for device, result in answers if result is wanted]:
             facts.append(f"{text} on {listing(names)}")
-    message = f"the apply is waiting for map {mpath.name}, which is in use: {', and '.join(facts)}"
-    deletable, kept = await deletable_devices(host, wwid, answers)
+    subject = f"map {mpath.name}" if mpath is not None else f"LUN {wwid}"
+    message = f"the apply is waiting for {subject}: {', and '.join(facts)}. Applying could send its writes to another disk"
     stale = {device.name for device, result in answers if result in STALE}
-    alive = bool(_working_paths(mpath) - stale) or any(result is Verdict.THIS_LUN for _, result in answers)
-    steps = [f"Stop using the other disk through {name} ({users})" for name, users in kept.items()]
-    if not alive:
-        steps.append(f"If the LUN was removed on purpose, run `{shell_command('pathmesh', 'lun', 'retire', wwid, '--dead')}`")
-        steps.append("Otherwise map it again under its old number")
-    elif deletable:
-        steps.append(f"Restore the mapping on the array, or delete the stale devices on {host.node} with `{delete_command(deletable)}`")
-    hint = ". ".join([*steps, "The apply continues automatically"])
-    return Finding(MAP_AT_RISK, f"{message}. Applying could send the map's writes to another disk", hint, ids=(wwid,))
+    if mpath is None or _working_paths(mpath) - stale or any(result is Verdict.THIS_LUN for _, result in answers):
+        hint = await _deletion_hint(host, wwid, answers)
+    else:
+        retire = shell_command("pathmesh", "lun", "retire", wwid, "--dead")
+        hint = f"If the LUN was removed on purpose, run `{retire}`. Otherwise map it again under its old number"
+    return Finding(MAP_AT_RISK, message, f"{hint}. The apply continues automatically", ids=(wwid,))
+
+
+async def _deletion_hint(host: TaskHost, wwid: str, answers: Answers) -> str:
+    """Return how to get rid of the stale devices. Deleting only some of them would activate the others."""
+    deletable, kept = await deletable_devices(host, wwid, answers)
+    if kept:
+        return f"First stop using the other disk through these devices on {host.node}: {listing(list(kept.values()), '; ')}"
+    command = " && ".join(stale_deletion_commands(deletable))
+    return f"Restore the former mapping on the array, or delete the stale devices on {host.node} with `{command}`"

@@ -44,6 +44,11 @@ class RetireSteps:
         live = await read_if_installed(self._host.daemon)
         return live.maps.get(self._wwid) if live is not None else None
 
+    async def paths_in_state(self, state: str) -> set[str]:
+        """Return the map's paths that are `active` or `failed` in the kernel."""
+        mpath = await self.daemon_map()
+        return {path.dev for _, path in mpath.paths() if path.dm_st == state} if mpath is not None else set()
+
     async def has_map(self) -> bool:
         """Return whether the kernel has a map for the LUN."""
         return await self._host.devices.map_size(self._wwid) is not None
@@ -109,12 +114,17 @@ class RetireSteps:
         await self._host.daemon.disable_queueing(mpath.name)
         failpoint("task.retire.queueing_ended")
 
+    async def take_offline(self, devices: Sequence[ScsiDevice]) -> None:
+        """Make stale devices reject all I/O. This must precede their deletion, because the first deletion activates the others."""
+        await self.record_dead()
+        if devices:
+            await self._host.devices.take_offline(devices)
+
     async def delete_from_map(self, devices: Sequence[ScsiDevice]) -> list[str]:
         """Delete stale devices, and wait for a table without them. Return the names of those that the table still has.
 
         `del path` must never replace this. multipathd stops checking such a path, and the next `reconfigure` puts it back.
         """
-        await self.record_dead()
         await self._host.devices.delete(devices)
         failpoint("task.retire.path_dropped")
         clock = asyncio.get_running_loop().time
@@ -134,10 +144,8 @@ class RetireSteps:
 
     async def fail_active_paths(self, names: Collection[str]) -> None:
         """Stop the map from sending I/O to these paths. Without `recheck_wwid`, multipathd reinstates a path to another disk."""
-        mpath = await self.daemon_map() if names else None
-        for _, path in mpath.paths() if mpath is not None else ():
-            if path.dev in names and path.dm_st == "active":
-                await self._send(f"fail path {path.dev}")
+        for name in sorted((await self.paths_in_state("active")).intersection(names)):
+            await self._send(f"fail path {name}")
 
     async def revive(self) -> None:
         """Give a LUN that turned out to be alive its queueing back. No path is added, because that would also activate stale ones."""

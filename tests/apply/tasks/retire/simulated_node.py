@@ -158,3 +158,7 @@ class _Devices(SimulatedScsiDevices):
         self._node.identified += [device.name for device in devices]
         successor, answers = Identity(Answer.IDENTIFIED, frozenset({SUCCESSOR})), await super().identify(devices)
         return [successor if device.name in self._node.reused else answer for device, answer in zip(devices, answers, strict=True)]
+
+    async def take_offline(self, devices: Sequence[ScsiDevice]) -> None:
+        self._node.note_change(f"offline {' '.join(device.name for device in devices)}")
+        await super().take_offline(devices)

@@ -196,7 +196,7 @@ async def test_a_dead_lun_stops_queueing_and_is_removed_once_its_users_are_gone(
     outcome = await node.run(DEAD)
     assert result(outcome) == (StepState.WAITING, "retire-users-remain")
     assert "old is open by dd" in outcome.progress.message
-    assert node.changes[:2] == ['disablequeueing map "old"', "delete sda sdb"]
+    assert node.changes[:3] == ['disablequeueing map "old"', "offline sda sdb", "delete sda sdb"]
     assert (await node.queueing(), await node.state()) == ("off", ONLY_MAP)
     assert outcome.progress.commands == ["fuser --kill /dev/mapper/old"] and "`pathmesh lun rescan`" in outcome.progress.notes[0]
     await node.client.ask("restorequeueing map old")
@@ -273,6 +273,13 @@ async def test_a_silent_path_that_returns_as_another_disk_is_deleted_unless_some
     assert await node.state() == ONLY_MAP
 
 
+async def test_no_deletion_activates_a_failed_path_to_another_disk(node: Node) -> None:
+    node.change(unmapped=True, open=True)
+    node.reused, node.holders = {"sdb"}, {"sdb": ("LVM-new",)}
+    assert result(await node.run(DEAD)) == (StepState.WAITING, "retire-device-reused")
+    assert node.changes == ['disablequeueing map "old"', "offline sda"]
+
+
 async def test_the_stale_devices_of_a_map_that_never_queued_are_deleted_too(node: Node) -> None:
     await node.client.ask("disablequeueing map old")
     node.change(unmapped=True, open=True)
@@ -333,7 +340,7 @@ async def test_a_refusal_undoes_nothing_once_the_node_is_in_monitor_mode(node: N
 async def test_monitor_mode_shows_no_removal_while_a_dead_lun_has_users(node: Node) -> None:
     node.change(unmapped=True, open=True)
     outcome = await node.run(DEAD, read_only=True)
-    first, deletion, _, last = outcome.progress.commands
+    first, _, deletion, _, last = outcome.progress.commands
     assert (outcome.state, {first, last}, deletion.count("/delete")) == (StepState.MANUAL, {"multipathd disablequeueing map old"}, 2)
     for disk in json.loads(await node.client.ask("show scsi disks"))[:2]:
         await node.client.ask(f"scsi delete {disk['name']} {disk['instance']}")

@@ -27,7 +27,7 @@ class ApplyingNode(Node):
         super().__init__(root)
         self.records, self.hooks, self.access = MemoryRecords(), {}, self.host()
 
-    async def edit(self, **fields):
+    async def edit(self, *luns, **fields):
         reconciler = Reconciler(
             self.paths,
             self.client,
@@ -36,7 +36,7 @@ class ApplyingNode(Node):
             stale_paths=partial(stale_path_errors, self.access, self),
             failpoint=lambda point: self.hooks.pop(point, lambda: None)(),
         )
-        return await reconciler.converge(replace(desired(Lun(BYSTANDER, "edited")), **fields))
+        return await reconciler.converge(replace(desired(Lun(BYSTANDER, "edited"), *luns), **fields))
 
     async def is_edited(self):
         return (await self.names())[BYSTANDER] == "edited"
@@ -103,3 +103,29 @@ async def test_a_forced_apply_names_the_risk(node):
     node.change(unmapped=True)
     outcome = await node.edit(may_harm=True)
     assert await node.is_edited() and any("to another disk" in note.message for note in outcome.notes)
+
+
+async def test_a_path_to_another_disk_delays_the_apply_even_for_an_unused_map(node):
+    node.change(open=False, sdb="faulty")
+    node.reused = {"sdb"}
+    assert (await node.edit()).state is ApplyState.PENDING
+
+
+async def test_no_map_is_built_on_the_devices_that_a_retirement_left_alone(node):
+    node.change(open=False, reused_by=SUCCESSOR)
+    await node.run()
+    [error] = (await node.edit(Lun(WWID, "old"))).errors
+    assert WWID not in node.active and WWID not in await node.names()
+    assert "another disk answers on sda, sdb" in error.message and error.hint.index("echo offline") < error.hint.index("echo 1")
+
+
+@pytest.mark.parametrize("read_only", [False, True])
+async def test_a_scan_is_refused_while_a_map_leads_to_another_disk(node, read_only):
+    node.reused = {"sdb"}
+    progress = (await node.run(Operation.RESCAN, read_only=read_only)).progress
+    assert (progress.code, list(progress.commands)) == ("scan-other-disk", []) and "sdb/device/delete" in progress.hint
+
+
+async def test_a_free_lun_number_does_not_prevent_the_scan_for_the_new_one(node):
+    node.change(unmapped=True)
+    assert (await node.run(Operation.RESCAN)).state == "done"
