@@ -113,6 +113,9 @@ def test_the_commands_of_a_hint_work_as_pasted(nodes, kind, name, code):
                 continue
             is_write = any("--dry-run" in option.opts for option in command.params)
             result = run(nodes["n2" if command.name in ("apply", "doctor") else "n1"], *words, *(["--dry-run"] if is_write else []))
+            if "--dead" in words:  # the LUN of this test works, so the command must find it and refuse
+                assert result.exit_code and "pool is not dead" in result.output, (hint, result.output)
+                continue
             assert result.exit_code == 0 or (command.name == "doctor" and result.exit_code == 1), (hint, result.output)
             assert names_host or command.name not in ("apply", "doctor"), hint
             assert "n2" in words or command.name not in ("accept", "maps"), hint
