@@ -62,7 +62,7 @@ class DeviceFacts(PathFacts, Protocol):
 
     def path_size(self, dev: str) -> int | None: ...
 
-    def attached_disks(self) -> Mapping[str, str]: ...
+    def attached_disks(self, is_confirmed: Callable[[str, str], bool] | None = None) -> Mapping[str, str]: ...
 
     def sessions(self) -> tuple[IscsiSession, ...]: ...
 
@@ -294,7 +294,7 @@ class HealthCollector:
         diskless = frozenset(session for session in sessions if not session.disks)
         self._diskless_twice, self._diskless_once = tuple(sorted(diskless & self._diskless_once)), diskless
         endpoints = frozenset((session.target, session.portal) for session in sessions)
-        disks = self._devices.attached_disks()
+        disks = self._devices.attached_disks(lambda name, wwid: wwid in view.lun_paths and name in view.lun_paths[wwid].hcil)
         outside = self._outside.update(disks, view.topology, self._devices.path_size, view.now)
         return replace(view, sizes=sizes, path_sizes=paths, outside_map=outside, attached=frozenset(disks.values()), sessions=endpoints)
 

@@ -1,6 +1,6 @@
 """The interface through which `apply` obtains the identifying facts of a path that are not in multipathd's JSON."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -71,7 +71,7 @@ class NoFacts:
     def path_size(self, dev: str) -> int | None:
         return None
 
-    def attached_disks(self) -> Mapping[str, str]:
+    def attached_disks(self, is_confirmed: Callable[[str, str], bool] | None = None) -> Mapping[str, str]:
         return {}
 
     def attached_wwids(self) -> frozenset[str]:

@@ -10,7 +10,7 @@ never reused, which distinguishes a device from a later one with the same name.
 
 import os
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -83,18 +83,33 @@ class Sysfs:
         """Return the WWIDs of this host's SCSI disks in multipathd's notation, including disks that multipathd ignores."""
         return frozenset(self.attached_disks().values())
 
-    def attached_disks(self) -> Mapping[str, str]:
-        """Return the WWID of each SCSI disk of this host by device name."""
+    def attached_disks(self, is_confirmed: Callable[[str, str], bool] | None = None) -> Mapping[str, str]:
+        """Return the WWID of each SCSI disk of this host by device name.
+
+        A rescan changes the WWID of a device whose LUN number was reused. It is read again if `is_confirmed(name, wwid)` is false.
+        """
         inodes = self._inodes()
         for name in self._device_cache.keys() - inodes.keys():
             self._device_cache.pop(name, None)  # an apply in another thread may have removed it already
         disks = ((name, self._device(name, inode)) for name, inode in inodes.items() if name.startswith("sd"))
-        return {name: device.wwid for name, device in disks if device is not None and device.wwid}
+        wwids = {}
+        for name, device in disks:
+            if device is None or not device.wwid:
+                continue
+            wwids[name] = device.wwid
+            if is_confirmed is not None and not is_confirmed(name, device.wwid):
+                wwids[name] = self._read_wwid(name) or device.wwid
+                if wwids[name] != device.wwid:
+                    self._device_cache.pop(name, None)
+        return wwids
+
+    def _read_wwid(self, name: str) -> str:
+        return _to_multipath_wwid(read_attribute(f"{self._block_dir}/{name}/device/wwid"))
 
     def disks_except(self, known: Collection[str]) -> Mapping[str, str]:
         """Return the WWID of each SCSI disk that is not in `known`, by device name. It is not cached, because a rescan can change it."""
         names = (name for name in self._inodes() if name.startswith("sd") and name not in known)
-        return {name: wwid for name in names if (wwid := _to_multipath_wwid(read_attribute(f"{self._block_dir}/{name}/device/wwid")))}
+        return {name: wwid for name in names if (wwid := self._read_wwid(name))}
 
     def sessions(self) -> tuple[IscsiSession, ...]:
         """Return the iSCSI sessions that are logged in."""

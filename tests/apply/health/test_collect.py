@@ -428,7 +428,7 @@ async def test_the_kernel_is_read_in_a_worker_thread() -> None:
     turned = threading.Event()
 
     class Slow(NoFacts):
-        def attached_disks(self) -> dict[str, str]:
+        def attached_disks(self, is_confirmed: object = None) -> dict[str, str]:
             return {"sdz": "loop-turned"} if turned.wait(5) else {}
 
         def ancestry(self, dev: str) -> str | None:

@@ -118,3 +118,12 @@ def test_a_token_is_cached_until_another_device_reuses_the_name(root: Path) -> N
     (root / "block/sdb").rename(root / "block/sda")
     sysfs.ancestry("sda")
     assert sysfs.cache_tokens()["sda"] != token
+
+
+def test_a_wwid_is_read_again_once_multipathd_no_longer_confirms_it(root: Path) -> None:
+    sysfs = Sysfs(root)
+    before = sysfs.attached_disks()
+    (root / "block/sda/device/wwid").write_text("naa.600140500000002")
+    assert sysfs.attached_disks(lambda name, wwid: True) == before
+    assert sysfs.attached_disks(lambda name, wwid: False) == {"sda": "3600140500000002"}
+    assert sysfs.attached_wwids() == {"3600140500000002"}
