@@ -64,6 +64,7 @@ def test_no_configuration_affects_the_mounted_map(guests: Callable[..., Abstract
         apply("disabled", "lun", "set", ROOT, "disable=1")
         apply("enabled again", "lun", "unset", ROOT, "disable")
         apply("unmanaged", "lun", "rm", ROOT)
+        assert "queue-length" in n1.guest.run(f"dmsetup table {ROOT}").out, "a map in use keeps its options"
         apply("the other LUN gone", "lun", "rm", OTHER)
         wait_for("the other map is gone", lambda: OTHER not in n1.maps(), 30)
         apply(
@@ -75,6 +76,7 @@ def test_no_configuration_affects_the_mounted_map(guests: Callable[..., Abstract
         )
         apply("overrides cleared", "overrides", "clear")
 
+        n1.run("defaults", "unset", "no-path-retry")  # a map in use would keep this option, and with it a managed file
         apply("managed once more", "lun", "add", ROOT)
 
         n1.stop_agent("KILL")

@@ -46,7 +46,10 @@ _SHRUNK_AND_NOT_ENABLED = (
 """Nodes remember the sizes of enabled LUNs only, so no other LUN has a size to accept."""
 _FEW_PATHS_AND_NOT_CONFIGURED = "Restore the other paths. If they were removed on purpose, run `pathmesh lun accept LUN --node NODE`"
 """The usual hint sets `min-paths`, which only a configured LUN has."""
-_HANGS_AND_NOT_WANTED = "Restore a path. If the array has removed the LUN, run `pathmesh lun retire LUN --dead` (the queued I/O is lost)"
+_HANGS_AND_NOT_WANTED = (
+    "Restore a path. If the array has removed the LUN, run `pathmesh lun retire LUN --dead` (the queued I/O is lost). By hand: "
+    "run `multipathd disablequeueing map MAP` on NODE, stop the processes that use the map, then run `multipath -f MAP`"
+)
 """How to remove a map that is no longer wanted but still has queued I/O."""
 _NAMED_PATHS = {
     FLAPPING: (attrgetter("flapping_paths"), "flapping"),

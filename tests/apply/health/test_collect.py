@@ -118,6 +118,7 @@ async def test_one_poll() -> None:
         ("multipath.apply", "config", "healthy"),
     ]
     assert cells["node"].detail == {
+        "guarded_tasks": True,
         "tools_version": "0.9.4",
         "daemon": "running",
         "notes": [],

@@ -180,7 +180,7 @@ async def test_an_unused_partition_map_and_probing_programs_are_no_users(host: H
     host.process(12, "mdadm", "dm-1")
     host.write("sys/fs/cgroup/system.slice/systemd-udevd.service/udev/cgroup.procs", "12")
     host.open_counts = lambda: {"dm-0": 2, "dm-1": 1}
-    expected = LunInspection(True, (), "old", ("sda", "sdb"), (), (), (), True, "", (), (), ("sda", "sdb"), contents={})
+    expected = LunInspection(True, (), "old", ("sda", "sdb"), (), (), (), True, "", (), (), usable_paths=("sda", "sdb"), contents={})
     assert await host.inspect() == expected
     assert codes(expected) == []
 
