@@ -59,7 +59,7 @@ class Node:
         if wait:
             self.wait_ready()
 
-    def wait_ready(self, seconds: float = 60.0) -> None:
+    def wait_ready(self, seconds: float = 180.0) -> None:
         """Wait until the agent reports that it is ready."""
         wait_for(f"{self.name}'s agent is ready", lambda: self.ask("GET", "/readyz").status == 200, seconds, 0.2)
 

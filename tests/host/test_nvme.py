@@ -1,5 +1,6 @@
 """Native NVMe multipath against the kernel's own target, in a QEMU guest with Debian's kernel."""
 
+import contextlib
 import os
 import re
 from collections.abc import Iterator
@@ -38,6 +39,8 @@ def node(tmp_path: Path) -> Iterator[Node]:
         finally:
             node.hang_up()
             print(node.guest.console()[-3000:])
+            with contextlib.suppress(OSError, AssertionError):
+                print(node.log()[-3000:])
 
 
 def wait_state(node: Node, state: str, *codes: str, seconds: float = 60) -> dict[str, Any]:
