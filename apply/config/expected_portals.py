@@ -79,7 +79,8 @@ def missing_portals(expected: Mapping[str, Iterable[str]], identities: Iterable[
 def leads_to_session(missing: Iterable[str], sessions: Collection[tuple[str, str]]) -> bool:
     """Return whether a missing path would use one of the iSCSI `sessions`, which are lower-case (target, portal) pairs."""
     paths = (parse_path_identity(identity) for identity in missing) if sessions else ()
-    return any(path.portal and (path.target.lower(), canonical_portal(path.portal)) in sessions for path in paths)
+    # A second path through the same session exists while a LUN has two numbers. Its loss says nothing about the session.
+    return any(path.portal and path.count == 1 and (path.target.lower(), canonical_portal(path.portal)) in sessions for path in paths)
 
 
 def _is_used_as_base(storages: Mapping[str, Storage], storage: Storage, wwid: str) -> bool:

@@ -590,9 +590,10 @@ async def test_the_missing_path_of_a_session_is_flagged() -> None:
     await node.records.change(BASELINES, {W: encode_baseline(Baseline((FIRST, SECOND, lost)))})
     found = (await node.poll())[W]
     assert (found.detail["missing_paths"], found.detail["flags"]) == ([lost], ["session-without-path"])
-    await node.records.change(BASELINES, {W: encode_baseline(Baseline((FIRST, SECOND, lost.replace("10.0.0.1:", "10.0.0.2:"))))})
-    node.restart()
-    assert (await node.poll())[W].detail["flags"] == []
+    for other in (lost.replace("10.0.0.1:", "10.0.0.2:"), f"{lost}#2"):
+        await node.records.change(BASELINES, {W: encode_baseline(Baseline((FIRST, SECOND, other)))})
+        node.restart()
+        assert (await node.poll())[W].detail["flags"] == []
 
 
 def learning_node() -> Node:
