@@ -46,12 +46,14 @@ class RetireRecord(msgspec.Struct, frozen=True):
     """Whether the task removed the LUN from the allow-list."""
     foreign_entry: bool = False
     """Whether the allow-list had an entry that Pathmesh did not write."""
+    offline: tuple[RecordedPath, ...] = ()
+    """The stale devices that the task has set offline. They can no longer answer, but must still be deleted."""
 
     def with_paths(self, boot_id: str, devices: Iterable[ScsiDevice], *, has_map: bool) -> "RetireRecord":
         """Return the record with the LUN's present paths. The list is final once the map is gone, until the host reboots."""
         paths = tuple(map(RecordedPath.of, devices))
         if not self.started or boot_id != self.boot_id:
-            return replace(self, started=True, boot_id=boot_id, paths=paths, reused=())
+            return replace(self, started=True, boot_id=boot_id, paths=paths, reused=(), offline=())
         return replace(self, paths=tuple(dict.fromkeys((*self.paths, *paths)))) if has_map else self
 
     def with_reused(self, devices: Iterable[ScsiDevice]) -> "RetireRecord":

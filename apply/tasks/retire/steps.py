@@ -16,7 +16,7 @@ from apply.tasks.inspect import read_if_installed
 from apply.tasks.inspection.paths import Verdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import find_users, read_stack
 from apply.tasks.retire.choice import devices_to_ask
-from apply.tasks.retire.record import RetireRecord, decode_record, encode_record
+from apply.tasks.retire.record import RecordedPath, RetireRecord, decode_record, encode_record
 from apply.tasks.retire.release import table_devices
 from store.failpoints import failpoint
 from store.threads import run_in_thread
@@ -77,6 +77,9 @@ class RetireSteps:
                 answers = zip(unasked, await self._host.devices.identify(unasked), strict=True)
                 verdicts |= {_key(device): verdict(self._wwid, device, identity) for device, identity in answers}
                 devices = devices_to_ask(self._wwid, self.record, await self._host.devices.disks())
+        for device in devices:
+            if device.state == "offline" and any(path.is_device(device) for path in self.record.offline):
+                verdicts[_key(device)] = Verdict.UNMAPPED
         results = [(device, verdicts.get(_key(device), Verdict.UNVERIFIABLE)) for device in devices]
         await self._save(self.record.with_reused(device for device, result in results if result is Verdict.OTHER_DISK))
         return results
@@ -116,7 +119,8 @@ class RetireSteps:
 
     async def take_offline(self, devices: Sequence[ScsiDevice]) -> None:
         """Make stale devices reject all I/O. This must precede their deletion, because the first deletion activates the others."""
-        await self.record_dead()
+        offline = tuple(dict.fromkeys((*self.record.offline, *map(RecordedPath.of, devices))))
+        await self._save(replace(self.record, ended_queueing=True, offline=offline))
         if devices:
             await self._host.devices.take_offline(devices)
 

@@ -11,3 +11,4 @@ def retirement_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     record = RetireRecord(True, "5f0c2a91", PATHS, PATHS[1:], ended_queueing=True, disallowed=True, foreign_entry=True)
     yield "record.json", encode_record(record)
+    yield "offline.json", encode_record(RetireRecord(True, "5f0c2a91", PATHS, ended_queueing=True, offline=PATHS[:1]))

@@ -158,3 +158,5 @@ def test_the_first_format_of_the_record_is_read() -> None:
     paths = (RecordedPath("2:0:0:1", "iqn.2003-01.org.example:array,1", 4711), RecordedPath("3:0:0:1", "0x524a937000bb0211", 4712))
     data = (Path(__file__).parents[3] / "data/golden/retirement-1/record.json").read_bytes()
     assert decode_record(data) == RetireRecord(True, "5f0c2a91", paths, paths[1:], True, True, True)
+    data = (Path(__file__).parents[3] / "data/golden/retirement-1/offline.json").read_bytes()
+    assert decode_record(data).offline == paths[:1]

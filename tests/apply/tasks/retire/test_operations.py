@@ -278,6 +278,8 @@ async def test_no_deletion_activates_a_failed_path_to_another_disk(node: Node) -
     node.reused, node.holders = {"sdb"}, {"sdb": ("LVM-new",)}
     assert result(await node.run(DEAD)) == (StepState.WAITING, "retire-device-reused")
     assert node.changes == ['disablequeueing map "old"', "offline sda"]
+    node.holders.clear()
+    assert (result(await node.run(DEAD)), await node.state()) == ((StepState.WAITING, "retire-users-remain"), ONLY_MAP)
 
 
 async def test_the_stale_devices_of_a_map_that_never_queued_are_deleted_too(node: Node) -> None:
