@@ -4,11 +4,9 @@ from collections.abc import Mapping
 
 from agent.diagnosis.map_detail import read_map_detail
 from agent.view.cluster_view import ClusterView
-from apply.cells.tasks import StepState
 from store.errors import format_precise_size
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, CellView
 
-_STATES = {state.value: state for state in StepState}
 _EXISTING_MAP = frozenset({"healthy", "degraded", "failed", "unexpected"})
 
 
