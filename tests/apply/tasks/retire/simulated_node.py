@@ -150,6 +150,8 @@ class _Devices(SimulatedScsiDevices):
     async def delete(self, devices: Sequence[ScsiDevice]) -> None:
         self._node.note_change(f"delete {' '.join(device.name for device in devices)}")
         await super().delete([device for device in devices if device.name not in self._node.undeletable])
+        if hook := self._node.after.pop("delete", None):
+            await hook()
 
     async def disks(self) -> Sequence[ScsiDevice]:
         return [disk._replace(holders=disk.holders + self._node.holders.get(disk.name, ())) for disk in await super().disks()]

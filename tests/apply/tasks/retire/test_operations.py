@@ -273,6 +273,13 @@ async def test_a_silent_path_that_returns_as_another_disk_is_deleted_unless_some
     assert await node.state() == ONLY_MAP
 
 
+async def test_queueing_is_ended_again_after_the_new_table(node: Node) -> None:
+    node.change(unmapped=True, open=True)
+    node.after["delete"] = lambda: node.client.ask("restorequeueing map old")  # as the real multipathd does with each table
+    await node.run(DEAD)
+    assert (node.changes[-2:], await node.queueing()) == (["delete sda sdb", 'disablequeueing map "old"'], "off")
+
+
 async def test_no_deletion_activates_a_failed_path_to_another_disk(node: Node) -> None:
     node.change(unmapped=True, open=True)
     node.reused, node.holders = {"sdb"}, {"sdb": ("LVM-new",)}
