@@ -47,14 +47,14 @@ async def ok_to_stop_json(node: Node, request: StopRequest) -> dict[str, Any]:
     """Return the report. Raises UsageError for a part that is unknown or ambiguous."""
     view = node.view
     await view.matrix.refresh_in_batches()  # the names of LUNs are read from the rows
-    body, losses = _evaluate(view, await view.prepare_san(), request, None)
+    body, losses = evaluate(view, await view.prepare_san(), request, None)
     if request.confirm:  # the first evaluation has rejected unknown parts
         confirmed_by = await _poll_all_nodes(node)
-        body, losses = _evaluate(view, await view.prepare_san(), request, confirmed_by)
+        body, losses = evaluate(view, await view.prepare_san(), request, confirmed_by)
     return body | {"would_lose": await _losses_json(view, losses)}
 
 
-def _evaluate(
+def evaluate(
     view: ClusterView, san: San, request: StopRequest, confirmed_by: Collection[str] | None
 ) -> tuple[dict[str, Any], Sequence[tuple[str, str]]]:
     """Return the report and the LUNs that would be lost. `confirmed_by` are the nodes that polled again, or None if none was asked."""

@@ -65,6 +65,8 @@ class Pattern(NamedTuple):
     min_paths: int = 2
     known: bool = True
     attachment: Attachment = Attachment.MAP
+    truncated: bool = False
+    """Whether the LUN has further paths, which exceed the limit of a report."""
 
     @property
     def paths_up(self) -> int:

@@ -3,6 +3,9 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from msgspec import UNSET, UnsetType
+
+from apply.cells.guests import Guests
 from store.health.cells import DIRECT_DISKS, Cell
 from store.health.detail import Detail
 from store.limits import limit
@@ -25,6 +28,18 @@ class DirectDisk(Detail, frozen=True):
     """The users of the device and of its partitions (`apply.volumes.usage`)."""
     confirmed: bool = False
     """Whether two consecutive scans saw the use. Until then it may be a probe, or part of attaching a volume."""
+    vendor: str | UnsetType = UNSET
+    product: str | UnsetType = UNSET
+    guests: Guests | UnsetType = UNSET
+    """The running guests that use the device. UNSET means unknown, as with an older version."""
+
+
+class PathlessStorage(Detail, frozen=True):
+    """A Proxmox VE storage whose guests connect to an iSCSI portal themselves, so that the host has no path to it."""
+
+    name: str = ""
+    portal: str = ""
+    """The portal as it is configured. It may be a host name."""
 
 
 class DirectDisks(Detail, frozen=True):
@@ -39,6 +54,9 @@ class DirectDiskReport(NamedTuple):
 
     disks: Sequence[DirectDisk]
     complete: bool
+    pathless: Sequence[PathlessStorage] = ()
+    unread: Sequence[str] = ()
+    """For people: the sources that the node could not read, which make the report incomplete."""
 
 
 def direct_disk_cells(disks: Sequence[DirectDisk], wall: float, *, current: bool = True) -> list[Cell]:

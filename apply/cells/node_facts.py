@@ -6,6 +6,9 @@ from msgspec import UNSET, UnsetType
 
 from store.health.detail import Detail
 
+OMITTED_MAPS_NOTE = " maps are not reported"
+"""The end of the note by which versions without `omitted_maps` report and recognize an incomplete list. It is part of the wire format."""
+
 
 class VisibleLun(Detail, frozen=True):
     """An unconfigured LUN that multipathd sees.
@@ -57,6 +60,15 @@ class NodeFacts(Detail, frozen=True):
     """The keywords that multipathd supports although its release is older. UNSET until it has answered, and in older versions."""
     guarded_tasks: bool | UnsetType = UNSET
     """Whether the agent deletes a dead LUN's stale devices and limits `pvresize`. Versions that do neither do not report this."""
+    omitted_maps: int | UnsetType = UNSET
+    """The number of maps that exceed the limit of a report, if any."""
+    check_interval: int | UnsetType = UNSET
+    """The longest time in seconds between two checks of a path by multipathd. UNSET if it is unknown, and in older versions."""
+
+    @property
+    def omits_maps(self) -> bool:
+        """Whether the node has maps that it does not report."""
+        return bool(self.omitted_maps) or any(note.endswith(OMITTED_MAPS_NOTE) for note in self.notes)
 
     @property
     def monitor_only(self) -> bool:

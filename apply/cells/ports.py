@@ -5,6 +5,8 @@ An empty value means that the node does not know the fact. The cell also covers 
 
 from collections.abc import Sequence
 
+from msgspec import UNSET, UnsetType
+
 from store.health.detail import Detail
 from store.limits import limit
 
@@ -28,6 +30,8 @@ class HostPort(Detail, frozen=True, omit_defaults=True):
     """The network interface that has the port's IP address."""
     nics: Sequence[str] = ()
     """The physical network interfaces that `interface` consists of."""
+    physical: str = ""
+    """For a virtual port (NPIV, SR-IOV), the ID or name of the physical port that carries it, or `AMBIGUOUS` if the host cannot see it."""
 
 
 class ArrayPort(Detail, frozen=True, omit_defaults=True):
@@ -44,12 +48,23 @@ class ArrayPort(Detail, frozen=True, omit_defaults=True):
     """The host port of the NVMe/TCP connections to this port whose path identities have no host address, or `AMBIGUOUS`."""
 
 
+class LocalLun(Detail, frozen=True, omit_defaults=True):
+    """A map whose paths have no known ports, and whose transport or adapter proves that they use neither Fibre Channel nor a network."""
+
+    wwid: str = ""
+    adapter: str = ""
+    """The card, in the form of `HostPort.adapter`."""
+    internal: bool = False
+    """Whether the disk cannot belong to a SAS array either, such as a SATA disk or a volume of a RAID adapter."""
+
+
 class PortFacts(Detail, frozen=True):
     """The ports of one node, sorted by ID."""
 
     host_ports: Sequence[HostPort] = ()
     array_ports: Sequence[ArrayPort] = ()
+    local_luns: Sequence[LocalLun] | UnsetType = UNSET
 
     def bounded(self) -> "PortFacts":
         """Return these facts without the ports that exceed the limits."""
-        return PortFacts(self.host_ports[:MAX_HOST_PORTS], self.array_ports[:MAX_ARRAY_PORTS])
+        return PortFacts(self.host_ports[:MAX_HOST_PORTS], self.array_ports[:MAX_ARRAY_PORTS], self.local_luns)

@@ -34,7 +34,9 @@ TASKS_LEVEL = 6
 """From this level on, nodes run tasks: they rescan, resize and retire LUNs on request. See `apply.tasks.entry`."""
 BACKPORTS_LEVEL = 6
 """From this level on, options are also rendered for a multipathd that has them as a back-port. See `apply.config.backports`."""
-MAX_LEVEL = 6
+ARRAYS_LEVEL = 7
+"""From this level on, admins can name arrays, confirm labels and state that parts are independent."""
+MAX_LEVEL = 7
 """The highest level that this version supports. Each feature has its own constant above."""
 LEVEL_KEY = "cluster/level"
 KIND_LEVELS: Mapping[str, int] = {CHANGE: FIRST_LEVEL, RESOLVE: FIRST_LEVEL, LATE: FIRST_LEVEL}

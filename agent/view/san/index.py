@@ -138,7 +138,7 @@ class _NodeIndex:
         is_simulated = ages is not None and ages.read(LinkAges).simulated
         gaps = {
             "cannot read its maps from multipathd": facts.daemon not in ("running", "busy", "not-installed"),
-            "has more maps than it can report": any(note.endswith(" maps are not reported") for note in facts.notes),
+            "has more maps than it can report": facts.omits_maps,
             "does not report all disks that it uses without a map": not report.complete and not is_simulated,
         }
         self._gaps = tuple(gap for gap, applies in gaps.items() if applies)
