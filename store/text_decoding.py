@@ -34,6 +34,11 @@ _WINDOWS_1252 = {byte: char for byte in range(0x80, 0xA0) if (char := bytes([byt
 """The Windows-1252 characters that replace Latin-1 control characters. Five are unassigned and stay, as in browsers."""
 
 
+def position_prefix(line: int, column: int = 0) -> str:
+    """Return the beginning of a message about this position. It is a wire format: the command line replaces it with `FILE:LINE`."""
+    return f"line {line}, column {column}: " if column else f"line {line}: "
+
+
 class Issue(NamedTuple):
     """An error in a text. Line and column are 1-based, and column 0 means the whole line."""
 
@@ -42,7 +47,7 @@ class Issue(NamedTuple):
     column: int = 0
 
     def __str__(self) -> str:
-        return f"line {self.line}, column {self.column}: {self.message}" if self.column else f"line {self.line}: {self.message}"
+        return position_prefix(self.line, self.column) + self.message
 
 
 class InvalidText(UsageError):

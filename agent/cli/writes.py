@@ -25,7 +25,7 @@ from agent.cli.param_types import IntParamType
 from store.errors import ConflictError, UsageError, abbreviate_list, amount
 from store.limits import limit
 from store.text_bounds import check_length
-from store.text_decoding import FreeTextLocator, InvalidText, read_text, strip_punctuation
+from store.text_decoding import FreeTextLocator, InvalidText, position_prefix, read_text, strip_punctuation
 
 _Callback = TypeVar("_Callback", bound=Callable[..., Any])
 
@@ -303,7 +303,7 @@ def locate_in_file(problem: Mapping[str, Any], source: str) -> dict[str, Any]:
     location, message = source_name(source), str(problem.get("message") or "")
     if line:
         location += f":{line}:{column}" if column else f":{line}"
-        message = message.removeprefix(f"line {line}, column {column}: ").removeprefix(f"line {line}: ")
+        message = message.removeprefix(position_prefix(line, column)).removeprefix(position_prefix(line))
     return {**problem, "key": location, "option": None, "message": message}
 
 

@@ -9,7 +9,7 @@ import msgspec
 
 from agent.tasks.history import DONE_BEFORE_RESTORE, reports_lun_added
 from agent.tasks.rules import is_expired, known_age
-from agent.tasks.summary import DEAD_RETIRED_EVERYWHERE, RETIRED_EVERYWHERE, Summary, found_again, repeat_command, summarize
+from agent.tasks.summary import Summary, found_again, repeat_command, summarize
 from agent.view.cluster_view import ClusterView
 from agent.view.time_format import format_timestamp
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, StepState, TaskProgress
@@ -73,14 +73,8 @@ def task_report(view: ClusterView, task_id: str) -> dict[str, Any]:
         state, progress = (None, TaskProgress()) if cell is None else (cell.state, cell.read(TaskProgress))
         reports[name] = NodeReport(freshness is Freshness.FRESH, state, progress, has_left=freshness is Freshness.LEFT)
     entry = view.config.tasks[task_id]
-    report = build_report(entry, _with_remembered_results(reports, view.own_name), view.config.model.enabled_wwids)
-    if (
-        entry.task is not None
-        and report["message"] in (RETIRED_EVERYWHERE, DEAD_RETIRED_EVERYWHERE)
-        and (nodes := _found_by_later_scans(view, entry, entry.task.wwid))
-    ):
-        report |= found_again(entry.task, nodes)._asdict()
-    return report
+    found_on = _found_by_later_scans(view, entry)
+    return build_report(entry, _with_remembered_results(reports, view.own_name), view.config.model.enabled_wwids, found_on)
 
 
 def _with_remembered_results(reports: Mapping[str, NodeReport], own_name: str) -> Mapping[str, NodeReport]:
@@ -93,25 +87,36 @@ def _with_remembered_results(reports: Mapping[str, NodeReport], own_name: str) -
     return merged
 
 
-def _found_by_later_scans(view: ClusterView, retirement: TaskEntry, wwid: str) -> list[str]:
+def _found_by_later_scans(view: ClusterView, retirement: TaskEntry) -> list[str]:
     """Return the nodes on which a rescan that was created after the retirement has found the retired LUN."""
+    if retirement.task is None or not retirement.task.operation.retires:
+        return []
+    wwid = retirement.task.wwid
     later = (entry.task for entry in view.config.tasks.values() if entry.rank > retirement.rank)
     scans = [task for task in later if task is not None and task.operation is Operation.RESCAN]
     cells = ((name, view.cell(name, TASK_PROGRESS, scan.id)) for scan in scans for name in scan.nodes)
     return sorted({name for name, cell in cells if cell and any(lun.wwid == wwid and lun.retired for lun in cell.read(TaskProgress).found)})
 
 
-def build_report(entry: TaskEntry, reports: Mapping[str, NodeReport], configured: Collection[str] = ()) -> dict[str, Any]:
-    """Return a task's report. `reports` has an item for every current node, and `configured` has the WWIDs of the enabled LUNs."""
+def build_report(
+    entry: TaskEntry, reports: Mapping[str, NodeReport], configured: Collection[str] = (), found_on: Sequence[str] = ()
+) -> dict[str, Any]:
+    """Return a task's report. `reports` has an item for every current node, and `configured` has the WWIDs of the enabled LUNs.
+
+    `found_on` are the nodes on which a later scan has found the LUN that this task retires.
+    """
     if entry.task is not None and entry.task.operation.retires and any(reports_lun_added(report.progress) for report in reports.values()):
         entry = replace(entry, lun_added_again=True)
     task, reports = entry.task, _without_passing_age_notices(reports)
     nodes = [] if task is None else [_node_json(task, name, reports.get(name)) for name in task.nodes]
     state = _task_state(entry, nodes, reports.values())
     summary = Summary(f"The task is invalid: {entry.error}.") if task is None else summarize(entry, task, state, nodes, reports.keys())
-    if task is not None and summary.message == RETIRED_EVERYWHERE and _only_restored_nodes_report(reports.values()):
-        message = "The LUN was retired, but all reachable nodes were restored since then, so it may have been added again."
-        summary = Summary(message, f"Do not unmap the LUN because of this task. To check, run `{repeat_command(task)}` again")
+    if task is not None and summary.retired_everywhere:
+        if task.operation is Operation.RETIRE and _only_restored_nodes_report(reports.values()):
+            message = "The LUN was retired, but all reachable nodes were restored since then, so it may have been added again."
+            summary = Summary(message, f"Do not unmap the LUN because of this task. To check, run `{repeat_command(task)}` again")
+        elif found_on:
+            summary = found_again(task, found_on)
     # A restored node has lost the result of its scan, which must not count as 0 paths.
     scanned = [node["node"] for node in nodes if node["state"] == StepState.DONE and node["code"] != TASK_DONE_BEFORE_RESTORE]
     luns = _found_luns({name: reports[name].progress for name in scanned}, configured)

@@ -11,7 +11,8 @@ from store.errors import abbreviate_list, format_precise_size
 from store.shell import shell_command
 
 RETIRED_EVERYWHERE = "Retired on all nodes. You can now unmap it on the array."
-DEAD_RETIRED_EVERYWHERE = "Retired on all nodes."
+LEGACY_NOT_GROWN_PREFIXES = ("the map already has", "the LUN has no map")
+"""How an older agent, which does not send `grown`, begins its message if no map grew. This is a wire format: never reword it."""
 _MAX_NAMED = 5
 _VERBS = {Operation.RESCAN: "Scanned", Operation.RESIZE: "Resized", Operation.RETIRE: "Retired", Operation.RETIRE_DEAD: "Retired"}
 _REASONS = {"pending": "not started yet", "running": "still running", "manual": "the commands must be run by hand"}
@@ -25,6 +26,8 @@ class Summary(NamedTuple):
 
     message: str
     hint: str = ""
+    retired_everywhere: bool = False
+    """Whether the message states that every current node has retired the LUN."""
 
 
 def summarize(entry: TaskEntry, task: Task, state: str, nodes: _Nodes, members: Collection[str]) -> Summary:
@@ -62,8 +65,8 @@ def _progress(task: Task, done: _Nodes) -> list[str]:
 
 
 def _has_grown(node: Mapping[str, Any]) -> bool:
-    if node["grown"] is None:  # an older agent reports this only in its message
-        return not node["message"].startswith(("the map already has", "the LUN has no map"))
+    if node["grown"] is None:
+        return not node["message"].startswith(LEGACY_NOT_GROWN_PREFIXES)
     return bool(node["grown"])
 
 
@@ -89,7 +92,7 @@ def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _No
     if other_nodes:
         message = f"{progress} Not done on {abbreviate_list(other_nodes, _MAX_NAMED)}, which joined the cluster later."
         return Summary(message, f"Run `{repeat_command(task)}` again" + ("" if is_dead else " before you unmap the LUN"))
-    return Summary(DEAD_RETIRED_EVERYWHERE if is_dead else RETIRED_EVERYWHERE)
+    return Summary("Retired on all nodes." if is_dead else RETIRED_EVERYWHERE, retired_everywhere=True)
 
 
 def _unfinished(nodes: _Nodes) -> list[str]:

@@ -310,9 +310,8 @@ class EditHistory:
         return key_with_alias(scan.selected[0]) if scan.selected else None
 
     def _not_found_error(self, text: str) -> UsageError:
-        hint = lun_names(self._view).hint(text)
-        if not hint.startswith("Did you mean"):
-            hint = append_hint(hint, "For a removed section, specify its full name: wwid/…, storage/…, defaults or overrides")
+        advice = "For a removed section, specify its full name: wwid/…, storage/…, defaults or overrides"
+        hint = append_hint(lun_names(self._view).hint(text), advice)
         return UsageError(f"no section, LUN or alias named {text[:80]!r}", code="not-found", hint=hint)
 
     # -- reverting ----------------------------------------------------------------------------------------------------

@@ -22,7 +22,10 @@ def part(state="done", **progress):
     ("second", "message"),
     [
         (part(grown=False), NOTHING),
+        # Older agents send these exact messages instead of `grown`.
         (part(message="the map already has the LUN's size of 1 GiB"), NOTHING),
+        (part(message="the LUN has no map on this node"), NOTHING),
+        (part(grown=True, message="the map already has grown"), "Resized on n2. No map had to grow on n1."),
         (part(grown=True), "Resized on n2. No map had to grow on n1."),
         (part("running"), "No map had to grow on n1. Not done on n2: still running."),
     ],
@@ -56,3 +59,10 @@ def test_a_scan_says_what_remains():
     assert "`pathmesh task cancel 0123abcd`" in report({"n1": DONE, "n2": part("manual")}, RESCAN)["hint"]
     result = report({"n1": DONE, "n2": part(code="scan-incomplete")}, RESCAN)
     assert succeeded(result) and result["message"] == "Scanned on n1, n2. Some ports or sessions were not scanned on n2."
+
+
+def test_restored_nodes_withhold_the_advice_to_unmap_whatever_its_wording(monkeypatch):
+    monkeypatch.setattr("agent.tasks.summary.RETIRED_EVERYWHERE", "Unmap it.")
+    restored = NodeReport(True, "done", TaskProgress(code="task-done-before-restore"))
+    assert report({"n1": DONE, "n2": DONE}, RETIRE)["message"] == "Unmap it."
+    assert "Do not unmap" in report({"n1": restored, "n2": restored}, RETIRE)["hint"]

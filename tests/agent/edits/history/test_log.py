@@ -118,7 +118,7 @@ async def test_a_mistyped_alias_gets_only_the_suggestion(memory_cluster: Any) ->
     await write(node, {KEY: {"alias": "vmpool"}})
     with pytest.raises(UsageError) as caught:
         await history_of(node).page("vmpol", 50)
-    assert caught.value.hint == f"Did you mean vmpool ({A})?"
+    assert caught.value.hint.startswith(f"Did you mean vmpool ({A})? For a removed section")
 
 
 async def test_a_long_list_comes_in_pages_without_overlap(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
