@@ -61,7 +61,7 @@ class NodeFacts(Detail, frozen=True):
     guarded_tasks: bool | UnsetType = UNSET
     """Whether the agent deletes a dead LUN's stale devices and limits `pvresize`. Versions that do neither do not report this."""
     omitted_maps: int | UnsetType = UNSET
-    """The number of maps that exceed the limit of a report, if any."""
+    """The least number of maps and NVMe subsystems that have no cell, because they exceed a limit or are unreadable."""
     check_interval: int | UnsetType = UNSET
     """The longest time in seconds between two checks of a path by multipathd. UNSET if it is unknown, and in older versions."""
 

@@ -12,6 +12,7 @@ from store.limits import limit
 
 MAX_HOST_PORTS = limit("host_ports")
 MAX_ARRAY_PORTS = limit("array_ports")
+MAX_LOCAL_LUNS = limit("local_luns")
 AMBIGUOUS = "*"
 """The value of a fact on which the LUNs of a port disagree. For example, some arrays have one iSCSI target name for each LUN."""
 
@@ -21,7 +22,7 @@ class HostPort(Detail, frozen=True, omit_defaults=True):
 
     id: str = ""
     adapter: str = ""
-    """The card: its PCI address without the function. Empty for a network interface that spans several cards."""
+    """The card: its PCI address without the function. Empty for a port that spans several cards."""
     link: str = ""
     """`up` or `down`, as the port itself reports."""
     fabric_name: str = ""
@@ -32,6 +33,8 @@ class HostPort(Detail, frozen=True, omit_defaults=True):
     """The physical network interfaces that `interface` consists of."""
     physical: str = ""
     """For a virtual port (NPIV, SR-IOV), the ID or name of the physical port that carries it, or `AMBIGUOUS` if the host cannot see it."""
+    former_ids: Sequence[str] = ()
+    """The IDs that older versions give this SAS port in the paths of disks without a map. Stored labels and part IDs may use them."""
 
 
 class ArrayPort(Detail, frozen=True, omit_defaults=True):
@@ -41,7 +44,7 @@ class ArrayPort(Detail, frozen=True, omit_defaults=True):
     vendor: str = ""
     product: str = ""
     node_name: str = ""
-    """The Fibre Channel node name (16 hexadecimal digits), or the iSCSI target name."""
+    """The Fibre Channel node name (16 hexadecimal digits), the iSCSI target name, or the NQN of a native NVMe subsystem."""
     port_groups: Sequence[int] = ()
     """The ALUA target port groups that the port's LUNs report. More than one means that the number differs by LUN."""
     via: str = ""
@@ -49,11 +52,11 @@ class ArrayPort(Detail, frozen=True, omit_defaults=True):
 
 
 class LocalLun(Detail, frozen=True, omit_defaults=True):
-    """A map whose paths have no known ports, and whose transport or adapter proves that they use neither Fibre Channel nor a network."""
+    """A LUN without known host ports, whose transport or adapter proves that its paths use neither Fibre Channel nor a network."""
 
     wwid: str = ""
     adapter: str = ""
-    """The card, in the form of `HostPort.adapter`."""
+    """The card, in the form of `HostPort.adapter`. Empty if it is unknown, or if the paths use several cards."""
     internal: bool = False
     """Whether the disk cannot belong to a SAS array either, such as a SATA disk or a volume of a RAID adapter."""
 
@@ -67,4 +70,5 @@ class PortFacts(Detail, frozen=True):
 
     def bounded(self) -> "PortFacts":
         """Return these facts without the ports that exceed the limits."""
-        return PortFacts(self.host_ports[:MAX_HOST_PORTS], self.array_ports[:MAX_ARRAY_PORTS], self.local_luns)
+        local_luns = self.local_luns[:MAX_LOCAL_LUNS] if self.local_luns else UNSET
+        return PortFacts(self.host_ports[:MAX_HOST_PORTS], self.array_ports[:MAX_ARRAY_PORTS], local_luns)

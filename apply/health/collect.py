@@ -30,6 +30,7 @@ from apply.health.maps.inputs import PollContext, PollInputs
 from apply.health.nvme.cells import NvmeKey, Subsystem, nvme_baselines, observe_nvme
 from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
+from apply.health.nvme.sysfs import NvmeScan
 from apply.health.observation import OutsidePaths, PathKey
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo, SickPathMonitor
@@ -91,7 +92,7 @@ class HealthCollector:
         context: Callable[[], PollContext],
         *,
         devices: DeviceFacts | None = None,
-        nvme: Callable[[], tuple[Subsystem, ...]] = tuple,
+        nvme: Callable[[], NvmeScan] = NvmeScan,
         io_counters: IoCounters | None = None,
         ports: PortCollector | None = None,
         notes: Callable[[], tuple[str, ...]] = host_notes,
@@ -110,6 +111,7 @@ class HealthCollector:
         self._nvme = nvme
         self._ports = ports
         self._subsystems: tuple[Subsystem, ...] = ()
+        self._omitted_subsystems = 0
         self._visible: list[VisibleLun] = []
         self._replies = PollReplies(None)
         self._nvme_memory: Mapping[NvmeKey, PathMemory] = {}
@@ -288,7 +290,7 @@ class HealthCollector:
         for wwid in exact:
             devices = view.lun_paths[wwid].hcil if wwid in view.lun_paths else ()
             paths[wwid] = {dev: size for dev in devices if (size := self._devices.path_size(dev))}
-        self._subsystems = self._nvme()
+        self._subsystems, self._omitted_subsystems = self._nvme()
         self._visible = visible_luns(view.lun_paths, view.model.configured_wwids, view.facts, view.retired)
         sessions = self._devices.sessions()
         diskless = frozenset(session for session in sessions if not session.disks)
@@ -308,16 +310,25 @@ class HealthCollector:
             notes.append(f"failed to save the learned paths: {error}")
         if self._lost_baselines:
             notes.append(_lost_note(self._lost_baselines))
-        if truncated:
-            notes.append(f"{truncated} maps are not reported")
+        omitted = truncated + self._other_omissions(view)
         visible = self._visible
         if len(visible) > MAX_VISIBLE_LUNS:
             notes.append(f"{len(visible) - MAX_VISIBLE_LUNS} more LUNs are visible")
         facts, wall = self.facts, view.wall
-        inputs = (facts, notes, visible)
+        inputs = (facts, notes, visible, omitted)
         if facts.state != "running" or inputs != self._facts_cache[0]:
-            self._facts_cache = (inputs, [facts_cell(facts, tuple(notes), visible[:LUNS_PER_CELL], wall), *overflow_cells(visible, wall)])
+            cell = facts_cell(facts, tuple(notes), visible[:LUNS_PER_CELL], wall, omitted)
+            self._facts_cache = (inputs, [cell, *overflow_cells(visible, wall)])
         return [replace(cell, observed_at=wall) for cell in self._facts_cache[1]]
+
+    def _other_omissions(self, view: PollInputs) -> int:
+        """Return the least number of unidentified maps and of NVMe subsystems that this poll has no cell for."""
+        omitted = self._omitted_subsystems
+        if self._baselines is None:
+            omitted += len(self._subsystems)
+        if view.topology is None or self.facts.state == "garbage":
+            return omitted  # the daemon's state already shows that the maps are unknown
+        return omitted + max(view.topology.without_wwid, 0 if view.topology.complete else 1)
 
     async def baselines(self) -> dict[str, Baseline]:
         """Return this node's baselines by WWID or NQN."""

@@ -15,14 +15,16 @@ from math import inf
 from typing import NamedTuple, TypeVar
 
 import msgspec
+from msgspec import UNSET
 from msgspec.structs import replace
 
-from apply.cells.ports import AMBIGUOUS, ArrayPort, HostPort, PortFacts
+from apply.cells.ports import AMBIGUOUS, ArrayPort, HostPort, LocalLun, PortFacts
 from apply.health.baseline import Baseline
-from apply.health.nvme.cells import Subsystem
+from apply.health.nvme.cells import Controller, Subsystem
 from apply.health.observation import MapView
+from apply.host.adapters import LocalDisk
 from apply.host.path_identity import UNKNOWN_ENDPOINT, PathIdentity, PathKind, nvme_identity, parse_path_identity
-from apply.host.port_sysfs import PortSysfs, wwn_digits
+from apply.host.port_sysfs import FcHost, PortSysfs, SasHost, wwn_digits
 from apply.multipathd.topology import sanitize
 from store.errors import PathmeshError
 from store.health.cells import SAN_PORTS, Cell
@@ -51,6 +53,7 @@ class _Sighting(NamedTuple):
     product: str
     node_name: str
     port_group: int | None
+    local: LocalDisk | None = None
 
 
 class PortCollector:
@@ -62,10 +65,11 @@ class PortCollector:
         self._records = records
         self._stored: PortFacts | None = None
         self._facts = PortFacts()
-        """The facts without link states, which are never remembered."""
+        """The facts without link states and local LUNs, which are never remembered."""
+        self._local_luns: list[LocalLun] = []
         self._maps: Mapping[str, MapView] = {}
         self._sightings: dict[str, frozenset[_Sighting]] = {}
-        self._controllers: set[str] = set()
+        self._controllers: set[_Sighting] = set()
         self._fc_hosts: dict[str, str] = {}
         """The SCSI host of each Fibre Channel port, by port ID."""
         self._scanned_at = -inf
@@ -81,11 +85,12 @@ class PortCollector:
 
     def scan(self, maps: Mapping[str, MapView], subsystems: Sequence[Subsystem], baselines: Mapping[str, Baseline], now: float) -> None:
         """Update the facts from the maps and NVMe subsystems of one poll. `now` is in monotonic seconds."""
-        controllers = {controller.id for subsystem in subsystems for controller in subsystem.controllers}
+        controllers = {_nvme_sighting(subsystem, controller) for subsystem in subsystems for controller in subsystem.controllers}
         changed = maps is not self._maps and self._update_sightings(maps)
         if changed or controllers != self._controllers or now - self._scanned_at >= RESCAN_SECONDS:
             self._controllers, self._scanned_at = controllers, now
             self._rescan({name for baseline in baselines.values() for name in (*baseline.identities, *baseline.before)})
+            self._local_luns = _local_luns(self._sightings, baselines)
         self._links = [self._link(port) for port in self._facts.host_ports]
 
     async def cells(self, wall: float) -> list[Cell]:
@@ -95,10 +100,12 @@ class PortCollector:
             with contextlib.suppress(PathmeshError):
                 await self._records.change(PORTS, {"node": encode_ports(facts)})
                 self._stored = facts
-        if (facts, self._links) != self._cell[0]:
+        inputs = (facts, self._links, self._local_luns)
+        if inputs != self._cell[0]:
             links = self._links if len(self._links) == len(facts.host_ports) else [""] * len(facts.host_ports)
             hosts = tuple(replace(port, link=link) for port, link in zip(facts.host_ports, links, strict=True))
-            self._cell = ((facts, self._links), [ports_cell(PortFacts(hosts, facts.array_ports), wall)] if facts != PortFacts() else [])
+            reported = PortFacts(hosts, facts.array_ports, self._local_luns or UNSET).bounded()
+            self._cell = (inputs, [ports_cell(reported, wall)] if reported != PortFacts() else [])
         return self._cell[1]
 
     def _update_sightings(self, maps: Mapping[str, MapView]) -> bool:
@@ -116,27 +123,36 @@ class PortCollector:
 
     def _read_map(self, view: MapView) -> frozenset[_Sighting]:
         vendor, product = (sanitize(text)[:MAX_NAME_CHARS] for text in view.map.device)
-        return frozenset(
-            _Sighting(path.id, vendor, product, wwn_digits(path.path.target_wwnn), self._sysfs.port_group(path.path.dev))
-            for path in view.paths
-        )
+        sightings = set()
+        for path in view.paths:
+            dev = path.path.dev
+            may_be_local = not path.id.startswith(("fc:", "iscsi:")) and not self._ends(path.id)[0]
+            local = self._sysfs.local_disk(dev) if may_be_local else None
+            sightings.add(_Sighting(path.id, vendor, product, wwn_digits(path.path.target_wwnn), self._sysfs.port_group(dev), local))
+        return frozenset(sightings)
 
     def _rescan(self, expected: Iterable[str]) -> None:
         sightings = {sighting for of_map in {*self._sightings.values()} for sighting in of_map}
-        names = {*expected, *self._controllers, *(sighting.path for sighting in sightings)}
+        names = {*expected, *(sighting.path for sighting in sightings | self._controllers)}
         initiators = {self._ends(name)[0]: parse_path_identity(name).initiator for name in sorted(names)}
+        # A Fibre Channel port may serve both protocols. Its SCSI names take precedence, because they identify its controller.
+        scsi_ports = {self._ends(name)[1] for name in names if name.startswith("fc:")}
+        sightings |= {sighting for sighting in self._controllers if self._ends(sighting.path)[1] not in scsi_ports}
         arrays = _array_ports(sightings, self._ends)
         sources: dict[str, list[str]] = defaultdict(list)
         for address, source in self._sysfs.nvme_sources():
             host, array = self._ends(nvme_identity(dataclasses.replace(address, host_traddr=source)).text())
             initiators[host] = source
             sources[array].append(host)
-        arrays |= {port: ArrayPort(port, via=hosts[0] if len({*hosts}) == 1 else AMBIGUOUS) for port, hosts in sources.items()}
+        for port, ends in sources.items():
+            arrays[port] = replace(arrays.get(port, ArrayPort(port)), via=ends[0] if len({*ends}) == 1 else AMBIGUOUS)
         # A disk in use without a map may be the only user of a host port.
         initiators |= {self._host_port(PathKind.ISCSI, address): address for address in self._sysfs.iscsi_addresses()}
-        hosts = self._host_ports(initiators)
+        sas_ports = self._sas_ports()
+        hosts = self._host_ports(initiators) | sas_ports
         # A port with a link reports all its facts. For example, it has no fabric name once it is cabled directly to the array.
         unlinked = [old for old in self._facts.host_ports if old.id not in hosts or self._link(hosts[old.id]) != "up"]
+        unlinked = [old for old in unlinked if old.id not in sas_ports]  # their facts do not depend on a link
         wanted_hosts = {*initiators, *(port.via for port in self._facts.array_ports)}
         self._facts = PortFacts(
             _with_remembered(hosts, unlinked, wanted_hosts),
@@ -149,10 +165,7 @@ class PortCollector:
         by_wwpn = {self._host_port(PathKind.FC, f"0x{wwpn}"): wwpn for wwpn in fc_hosts}
         by_wwpn |= {port: wwpn for port, text in initiators.items() if (wwpn := wwn_digits(text.rpartition("pn-")[2])) in fc_hosts}
         self._fc_hosts = {port: fc_hosts[wwpn].name for port, wwpn in by_wwpn.items()}
-        ports = {
-            port: HostPort(port, fc_hosts[wwpn].adapter, fabric_name=self._sysfs.fabric_name(fc_hosts[wwpn].name))
-            for port, wwpn in by_wwpn.items()
-        }
+        ports = {port: self._fc_port(port, fc_hosts[wwpn]) for port, wwpn in by_wwpn.items()}
         addresses = {port: address for port, text in initiators.items() if (address := _canonical_address(text))}
         interfaces: dict[str, set[str]] = defaultdict(set)
         for address, name in self._sysfs.addresses() if addresses else ():
@@ -161,7 +174,25 @@ class PortCollector:
             if len(interfaces[address]) == 1:
                 interface = self._sysfs.interface(next(iter(interfaces[address])))
                 nics = tuple(map(sanitize, interface.nics[:MAX_NICS]))
-                ports[port] = HostPort(port, interface.adapter, interface=sanitize(interface.name), nics=nics)
+                physical = "" if interface.carrier is None else sanitize(interface.carrier) or AMBIGUOUS
+                ports[port] = HostPort(port, interface.adapter, interface=sanitize(interface.name), nics=nics, physical=physical)
+        return ports
+
+    def _fc_port(self, port: str, host: FcHost) -> HostPort:
+        physical = ""
+        if host.carrier is not None:
+            physical = self._host_port(PathKind.FC, host.carrier) or AMBIGUOUS
+        return HostPort(port, host.adapter, fabric_name=self._sysfs.fabric_name(host.name), physical=physical)
+
+    def _sas_ports(self) -> dict[str, HostPort]:
+        """Return the SAS ports. Cards behind one PCIe port have one name, so they form one port whose adapter is unknown."""
+        by_port: dict[str, list[SasHost]] = defaultdict(list)
+        for host in self._sysfs.sas_hosts():
+            by_port[self._host_port(PathKind.SAS, host.name)].append(host)
+        ports = {}
+        for port, hosts in by_port.items():
+            former_ids = {self._host_port(PathKind.SAS, host.function) for host in hosts} - {port}
+            ports[port] = HostPort(port, _only({host.adapter for host in hosts}), former_ids=tuple(sorted(former_ids)))
         return ports
 
     def _host_port(self, kind: PathKind, initiator: str) -> str:
@@ -191,7 +222,7 @@ def decode_ports(data: bytes) -> PortFacts:
         return PortFacts()
     # Lists would never equal the tuples of a scan, so every start would write the record again.
     return PortFacts(
-        tuple(replace(port, nics=tuple(port.nics)) for port in facts.host_ports),
+        tuple(replace(port, nics=tuple(port.nics), former_ids=tuple(port.former_ids)) for port in facts.host_ports),
         tuple(replace(port, port_groups=tuple(port.port_groups)) for port in facts.array_ports),
     )
 
@@ -201,13 +232,38 @@ def _key(view: MapView) -> tuple[object, ...]:
     return view.map.vend, view.map.prod, [(path.id, path.path.dev, path.path.target_wwnn) for path in view.paths]
 
 
+def _nvme_sighting(subsystem: Subsystem, controller: Controller) -> _Sighting:
+    """Return what a native NVMe controller reports about its array port. The vendor is the one that multipathd shows for NVMe."""
+    # Other nodes may use a Fibre Channel port with SCSI. A report without a vendor does not contradict theirs.
+    vendor = "" if controller.transport == "fc" else "NVME"
+    return _Sighting(controller.id, vendor, sanitize(subsystem.model)[:MAX_NAME_CHARS], sanitize(subsystem.nqn), None)
+
+
+def _local_luns(sightings: Mapping[str, frozenset[_Sighting]], baselines: Mapping[str, Baseline]) -> list[LocalLun]:
+    """Return the maps whose paths are all proven to be local. Nothing proves that for a lost path."""
+    luns = []
+    for wwid, paths in sightings.items():
+        disks = {sighting.path: sighting.local for sighting in paths if sighting.local is not None}
+        if not disks or len(disks) < len(paths):
+            continue
+        if wwid in baselines and not disks.keys() >= set(baselines[wwid].identities):
+            continue
+        internal = all(disk.internal for disk in disks.values())
+        luns.append(LocalLun(sanitize(wwid), _only({disk.card for disk in disks.values()}), internal))
+    return sorted(luns, key=lambda lun: lun.wwid)
+
+
+def _only(values: set[str]) -> str:
+    return next(iter(values)) if len(values) == 1 else ""
+
+
 def _array_ports(sightings: Iterable[_Sighting], ends: PathEnds) -> dict[str, ArrayPort]:
     """Combine the sightings of each array port. If they disagree about a name, the fact is `AMBIGUOUS`, which no rule matches."""
     by_port: dict[str, list[_Sighting]] = defaultdict(list)
     for sighting in sightings:
         identity = parse_path_identity(sighting.path)
-        node_name = {PathKind.ISCSI: identity.target.lower(), PathKind.FC: sighting.node_name}.get(identity.kind, "")
-        by_port[ends(sighting.path)[1]].append(sighting._replace(node_name=node_name))
+        node_names = {PathKind.ISCSI: identity.target.lower(), PathKind.FC: sighting.node_name, PathKind.NVME: sighting.node_name}
+        by_port[ends(sighting.path)[1]].append(sighting._replace(node_name=node_names.get(identity.kind, "")))
     return {
         port: ArrayPort(
             port,

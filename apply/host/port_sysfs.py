@@ -9,11 +9,13 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.host.adapters import LocalDisk, card_of, device_location, link_name, local_disk, pci_function, sas_adapter_name
 from apply.host.path_facts import NvmeAddress, nvme_address
 from apply.host.sysfs import read_or_empty
 from apply.host.vpd_page83 import port_group
 
-_PCI_FUNCTION = re.compile(r"([0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2})\.[0-7]")
+_VPORT_PARENT = re.compile(r"/(host[0-9]+)/vport-")
+_PARAVIRTUAL_FC_DRIVERS = ("ibmvfc", "storvsc_host")
 _WWN = re.compile(r"0x[0-9a-f]{1,16}")
 _NO_FABRIC = ("0" * 16, "f" * 16)
 """The fabric names that drivers report for a port that is not connected to a switch."""
@@ -33,6 +35,16 @@ class FcHost(NamedTuple):
     name: str
     wwpn: str
     adapter: str
+    carrier: str | None
+    """The WWPN of the physical port below a virtual port. Empty if the host cannot see that port, and None for a physical port."""
+
+
+class SasHost(NamedTuple):
+    """A SAS adapter: its name in path identities, its PCI function and its card."""
+
+    name: str
+    function: str
+    adapter: str
 
 
 class Interface(NamedTuple):
@@ -41,6 +53,8 @@ class Interface(NamedTuple):
     name: str
     nics: tuple[str, ...]
     adapter: str
+    carrier: str | None
+    """The interface of the physical function below SR-IOV virtual functions. Empty unless exactly one is known, and None without SR-IOV."""
 
 
 class PortSysfs:
@@ -54,7 +68,16 @@ class PortSysfs:
     def fc_hosts(self) -> list[FcHost]:
         """Return all Fibre Channel ports, with or without a link."""
         hosts = ((host, wwn_digits(read_or_empty(host / "port_name"))) for host in _entries(self._classes / "fc_host"))
-        return [FcHost(host.name, wwpn, self._card(host)) for host, wwpn in hosts if wwpn]
+        return [FcHost(host.name, wwpn, card_of(self._root, host), self._fc_carrier(host)) for host, wwpn in hosts if wwpn]
+
+    def sas_hosts(self) -> list[SasHost]:
+        """Return all SAS adapters, with or without disks."""
+        root, hosts = self._root, _entries(self._classes / "sas_host")
+        return [SasHost(sas_adapter_name(root, host), pci_function(root, host), card_of(root, host)) for host in hosts]
+
+    def local_disk(self, dev: str) -> LocalDisk | None:
+        """Return how a path device is attached, or None unless it is proven to be local."""
+        return local_disk(self._root, dev) if dev.isalnum() else None
 
     def fc_link(self, host: str) -> str:
         """Return `up`, `down`, or an empty string for any other state."""
@@ -71,8 +94,9 @@ class PortSysfs:
         """Return a network interface. An address label such as `eth0:1` stands for its interface."""
         name = name.partition(":")[0]
         nics = sorted({*self._physical(name, MAX_INTERFACE_DEPTH)})
-        cards = {self._card(self._classes / "net" / nic / "device") for nic in nics}
-        return Interface(name, tuple(nics), cards.pop() if len(cards) == 1 else "")
+        cards = {card_of(self._root, self._classes / "net" / nic / "device") for nic in nics}
+        carriers = {self._nic_carrier(nic) for nic in nics} or {None}
+        return Interface(name, tuple(nics), cards.pop() if len(cards) == 1 else "", carriers.pop() if len(carriers) == 1 else "")
 
     def interface_link(self, name: str) -> str:
         """Return `up`, `down`, or an empty string for any other state."""
@@ -108,10 +132,22 @@ class PortSysfs:
                 if entry.name.startswith("lower_"):
                     yield from self._physical(entry.name.removeprefix("lower_"), depth - 1)
 
-    def _card(self, device: Path) -> str:
-        """Return the PCI address, without the function, of the card that a device belongs to."""
-        cards = _PCI_FUNCTION.findall(os.path.realpath(device).removeprefix(os.path.realpath(self._root)))
-        return cards[-1] if cards else ""
+    def _fc_carrier(self, host: Path) -> str | None:
+        """Return the value of `FcHost.carrier`."""
+        if parent := _VPORT_PARENT.search(device_location(self._root, host)):
+            return wwn_digits(read_or_empty(host.with_name(parent[1]) / "port_name"))
+        driver = read_or_empty(self._classes / "scsi_host" / host.name / "proc_name")
+        is_virtual = driver in _PARAVIRTUAL_FC_DRIVERS or read_or_empty(host / "port_type") == "NPIV VPORT"
+        return "" if is_virtual else None
+
+    def _nic_carrier(self, nic: str) -> str | None:
+        """Return the value of `Interface.carrier` for one interface with hardware."""
+        device = self._classes / "net" / nic / "device"
+        if os.path.lexists(device / "physfn"):
+            interfaces = _entries(device / "physfn" / "net")
+            return interfaces[0].name if len(interfaces) == 1 else ""
+        # In a virtual machine, only the name of a driver such as iavf or ixgbevf reveals a virtual function.
+        return "" if link_name(device / "driver").endswith("vf") else None
 
 
 def wwn_digits(text: str) -> str:

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from msgspec import UNSET
 
-from apply.cells.node_facts import DaemonMeasures, NodeFacts, VisibleLun
+from apply.cells.node_facts import OMITTED_MAPS_NOTE, DaemonMeasures, NodeFacts, VisibleLun
 from apply.host.sysfs import read_or_empty
 from apply.multipathd.client import DaemonTimeout, MalformedReply, MultipathdError, NotInstalled
 from store.codes.entry import Code
@@ -94,12 +94,16 @@ def host_notes(root: Path = Path("/")) -> tuple[str, ...]:
     return tuple(notes)
 
 
-def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[VisibleLun], wall: float) -> Cell:
+def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[VisibleLun], wall: float, omitted_maps: int = 0) -> Cell:
     """Build the cell with this node's facts. `visible` are the unconfigured LUNs that the daemon sees."""
+    if omitted_maps:
+        notes = (*notes, f"{omitted_maps}{OMITTED_MAPS_NOTE}")
     unresponsive = facts.state not in ("running", "not-installed")
     version = ".".join(map(str, facts.version)) if facts.version else None
     answered = facts.answered if unresponsive and facts.answered else UNSET
-    detail = NodeFacts(version, facts.state, list(notes), visible, answered=answered, guarded_tasks=True)
+    detail = NodeFacts(
+        version, facts.state, list(notes), visible, answered=answered, guarded_tasks=True, omitted_maps=omitted_maps or UNSET
+    )
     state = "unknown" if unresponsive and facts.state != "busy" else "healthy"
     measures = DaemonMeasures(facts.pid, facts.doing)
     return Cell(NODE_FACTS, FACTS_ID, state, tuple(map(Code, notes)), detail.to_plain(), measures.to_plain(), wall)

@@ -151,6 +151,8 @@ class Topology:
     unreadable: frozenset[str] = frozenset()
     complete: bool = True
     issues: tuple[str, ...] = ()
+    without_wwid: int = 0
+    """The number of maps that the daemon lists without a WWID."""
 
     @cached_property
     def by_wwid(self) -> dict[str, Map]:
@@ -222,7 +224,7 @@ def deduplicate_maps(maps: tuple[Map, ...], issues: tuple[str, ...]) -> Topology
             notes.append(f"{mpath.uuid} is listed twice")
         if duplicate is None or _path_count(mpath) > _path_count(duplicate):
             best[mpath.uuid] = mpath
-    return Topology(tuple(best.values()), issues=tuple(notes))
+    return Topology(tuple(best.values()), issues=tuple(notes), without_wwid=sum(not mpath.uuid for mpath in maps))
 
 
 def _path_count(mpath: Map) -> int:
@@ -280,7 +282,7 @@ def _build_topology(values: list[tuple[Any, str]], notes: list[str], *, complete
             unreadable.add(match[1])
         notes.append(f"map {match[1] if match else 'without a readable WWID'} could not be read")
     topology = deduplicate_maps(tuple(maps), tuple(notes))
-    return Topology(topology.maps, frozenset(unreadable - topology.by_wwid.keys()), complete, topology.issues)
+    return Topology(topology.maps, frozenset(unreadable - topology.by_wwid.keys()), complete, topology.issues, topology.without_wwid)
 
 
 def _build(kind: type[Built], value: Mapping[str, Any], notes: list[str]) -> Built:

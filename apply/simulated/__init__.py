@@ -50,6 +50,10 @@ host sees:
     pci = "0000:3b:00.0"            # ports that differ only in the last digit are on one adapter
     link = "up"                     # up (the default) or down
     fabric_name = "0x100000051e000001"
+    physical = "0x10000090fa000009" # makes it a virtual port of the port with this WWPN or interface, which is hidden unless listed
+
+If a path's `host_adapter` is a PCI address, its `protocol` determines the adapter: a SAS adapter for "scsi:sas", a SATA controller for
+"scsi:ata", and a MegaRAID adapter for a path without a transport. The volumes of a MegaRAID adapter are on channel 2.
 
 The file is checked at each command and is read again if its time, size or inode changed. Rewrite it to simulate path failures,
 removals, rescans and size changes. An unreadable file is logged and otherwise ignored. Added and removed paths are hot-plug events

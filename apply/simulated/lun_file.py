@@ -117,6 +117,8 @@ class HostPortSpec:
     pci: str
     link: str
     fabric_name: str
+    physical: str = ""
+    """For a virtual port, the WWPN or the interface of its physical port."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,7 +216,7 @@ _ARRAY_FIELDS = ("array_size_bytes", "needs_scan", "unmapped", "reused_by")
 _LUN_FIELDS = ("wwid", "vendor", "product", "rev", "serial", "size_bytes", "hwhandler", "removed", "path", *_USER_FIELDS, *_ARRAY_FIELDS)
 _WWID_FORM = "1 to 127 bytes without a slash"
 _GUEST_FIELDS = ("type", "id", "name", "disk", "running")
-_PORT_FIELDS = ("wwpn", "address", "interface", "pci", "link", "fabric_name")
+_PORT_FIELDS = ("wwpn", "address", "interface", "pci", "link", "fabric_name", "physical")
 _PATH_FIELDS = (
     "dev", "dev_t", "hcil", "host_wwnn", "host_wwpn", "target_wwnn", "target_wwpn", "host_adapter", "lun_hex", "protocol", "state",
     "prio", "marginal", "size_bytes", "port_group", "portal", *_IO_FIELDS,
@@ -366,13 +368,16 @@ def _parse_host_port(table: _Table, index: int) -> HostPortSpec:
     if table.has("wwpn") == table.has("address"):
         raise table.error("wwpn", "specify either `wwpn` or `address`")
     is_wwn, wwn = _matches(r"0x[0-9a-f]{1,16}"), "0x and up to 16 hex digits"
+    is_interface, interface = _matches(r"\w[\w.-]{0,14}"), "the name of a network interface"
+    is_port, port = (is_wwn, wwn) if table.has("wwpn") else (is_interface, interface)
     return HostPortSpec(
         wwpn=table.text("wwpn", "", is_wwn, wwn),
         address=table.text("address", "", _matches(r"[0-9a-f.:]{2,45}"), "an IP address"),
-        interface=table.text("interface", f"eth{index}", _matches(r"\w[\w.-]{0,14}"), "the name of a network interface"),
+        interface=table.text("interface", f"eth{index}", is_interface, interface),
         pci=table.text("pci", "", _matches(r"[0-9a-f]{4}(:[0-9a-f]{2}){2}\.[0-7]"), "a PCI address such as 0000:3b:00.1"),
         link=table.text("link", "up", lambda v: v in ("up", "down"), "up or down"),
         fabric_name=table.text("fabric_name", "0x0", is_wwn, wwn),
+        physical=table.text("physical", "", is_port, port),
     )
 
 

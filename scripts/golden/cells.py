@@ -149,6 +149,9 @@ def node_samples() -> Iterator[tuple[str, Cell]]:
     visible = [VisibleLun(wwid=OTHER, vendor="LAB", product="SANDISK1", size_bytes=2**26, paths=2)]
     yield "facts-running", facts_cell(DaemonFacts("running", 77, "idle", (0, 9, 4)), (), visible, WALL)
     yield "facts-down", facts_cell(DaemonFacts("down"), ("module-missing",), [], WALL)
+    cell = facts_cell(DaemonFacts("running", 77, "idle", (0, 9, 4)), (), [], WALL, omitted_maps=4)
+    facts = msgspec.structs.replace(cell.read(NodeFacts), check_interval=20)
+    yield "facts-omitted-maps", msgspec.structs.replace(cell, detail=facts.to_plain())
     cell = facts_cell(DaemonFacts("running", 77, "idle", (0, 8, 4)), (), [], WALL)
     facts = msgspec.structs.replace(cell.read(NodeFacts), distribution="redhat", backports=["eh_deadline", "recheck_wwid"])
     yield "facts-backports", msgspec.structs.replace(cell, detail=facts.to_plain())

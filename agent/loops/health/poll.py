@@ -43,6 +43,7 @@ from apply.host.distribution import host_distribution
 from apply.host.io_counters import IoCounters
 from apply.host.sysfs import Sysfs
 from apply.multipathd.backports import BackportProbe
+from apply.multipathd.check_interval import CheckIntervalProbe
 from apply.multipathd.client import MultipathdClient, MultipathdError
 from apply.multipathd.facts import DaemonVersion
 from apply.multipathd.reply_cache import ReplyCache
@@ -52,7 +53,7 @@ from gossip.runner import Runner, aligned_delay, boottime_ms
 from gossip.sync.health_push import HEALTH_PUSH_INTERVAL_MS
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, changed_by_identity, mark_unknown
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, Cell, changed_by_identity, mark_unknown
 from store.kv import Records
 from store.replica import feature_level
 from store.replica.audit_user import audit_user_of
@@ -124,7 +125,7 @@ class PollLoop:
             records,
             self._context,
             devices=devices,
-            nvme=NvmeSysfs(devices.root).subsystems,
+            nvme=NvmeSysfs(devices.root).scan,
             io_counters=io_counters,
             ports=ports,
             conversation=client.conversation,
@@ -156,6 +157,7 @@ class PollLoop:
         self.link_ages = LinkAgeTracker(state.settings.poll_interval_ms / 1000 + MAX_POLL_DELAY_SECONDS)
         self._has_no_devices = has_no_devices
         self.backports = BackportProbe(client, lambda: self.collector.facts.pid)
+        self._check_interval = CheckIntervalProbe(client)
         self._last_duration = 0.0
         self._follow_up_polls = 0
         """How many more polls follow quickly. After a path's first check, the hold-down needs `GOOD_POLLS` of them."""
@@ -236,11 +238,17 @@ class PollLoop:
         facts = self.collector.facts
         return "running" if facts.state == "busy" else facts.state, facts.version, self.backports.keywords
 
-    async def _probe_backports(self) -> None:
-        """Query a new multipathd process for its back-ported keywords. After an error, the next poll tries again."""
-        if self.collector.facts.state == "running":
-            with contextlib.suppress(MultipathdError):
-                await self.backports.read(self.collector.facts.version)
+    async def _probe_daemon(self, requests: Mapping[str, int]) -> None:
+        """Update the facts from multipathd's configuration if they are due. After an error, the next poll tries again.
+
+        A new request for a poll confirms an answer of `ok-to-stop`, which must not depend on an outdated check interval.
+        """
+        daemon = self.collector.facts
+        if daemon.state != "running":
+            return
+        with contextlib.suppress(MultipathdError):
+            await self.backports.read(daemon.version)
+        await self._check_interval.refresh((daemon.pid, requests), time.monotonic())
 
     async def _poll(self) -> None:
         """Poll the host once and publish the result. If polling fails, maps become unknown instead of keeping their old state."""
@@ -254,11 +262,13 @@ class PollLoop:
         task_cells = self._state.tasks.cells
         try:
             self._cells = await self.collector.poll()
-            await self._probe_backports()
+            await self._probe_daemon(requests)
             observed = self.collector.facts.state == "running" or self._needs_no_daemon()
         except Exception as error:  # the loop must survive whatever the host's files and replies contain
             log.error("failed to collect path health", why=str(error), exc_info=not isinstance(error, PathmeshError))
-            self._cells = [mark_unknown(cell, NOT_COLLECTED) if cell.kind == MULTIPATH_MAP else cell for cell in self._cells]
+            self._cells = [
+                mark_unknown(cell, NOT_COLLECTED) if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) else cell for cell in self._cells
+            ]
         is_checking = observed and any(map(_awaits_first_check, self._cells))
         self._follow_up_polls = GOOD_POLLS if is_checking else max(0, self._follow_up_polls - 1)
         if self.collector.awaits_usage and self._usage is not None:
@@ -369,6 +379,7 @@ class PollLoop:
             notes,
             initiators,
             backports,
+            self._check_interval.seconds,
             self._recovery.asking,
             self._state.keeps_find_multipaths,
             feature_level.MAX_LEVEL,
@@ -386,6 +397,7 @@ class PollLoop:
                 mode="monitor" if self._state.settings.monitor_only else UNSET,
                 distribution=host_distribution().value,
                 backports=UNSET if backports is None else sorted(backports),
+                check_interval=self._check_interval.seconds or UNSET,
             )
             self._facts_cache = (inputs, detail.to_plain())
         return msgspec.structs.replace(facts, detail=self._facts_cache[1])

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import msgspec
 
 from agent.san.labels import LABEL_PREFIX, PortLabel
-from apply.cells.ports import ArrayPort, HostPort, PortFacts
+from apply.cells.ports import ArrayPort, HostPort, LocalLun, PortFacts
 from apply.health.ports import encode_ports, ports_cell
 
 FACTS = PortFacts(
@@ -18,11 +18,19 @@ FACTS = PortFacts(
         ArrayPort("nvme:10.0.2.1:4420", via="nvme:10.0.2.11"),
     ),
 )
+DEPENDENT_PORTS = PortFacts(
+    (
+        HostPort("fc:2100000e1e000102", "0000:3b:00", physical="fc:2100000e1e000101"),
+        HostPort("sas:0000:ae:00.0", "0000:af:00", former_ids=("sas:0000:af:00.0",)),
+    ),
+    local_luns=(LocalLun("36d0946606ebd5c002a000000000000aa", "0000:18:00", internal=True),),
+)
 LABEL = PortLabel("ctrl-B/1", "ctrl-B", "blue")
 
 
 def port_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     yield "ports.cell", msgspec.msgpack.encode(ports_cell(FACTS, 0.0))
+    yield "dependent-ports.cell", msgspec.msgpack.encode(ports_cell(DEPENDENT_PORTS, 0.0))
     yield "ports.record", encode_ports(FACTS)
     yield "labels.json", msgspec.json.encode({LABEL_PREFIX + FACTS.array_ports[0].id: LABEL.options()})

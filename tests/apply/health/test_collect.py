@@ -10,12 +10,14 @@ from typing import Any
 import pytest
 
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
+from apply.cells.node_facts import NodeFacts
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.health.baseline import Acceptance, Baseline, decode_baseline, encode_baseline
 from apply.health.collect import BASELINES, HealthCollector, parse_acceptance
 from apply.health.maps.inputs import MapUsage, PollContext
 from apply.health.nvme.cells import Controller, Subsystem
+from apply.health.nvme.sysfs import NvmeScan
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts
 from apply.multipathd.client import (
@@ -507,7 +509,7 @@ async def test_native_nvme_is_learned_lost_and_accepted_like_a_lun() -> None:
             node.script,
             node.records,
             lambda: PollContext(**node.context),
-            nvme=lambda: tuple(there),
+            nvme=lambda: NvmeScan(tuple(there)),
             monotonic=lambda: node.now,
             wall=lambda: 1e9,
         )
@@ -541,7 +543,7 @@ async def test_a_connection_of_native_nvme_that_does_not_come_back_is_forgotten_
     node = Node()
     node.context["model"] = Model(settings=PathmeshDefaults(learn_window_seconds=0, forget_after_days=1), empty=False)
     node.collector = HealthCollector(
-        node.script, node.records, lambda: PollContext(**node.context), nvme=lambda: tuple(there), wall=lambda: node.now * 3600
+        node.script, node.records, lambda: PollContext(**node.context), nvme=lambda: NvmeScan(tuple(there)), wall=lambda: node.now * 3600
     )
 
     async def expected(hours: int, *controllers: Controller) -> int:
@@ -632,3 +634,23 @@ async def test_an_outcome_that_stays_the_same_grows_old() -> None:
     node = Node()
     node.context["outcome"] = ApplyOutcome(ApplyState.PENDING, "d", since=1e9)
     assert [(await node.poll())["config"].state for _ in range(6)] == ["pending"] * 5 + ["degraded"]
+
+
+@pytest.mark.parametrize("cause", ["limit", "truncated reply", "no WWID", "NVMe"])
+async def test_a_node_reports_that_it_omits_maps(cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Node()
+    assert not (await node.poll())["node"].read(NodeFacts).omits_maps
+    reply = node.script.answers["show maps json"]
+    match cause:
+        case "limit":
+            monkeypatch.setattr("apply.health.maps.derive.MAX_MAPS", 0)
+        case "truncated reply":
+            node.script.answers["show maps json"] = reply.rpartition("]")[0]
+        case "no WWID":
+            node.script.answers["show maps json"] = reply.replace(W, "")
+        case "NVMe":
+            node.collector = HealthCollector(node.script, node.records, lambda: PollContext(**node.context), nvme=lambda: NvmeScan((), 1))
+    facts = (await node.poll())["node"].read(NodeFacts)
+    assert facts.omitted_maps == 1
+    assert facts.notes[-1] == "1 maps are not reported", "older versions depend on this text"
+    assert NodeFacts(notes=facts.notes).omits_maps

@@ -11,7 +11,7 @@ from agent.loops.health.hba_ports import port_sysfs
 from agent.san.nvme_sources import nvme_sources, with_sources
 from agent.san.paths import InUse, PathState, Pattern, SanPath
 from agent.san.ports import path_ends
-from apply.cells.ports import AMBIGUOUS, MAX_ARRAY_PORTS, ArrayPort, HostPort, PortFacts
+from apply.cells.ports import AMBIGUOUS, MAX_ARRAY_PORTS, MAX_LOCAL_LUNS, ArrayPort, HostPort, LocalLun, PortFacts
 from apply.health.baseline import Baseline
 from apply.health.classify import PathClass
 from apply.health.nvme.cells import Controller, Subsystem
@@ -19,7 +19,7 @@ from apply.health.observation import MapView, PathView
 from apply.health.ports import RESCAN_SECONDS, PortCollector, decode_ports
 from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import DaemonPath, Map
-from apply.simulated.lun_file import HostPortSpec
+from apply.simulated.lun_file import HostPortSpec, parse_host
 from apply.simulated.tree.ports import PortTree
 from scripts.golden.host.ports import FACTS, port_files
 from store.errors import UnavailableError
@@ -157,10 +157,10 @@ async def test_an_nvme_connection_without_a_host_address_names_its_source(host: 
     host.write("class/nvme/nvme1/transport", "tcp")
     host.write("class/nvme/nvme1/address", "traddr=10.0.2.1,trsvcid=4420,src_addr=10.0.2.11")
     host.addresses = [("10.0.2.11", "eth2")]
-    subsystem = Subsystem("nqn.x", "", "", "", "", (Controller("nvme1", "nvme:tcp:->10.0.2.1:4420", "tcp", "live"),), ())
+    subsystem = Subsystem("nqn.x", "ONTAP", "", "", "", (Controller("nvme1", "nvme:tcp:->10.0.2.1:4420", "tcp", "live"),), ())
     facts = await host.poll({}, subsystems=[subsystem])
     source, target = path_ends("nvme:tcp:10.0.2.11>10.0.2.1:4420")
-    assert facts.array_ports == [ArrayPort(target, via=source)]
+    assert facts.array_ports == [ArrayPort(target, "NVME", "ONTAP", "nqn.x", via=source)]
     assert facts.host_ports[1] == HostPort(source, interface="eth2")
 
 
@@ -198,3 +198,101 @@ def test_a_simulated_host_shows_its_network_ports(tmp_path: Path) -> None:
 async def test_the_port_states_of_lpfc(host: Host, state: str, link: str) -> None:
     host.write("class/fc_host/host3/port_state", state)
     assert (await host.poll({"a": lun(("sda", FC_PATH), cls=PathClass.FAILED)})).host_ports[0].link == link
+
+
+async def test_nvme_does_not_replace_the_scsi_names_of_a_shared_port(host: Host) -> None:
+    controller = Controller("nvme1", "nvme:fc:pn-0x2100000e1e000101>pn-0x524a937000bb0211", "fc", "live")
+    subsystems = [Subsystem("nqn.x", "Pure Storage FlashArray", "", "", "", (controller,), ())]
+    for maps in ({"a": lun(("sda", FC_PATH))}, {}):
+        assert (await host.poll(maps, [FC_PATH], subsystems=subsystems)).array_ports == [ARRAY]
+
+
+@pytest.mark.parametrize(
+    ("parent", "driver", "port_type", "physical"),
+    [
+        ("pci0000:3a/0000:3a:02.0/0000:3b:00.1/host3/vport-3:0-0", "lpfc", "", HOST.id),
+        ("pci0000:3a/0000:3a:02.0/0000:3b:00.0/host2/vport-2:0-0", "lpfc", "", AMBIGUOUS),
+        ("css0/0.0.0010/0.0.1900", "zfcp", "NPIV VPORT", AMBIGUOUS),
+        ("vio/30000003", "ibmvfc", "", AMBIGUOUS),
+        ("VMBUS:01", "storvsc_host", "", AMBIGUOUS),
+        ("css0/0.0.0010/0.0.1900", "zfcp", "NPort (fabric via point-to-point)", ""),
+    ],
+)
+async def test_a_virtual_port_names_its_physical_port(host: Host, parent: str, driver: str, port_type: str, physical: str) -> None:
+    host.write("class/fc_host/host7", Path("devices", parent, "host7/fc_host/host7"))
+    host.write("class/fc_host/host7/port_name", "0xc05076ffe680a960")
+    host.write("class/fc_host/host7/port_type", port_type)
+    host.write("class/scsi_host/host7/proc_name", driver)
+    assert [port.physical for port in (await host.poll({})).host_ports] == ["", physical]
+
+
+async def test_a_simulated_host_shows_virtual_ports_and_local_adapters(tmp_path: Path) -> None:
+    text = b"""
+    host_port = [
+        {wwpn = "0x2100000e1e000101", pci = "0000:3b:00.0"},
+        {wwpn = "0x2100000e1e000102", physical = "0x2100000e1e000101"},
+        {wwpn = "0x2100000e1e000103", physical = "0x2100000e1e000109"},
+        {address = "10.0.1.1", interface = "pf", pci = "0000:5e:00.1"},
+        {address = "10.0.1.2", pci = "0000:5e:02.0", physical = "pf"},
+        {address = "10.0.1.3", physical = "hidden"},
+    ]
+    lun = [
+        {wwid = "a", size_bytes = 512, path = [{dev = "sda", host_adapter = "0000:af:00.0", protocol = "scsi:sas"}]},
+        {wwid = "b", size_bytes = 512, path = [{dev = "sdb", host_adapter = "0000:18:00.0", hcil = "8:2:0:0"}]},
+    ]
+    """
+    luns, _, ports = parse_host(text.replace(b"size_bytes", b'vendor = "v", product = "p", size_bytes'), tmp_path)
+    PortTree(tmp_path / "ports").update(ports, luns)
+    host = Host(tmp_path / "ports" / "sys")
+    host.addresses = [(port.address, port.interface) for port in ports]
+    facts = await host.poll({"b": lun(("sdb", "other:b"))}, [f"iscsi:10.0.1.{number}>iqn.x" for number in (1, 2, 3)])
+    assert [(port.adapter, port.physical) for port in facts.host_ports] == [
+        *(("0000:3b:00", ""), ("0000:3b:00", HOST.id), ("", AMBIGUOUS)),
+        *(("0000:5e:00", ""), ("0000:5e:00", "pf"), ("", AMBIGUOUS)),
+        ("0000:af:00", ""),
+    ]
+    assert facts.local_luns == [LocalLun("b", "0000:18:00", internal=True)]
+
+
+@pytest.mark.parametrize(
+    ("location", "driver", "identity", "internal"),
+    [
+        ("host8/target8:2:0/8:2:0:0", "megaraid_sas", "other:x", True),
+        ("host8/target8:0:9/8:0:9:0", "megaraid_sas", "other:x", False),
+        ("host8/target8:1:0/8:1:0:0", "hpsa", "other:x", True),
+        ("host8/target8:2:0/8:2:0:1", "smartpqi", "other:x", False),
+        ("ata1/host8/target8:0:0/8:0:0:0", "ahci", "sas:->ata-1.00", True),
+        ("usb2/2-1/2-1:1.0/host8/target8:0:0/8:0:0:0", "uas", "sas:->2-1:1.0", True),
+        ("host8/port-8:0/end_device-8:0/target8:0:0/8:0:0:0", "isci", "sas:->0x5000c500d1e2f301", False),
+        ("virtio2/host8/target8:0:0/8:0:0:0", "virtio_scsi", "other:x", None),
+        ("host8/target8:0:0/8:0:0:0", "ib_srp", "other:x", None),
+        ("host8/target8:2:0/8:2:0:0", "", "other:x", None),
+        ("host8/rport-8:0-1/target8:0:0/8:0:0:0", "", "sas:->0x524a937000bb0200", None),
+        ("usb2/2-1/net/eth0/ctlr_0/host8/rport-8:0-1/target8:0:0/8:0:0:0", "fcoe", "other:x", None),
+        ("host8/session1/target8:0:0/8:0:0:0", "", "other:x", None),
+        ("ata1/host8/target8:0:0/8:0:0:0", "ahci", "fc:->-", None),
+    ],
+)
+async def test_a_lun_is_local_only_with_proof(host: Host, location: str, driver: str, identity: str, internal: bool | None) -> None:
+    host.write("block/sdy/device", Path("devices/pci0000:17/0000:18:00.0", location))
+    host.write("class/scsi_host/host8/proc_name", driver)
+    facts = await host.poll({"a": lun(("sdy", identity))}, [identity])
+    assert facts.local_luns == (msgspec.UNSET if internal is None else [LocalLun("a", "0000:18:00", internal)])
+
+
+async def test_every_path_of_a_local_lun_needs_proof(host: Host) -> None:
+    host.write("block/nvme0n1/device/transport", "pcie")
+    path = ("nvme0n1", "nvme:pcie:->0000:3d:00.0")
+    facts = await host.poll({str(number): lun(path) for number in range(MAX_LOCAL_LUNS + 1)})
+    assert len(facts.local_luns or ()) == MAX_LOCAL_LUNS
+    assert not (await host.poll({"a": lun(path), "b": lun(path, ("-", "phantom")), "c": lun()}, [FC_PATH])).local_luns
+
+
+async def test_two_sas_cards_behind_one_pcie_port_have_no_known_adapter(host: Host) -> None:
+    bridge = Path("devices/pci0000:ae/0000:ae:00.0")
+    host.write(f"{bridge}/driver", Path("bus/pci/drivers/pcieport"))
+    host.write("class/sas_host/host0", bridge / "0000:af:00.0/host0/sas_host/host0")
+    assert (await host.poll({})).host_ports[1:] == [HostPort("sas:0000:ae:00.0", "0000:af:00", former_ids=["sas:0000:af:00.0"])]
+    host.write("class/sas_host/host1", bridge / "0000:af:01.0/host1/sas_host/host1")
+    facts = await host.poll({}, now=RESCAN_SECONDS)
+    assert facts.host_ports[1:] == [HostPort("sas:0000:ae:00.0", former_ids=["sas:0000:af:00.0", "sas:0000:af:01.0"])]

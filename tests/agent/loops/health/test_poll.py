@@ -44,6 +44,7 @@ class FakeDaemon:
     def __init__(self, capture: str) -> None:
         self.capture = capture
         self.asked = 0
+        self.check_interval: int | None = 20
 
     def conversation(self):
         return nullcontext(self)
@@ -53,6 +54,10 @@ class FakeDaemon:
         if command == "show maps json":
             self.asked += 1
             return (folder / "maps.json.out").read_text()
+        if command == "show config local":
+            if self.check_interval is None:
+                raise AgentOverloaded("too slow")
+            return f"defaults {{\n\tpolling_interval 5\n\tmax_polling_interval {self.check_interval}\n}}\n"
         if command == PATHS_COMMAND:
             rows = [line.split("|") for line in (folder / "paths_raw_format.out").read_text().splitlines()]
             return "".join(f"{r[0]}|{r[1]}|{r[2]}|{r[9]}|{r[12]}|{r[10]}|{r[8]}\n" for r in rows)
@@ -492,3 +497,20 @@ async def test_polls_follow_quickly_until_the_first_path_checks_have_finished(me
         await node.poll()
     assert node.cell().state == "healthy"
     assert node.loop._pause() > 50
+
+
+async def test_the_check_interval_is_read_on_request_and_when_old(
+    memory_cluster: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = PolledNode(memory_cluster("n1").nodes["n1"], tmp_path)
+
+    async def reported(configured: int | None) -> object:
+        node.daemon.check_interval = configured
+        await node.poll()
+        return node.facts().check_interval
+
+    assert [await reported(20), await reported(120)] == [20, 20]
+    node.loop.request_polls()
+    assert [await reported(None), await reported(120), await reported(40)] == [msgspec.UNSET, 120, 120]
+    monkeypatch.setattr("apply.multipathd.check_interval.REFRESH_SECONDS", 0)
+    assert await reported(-1) == 2**32 - 1

@@ -73,7 +73,7 @@ def test_a_subsystem_is_read(host: Host) -> None:
     host.controller(place, 4, 1, state="connecting")
     host.namespace(place, 3, 1, {3: "optimized", 4: "inaccessible"})
     host.namespace(place, 3, 2, {3: None})
-    [found] = host.sysfs.subsystems()
+    [found] = host.sysfs.scan().subsystems
     assert (found.nqn, found.model, found.serial, found.iopolicy) == (NQN, "Pure FlashArray", "SN1", "numa")
     assert found.controllers == (Controller("nvme3", ONE, "tcp", "live"), Controller("nvme4", TWO, "tcp", "connecting"))
     assert found.namespaces == (
@@ -83,16 +83,16 @@ def test_a_subsystem_is_read(host: Host) -> None:
 
 
 def test_local_disks_and_discovery_subsystems_are_left_out(host: Host) -> None:
-    assert host.sysfs.subsystems() == ()
+    assert host.sysfs.scan().subsystems == ()
     local = host.subsystem(0, "nqn.2014.08.org.nvmexpress:local")
     host.controller(local, 0, 0, "pcie")
     host.controller(host.subsystem(1, "nqn.2014-08.org.nvmexpress.discovery", "discovery"), 1, 0)
     host.subsystem(2, "nqn.2014-08.org.nvmexpress:empty")
-    assert host.sysfs.subsystems() == ()
+    assert host.sysfs.scan().subsystems == ()
     host.controller(local, 5, 1, "pcie")
-    assert [each.nqn for each in host.sysfs.subsystems()] == ["nqn.2014.08.org.nvmexpress:local"]
+    assert [each.nqn for each in host.sysfs.scan().subsystems] == ["nqn.2014.08.org.nvmexpress:local"]
     host.write("module/nvme_core/parameters/multipath", "N")
-    assert host.sysfs.subsystems() == (), "then multipathd has them"
+    assert host.sysfs.scan().subsystems == (), "then multipathd has them"
 
 
 @pytest.mark.parametrize(
@@ -273,7 +273,7 @@ def test_the_nsid_comes_from_sysfs_and_not_from_the_device_name(host: Host) -> N
     host.write(f"{place}/nvme0n1/nsid", "7")
     for name, text in (("nsid", "9"), ("wwid", "eui.09"), ("size", "1")):
         host.write(f"{controller}/nvme0n2/{name}", text)  # A private namespace has no multipath head.
-    [found] = host.sysfs.subsystems()
+    [found] = host.sysfs.scan().subsystems
     assert [(each.nsid, each.ana) for each in found.namespaces] == [(7, {"nvme0": "optimized"}), (9, {"nvme0": ""})]
 
 
@@ -282,3 +282,17 @@ def test_accepting_ends_the_warning_that_no_path_is_optimized(non_optimized: boo
     baseline = apply_acceptance(Baseline(), Acceptance("a:1", (ONE, TWO), non_optimized=non_optimized), 1e9)
     [cell] = observe_nvme([subsystem("live", "live", ("non-optimized", "non-optimized"))], {NQN: baseline}, {}, 0.0, 1e9).cells
     assert cell.reasons == reasons
+
+
+def test_subsystems_that_are_left_out_are_counted(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("apply.health.nvme.sysfs.MAX_SUBSYSTEMS", 1)
+    for number, nqn in enumerate(("nqn.a", "nqn.b", "")):
+        host.controller(host.subsystem(number, nqn), number, 0)
+        assert host.sysfs.scan().omitted == number
+    host.write("class/nvme-subsystem/nvme-subsys9", "not a directory")
+    assert host.sysfs.scan().omitted == 3
+
+
+def test_an_unreadable_list_of_subsystems_is_not_an_empty_one(host: Host) -> None:
+    host.write("class/nvme-subsystem", "not a directory")
+    assert host.sysfs.scan().omitted

@@ -11,6 +11,7 @@ from apply.health.baseline import UNCONFIGURED_RETENTION_HOURS, Acceptance
 from apply.health.collect import BASELINES, HealthCollector
 from apply.health.maps.inputs import PollContext
 from apply.health.nvme.cells import MAX_NAMESPACES, Controller, Namespace, Subsystem
+from apply.health.nvme.sysfs import NvmeScan
 from apply.multipathd.client import NotInstalled
 from scripts.memory_records import MemoryRecords
 from store.health.cells import NVME_SUBSYSTEM, Cell
@@ -43,7 +44,7 @@ class Host:
             NoDaemon(),
             self.records,
             lambda: PollContext("n1", self.model, acceptances=self.acceptances),
-            nvme=lambda: self.subsystems,
+            nvme=lambda: NvmeScan(self.subsystems),
             notes=tuple,
             monotonic=lambda: self.now,
             wall=lambda: self.now,
