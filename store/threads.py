@@ -9,9 +9,12 @@
 """
 
 import asyncio
+import atexit
+import contextlib
 import threading
+import weakref
 from collections.abc import Callable
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from concurrent.futures import Executor, Future
 from functools import partial
 from queue import SimpleQueue
 from typing import Any, Concatenate, ParamSpec, TypeVar
@@ -86,20 +89,83 @@ class DaemonExecutor(Executor):
         self._calls.put(None)  # stop the next thread
 
 
+_Calls = SimpleQueue[tuple[asyncio.Future[Any], Callable[[], Any]] | None]
+"""The queue of a `WorkerThread`. None stops the thread."""
+
+_joined_at_exit: weakref.WeakKeyDictionary[threading.Thread, _Calls] = weakref.WeakKeyDictionary()
+
+
 class WorkerThread:
-    """One thread that runs calls in order. A call that is cancelled before it starts is skipped."""
+    """One thread that runs calls in order. A call that is cancelled before it starts is skipped.
+
+    The thread starts with the first call, and the process waits for the queued calls before it exits.
+
+    Results go directly to the event loop's future. An executor would add a second future with its own lock, which costs about
+    0.2 ms per edit on every node.
+    """
 
     def __init__(self, name: str, *, may_hang: bool = False) -> None:
         """With `may_hang`, the process can exit while a call is still running."""
-        self._executor = DaemonExecutor(1, name) if may_hang else ThreadPoolExecutor(1, name)
+        self._calls: _Calls = SimpleQueue()
+        # Python would wait for an ordinary thread before `_join_workers` could tell it to stop.
+        self._thread = threading.Thread(target=_serve_calls, args=(self._calls,), name=name, daemon=True)
+        self._starting = threading.Lock()
+        self._stop = weakref.finalize(self, self._calls.put, None)
+        if not may_hang:
+            _joined_at_exit[self._thread] = self._calls
 
     def run(self, work: Callable[_Params, _Result], *args: _Params.args, **kwargs: _Params.kwargs) -> asyncio.Future[_Result]:
         """Queue a call immediately and return a future for its result. Raises RuntimeError after `shutdown`."""
-        return asyncio.get_running_loop().run_in_executor(self._executor, partial(work, *args, **kwargs))
+        if not self._stop.alive:
+            raise RuntimeError("cannot schedule new calls after shutdown")
+        future: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()
+        with self._starting:
+            if self._thread.ident is None:
+                self._thread.start()
+        self._calls.put((future, partial(work, *args, **kwargs)))
+        return future
 
     def shutdown(self, *, wait: bool = False) -> None:
-        """Stop the thread once the queued calls have finished."""
-        self._executor.shutdown(wait)
+        """Stop the thread once the queued calls have finished. `wait` has no effect on a thread that may hang."""
+        self._stop()
+        if wait and self._thread in _joined_at_exit and self._thread.is_alive():
+            self._thread.join()
+
+
+@atexit.register
+def _join_workers() -> None:
+    for thread, calls in list(_joined_at_exit.items()):
+        if thread.is_alive():
+            calls.put(None)
+            thread.join()
+
+
+def _serve_calls(calls: _Calls) -> None:
+    while call := calls.get():
+        _run_call(*call)
+        del call  # release the result while the thread is idle
+
+
+def _run_call(future: asyncio.Future[_Result], work: Callable[[], _Result]) -> None:
+    if future.cancelled():
+        return
+    try:
+        result = work()
+    except BaseException as error:
+        _deliver(future, partial(future.set_exception, error))
+    else:
+        _deliver(future, partial(future.set_result, result))
+
+
+def _deliver(future: asyncio.Future[Any], resolve: Callable[[], None]) -> None:
+    """Call `resolve` on the future's event loop, unless the future has been cancelled by then."""
+
+    def resolve_unless_cancelled() -> None:
+        if not future.cancelled():
+            resolve()
+
+    with contextlib.suppress(RuntimeError):  # the loop is closed, so no caller is waiting
+        future.get_loop().call_soon_threadsafe(resolve_unless_cancelled)
 
 
 _request_worker = WorkerThread("requests")

@@ -57,7 +57,6 @@ async def test_a_worker_runs_calls_in_order_and_skips_cancelled_ones(may_hang):
     waits, fails = worker.run(gate.wait, 20), worker.run(int, "x")
     calls = [worker.run(ran.append, number) for number in range(3)]
     calls[1].cancel()
-    await asyncio.sleep(0)  # the loop passes the cancellation on to the executor
     worker.shutdown()
     gate.set()
     await calls[2]
@@ -74,3 +73,29 @@ start_daemon("test", threading.Event().wait)
 DaemonExecutor(2, "test").submit(threading.Event().wait)
 """
     subprocess.run([sys.executable, "-c", program], check=True, timeout=30)
+
+
+@pytest.mark.parametrize("ending", ["pass", "worker.shutdown()", "del worker"])
+def test_the_process_waits_for_queued_calls_unless_they_may_hang(ending):
+    program = f"""
+import asyncio, atexit, hashlib, threading
+from store.threads import WorkerThread
+exiting = threading.Event()
+atexit.register(exiting.set)
+worker, hanging = WorkerThread("test"), WorkerThread("hanging", may_hang=True)
+async def main():
+    hanging.run(threading.Event().wait)
+    worker.run(exiting.wait)
+    worker.run(hashlib.pbkdf2_hmac, "sha256", b"slow", b"work", 100_000)
+    worker.run(print, "finished")
+asyncio.run(main())
+{ending}
+"""
+    done = subprocess.run([sys.executable, "-c", program], check=True, timeout=30, capture_output=True, text=True)
+    assert (done.stdout, done.stderr) == ("finished\n", "")
+
+
+async def test_the_thread_of_a_dropped_worker_ends():
+    thread = await WorkerThread("test").run(threading.current_thread)
+    thread.join(20)
+    assert not thread.is_alive()
