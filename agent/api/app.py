@@ -13,7 +13,7 @@ from starlette.convertors import PathConvertor, register_url_convertor
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response
-from starlette.routing import Route
+from starlette.routing import Route, Router
 from starlette.types import Receive, Scope, Send
 
 from agent import __version__
@@ -95,10 +95,24 @@ def make_app(node: Node) -> Starlette:
     routes = [
         Route(_route_pattern(path), _Endpoint(node, operations, gate), methods=list(operations)) for path, operations in by_path.items()
     ]
-    return Starlette(
-        routes=routes,
+    app = Starlette(
         exception_handlers={PathmeshError: handle_pathmesh_error, HTTPException: handle_http_error, Exception: handle_unexpected_error},
     )
+    app.router = _IndexedRouter(routes)
+    return app
+
+
+class _IndexedRouter(Router):
+    """A router that finds a path without parameters in a dictionary. Starlette alone tries the pattern of each route in turn."""
+
+    def __init__(self, routes: list[Route]) -> None:
+        super().__init__(routes)
+        fixed_routes = [route for route in routes if not route.param_convertors]
+        self._endpoints = {(method, route.path): route.app for route in fixed_routes for method in route.methods or ()}
+
+    async def app(self, scope: Scope, receive: Receive, send: Send) -> None:
+        endpoint = self._endpoints.get((scope["method"], scope["path"])) if scope["type"] == "http" else None
+        await (endpoint or super().app)(scope, receive, send)
 
 
 def _route_pattern(path: str) -> str:
