@@ -79,6 +79,7 @@ nav:
       - reference/storages.md
       - reference/nvme.md
       - reference/san.md
+      - reference/demo-setups.md
       - reference/cluster.md
       - reference/alerts.md
       - reference/web-page.md

@@ -10,7 +10,8 @@ class SimulatedSysfs(Sysfs):
     """The real sysfs, and the portals in the directory `ports` (see `apply.simulated.tree.ports`)."""
 
     def __init__(self, ports: Path) -> None:
-        super().__init__()
+        own_tree = ports.with_suffix(".sys")  # a simulated host with native NVMe has one
+        super().__init__(own_tree if own_tree.is_dir() else Path("/sys"))
         self._portals = ports / "portals"
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:

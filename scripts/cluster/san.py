@@ -1,4 +1,4 @@
-"""A simulated SAN with two fabrics and two controllers, which writes the LUN files of a cluster's simulated hosts.
+"""A simulated SAN, which writes the LUN files of a cluster's simulated hosts. Without a setup from the catalogue, this is its wiring:
 
     host port n1-hba0, n2-hba0, …  --  fabric A  --  array ports CT0.FC0 and CT1.FC0
     host port n1-hba1, n2-hba1, …  --  fabric B  --  array ports CT0.FC1 and CT1.FC1
@@ -8,38 +8,18 @@ To inject a fault, call `fail` or `restore` with the name of a part, and then `w
 
 import json
 import string
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field
+from functools import cached_property
 from pathlib import Path
 
-FABRICS = ("A", "B")
-CONTROLLERS = ("CT0", "CT1")
-ADAPTERS = {"A": "0000:3b:00.0", "B": "0000:af:00.0"}
-"""The PCI address of each host's adapter for a fabric."""
+from scripts.cluster.setups.catalogue import SETUPS, sample
+from scripts.cluster.setups.host_files import host_port_lines, local_disk_lines, path_end_lines, raid_wwid, write_nvme_tree
+from scripts.cluster.setups.wiring import Link, Pool, Port, Wiring
+
 STATE_FILE = "san.json"
-
-
-@dataclass(frozen=True)
-class Port:
-    """A host port or an array port. `owner` is its node or controller, and `address` is its WWPN or IP address."""
-
-    name: str
-    owner: str
-    fabric: str
-    address: str
-
-
-@dataclass(frozen=True)
-class Link:
-    """A host port and an array port in the same fabric."""
-
-    host: Port
-    array: Port
-
-    def uses(self, part: str) -> bool:
-        """Return whether the link depends on a part. `X+Y` selects the links that depend on both X and Y."""
-        own = {self.host.name, self.host.owner, self.host.fabric, self.array.name, self.array.owner}
-        return own.issuperset(part.split("+"))
+RAW_LUN, RAW_LUN_INDEX = "raw-01", 199
+"""The LUN of the guest on a raw path (`Wiring.raw_guest`). It is not part of the cluster's configuration."""
 
 
 @dataclass
@@ -56,7 +36,8 @@ class SimulatedSan:
     iscsi: bool = False
     serial: int = 0
     """The array's number. Arrays with different numbers have different ports and WWIDs."""
-    ports_per_controller: int = 2
+    setup: str = ""
+    """The name of a setup in the catalogue. It takes precedence over `vendor`, `product`, `iscsi` and `serial`."""
     unzoned: list[str] = field(default_factory=list)
     """The parts whose links never existed, such as `n3+CT1`."""
     faults: dict[str, bool] = field(default_factory=dict)
@@ -71,6 +52,8 @@ class SimulatedSan:
     """The LUNs whose number the array has given to another disk, with that disk's WWID."""
     mounts: dict[str, str] = field(default_factory=dict)
     """The node on which a LUN is mounted below /srv."""
+    ports_move: bool = True
+    """False during the first seconds of a controller's outage, before its partner answers at its addresses."""
 
     @classmethod
     def load(cls, directory: Path) -> "SimulatedSan":
@@ -81,31 +64,37 @@ class SimulatedSan:
     def node_names(self) -> list[str]:
         return [f"n{number}" for number in range(1, self.nodes + 1)]
 
+    @cached_property
+    def wiring(self) -> Wiring:
+        if self.setup:
+            return SETUPS[self.setup](self.node_names)
+        return sample(self.node_names, self.vendor, self.product, self.serial, iscsi=self.iscsi)
+
     @property
     def wwids(self) -> dict[str, str]:
         """The WWID of each LUN, by its name."""
-        numbers = range(1, self.luns + self.exported + 1)
-        return {f"vm-{number:02}": f"3624a9370c5a1e3f2b7d84c{self.serial:02x}{0x11000 + number:08x}" for number in numbers}
+        return {f"vm-{index + 1:02}": self.pool(index).wwid.format(index + 1) for index in range(self.luns + self.exported)}
 
     @property
     def array_ports(self) -> list[Port]:
-        ports = []
-        for number, controller in enumerate(CONTROLLERS):
-            for index in range(self.ports_per_controller):
-                wwpn = f"524a937c5a1e{self.serial:02x}{number:x}{index:x}"
-                address = f"10.{self.serial}.{index % 2 + 1}.{200 + 16 * number + index}" if self.iscsi else wwpn
-                ports.append(Port(f"{controller}.{'ETH' if self.iscsi else 'FC'}{index}", controller, FABRICS[index % 2], address))
-        return ports
+        return self.wiring.visible_array_ports
 
     def host_ports(self, node: str) -> list[Port]:
-        """Return a node's two ports."""
-        number = int(node.removeprefix("n"))
-        addresses = [f"10.{self.serial}.{index + 1}.{number}" if self.iscsi else f"21000024ff4c{number:02x}{index:02x}" for index in (0, 1)]
-        return [Port(f"{node}-hba{index}", node, FABRICS[index], address) for index, address in enumerate(addresses)]
+        """Return a node's ports."""
+        return [port for port in self.wiring.host_ports if port.owner == node]
 
     def links(self, node: str) -> list[Link]:
         """Return all links that a node is cabled for, including those that are down or not zoned."""
-        return [Link(host, array) for host in self.host_ports(node) for array in self.array_ports if host.fabric == array.fabric]
+        return self.wiring.links(node)
+
+    def pool(self, index: int) -> Pool:
+        """Return the pool of the LUN with this index."""
+        return self.wiring.pools[index % len(self.wiring.pools)]
+
+    def device(self, index: int, link: Link) -> str:
+        """Return the name of the device that leads over a link to the LUN with this index."""
+        links = self.links(link.host.owner)
+        return _device(index * len(links) + links.index(link))
 
     def fail(self, *parts: str, vanish: bool = False) -> None:
         """Fail the paths of these parts or LUNs. With `vanish`, the paths are removed, as the kernel does after `dev_loss_tmo`."""
@@ -142,29 +131,79 @@ class SimulatedSan:
 
     def write(self) -> None:
         """Write the LUN files of all nodes, and the state for `load`."""
-        state = {name: value for name, value in asdict(self).items() if name != "directory"}
+        state = {name: value for name, value in asdict(self).items() if name not in ("directory", "ports_move")}
         files = {self.directory / node / "luns.toml": self.lun_file(node) for node in self.node_names}
         for file, text in (files | {self.directory / STATE_FILE: json.dumps(state)}).items():
             new = file.with_suffix(".new")
             new.write_text(text)
             new.replace(file)
+        for node in self.node_names:
+            if self.wiring.transport == "nvme":
+                self._write_namespaces(node)
+            allow_list = self.directory / node / "etc" / "wwids"
+            if self.wiring.local_disks and not allow_list.exists():
+                allow_list.write_text(f"/{raid_wwid(node)}/\n")
 
     def lun_file(self, node: str) -> str:
         """Return the content of a node's LUN file."""
-        lines, links = [line for port in self.host_ports(node) for line in self._host_port(port)], self.links(node)
-        for index, (name, wwid) in enumerate(self.wwids.items()):
-            lines += ["[[lun]]", f'wwid = "{wwid}"', f'vendor = "{self.vendor}"', f'product = "{self.product}"', 'rev = "8888"']
-            lines += [f"size_bytes = {_first_size(index)}", 'hwhandler = "1 alua"', *self._users(node, index)]
-            lines += self._array_changes(name, index)
+        lines = [line for port in self.host_ports(node) for line in host_port_lines(self.wiring, port, self.faults)]
+        links = self._link_states(node)
+        for index, name in enumerate(self.wwids if self.wiring.transport != "nvme" else ()):
+            lines += [*self._lun(index), *self._users(node, index), *self._array_changes(name, index)]
             lines += [f'mount = "/srv/{name}"'] if self.mounts.get(name) == node else []
-            for number, link in enumerate(links):
-                faults = [vanish for part, vanish in self.faults.items() if part == name or link.uses(part)]
-                if any(faults) or any(map(link.uses, self.unzoned)):
-                    continue
-                adapter = FABRICS.index(link.host.fabric)
-                lines += ["[[lun.path]]", f'dev = "{_device(index * len(links) + number)}"', f'state = "{"failed" if faults else "ready"}"']
-                lines += [f'hcil = "{number if self.iscsi else adapter}:0:{number}:{index + 1}"', *self._ends(link)]
+            lines += self._paths(name, index, links)
+        if self.wiring.raw_guest and node == "n1":
+            device = self.device(RAW_LUN_INDEX, self.links(node)[0])
+            lines += [*self._lun(RAW_LUN_INDEX), f'direct = "{device}"', 'guest = [{id = 1, name = "legacy", type = "libvirt"}]']
+            lines += self._paths(RAW_LUN, RAW_LUN_INDEX, links)
+        if self.wiring.local_disks:
+            lines += local_disk_lines(node)
         return "\n".join(lines) + "\n"
+
+    def _state(self, parts: Iterable[str]) -> str:
+        """Return the state of a path that depends on these parts: `ready`, `failed` or `removed`."""
+        vanished = [self.faults[part] for part in parts if part in self.faults]
+        if any(vanished):
+            return "removed"
+        return "failed" if vanished else "ready"
+
+    def _link_states(self, node: str) -> dict[Link, str]:
+        states = {}
+        for link in self.links(node):
+            causes = self.wiring.cut_by(link, self.faults, ports_move=self.ports_move)
+            states[link] = "removed" if any(map(link.uses, self.unzoned)) else self._state(causes)
+        return states
+
+    def _lun(self, index: int) -> Iterator[str]:
+        pool = self.pool(index)
+        yield from ("[[lun]]", f'wwid = "{pool.wwid.format(index + 1)}"', f'vendor = "{pool.vendor}"', f'product = "{pool.product}"')
+        yield from ('rev = "8888"', f"size_bytes = {_first_size(index)}")
+        if pool.alua:
+            yield 'hwhandler = "1 alua"'
+
+    def _paths(self, lun: str, index: int, links: Mapping[Link, str]) -> Iterator[str]:
+        pool, transport = self.pool(index), self.wiring.transport
+        # If the owners of a LUN are down, the other controllers take it over.
+        owners = [owner for owner in pool.optimized if self._state([owner, self.wiring.array_of(owner)]) == "ready"]
+        for number, (link, link_state) in enumerate(links.items()):
+            states = (link_state, self._state([lun]))
+            if "removed" in states or link.array not in pool.ports:
+                continue
+            scsi_host = number if transport == "iscsi" else self.host_ports(link.host.owner).index(link.host)
+            yield from ("[[lun.path]]", f'dev = "{_device(index * len(links) + number)}"')
+            yield f'state = "{"failed" if "failed" in states else "ready"}"'
+            yield f'hcil = "{scsi_host}:0:{number}:{index + 1}"'
+            yield from path_end_lines(transport, link, lun)
+            if owners and link.array.owner not in owners:
+                yield "prio = 10"
+
+    def _write_namespaces(self, node: str) -> None:
+        """Show the LUNs as NVMe namespaces. An NVMe array announces its changes, so they need no rescan."""
+        namespaces = {}
+        for index, lun in enumerate(self.wwids):
+            if lun not in self.unmapped:
+                namespaces[index + 1] = (self.sizes.get(lun, _first_size(index)), self._state([lun]))
+        write_nvme_tree(self.directory / node / "multipathd.sock.sys", self.pool(0), self._link_states(node), namespaces)
 
     def _array_changes(self, lun: str, index: int) -> Iterator[str]:
         """Yield the lines that describe the changes to a LUN that a host does not notice automatically."""
@@ -176,19 +215,6 @@ class SimulatedSan:
             yield "unmapped = true"
         if lun in self.reused:
             yield f'reused_by = "{self.reused[lun]}"'
-
-    def _host_port(self, port: Port) -> list[str]:
-        """Return the lines that describe a host port. It has no link while it or its switch is down."""
-        address = f'address = "{port.address}"' if self.iscsi else f'wwpn = "0x{port.address}"'
-        link = "down" if {port.name, port.fabric} & self.faults.keys() else "up"
-        return ["[[host_port]]", address, f'pci = "{ADAPTERS[port.fabric]}"', f'link = "{link}"']
-
-    def _ends(self, link: Link) -> list[str]:
-        host, array = link.host.address, link.array.address
-        if self.iscsi:
-            return [f'host_adapter = "{host}"', f'target_wwnn = "iqn.2004-04.com.example:array{self.serial}"', f'portal = "{array}:3260"']
-        lines = [f'host_wwnn = "0x20{host[2:]}"', f'host_wwpn = "0x{host}"', f'host_adapter = "{ADAPTERS[link.host.fabric]}"']
-        return [*lines, f'target_wwnn = "0x{array}"', f'target_wwpn = "0x{array}"']
 
     def _users(self, node: str, index: int) -> Iterator[str]:
         """Yield the lines that describe a LUN's users. Each of the first `luns` has one guest, spread over the nodes."""
@@ -202,9 +228,8 @@ class SimulatedSan:
     def _check(self, parts: tuple[str, ...]) -> None:
         links = [link for node in self.node_names for link in self.links(node)]
         for part in parts:
-            if part not in self.wwids and not any(link.uses(part) for link in links):
-                names = [*FABRICS, *CONTROLLERS, *(port.name for port in [*self.array_ports, *self.host_ports("n1")])]
-                raise ValueError(f"unknown part {part!r} (examples: {', '.join(names)})")
+            if part not in (*self.wwids, *self.wiring.parts) and not any(link.uses(part) for link in links):
+                raise ValueError(f"unknown part {part!r} (examples: {', '.join(self.wiring.parts)})")
 
 
 def _first_size(index: int) -> int:

@@ -3,9 +3,14 @@
 import argparse
 import os
 import sys
+import time
+from dataclasses import replace
 from pathlib import Path
 
 from scripts.cluster.san import STATE_FILE, SimulatedSan
+
+TAKEOVER_SECONDS = 3.0
+"""How long the ports of a failed controller are silent before they move to its partner."""
 
 
 def main() -> int:
@@ -36,12 +41,26 @@ def main() -> int:
     try:
         san = SimulatedSan.load(directory)
         result = _change(san, args.action, args.parts)
+        if args.action in ("fail", "remove"):
+            _pause_moving_ports(san, args.parts)
         san.write()
     except (ValueError, OSError) as error:
         print(f"scripts/san: {error}", file=sys.stderr)
         return 1
     print(result)
     return 0
+
+
+def _pause_moving_ports(san: SimulatedSan, failed: list[str]) -> None:
+    """Let the hosts see a short outage of the ports that move because these parts have failed."""
+    moving = []
+    for port in san.array_ports:
+        if port.moves_to and port.owner in failed and san.wiring.port(port.moves_to).owner not in san.faults:
+            moving.append(f"{port.name} to {port.moves_to}")
+    if moving:
+        print(f"moving {', '.join(moving)}", flush=True)
+        replace(san, ports_move=False).write()
+        time.sleep(TAKEOVER_SECONDS)
 
 
 def _change(san: SimulatedSan, action: str, parts: list[str]) -> str:
