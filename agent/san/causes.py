@@ -4,16 +4,17 @@ A cause states what the hosts see, not what is broken. It depends only on the sn
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from agent.san.cover import Explanation, explain_links
+from agent.san.cover import Explanation, Suspect, explain_links
+from agent.san.direct_paths import DirectPath, direct_paths, lost_direct_paths, unplugged_ports
 from agent.san.graph import LinkState, San
 from agent.san.parts import Link, Part, PartKind
-from agent.san.paths import DOWN_STATES, Group
+from agent.san.paths import DOWN_STATES, Group, Pattern
 from agent.san.sick import SickPart, trace_sick_paths
-from agent.san.wording import either, paths_of, paths_through, remaining_paths
+from agent.san.wording import UNKNOWN_REMAINDER, either, lost_disks, paths_of, paths_through, remaining_paths
 from store.errors import amount
 
 MAX_LUN_CAUSES = 3
@@ -55,6 +56,12 @@ class Cause(NamedTuple):
     paths_left: int
     message: str
     sick_links: frozenset[Link] = frozenset()
+    direct: tuple[DirectPath, ...] = ()
+    """The disks that are in use without or beside a map, and have lost their path. `paths_left` is then 0."""
+    truncated: bool = False
+    """Whether an affected LUN has more paths than its node reports, so that the numbers of paths are not exact."""
+    summary: str = ""
+    """The first sentence of `message` without its full stop, if the cause names a part."""
 
     def json(self) -> dict[str, Any]:
         """Return the form that the API shows."""
@@ -68,6 +75,7 @@ class Cause(NamedTuple):
             "luns": self.luns,
             "nodes": self.nodes,
             "paths_left": self.paths_left,
+            **({"truncated": True} if self.truncated else {}),
         }
 
 
@@ -100,13 +108,13 @@ def _down_causes(san: San, lun_name: Callable[[str], str]) -> list[Cause]:
         if _looks_unmapped(loss, down):
             unmapped.append(loss)
         else:
-            for link in set(loss.links).intersection(san.links) - down:
-                partly_down[link] += len(loss.group.luns)
+            for link in set(loss.links):
+                if link in san.links and link not in down:
+                    partly_down[link] += len(loss.group.luns)
     failing = {link for link, luns in partly_down.items() if luns > 1}
     good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in partly_down}
-    overall = min(group.pattern.paths_up for _, group in _observed(san))
-    explanations = explain_links(san.parts, down | failing, good)
-    causes = [_part_cause(san, explanation, losses, partly_down.keys(), overall, lun_name) for explanation in explanations]
+    builder = _PartCauses(san, losses, frozenset(partly_down), lun_name)
+    causes = [builder.build(explanation) for explanation in explain_links(san.parts, down | failing, good)]
     causes += _lun_causes(unmapped, good, lun_name)
     return sorted((cause for cause in causes if cause.paths > 1), key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
 
@@ -129,49 +137,126 @@ def _losses(san: San) -> list[_Loss]:
     return losses
 
 
+def _paths_left(pattern: Pattern) -> int:
+    """Return the paths that are up. Unlisted paths count as one: if they are down too, the LUN's own error reports that."""
+    return max(pattern.paths_up, 1) if pattern.truncated else pattern.paths_up
+
+
 def _looks_unmapped(loss: _Loss, down: Set[Link]) -> bool:
     """Return whether LUNs have no path left for a reason of their own. If links are down, one more failed path does not show that."""
-    return not loss.group.pattern.paths_up and (down.isdisjoint(loss.links) or len(set(loss.links) - down) > 1)
+    return not _paths_left(loss.group.pattern) and (down.isdisjoint(loss.links) or len(set(loss.links) - down) > 1)
 
 
-def _by_node(losses: Iterable[_Loss]) -> dict[str, frozenset[str]]:
+def _by_node(losses: Iterable[_Loss], direct: Iterable[DirectPath] = ()) -> dict[str, frozenset[str]]:
     luns = defaultdict(list)
     for loss in losses:
         luns[loss.node].append(loss.group.luns)
+    for path in direct:
+        luns[path.link.node].append(path.luns)
     return {node: frozenset().union(*sets) for node, sets in luns.items()}
 
 
-def _part_cause(
-    san: San, explanation: Explanation, losses: Sequence[_Loss], partly_down: Set[Link], overall: int, lun_name: Callable[[str], str]
-) -> Cause:
-    """Build the cause for one suspect. `overall` is the lowest number of paths that any LUN of the cluster has."""
-    bad = explanation.suspect.links
-    parts = _likely_parts(san, explanation.suspect.parts, bad)
-    failing = parts[0].links.intersection(partly_down)
-    links = bad | failing
-    own = [loss for loss in losses if not links.isdisjoint(loss.links)]
-    affected = _by_node(own)
-    luns = frozenset().union(*affected.values())
-    paths, left = sum(san.links[link].paths_down for link in links), [loss.group.pattern.paths_up for loss in own]
-    named = [part for part in parts if part.kind not in _BETWEEN_PARTS] or parts[:1]
-    extent = f"{amount(len(luns), 'LUN')}, {amount(len(affected), 'node')}"
-    if failing:
-        total = paths + sum(san.links[link].paths_up for link in links)
-        sentences = [f"Paths {paths_through(parts[0])} are failing: {paths} of {total} are down ({extent})."]
-    else:
-        sentences = [f"{paths_of(paths)} {paths_through(parts[0])} are down ({extent})."]
-    others = [part.title for part in named[1:]]
-    alternatives = tuple(tuple(_likely_parts(san, other.parts, other.links)[0] for other in cover) for cover in explanation.alternatives)
-    others += [" together with ".join(part.title for part in cover) for cover in alternatives[:2]]
-    if len(luns) == 1:  # a dead link and an unmapped LUN look alike
-        others.append(f"the mapping of LUN {lun_name(min(luns))}")
-    if others:
-        sentences.append(f"The cause may also be {either(others)}.")
-    without_path = frozenset().union(*(loss.group.luns for loss in own if not loss.group.pattern.paths_up))
-    sentences.append(remaining_paths(min(left), max(left), len(without_path), of_all=overall >= min(left)))
-    kind = CauseKind.FAILING if failing else CauseKind.DOWN
-    counts = (paths, len(luns), len(affected), min(left))
-    return Cause(parts[0].id, kind, parts, alternatives, links - failing, failing, affected, *counts, " ".join(sentences))
+class _PartCauses:
+    """The builder of the causes that name a part. Its indexes by link keep the cost of a cause independent of the other causes."""
+
+    def __init__(self, san: San, losses: Sequence[_Loss], partly_down: frozenset[Link], lun_name: Callable[[str], str]) -> None:
+        self._san = san
+        self._partly_down = partly_down
+        self._lun_name = lun_name
+        self._unplugged = unplugged_ports(san)
+        self._losses = losses
+        self._losses_on: dict[Link, list[int]] = defaultdict(list)
+        for index, loss in enumerate(losses):
+            for link in loss.links:
+                self._losses_on[link].append(index)
+        self._direct = {path.link: path for path in direct_paths(san) if not san.nodes[path.link.node].maintenance}
+        self._direct_links = frozenset(self._direct)
+        self._lost_direct = {path.link: path for path in lost_direct_paths(san)}
+        patterns = [group.pattern for _, group in _observed(san)]
+        self._fewest_paths = min(pattern.paths_up for pattern in patterns)
+        self._counts_all_luns = not self._direct and not any(pattern.truncated for pattern in patterns)
+
+    def build(self, explanation: Explanation) -> Cause:
+        """Build the cause for one suspect."""
+        parts = self._likely_parts(explanation.suspect)
+        failing = parts[0].links & self._partly_down
+        links = explanation.suspect.links | failing
+        losses = [self._losses[index] for index in sorted({index for link in links for index in self._losses_on[link]})]
+        direct = self._direct_losses(parts, links, is_down=not failing)
+        mapped, affected = _by_node(losses), _by_node(losses, direct)
+        luns = frozenset().union(*affected.values())
+        paths = sum(self._san.links[link].paths_down for link in links)
+        paths += sum(len(path.luns - mapped.get(path.link.node, frozenset())) for path in direct)  # a map has counted the others
+        truncated = any(loss.group.pattern.truncated for loss in losses)
+        extent = f"{amount(len(luns), 'LUN')}, {amount(len(affected), 'node')}"
+        if truncated:
+            summary = f"At least {paths} paths {paths_through(parts[0])} are down ({extent})"
+        elif failing:
+            total = paths + sum(self._san.links[link].paths_up for link in links)
+            summary = f"Paths {paths_through(parts[0])} are failing: {paths} of {total} are down ({extent})"
+        else:
+            summary = f"{paths_of(paths)} {paths_through(parts[0])} are down ({extent})"
+        alternatives = tuple(tuple(self._likely_parts(other)[0] for other in cover) for cover in explanation.alternatives)
+        return Cause(
+            id=parts[0].id,
+            kind=CauseKind.FAILING if failing else CauseKind.DOWN,
+            parts=parts,
+            alternatives=alternatives,
+            links=links - failing,
+            failing_links=failing,
+            affected=affected,
+            paths=paths,
+            luns=len(luns),
+            nodes=len(affected),
+            paths_left=0 if direct else min(_paths_left(loss.group.pattern) for loss in losses),
+            message=" ".join([f"{summary}.", *self._other_suspects(parts, alternatives, luns), *self._remainder(losses, direct)]),
+            direct=direct,
+            truncated=truncated,
+            summary=summary,
+        )
+
+    def _likely_parts(self, suspect: Suspect) -> tuple[Part, ...]:
+        """Return the names of a suspect, with the physical parts first.
+
+        If every host port reports that its link to a switch is down, the fault is not in the array. Without a switch it may well be.
+        """
+        parts: Sequence[Part] = suspect.parts
+        if all((link.node, link.host_port) in self._unplugged and self._san.parts_of(link, PartKind.FABRIC) for link in suspect.links):
+            parts = [part for part in parts if part.kind not in _ARRAY_SIDE] or parts
+        return tuple(sorted(parts, key=lambda part: part.kind in _BETWEEN_PARTS))
+
+    def _direct_losses(self, parts: Sequence[Part], links: Set[Link], *, is_down: bool) -> tuple[DirectPath, ...]:
+        """Return the direct uses that have lost their path. A link that no map uses is down if it leads through every suspected part."""
+        lost = []
+        for link in sorted(parts[0].links & self._direct_links):
+            is_unchecked = self._san.links[link].state is LinkState.UNKNOWN
+            if link in links and link in self._lost_direct:
+                lost.append(self._lost_direct[link])
+            elif is_down and is_unchecked and all(link in part.links for part in parts):
+                lost.append(self._direct[link])
+        return tuple(lost)
+
+    def _other_suspects(self, parts: Sequence[Part], alternatives: Sequence[Sequence[Part]], luns: Set[str]) -> Iterator[str]:
+        others = [part.title for part in parts[1:] if part.kind not in _BETWEEN_PARTS]
+        others += [" together with ".join(part.title for part in cover) for cover in alternatives[:2]]
+        if len(luns) == 1:  # a dead link and an unmapped LUN look alike
+            others.append(f"the mapping of LUN {self._lun_name(min(luns))}")
+        if others:
+            yield f"The cause may also be {either(others)}."
+
+    def _remainder(self, losses: Sequence[_Loss], direct: Sequence[DirectPath]) -> Iterator[str]:
+        """Yield the sentences about the paths that are left."""
+        groups = [loss.group for loss in losses]
+        left = [_paths_left(group.pattern) for group in groups]
+        without_path = frozenset().union(*(group.luns for group in groups if not _paths_left(group.pattern)))
+        truncated = any(group.pattern.truncated for group in groups)
+        if without_path or not (direct or truncated):
+            of_all = self._counts_all_luns and self._fewest_paths >= min(left)
+            yield remaining_paths(min(left), max(left), len(without_path), of_all=of_all)
+        if direct:
+            yield lost_disks(len(frozenset().union(*(path.luns for path in direct))))
+        if truncated:
+            yield UNKNOWN_REMAINDER
 
 
 def _sick_cause(sick: SickPart) -> Cause:
@@ -179,22 +264,14 @@ def _sick_cause(sick: SickPart) -> Cause:
     affected = _by_node(_Loss(node, group, ()) for node, group in sick.groups)
     luns, left = len(frozenset().union(*affected.values())), min(group.pattern.paths_up for _, group in sick.groups)
     extent = f"{amount(luns, 'LUN')}, {amount(len(affected), 'node')}"
-    sentences = [f"{sick.paths} paths {paths_through(parts[0])} are slow or have errors ({extent})."]
+    truncated = any(group.pattern.truncated for _, group in sick.groups)
+    summary = f"{'At least ' if truncated else ''}{sick.paths} paths {paths_through(parts[0])} are slow or have errors ({extent})"
+    sentences = [f"{summary}."]
     if others := [part.title for part in parts[1:] if part.kind not in _BETWEEN_PARTS]:
         sentences.append(f"The cause may also be {either(others)}.")
     message, counts = " ".join([*sentences, "They are still in use."]), (sick.paths, luns, len(affected), left)
-    return Cause(f"sick:{parts[0].id}", CauseKind.SICK, parts, (), frozenset(), frozenset(), affected, *counts, message, sick.links)
-
-
-def _likely_parts(san: San, parts: Sequence[Part], links: Set[Link]) -> tuple[Part, ...]:
-    """Return the names of a suspect, with the physical parts first.
-
-    If every host port reports that its link to a switch is down, the fault is not in the array. Without a switch it may well be.
-    """
-    unplugged = {(node.name, port.id) for node in san.nodes.values() for port in node.ports.host_ports if port.link == "down"}
-    if all((link.node, link.host_port) in unplugged and san.parts_of(link, PartKind.FABRIC) for link in links):
-        parts = [part for part in parts if part.kind not in _ARRAY_SIDE] or parts
-    return tuple(sorted(parts, key=lambda part: part.kind in _BETWEEN_PARTS))
+    cause = Cause(f"sick:{parts[0].id}", CauseKind.SICK, parts, (), frozenset(), frozenset(), affected, *counts, message, sick.links)
+    return cause._replace(truncated=truncated, summary=summary)
 
 
 def _lun_causes(losses: Sequence[_Loss], good: Set[Link], lun_name: Callable[[str], str]) -> list[Cause]:

@@ -1,6 +1,7 @@
 """The fewest parts that explain a set of bad links: a minimum set cover."""
 
-from collections import defaultdict
+import heapq
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Set
 from typing import NamedTuple
 
@@ -31,12 +32,17 @@ def explain_links(parts: Iterable[Part], bad: Set[Link], good: Set[Link]) -> lis
         if part.links.isdisjoint(good) and (links := part.links.intersection(bad)):
             names[links].append(part)
     suspects: list[Suspect] = []
+    suspects_on: dict[Link, list[int]] = defaultdict(list)
     for links in sorted(names, key=len, reverse=True):  # the sort is stable, so all nodes choose alike
-        if not any(links < wider.links for wider in suspects):
-            suspects.append(Suspect(links, tuple(names[links])))
+        if any(links < suspects[index].links for index in suspects_on[min(links)]):
+            continue
+        for link in links:
+            suspects_on[link].append(len(suspects))
+        suspects.append(Suspect(links, tuple(names[links])))
     explanations = []
     for area in components(suspect.links for suspect in suspects):  # independent faults do not count towards the limit
-        best, *others = _shortest_covers(frozenset(area), [suspect for suspect in suspects if suspect.links <= area])
+        indices = sorted({index for link in area for index in suspects_on[link]})
+        best, *others = _shortest_covers(frozenset(area), [suspects[index] for index in indices])
         explanations += [Explanation(suspect, tuple(other for other in others if suspect not in other)) for suspect in best]
     return explanations
 
@@ -45,15 +51,34 @@ def _shortest_covers(links: frozenset[Link], suspects: list[Suspect]) -> list[tu
     for size in range(1, EXACT_UP_TO + 1):
         if covers := sorted({tuple(sorted(cover)) for cover in _covers(links, suspects, size)}):
             return [tuple(suspects[index] for index in cover) for cover in covers]
-    chosen: list[Suspect] = []
-    remaining = links
+    return [_without_redundant(_greedy_cover(links, suspects))]
+
+
+def _greedy_cover(links: frozenset[Link], suspects: list[Suspect]) -> list[Suspect]:
+    """Repeatedly choose the suspect that covers the most remaining links. A gain can only shrink, so only the best is counted again."""
+    chosen, remaining = [], set(links)
+    queue = sorted((-len(suspect.links), index) for index, suspect in enumerate(suspects))
     while remaining:
-        chosen.append(max(suspects, key=lambda suspect: len(suspect.links & remaining)))
-        remaining -= chosen[-1].links
-    for suspect in chosen[:]:  # later choices may cover an earlier one
-        if suspect.links <= frozenset().union(*(other.links for other in chosen if other is not suspect)):
-            chosen.remove(suspect)
-    return [tuple(chosen)]
+        negated_gain, index = heapq.heappop(queue)
+        covered = suspects[index].links & remaining
+        if len(covered) < -negated_gain:
+            heapq.heappush(queue, (-len(covered), index))
+        else:
+            chosen.append(suspects[index])
+            remaining -= covered
+    return chosen
+
+
+def _without_redundant(chosen: list[Suspect]) -> tuple[Suspect, ...]:
+    """Remove each suspect whose links the others cover."""
+    coverage = Counter(link for suspect in chosen for link in suspect.links)
+    needed = []
+    for suspect in chosen:
+        if all(coverage[link] > 1 for link in suspect.links):
+            coverage.subtract(suspect.links)
+        else:
+            needed.append(suspect)
+    return tuple(needed)
 
 
 def _covers(links: frozenset[Link], suspects: list[Suspect], size: int) -> Iterator[tuple[int, ...]]:

@@ -36,7 +36,7 @@ def trace_sick_paths(san: San, observed: Sequence[tuple[str, Group]]) -> list[Si
         return []
     good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in counts}
     traced = []
-    for suspect, _ in explain_links(san.parts, counts.keys(), good):
+    for suspect, _ in explain_links(san.parts, set(counts), good):
         users = tuple(user for link in sorted(suspect.links) for user in groups[link])
         traced.append(SickPart(suspect.parts, suspect.links, sum(counts[link] for link in suspect.links), users))
     return [part for part in traced if part.paths > 1]

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from agent.san.parts import Part, PartKind
 from store.errors import amount
 
+UNKNOWN_REMAINDER = "The number of remaining paths is unknown, because a LUN has more paths than its node reports."
 _PREPOSITIONS = {
     PartKind.LINK: "from",
     PartKind.NODE_CONTROLLER: "from",
@@ -35,3 +36,8 @@ def remaining_paths(fewest: int, most: int, without_path: int, *, of_all: bool) 
     if without_path:
         return f"{amount(without_path, 'LUN')} {'has' if without_path == 1 else 'have'} no path left."
     return f"Every {'' if of_all else 'affected '}LUN still has {'at least ' if most > fewest else ''}{amount(fewest, 'path')}."
+
+
+def lost_disks(count: int) -> str:
+    """Return the sentence about the disks that were in use through one path device, and have lost it."""
+    return f"{amount(count, 'disk')} in use without a map {'has' if count == 1 else 'have'} no path left."

@@ -2,7 +2,7 @@
 
 import hashlib
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 
 from agent.san.checks.exposure import medium
@@ -50,9 +50,48 @@ class _Use(NamedTuple):
     single_points: frozenset[str]
 
 
+class _Peers:
+    """The comparison of nodes for one kind of part. It is indexed by node and by array, because each LUN may have its own ports."""
+
+    def __init__(self, san: San, kind: PartKind, uses: Sequence[_Use]) -> None:
+        self._san = san
+        self._luns: dict[str, set[str]] = defaultdict(set)
+        self._redundant_luns: dict[str, set[str]] = defaultdict(set)
+        """By node: the LUNs that it reaches through several parts."""
+        self._redundant_nodes: dict[str, set[str]] = defaultdict(set)
+        self._dependent_nodes: dict[str, set[str]] = defaultdict(set)
+        """By array: the nodes that reach one of its LUNs through a single part."""
+        for use in filter(_is_comparable, uses):
+            name = use.node.name
+            self._luns[name] |= use.group.luns
+            parts = self._part_ids(use, kind)
+            if not parts.isdisjoint(use.single_points):
+                for array in self._part_ids(use, PartKind.ARRAY):
+                    self._dependent_nodes[array].add(name)
+            elif len(parts) > 1:
+                self._redundant_luns[name] |= use.group.luns
+                for array in self._part_ids(use, PartKind.ARRAY):
+                    self._redundant_nodes[array].add(name)
+
+    def worse_off(self, dependents: Sequence[_Use]) -> set[str]:
+        """Return the nodes that depend on one part, although a peer is known to have several."""
+        return {use.node.name for use in dependents if _is_comparable(use) and self._has_better_peer(use)}
+
+    def _has_better_peer(self, use: _Use) -> bool:
+        """Compare with the other nodes' uses of the same LUNs or, if no other node has them, of the same array."""
+        luns = use.group.luns
+        if peers := [name for name, theirs in self._luns.items() if name != use.node.name and not luns.isdisjoint(theirs)]:
+            return any(not luns.isdisjoint(self._redundant_luns[name]) for name in peers)
+        # A node that has the same weakness on that array, as with a boot LUN of its own, is no example of a better design.
+        return any(self._redundant_nodes[array] - self._dependent_nodes[array] for array in self._part_ids(use, PartKind.ARRAY))
+
+    def _part_ids(self, use: _Use, kind: PartKind) -> set[str]:
+        return {part.id for link in use.links for part in self._san.parts_of(link, kind)}
+
+
 def audit(san: San) -> Audit:
     """Find the single points of failure. An unreachable node counts with its last report, because cabling rarely changes."""
-    uses = [_use(san, node, group) for node in san.nodes.values() if not node.left for group in node.groups if group.pattern.paths]
+    uses = [_use(san, node, group) for node in san.nodes.values() if not node.left for group in _san_groups(san, node)]
     dependents: dict[str, list[int]] = defaultdict(list)
     for index, use in enumerate(uses):
         for part_id in use.single_points:
@@ -60,23 +99,42 @@ def audit(san: San) -> Audit:
     parts_by_cost: dict[tuple[int, ...], list[Part]] = defaultdict(list)
     for part_id, indices in dependents.items():
         parts_by_cost[tuple(indices)].append(san.by_id[part_id])
-    weaknesses = [_weakness(san, parts, [uses[index] for index in indices], uses) for indices, parts in parts_by_cost.items()]
+    kinds = {san.by_id[part_id].kind for part_id in dependents}
+    peers = {kind: _Peers(san, kind, uses) for kind in kinds}
+    weaknesses = [_weakness(parts, [uses[index] for index in indices], peers) for indices, parts in parts_by_cost.items()]
     weaknesses += _single_priorities(san, uses)
     weaknesses.sort(key=lambda item: (not item.unlike_peers, not item.is_warning, item.nodes, item.id))
     return Audit(tuple(weaknesses), tuple(_not_checked(san, uses)))
 
 
+def _san_groups(san: San, node: SanNode) -> Iterator[Group]:
+    """Yield the node's groups that have paths, without its local disks."""
+    local = {lun.wwid for lun in node.ports.local_luns or ()}
+    for pattern, luns in node.groups:
+        if not pattern.paths or luns <= local:
+            continue
+        link = Link(node.name, pattern.paths[0].host_port, pattern.paths[0].array_port)
+        if pattern.attachment is Attachment.DIRECT and medium(link) == "sas":
+            # Without a map on its link, this is a local disk. If it has a second path, `path-used-directly` reports it.
+            has_maps = any(other.pattern.attachment is not Attachment.DIRECT for other in san.links[link].groups)
+            if not has_maps:
+                continue
+        yield Group(pattern, luns - local)
+
+
 def _use(san: San, node: SanNode, group: Group) -> _Use:
     links = frozenset(Link(node.name, path.host_port, path.array_port) for path in group.pattern.paths)
+    if group.pattern.truncated:  # an unlisted path may avoid any part
+        return _Use(node, group, links, frozenset())
     parts = [{part.id for part in san.parts_of(link) if part.kind in _AUDITED_KINDS} for link in links]
     return _Use(node, group, links, frozenset(set.intersection(*parts)))
 
 
-def _weakness(san: San, parts: list[Part], dependents: Sequence[_Use], uses: Sequence[_Use]) -> Weakness:
+def _weakness(parts: list[Part], dependents: Sequence[_Use], peers: Mapping[PartKind, _Peers]) -> Weakness:
     parts.sort(key=lambda part: (KIND_ORDER[part.kind], part.id))
     nodes = tuple(sorted({use.node.name for use in dependents}))
     luns = frozenset().union(*(use.group.luns for use in dependents))
-    unlike = {kind: _unlike_peers(san, kind, dependents, uses) for kind in {part.kind for part in parts}}
+    unlike = {kind: peers[kind].worse_off(dependents) for kind in {part.kind for part in parts}}
     unlike_peers = tuple(sorted(set().union(*(names for kind, names in unlike.items() if kind in _WIDE_KINDS))))
     is_warning = bool(unlike_peers) or any(unlike[part.kind] and not _is_minor(part) for part in parts)
     subject = f"{abbreviate_list(nodes, 6)} {'depends' if len(nodes) == 1 else 'depend'}"
@@ -94,54 +152,45 @@ def _is_minor(part: Part) -> bool:
     return part.kind is PartKind.ADAPTER or (part.kind is PartKind.FABRIC and {*map(medium, part.links)} == {"ip"})
 
 
-def _unlike_peers(san: San, kind: PartKind, dependents: Sequence[_Use], uses: Sequence[_Use]) -> set[str]:
-    """Return the nodes that depend on one part of this kind, although a peer is known to have several."""
-
-    def has_several(use: _Use) -> bool:
-        parts = {part.id for link in use.links for part in san.parts_of(link, kind)}
-        return len(parts) > 1 and parts.isdisjoint(use.single_points)
-
-    return {use.node.name for use in dependents if _is_comparable(use) and any(map(has_several, _peers(san, kind, use, uses)))}
-
-
 def _is_comparable(use: _Use) -> bool:
     """Return whether the paths are those that the node should have. A booting node still lacks some, and a disk without a map has one."""
     return use.group.pattern.known and use.group.pattern.attachment is not Attachment.DIRECT
 
 
-def _peers(san: San, kind: PartKind, use: _Use, uses: Sequence[_Use]) -> list[_Use]:
-    """Return the other nodes' uses of the same LUNs. For LUNs that no other node has, return their uses of the same array.
-
-    A node that has the same weakness on that array, as with a boot LUN of its own, is no example of a better design.
-    """
-    others = [other for other in uses if other.node is not use.node and _is_comparable(other)]
-    if same_luns := [other for other in others if not other.group.luns.isdisjoint(use.group.luns)]:
-        return same_luns
-    arrays = [part for link in use.links for part in san.parts_of(link, PartKind.ARRAY)]
-    same_array = [other for other in others if any(not part.links.isdisjoint(other.links) for part in arrays)]
-    alike = {other.node.name for other in same_array if any(san.by_id[part_id].kind is kind for part_id in other.single_points)}
-    return [other for other in same_array if other.node.name not in alike]
-
-
 def _single_priorities(san: San, uses: Sequence[_Use]) -> Iterator[Weakness]:
     """Yield the nodes whose paths have one priority while a peer's have two, as far as the controllers do not settle the question."""
-    luns_by_node: dict[str, set[str]] = defaultdict(set)
+    unsettled = []
     for use in uses:
         controllers = {san.controller_of(link.array_port)[0] for link in use.links}
-        if "" not in controllers or len(controllers) > 2 or not _is_comparable(use) or len(_priorities(use)) != 1:
-            continue
-        for other in uses:
-            # A peer that sees two priorities on the same ports was only polled at another moment of a failover.
-            has_other_ports = not {link.array_port for link in other.links} <= {link.array_port for link in use.links}
-            if other.node is not use.node and has_other_ports and _is_comparable(other) and len(_priorities(other)) > 1:
-                luns_by_node[use.node.name] |= use.group.luns & other.group.luns
-    for name, luns in luns_by_node.items():
-        if luns:
-            message = (
-                f"{name} probably depends on one controller for {amount(len(luns), 'LUN')}: "
-                "all its paths have one ALUA priority, while those of other nodes have two"
-            )
-            yield Weakness(_identify("priority", [name]), (), (name,), frozenset(luns), True, (name,), message)
+        if "" in controllers and len(controllers) <= 2:
+            unsettled.append(use)
+    for name, luns in _uniform_unlike_peers(unsettled, uses, _priorities).items():
+        message = (
+            f"{name} probably depends on one controller for {amount(len(luns), 'LUN')}: "
+            "all its paths have one ALUA priority, while those of other nodes have two"
+        )
+        yield Weakness(_identify("priority", [name]), (), (name,), frozenset(luns), True, (name,), message)
+
+
+def _uniform_unlike_peers(candidates: Sequence[_Use], uses: Sequence[_Use], values: Callable[[_Use], Set[int]]) -> dict[str, set[str]]:
+    """Return, by node, the LUNs whose paths have one of the `values` in the candidates, and several on another node."""
+    uniform = [use for use in candidates if _is_comparable(use) and not use.group.pattern.truncated and len(values(use)) == 1]
+    if not uniform:
+        return {}
+    ports_of_peers: dict[str, set[str]] = defaultdict(set)
+    for use in uses:
+        if _is_comparable(use) and len(values(use)) > 1:
+            ports = {link.array_port for link in use.links}
+            for lun in use.group.luns:
+                ports_of_peers[lun] |= ports
+    luns_by_node: dict[str, set[str]] = defaultdict(set)
+    for use in uniform:
+        ports = {link.array_port for link in use.links}
+        for lun in use.group.luns:
+            # A peer that sees two values on the same ports was only polled at another moment of a failover.
+            if lun in ports_of_peers and not ports_of_peers[lun] <= ports:
+                luns_by_node[use.node.name].add(lun)
+    return luns_by_node
 
 
 def _priorities(use: _Use) -> set[int]:
@@ -155,13 +204,16 @@ def _identify(subject: str, nodes: Iterable[str]) -> str:
 
 
 def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[str]:
+    audited = {link for use in uses for link in use.links}
     for part in san.parts:
-        if part.kind is PartKind.ARRAY:
+        if part.kind is PartKind.ARRAY and not part.links.isdisjoint(audited):
             ports = sorted({link.array_port for link in part.links if not san.controller_of(link.array_port)[0]})
             if names := [san.by_id[port].name for port in ports]:
                 yield f"the controllers of {part.title}: the controller is unknown for {abbreviate_list(names, 4)}"
     without: dict[str, set[str]] = defaultdict(set)
     for use in uses:
+        if use.group.pattern.truncated:
+            without["LUNs with more paths than a report can list on"].add(use.node.name)
         for link in use.links:
             if link not in san.links:
                 without["paths of unknown origin on"].add(link.node)
