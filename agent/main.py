@@ -227,6 +227,7 @@ class _NodeBuilder:
         view = ClusterView(self._engine, self._skew.offsets)
         await self._stack.enter_async_context(view.expiry_timers.persisted(self._records))
         await self._stack.enter_async_context(view.matrix.state_times.persisted(self._records))
+        await self._stack.enter_async_context(view.san_watch.persisted(self._records))
         return view
 
     def build_node(self, view: ClusterView, events: EventLog) -> Node:

@@ -9,14 +9,14 @@ from typing import NamedTuple
 
 from agent.alerts.delivery_state import AGENT_CELL, AgentFindings
 from agent.alerts.problem_tracker import AlertProblem, PathSummary
-from agent.diagnosis.cluster import RESOURCE_KINDS
+from agent.diagnosis.cluster import RESOURCE_KINDS, Evidence, diagnose_cluster
 from agent.diagnosis.direct_use import direct_use_findings, with_direct_use
 from agent.diagnosis.nagios import diagnose_current
 from agent.diagnosis.outages import Outages
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.diagnosis.rows.nvme import affected_namespaces
 from agent.node import Node
-from agent.reports.diagnose import collect_evidence, current_diagnosis, direct_uses
+from agent.reports.diagnose import collect_evidence, direct_uses
 from agent.view.matrix.cell_json import failed_paths
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
@@ -62,14 +62,16 @@ class ProblemCollector:
                 await asyncio.sleep(0)
         await view.matrix.refresh_in_batches()
         self._row_cache = {(row.kind, row.id): (row, self._row_problems(row)) for row in self._rows_with_findings()}
-        diagnosis, epochs = current_diagnosis(self._node), self._boot_epochs()
+        evidence = collect_evidence(self._node)
+        diagnosis, epochs = diagnose_cluster(evidence), self._boot_epochs()
         general = [item for item in diagnosis.findings if not (item.ids and item.nodes) and item not in diagnosis.local_findings]
         problems = [AlertProblem(_strip_node_prefix(problem)) for problem in _split_by_node(general)]
         general_keys = {problem.key for problem in problems}
         problems += [problem for _, row_problems in self._row_cache.values() for problem in row_problems if problem.key not in general_keys]
         problems += [problem for problem in self._agent_problems(epochs) if problem.key not in general_keys]
+        problems += _san_problems(evidence)
         outages = view.outages()
-        state = diagnose_current(collect_evidence(self._node)).state if outages.maintenance else diagnosis.state
+        state = diagnose_current(evidence).state if outages.maintenance else diagnosis.state
         return ProblemScan([*_with_outages(self._with_direct_uses(problems), outages)], epochs, state in _HEALTHY_STATES)
 
     def _with_direct_uses(self, problems: list[AlertProblem]) -> list[AlertProblem]:
@@ -124,6 +126,13 @@ class ProblemCollector:
                 yield from (AlertProblem(agent_finding, from_agent=True) for agent_finding in findings)
 
 
+def _san_problems(evidence: Evidence) -> Iterator[AlertProblem]:
+    """Yield one problem for each LUN, so that an error that affects fewer LUNs than before does not count as new."""
+    for error in evidence.san_errors:
+        shared = error.finding(evidence.rows[MULTIPATH_MAP])
+        yield from (AlertProblem(shared._replace(ids=(name,))) for name in shared.ids)
+
+
 def _with_outages(problems: Iterable[AlertProblem], outages: Outages) -> Iterator[AlertProblem]:
     """Yield the problems with their causes. Skip those that the maintenance of a part explains."""
     for problem in problems:
@@ -153,7 +162,7 @@ def _agent_finding(code: Code, node: str) -> Finding:
 
 def _strip_node_prefix(original: Finding) -> Finding:
     """Strip the node list that the diagnosis prepends to a message. An alert lists the affected nodes itself."""
-    return original._replace(message=original.ungrouped_message) if original.nodes else original
+    return original._replace(message=original.ungrouped_message or original.message) if original.nodes else original
 
 
 def _namespaces(node_finding: Finding, effective: EffectiveCell | None) -> frozenset[str]:

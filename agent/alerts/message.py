@@ -78,7 +78,12 @@ def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
         "passed": _findings(due.transient, origin)[:max_lines],
     }
     subject = _printable(_subject(message, due, origin))
-    return {**message, "subject": subject, "text": "".join(f"{_printable(line)}\n" for line in _lines(message, due, origin))}
+    return {
+        **message,
+        "subject": subject,
+        "opening": _opening(message, due),
+        "text": "".join(f"{_printable(line)}\n" for line in _lines(message, due, origin)),
+    }
 
 
 def compose_large_test(cluster: str, node: str, wall: float) -> AlertMessage:
@@ -130,7 +135,15 @@ def _path_summaries(problems: Iterable[AlertProblem]) -> dict[tuple[str, str], P
 
 def _luns(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, Any]]:
     return [
-        {"wwid": wwid, "name": origin.name_of(wwid), "node": node, "usable": paths.usable, "expected": paths.expected, "gone": paths.gone}
+        {
+            "wwid": wwid,
+            "name": origin.name_of(wwid),
+            "short_name": origin.short_name_of(wwid),
+            "node": node,
+            "usable": paths.usable,
+            "expected": paths.expected,
+            "gone": paths.gone,
+        }
         for (wwid, node), paths in _path_summaries(problems).items()
     ]
 
@@ -167,8 +180,8 @@ def _count_problems(problems: Sequence[AlertProblem], origin: Origin) -> int:
 def _cause_subject(status: str, problems: Sequence[AlertProblem], origin: Origin) -> str:
     outage = min(_outages(problems, origin), key=lambda item: (item.planned, item.paths_left))
     last = any(problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable) for problem in problems)
-    text = outage.message.partition(". ")[0].removesuffix(".")
-    text = f"{LAST_PATH_LABEL}, {text[0].lower()}{text[1:]}" if last else text
+    text = outage.summary
+    text = f"{LAST_PATH_LABEL}, {text[:1].lower()}{text[1:]}" if last else text
     return problem_subject(origin.cluster, status, text, (), (), max(0, _count_problems(problems, origin) - 1))
 
 

@@ -3,6 +3,15 @@
 Nodes share and store only hashes of the last alert, which show that something changed but not whether it got worse. So each node also keeps
 the reported problems in memory: its own alert as it was sent, and another node's alert as the problems that match its hashes. A problem
 that cannot be matched, for example because it changed during a restart, counts as worse.
+
+    state of a problem    event                                      next state    pending change
+    absent or reported    it begins or gets worse                    unreported    NEW_ERROR or WORSE
+    unreported            it ends or gets milder before an alert     transient     WORSE
+    unreported            an alert lists it                          reported      none
+    transient             an alert lists it as cleared               absent        none
+    reported              it ends or gets milder                     improved      BETTER or BETTER_BUT_FLAPPING
+    improved              an alert is sent                           absent or reported
+    reported              its node is unreachable or in maintenance  reported      none
 """
 
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence

@@ -75,7 +75,7 @@ def short_document(message: AlertMessage) -> AlertMessage:
 
 def _introduction(message: AlertMessage) -> Iterator[str]:
     if message["kind"] != "problem":  # the title already says that there is a problem
-        yield message["text"].partition("\n")[0]
+        yield message["opening"]
     if unreachable := abbreviate_list(message["cut_off_from"], _MAX_LISTED_NAMES):
         yield f"{message['node']} cannot reach {unreachable}, so the status of the LUNs there is unknown."
 
@@ -104,7 +104,7 @@ def _fewest_paths(message: AlertMessage) -> str:
     if not (luns := message["luns"]):
         return ""
     fewest = min(lun["usable"] for lun in luns)
-    names = list(dict.fromkeys(lun["name"].removesuffix(f" ({lun['wwid']})") for lun in luns if lun["usable"] == fewest))
+    names = list(dict.fromkeys(lun["short_name"] for lun in luns if lun["usable"] == fewest))
     listed = abbreviate_list(names, _MAX_LISTED_NAMES)
     if message["more_luns"]:  # the list is incomplete, so a count would be too low
         listed = f"{', '.join(names[:_MAX_LISTED_NAMES])} and possibly others"

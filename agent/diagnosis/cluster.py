@@ -11,6 +11,7 @@ from agent.diagnosis.distributions import with_host_commands
 from agent.diagnosis.grouping import group_findings
 from agent.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.diagnosis.outages import NO_OUTAGES, Outages
+from agent.diagnosis.san_errors import SanError
 from store.codes.cluster import CONFLICTS
 from store.codes.distributions import Distribution, with_initramfs_command
 from store.codes.entry import Code, Severity
@@ -67,6 +68,7 @@ class Evidence:
     """The distributions of the nodes that need other hints than Debian."""
     dead_luns: Sequence[Finding] = ()
     """The reasons why `lun retire --dead` is waiting, each for one LUN on one node."""
+    san_errors: Sequence[SanError] = ()
 
 
 @dataclass(frozen=True)
@@ -97,6 +99,7 @@ def diagnose_cluster(evidence: Evidence) -> ClusterDiagnosis:
 
 def _resource_findings(evidence: Evidence) -> Iterator[Finding]:
     yield from evidence.dead_luns
+    yield from (error.finding(evidence.rows[MULTIPATH_MAP]) for error in evidence.san_errors)
     dead = {item.wwid for item in evidence.dead_luns}
     for kind in RESOURCE_KINDS:
         for item in _row_findings(evidence, kind):

@@ -69,6 +69,8 @@ class Outage(NamedTuple):
     planned: bool = False
     sick: bool = False
     """Whether the paths are slow or erring instead of down."""
+    summary: str = ""
+    """The first sentence of `message`, without its full stop."""
 
     @property
     def headline(self) -> str:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from agent.diagnosis.cluster import Evidence
 from agent.diagnosis.disks import DATA_RISK_CODES
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
+from agent.diagnosis.san_errors import errors_of
 from store.codes.finding import Finding
 from store.codes.table import needs_action
 from store.document import STORAGE_PREFIX, WWID_PREFIX
@@ -30,6 +31,8 @@ def scope_to_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
         direct={key: disks for key, disks in evidence.direct.items() if key[1] in reporters},
         own=tuple(_findings_on(evidence.own, reporters)),
         dead_luns=tuple(_findings_on(evidence.dead_luns, reporters)),
+        san_errors=[error for error in evidence.san_errors if error.node in reporters],
+        single_points=tuple(_findings_on(evidence.single_points, reporters)),
         recent=tuple(_findings_on(evidence.recent, reporters)),
     )
 
@@ -82,6 +85,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         aliases=evidence.aliases,
         direct=direct,
         dead_luns=[item for item in evidence.dead_luns if item.wwid in ids.get(MULTIPATH_MAP, ())],
+        san_errors=list(errors_of(evidence.san_errors, [name for kind in KINDS_WITH_PATHS for name in ids.get(kind, ())])),
         outages=evidence.outages,
         distributions=evidence.distributions,
     )

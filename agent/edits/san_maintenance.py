@@ -3,8 +3,12 @@
 import time
 
 from agent.edits.writer import EditWriter
+from agent.san.checks.exposure import Exposures
+from agent.san.checks.last_paths import covered_arrays, with_certain_links
+from agent.san.graph import San
 from agent.view.cluster_view import ClusterView
 from agent.view.expiry.maintenance import SAN_MAINTENANCE_PREFIX, maintenance_reason, maintenance_value
+from store.errors import UsageError
 from store.replica.clocks import Dot
 
 
@@ -38,3 +42,15 @@ async def set_part_maintenance(
     return name, await writer.record(
         {SAN_MAINTENANCE_PREFIX + name: value}, reason=reason or maintenance_reason(name, on=on), dry_run=dry_run
     )
+
+
+def outage_warnings(san: San, name: str) -> list[str]:
+    """Return a warning for each array that the maintenance of a part covers completely."""
+    try:
+        part = with_certain_links(Exposures(san), san.resolve(name))
+    except UsageError:  # the part vanished while its maintenance was written
+        return []
+    return [
+        f"this maintenance covers every port of {array.title}. No alert is sent until its LUNs have lost all paths"
+        for array in covered_arrays(san, part)
+    ]

@@ -4,6 +4,7 @@ from typing import Any, NamedTuple
 
 from agent.diagnosis.impact.collect import impact_on_node
 from agent.reports.diagnose import storages_on
+from agent.reports.san_errors import disks_on
 from agent.san.causes import Cause
 from agent.view.cluster_view import ClusterView
 from store.health.cells import MULTIPATH_MAP
@@ -33,7 +34,7 @@ def affected_by(view: ClusterView, cause_id: str) -> list[dict[str, Any]]:
 def _affects(view: ClusterView, cause: Cause) -> list[dict[str, Any]]:
     rows, lookup = view.matrix.rows(MULTIPATH_MAP), storages_on(view)
     return [
-        impact_on_node(node, [rows[wwid] for wwid in sorted(wwids) if wwid in rows], lookup)
+        impact_on_node(node, [rows[wwid] for wwid in sorted(wwids) if wwid in rows], lookup, disks_on(view, node, cause.direct))
         for node, wwids in sorted(cause.affected.items())
     ]
 

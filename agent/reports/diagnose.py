@@ -11,6 +11,7 @@ from agent.diagnosis.impact.collect import StoragesOn
 from agent.node import Node
 from agent.reports.node_findings import persistent_findings, recent_alarms
 from agent.reports.san_audit import audit_findings
+from agent.reports.san_errors import san_errors
 from agent.tasks.findings import dead_lun_findings
 from agent.view.cluster_view import ClusterView
 from agent.view.display_names import display_names
@@ -65,6 +66,7 @@ def collect_evidence(node: Node, *, include_self: bool = False) -> Evidence:
         direct=direct_uses(node, fresh),
         outages=view.outages(),
         single_points=tuple(audit_findings(view, fresh)),
+        san_errors=san_errors(view, fresh),
         dead_luns=tuple(dead_lun_findings(view, fresh)),
         distributions=other_distributions(view),
     )

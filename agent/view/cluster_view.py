@@ -24,6 +24,7 @@ from agent.view.reported_storages import ReportedProxmoxLuns, ReportedProxmoxSto
 from agent.view.san.index import SanIndex
 from agent.view.san.link_ages import LinkAgeArrivals
 from agent.view.san.outages import SanOutages
+from agent.view.san.watch import MaintenanceWatch
 from apply.config.model_cache import ModelCache
 from apply.multipathd.topology import DaemonSnapshot
 from gossip.engine import Engine
@@ -71,6 +72,7 @@ class ClusterView(ReportedCells):
         self.json_cache = RowJsonCache(self.matrix, lambda: self.config, self.seq)
         self.san_index = SanIndex(self)
         self.san_outages = SanOutages(self)
+        self.san_watch = MaintenanceWatch(self)
         self._prepare_lock = asyncio.Lock()
         self._prepared: Mapping[str, Options] | None = None
         """The document that `prepare_config` processed last."""
@@ -81,6 +83,7 @@ class ClusterView(ReportedCells):
     def on_change(self, change: Publish) -> None:
         """Record a change from the engine, without rebuilding anything."""
         self.expiry_timers.on_change(change)
+        self.san_watch.on_change(change)
         if change.keys:
             self._config = None
         if change.health:

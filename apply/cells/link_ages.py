@@ -6,6 +6,8 @@ and they are lower bounds from then on.
 
 from collections.abc import Mapping, Sequence
 
+from msgspec import UNSET, UnsetType
+
 from store.health.detail import Detail
 
 LINK_AGES_CELL = ("san.links", "ages")
@@ -36,3 +38,5 @@ class LinkAges(Detail, frozen=True):
     """The monotonic time of the last change. It makes two changes of one link differ, although the age is zero after each."""
     simulated: bool = False
     """Whether the host is simulated without block devices, so that it has no disks that could be in use without a map."""
+    returned: Mapping[str, int] | UnsetType = UNSET
+    """The parts in maintenance whose paths have gone down and returned, each with the `since` of its maintenance."""

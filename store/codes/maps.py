@@ -341,6 +341,19 @@ IO_HANGS = FLAG_CODES.error(
     "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`. To fail the queued I/O instead, which loses its data, run "
     "`multipathd disablequeueing map MAP` on NODE. The option `no-path-retry` limits how long I/O is queued",
 )
+DIRECT_PATH_DOWN = FLAG_CODES.error(
+    "direct-path-down",
+    "the disk is in use without a map, and its path is down",
+    "die Platte wird ohne Map genutzt, und ihr Pfad ist ausgefallen",
+    "Restore the path (`pathmesh san ls` shows the ports). Then check the guests and file systems on the disk, and move them to a map",
+)
+LAST_PATH_IN_MAINTENANCE = FLAG_CODES.error(
+    "last-path-in-maintenance",
+    "all working paths lead through parts of the SAN that are in maintenance",
+    "alle funktionierenden Pfade führen über Teile des SAN, die in Wartung sind",
+    "Do not stop these parts. Restore another path, or move or stop the guests. "
+    "If the work on a part is finished, end its maintenance. `pathmesh san ls` marks the parts in maintenance",
+)
 COMMON_CAUSE = FLAG_CODES.warning(
     "common-cause",
     "paths through one part of the SAN are down, slow or erring",

@@ -13,6 +13,7 @@ from agent.diagnosis.grouping import group_findings
 from agent.edits.host_facts import parse_tools_version, reported_backports
 from agent.node import Node
 from agent.reports.diagnose import direct_uses
+from agent.reports.san_errors import san_error_findings
 from agent.reports.status import apply_json, node_json, status_body
 from agent.view.cluster_view import ClusterView
 from agent.view.matrix.cell_json import cell_json, map_json
@@ -41,8 +42,9 @@ async def get_nodes(node: Node, _: Request) -> Response:
         if uses
         else []
     )
+    errors = [problem.json() for problem in san_error_findings(view)]
     nodes = [node_json(node, name) for name in view.node_names()]
-    return json_response({"nodes": nodes, "direct_use": [problem.json() for problem in problems]})
+    return json_response({"nodes": nodes, "direct_use": [problem.json() for problem in problems], "san_errors": errors})
 
 
 async def get_node(node: Node, request: Request) -> Response:

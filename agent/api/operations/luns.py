@@ -22,6 +22,7 @@ from agent.node import Node
 from agent.reports.diagnose import direct_uses, other_distributions
 from agent.reports.drift import lun_drift
 from agent.reports.nvme import find_namespace, subsystem_json
+from agent.reports.san_errors import san_error_findings
 from agent.reports.status import lun_json
 from agent.view.lun_names import lun_names, resolve_lun
 from agent.view.matrix.cell_json import cell_json, map_json
@@ -123,7 +124,7 @@ async def get_lun(node: Node, request: Request) -> Response:
     findings = group_findings(
         [*explained, *direct_use_findings(uses, node.view.matrix.rows_by_kind())], lambda _: "", node.view.config.command_aliases
     )
-    findings += lun_drift(node.view, row)
+    findings = [*san_error_findings(node.view, wwid), *findings, *lun_drift(node.view, row)]
     return json_response({**lun_json(node, row), "findings": [finding.json() for finding in findings]})
 
 

@@ -77,11 +77,17 @@ USUAL_CAUSES: Mapping[str, str] = {
     "io-hangs": (
         "The last path failed while `no-path-retry` enables queueing. Many arrays have the built-in value `queue`, which never times out."
     ),
+    "direct-path-down": "A guest, a mount or a volume uses one path device of the LUN, and a part of that path has failed or was stopped.",
+    "last-path-in-maintenance": (
+        "The other paths failed after the maintenance began, or a second part was put into maintenance before the first had returned."
+    ),
     "map-differs": "multipathd has read an option but has not reloaded the map, or ALUA detection takes precedence over the option.",
     "session-without-path": "The LUN is not mapped to this host at that portal, or was mapped after the login.",
     "more-than-peers": "This host has additional adapters, zones or iSCSI sessions, or the other nodes lack some.",
     "unlike-peer": "The nodes are cabled, zoned or logged in differently, and no path count has a majority.",
-    "single-failure-domain": "Only one adapter port or one array port is cabled, zoned or logged in.",
+    "single-failure-domain": (
+        "Only one adapter port or one array port is cabled, zoned or logged in. A bond or a group address also looks like one port."
+    ),
     # multipathd and other programs
     "not-installed": "The package was removed, or the host was set up without it.",
     "daemon-down": "The service was stopped, has crashed or was not started at boot. Pathmesh does not start a stopped multipathd.",

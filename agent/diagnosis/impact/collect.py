@@ -6,6 +6,7 @@ from typing import Any
 
 from msgspec import UNSET, UnsetType
 
+from apply.cells.direct_disks import DirectDisk
 from apply.cells.guests import Guest, Guests
 from store.codes.entry import Severity
 from store.health.cells import MULTIPATH_MAP, CellView, PackedCell
@@ -27,12 +28,12 @@ def no_storages(_wwid: str, _node: str) -> Sequence[str]:
     return ()
 
 
-def guests_json(cells: Iterable[EffectiveCell]) -> dict[str, Any] | None:
-    """Return the guests in these cells of one node, each once and in the order of the cells. Return None if all are unknown.
+def guests_json(cells: Iterable[EffectiveCell], disks: Iterable[DirectDisk] = ()) -> dict[str, Any] | None:
+    """Return the guests on these disks and in these cells of one node, each once and in that order. Return None if all are unknown.
 
     The guests that different cells omit may be the same. `omitted` is then a lower bound, and the result is not `complete`.
     """
-    return _merged_json([_current_guests(cell) for cell in cells])
+    return _merged_json([*(_bounded(disk.guests) for disk in disks), *map(_current_guests, cells)])
 
 
 def cell_guests_json(cell: CellView | None) -> dict[str, Any] | None:
@@ -61,12 +62,12 @@ def _merged_json(reports: Sequence[Guests | None]) -> dict[str, Any] | None:
     }
 
 
-def impact_on_node(node: str, rows: Sequence[Row], storages_on: StoragesOn) -> dict[str, Any]:
+def impact_on_node(node: str, rows: Sequence[Row], storages_on: StoragesOn, disks: Iterable[DirectDisk] = ()) -> dict[str, Any]:
     """Return the storages and guests that use these LUNs on one node, whatever the state of the LUNs."""
     return {
         "node": node,
         "storages": list(dict.fromkeys(storage for row in rows for storage in storages_on(row.id, node))),
-        "guests": guests_json(row.nodes[node] for row in rows if node in row.nodes),
+        "guests": guests_json((row.nodes[node] for row in rows if node in row.nodes), disks),
     }
 
 
@@ -94,8 +95,11 @@ def _current_guests(effective: EffectiveCell) -> Guests | None:
 
 
 def _read_guests(cell: CellView) -> Guests | None:
+    return _bounded(cell.read(_GuestsDetail).guests)
+
+
+def _bounded(guests: Guests | UnsetType) -> Guests | None:
     """Return the guests that a peer reports, within this node's own limits."""
-    guests = cell.read(_GuestsDetail).guests
     if guests is UNSET or guests.running is UNSET:
         return None
     if not guests.running and not guests.omitted:

@@ -8,6 +8,8 @@ import secrets
 from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 
+from msgspec import UNSET
+
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.san.ports import path_ends
 from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAge, LinkAges
@@ -81,14 +83,17 @@ class LinkAgeTracker:
             self._changed_at = dict(newest_first[:MAX_CHANGED_LINKS])
             self._observed_since = max([self._observed_since, *(at for _, at in newest_first[MAX_CHANGED_LINKS:])])
 
-    def cell(self, answered: Mapping[str, int], now: float, wall: float, *, simulated: bool = False) -> Cell:
+    def cell(
+        self, answered: Mapping[str, int], now: float, wall: float, *, simulated: bool = False, returned: Mapping[str, int] | None = None
+    ) -> Cell:
         """Return the cell to publish. Time alone does not change it, so an idle node sends nothing."""
-        inputs = (self._observed_since, self._changed_at, self.request, answered, simulated)
+        inputs = (self._observed_since, self._changed_at, self.request, answered, simulated, returned)
         if self._published is None or self._published[0] != inputs:
             since = self._observed_since
             changed = [LinkAge(*link, now - at) for link, at in sorted(self._changed_at.items())]
             last_change = max([since or 0.0, *self._changed_at.values()])
-            plain = LinkAges(changed, 0.0 if since is None else now - since, self.request, answered, last_change, simulated).to_plain()
+            others = 0.0 if since is None else now - since
+            plain = LinkAges(changed, others, self.request, answered, last_change, simulated, returned or UNSET).to_plain()
             self._published = (inputs, Cell(*LINK_AGES_CELL, "unknown" if since is None else "healthy", (), plain, {}, wall))
         return self._published[1]
 

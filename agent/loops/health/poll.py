@@ -279,7 +279,7 @@ class PollLoop:
         report = [self._with_agent_facts(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
         now = boottime_ms() / 1000
         self.link_ages.record_poll(self._cells if observed else None, now)
-        report.append(self.link_ages.cell(requests, now, wall, simulated=self._has_no_devices()))
+        report.append(self.link_ages.cell(requests, now, wall, returned=self._view.san_watch.returns(), simulated=self._has_no_devices()))
         report += [self._connectivity_cell(), *self._offers(), *task_cells, *self._state.extra_cells]
         self._runner.observe(self._stamp_changed(report, wall))
         self._last_report = (config, report) if config is self._view.config else None

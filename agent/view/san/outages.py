@@ -132,4 +132,5 @@ def _outage(cause: Cause, blames: _Blames) -> Outage:
         links,
         planned=not sick and cause.paths_left > 0 and links <= blames.planned,
         sick=sick,
+        summary=cause.summary,
     )

@@ -6,6 +6,9 @@ from collections.abc import Iterator
 import msgspec
 
 from agent.san.checks.audit import ACCEPTED_PREFIX
+from agent.san.checks.restarts import Phase, Restart, Window
+from agent.san.parts import Link
+from agent.view.san.watch import encode_restarts
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAge, LinkAges
 from store.health.cells import Cell
 
@@ -17,3 +20,10 @@ def link_age_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), AGES.to_plain()))
     yield "accepted.json", json.dumps(ACCEPTANCE).encode()
+
+
+def restart_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the record and the cell that say that a part in maintenance has returned."""
+    window, link = Window("controller:CT0", 1_800_000_000), Link("n1", "fc:2100000e1e000101", "fc:524a937000bb0201")
+    yield "restarts.json", encode_restarts({window: Restart(Phase.RETURNED, (link,))})
+    yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), LinkAges(returned=dict([window])).to_plain()))

@@ -41,6 +41,7 @@ def test_the_text_distinguishes_failed_from_lost_paths_and_the_json_lists_both()
         {
             "wwid": WWID,
             "name": f"vm-01 ({WWID})",
+            "short_name": "vm-01",
             "node": "n3",
             "usable": 1,
             "expected": 4,

@@ -64,19 +64,21 @@ class San:
     def __init__(self, cluster: Any, eventually: Any) -> None:
         self._cluster, self._eventually = cluster, eventually
         self.n1 = cluster["n1"]
+        self.extra: dict[str, list[Cell]] = {}
+        """Further cells for the next reports, by node."""
         self._tracker, self._schedule, self._now = ProblemTracker(0), Schedule("n1", 5, 86_400), 0
         self._collector = ProblemCollector(self.n1.shown())
 
     async def report(self, is_down: IsDown, recovering: bool = False) -> None:
-        cells = {name: [lun_cell(name, wwid, is_down, recovering) for wwid in LUNS] for name in NODES}
+        cells = {name: [lun_cell(name, wwid, is_down, recovering) for wwid in LUNS] + self.extra.get(name, []) for name in NODES}
         for name in NODES:
             self._cluster[name].runner.observe([*cells[name], Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})])
 
         def arrived() -> bool:
             for node in self._cluster.nodes.values():
                 node.tick()
-            seen = [(cell, self.n1.view.cell(name, MULTIPATH_MAP, cell.id)) for name in NODES for cell in cells[name]]
-            same = all(got and (got.state, got.detail["paths"]) == (cell.state, cell.detail["paths"]) for cell, got in seen)
+            seen = [(cell, self.n1.view.cell(name, cell.kind, cell.id)) for name in NODES for cell in cells[name]]
+            same = all(got and (got.state, got.detail.get("paths")) == (cell.state, cell.detail.get("paths")) for cell, got in seen)
             return same and len(self.n1.view.fresh_nodes()) == len(NODES)
 
         await self._eventually("n1 has all reports", arrived)

@@ -8,7 +8,7 @@ from starlette.responses import Response
 
 from agent.api.requests import ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
-from agent.edits.san_maintenance import set_part_maintenance
+from agent.edits.san_maintenance import outage_warnings, set_part_maintenance
 from agent.node import Node
 
 
@@ -27,8 +27,11 @@ async def put_part_maintenance(node: Node, request: Request) -> Response:
     part, dot = await set_part_maintenance(
         node.view, node.writer, body.part, on=body.on, reason=body.reason, expires_seconds=body.expires_seconds, dry_run=dry_run
     )
+    warnings = outage_warnings(node.view.san(), part) if body.on else []
     window = node.view.san_maintenance().get(part)
-    return json_response({"part": part, "maintenance": window and window.json(), "edit": str(dot) if dot else None, "dry_run": dry_run})
+    return json_response(
+        {"part": part, "maintenance": window and window.json(), "edit": str(dot) if dot else None, "dry_run": dry_run, "warnings": warnings}
+    )
 
 
 OPERATIONS = (

@@ -1,11 +1,19 @@
 """The `pathmesh san maintenance` command."""
 
+from collections.abc import Mapping
+from typing import Any
+
 import click
 
 from agent.cli.base import CliUsageError, Command
 from agent.cli.console import Console
-from agent.cli.output import printable
-from agent.cli.writes import Duration, WriteOptions, checked_client, write_options
+from agent.cli.output import printable, printable_line
+from agent.cli.writes import Duration, WriteOptions, checked_client, is_interactive, write_options
+from agent.diagnosis.impact.text import describe_guests
+from store.errors import PathmeshError
+
+_ANSWERS = {"yes": "yes", "no": "no"}
+_MAX_LISTED_LUNS = 10
 
 
 @click.command("maintenance", cls=Command)
@@ -20,13 +28,33 @@ def part_maintenance(console: Console, part: str, state: str, expires: int | Non
     PART is a port, an adapter, a controller, a fabric or an array. Problems that only its paths explain do not trigger alerts and do
     not affect `pathmesh check`. A LUN without any path always triggers an alert. The command does not change any path.
 
+    With `on`, the command first shows the answer of `pathmesh san ok-to-stop`. On a terminal, it asks for confirmation unless the answer
+    is yes. The answer does not affect the exit status.
+
     \b
     Example:
       pathmesh san maintenance C0 on --expires 2h --reason "firmware upgrade"
     """
     if state == "off" and expires is not None:
         raise CliUsageError("--expires can be used only with `on`")
-    answer = write.send(checked_client(console, write), "PUT", "/v1/san/maintenance", part=part, on=state == "on", expires_seconds=expires)
+
+    def send(options: WriteOptions) -> Any:
+        client = checked_client(console, options)
+        return options.send(client, "PUT", "/v1/san/maintenance", part=part, on=state == "on", expires_seconds=expires)
+
+    if state == "on":
+        preview = send(write.as_dry_run())  # an invalid request fails before the check and the question
+        check = _check(console, preview["part"])
+        asks = check["answer"] != "yes" and not write.dry_run and is_interactive()
+        if asks or not console.quiet:
+            _show_check(check)
+        for warning in preview.get("warnings", ()):
+            console.warn(warning)
+        if asks:
+            click.confirm("Start the maintenance anyway?", abort=True, err=True)
+        answer = {**(preview if write.dry_run else send(write)), "check": check}
+    else:
+        answer = send(write)
     name = printable(answer["part"])
     if console.output == "json":
         console.json(answer)
@@ -37,3 +65,25 @@ def part_maintenance(console: Console, part: str, state: str, expires: int | Non
     else:
         until = (answer["maintenance"] or {}).get("expires")
         console.info(f"maintenance of {name} is {state}{f' until {until}' if until else ''}")
+
+
+def _check(console: Console, part: str) -> Mapping[str, Any]:
+    """Return the answer of `ok-to-stop`. A failed request means "cannot tell", because it must not prevent the maintenance."""
+    try:
+        check: Mapping[str, Any] = console.get("/v1/san/ok-to-stop", {"parts": part, "confirm": "true"})
+    except PathmeshError as error:
+        return {"answer": "unknown", "message": f"the check failed: {error.message}", "reasons": [], "warnings": [], "would_lose": []}
+    return check
+
+
+def _show_check(check: Mapping[str, Any]) -> None:
+    """Print the answer on standard error, so that scripts find the same standard output with and without it."""
+    losses = check["would_lose"]
+    details = [reason for reason in check["reasons"] if reason != check["message"]]
+    details += [f"{loss['name']} on {loss['node']} (guests: {describe_guests(loss['guests'])})" for loss in losses[:_MAX_LISTED_LUNS]]
+    if len(losses) > _MAX_LISTED_LUNS:
+        details.append(f"and {len(losses) - _MAX_LISTED_LUNS} more")
+    details += [f"warning: {warning}" for warning in check["warnings"]]
+    click.echo(printable_line(f"ok to stop? {_ANSWERS.get(check['answer'], 'cannot tell')}: {check['message']}"), err=True)
+    for line in details:
+        click.echo(f"  {printable_line(line)}", err=True)

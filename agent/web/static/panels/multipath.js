@@ -16,6 +16,7 @@ const DEBOUNCE_MS = 150;
 const CHIPS = STATES.flatMap((state) => (state === "degraded" ? [LAST_PATH, state] : state));
 /** How many LUNs in use without a map are listed above the grid. */
 const MAX_DIRECT_USES = 4;
+const MAX_SAN_ERRORS = 4;
 const WWID = "wwid/";
 
 export function mount(root, app) {
@@ -254,6 +255,11 @@ class Multipath {
       const title = t("multipath.apply-failed", { node: group.map(({ node }) => node).join(", ") });
       problems.push({ key: `${error.node} ${error.code} ${error.message}`, state: "failed", title, message: `${error.message} (${error.code})`, hint: error.hint, more });
     }
+    const endangered = this.#app.nodes.value?.san_errors ?? [];
+    problems.unshift(...endangered.slice(0, MAX_SAN_ERRORS).map(({ code, message, hint }, index) => {
+      const more = index === MAX_SAN_ERRORS - 1 && endangered.length > MAX_SAN_ERRORS ? t("multipath.direct-use-more", { n: endangered.length - MAX_SAN_ERRORS }) : "";
+      return { key: `${code} ${message}`, state: "failed", title: t("multipath.san-error"), message: `${message} (${code})`, hint, more };
+    }));
     const direct = this.#app.nodes.value?.direct_use ?? [];
     for (const [index, { code, severity, message, hint }] of direct.slice(0, MAX_DIRECT_USES).entries()) {
       const state = severity === "error" ? "failed" : "degraded";

@@ -3,9 +3,9 @@
 import { language, t } from "../strings.js";
 import { partTitle } from "./model.js";
 
-/** Return `{words, localized}`. The agent's headline is also used for a cause of an unknown kind. `lunName` looks up a WWID. */
+/** Return `{words, localized}`. The agent's headline is also used for a cause of an unknown kind or with inexact counts. `lunName` looks up a WWID. */
 export function describeCause(cause, parts, lunName) {
-  const words = language === "en" ? null : translate(cause, new Map(parts.map((part) => [part.id, part])), lunName);
+  const words = language === "en" || cause.truncated ? null : translate(cause, new Map(parts.map((part) => [part.id, part])), lunName);
   return { words: words ?? cause.message, localized: words !== null };
 }
 

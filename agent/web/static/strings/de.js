@@ -181,6 +181,7 @@ export default {
   "multipath.accepted": "Die jetzigen Pfade von {name} sind nun die erwarteten.",
   "multipath.problems": "Knotenprobleme",
   "multipath.apply-failed": "{node}: die Konfiguration ist nicht umgesetzt",
+  "multipath.san-error": "Zugriff gefährdet",
   "multipath.direct-use": "Ohne Map in Benutzung",
   "multipath.direct-use-more": "und {n} weitere",
   "multipath.nodes-away": { one: "{n} Knoten ist {state}", other: "{n} Knoten sind {state}" },

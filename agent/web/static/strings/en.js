@@ -181,6 +181,7 @@ export default {
   "multipath.accepted": "The current paths of {name} are now the expected paths.",
   "multipath.problems": "Node problems",
   "multipath.apply-failed": "{node}: the configuration is not applied",
+  "multipath.san-error": "Access at risk",
   "multipath.direct-use": "In use without a map",
   "multipath.direct-use-more": "and {n} more",
   "multipath.nodes-away": { one: "{n} node is {state}", other: "{n} nodes are {state}" },
