@@ -178,7 +178,7 @@ def summarize_draft(before: Document, validated: Draft, context: ValidationConte
     old, new = map(context.texts.by_section, (before, validated.after))
     previous = {key: before[key] for key in validated.changes if key in before}
     warnings = (
-        *with_suggestions(validated.problems, validated.after, context.hosts),
+        *with_suggestions(validated.problems, context.hosts),
         *(problem for problem in expected if problem.key in validated.changes),
         *(check_unseen_luns(before, validated.after, context.hosts) if len(previous) < len(validated.changes) else ()),
     )

@@ -381,7 +381,7 @@ def _check_references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) 
         warn = _warning(STORAGE_PREFIX + storage.id, f"storage {storage.id}")
         for wwid in sorted(storage.wwids or ()):
             if wwid not in luns:
-                yield warn("unknown-wwid", f"LUN {wwid} is not configured", "wwids")
+                yield warn("unknown-wwid", f"LUN {wwid} is not configured", "wwids")._replace(value=wwid)
         if storage.base is None:
             continue
         base, volume = storages[storage.base[0]], storage.base[1]
@@ -390,10 +390,10 @@ def _check_references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) 
         if base.type == Scope.ISCSI and not base.offers_maps:
             yield warn("broken-base", f"its base {base.id!r} does not provide multipath maps, because `multipath 1` is not set", "base")
         elif base.offers_maps and not base.exposes(volume):
-            yield warn("broken-base", f"its base {base.id!r} does not provide LUN {volume}", "base")
+            yield warn("broken-base", f"its base {base.id!r} does not provide LUN {volume}", "base")._replace(value=volume)
         elif base.offers_maps and (volume not in luns or not luns[volume].enabled):
             state = "disabled" if volume in luns else "not configured"
-            yield warn("unknown-wwid", f"its base LUN {volume} is {state}", "base")
+            yield warn("unknown-wwid", f"its base LUN {volume} is {state}", "base")._replace(value=volume)
         if base.nodes is not None and (storage.nodes is None or not storage.nodes <= base.nodes):
             extra_nodes = "all nodes" if storage.nodes is None else ", ".join(sorted(storage.nodes - base.nodes))
             yield warn("base-not-on-node", f"the storage is enabled on {extra_nodes}, but its base {base.id!r} is not", "nodes")

@@ -19,9 +19,9 @@ from apply.files.find_multipaths import written_choice
 from apply.files.friendly_names import aliases_in, parse_bindings
 from apply.files.host_paths import HostPaths, read_or_empty
 from apply.files.render import MAIN_DROP_IN
+from store.codes.distributions import dracut_command
 from store.codes.finding import encode_note
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
-from store.shell import shell_command
 
 _HOOK = "usr/share/initramfs-tools/hooks/multipath"
 _BOOT_FILES = ("boot/grub/grub.cfg", "etc/kernel/cmdline", "proc/cmdline")
@@ -66,7 +66,7 @@ class Initramfs:
         if module is None:
             return None
         path = max(dracut.image_paths(self._root, self._release), key=_mtime)
-        return _Image(path, module, shell_command("dracut", "--force", f"/{path.relative_to(self._root)}", self._release))
+        return _Image(path, module, dracut_command(f"/{path.relative_to(self._root)}", self._release))
 
     def _stale_notes(self, image: _Image, built: int, *, with_drop_ins: bool) -> list[str]:
         changed = []

@@ -1,6 +1,7 @@
 """The families of Linux distributions, and the commands that hints name on each of them. This module does no I/O.
 
-Hints are written for Debian, with Debian's package names. `adapt_hint` rewrites one for the host that it is about.
+Hints are written for Debian, with Debian's package names. `adapt_hint` rewrites one for the host that it is about. It replaces only the
+phrases that this module defines, so build a hint from them instead of writing such a command into it.
 """
 
 import re
@@ -49,11 +50,14 @@ _PACKAGES: Mapping[Distribution, Mapping[str, str]] = {
 """The package names that differ from Debian's."""
 _APT_INSTALL = re.compile(r"(Run )?`apt install ([a-z0-9.+-]+)`")
 UPDATE_INITRAMFS = "`update-initramfs -u`"
+RUN_UPDATE_INITRAMFS = f"Run {UPDATE_INITRAMFS}"
+THEN_UPDATE_INITRAMFS = f"then run {UPDATE_INITRAMFS}"
 DRACUT = "`dracut --force`"
 _DRACUT_FINDS_IMAGE = frozenset({Distribution.RED_HAT, Distribution.SUSE})
 """The families on which dracut's default output file is the image that boots. Arch Linux names its image after the kernel package."""
 _DRACUT_FOR_IMAGE = re.compile(r"`dracut --force ('?)/[\w./+~-]+\1 ('?)[\w.+~-]+\2`")
-_START_DAEMON = "Run `systemctl start multipathd`"
+"""The result of `dracut_command` between backticks."""
+START_DAEMON = "Run `systemctl start multipathd`"
 _ENABLE_AND_START_DAEMON = (
     "If /etc/multipath.conf does not exist, create it with `mpathconf --enable`. Then run `systemctl start multipathd`"
 )
@@ -75,12 +79,22 @@ def reported_distribution(name: str) -> Distribution:
         return Distribution.OTHER
 
 
+def run_install(package: str) -> str:
+    """Return the phrase for a hint that installs a Debian package."""
+    return f"Run `{shell_command('apt', 'install', package)}`"
+
+
+def dracut_command(image: str, release: str) -> str:
+    """Return the command that rebuilds an image. Its form is part of the wire format, because peers read it from a node's note."""
+    return shell_command("dracut", "--force", image, release)
+
+
 def adapt_hint(hint: str, distribution: Distribution) -> str:
     """Return the hint with this distribution's commands. Without a known package manager, it names only the package."""
     if distribution is Distribution.DEBIAN:
         return hint
     if distribution is Distribution.RED_HAT:
-        hint = hint.replace(_START_DAEMON, _ENABLE_AND_START_DAEMON)
+        hint = hint.replace(START_DAEMON, _ENABLE_AND_START_DAEMON)
 
     def install(match: re.Match[str]) -> str:
         verb, package = match[1] or "", match[2]
@@ -91,7 +105,7 @@ def adapt_hint(hint: str, distribution: Distribution) -> str:
     hint = _APT_INSTALL.sub(install, hint)
     if distribution in _DRACUT_FINDS_IMAGE:
         return hint.replace(UPDATE_INITRAMFS, DRACUT)
-    return hint.replace(f"Run {UPDATE_INITRAMFS}", "Rebuild the initramfs").replace(f"run {UPDATE_INITRAMFS}", "rebuild the initramfs")
+    return hint.replace(RUN_UPDATE_INITRAMFS, "Rebuild the initramfs").replace(THEN_UPDATE_INITRAMFS, "then rebuild the initramfs")
 
 
 def with_initramfs_command(hint: str, message: str) -> str:

@@ -54,6 +54,10 @@ class Finding(NamedTuple):
     """Of a grouped finding: the configured alias by which commands accept the first of the `ids`, if it has one."""
     cause: str = ""
     """The ID of the cause in the SAN that explains this finding, or that this finding names."""
+    unlocated_message: str = ""
+    """Of a validation result for the overrides: `message` without its position."""
+    value: str = ""
+    """Of a validation result: the item of the option's value that causes it, if it is a single one."""
 
     @property
     def wwid(self) -> str:

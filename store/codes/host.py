@@ -1,5 +1,6 @@
 """Problem codes for applying the configuration to a host: multipathd, the programs that the agent runs, and apply results."""
 
+from store.codes.distributions import RUN_UPDATE_INITRAMFS, START_DAEMON, THEN_UPDATE_INITRAMFS, run_install
 from store.codes.entry import CodeGroup
 
 DAEMON_CODES = CodeGroup("multipathd and other programs", "These codes explain why an apply failed, or why a state is unknown.")
@@ -8,13 +9,13 @@ NOT_INSTALLED = DAEMON_CODES.error(
     "not-installed",
     "multipath-tools is not installed",
     "multipath-tools ist nicht installiert",
-    "Run `apt install multipath-tools`. A node without LUNs does not need the package",
+    f"{run_install('multipath-tools')}. A node without LUNs does not need the package",
 )
 DAEMON_DOWN = DAEMON_CODES.error(
     "daemon-down",
     "multipathd is not running",
     "multipathd läuft nicht",
-    "Run `systemctl start multipathd`. To find out why it stopped, see `journalctl -u multipathd`",
+    f"{START_DAEMON}. To find out why it stopped, see `journalctl -u multipathd`",
 )
 DAEMON_TIMEOUT = DAEMON_CODES.error(
     "daemon-timeout",
@@ -277,13 +278,13 @@ INITRAMFS_STALE = NODE_NOTE_CODES.warning(
     "initramfs-stale",
     "the multipath files in the initramfs are out of date",
     "die Multipath-Dateien im initramfs sind veraltet",
-    "Run `update-initramfs -u` before the next reboot. The host uses these files until the root file system is mounted",
+    f"{RUN_UPDATE_INITRAMFS} before the next reboot. The host uses these files until the root file system is mounted",
 )
 BOOT_NAME = NODE_NOTE_CODES.error(
     "boot-name",
     "the next boot will fail because the initramfs lacks the root device's alias",
     "der nächste Start wird fehlschlagen, weil dem initramfs der Alias des Root-Geräts fehlt",
-    "Define the LUN's alias in `/etc/multipath.conf` too, then run `update-initramfs -u`. See docs/how-to/boot-from-san.md",
+    f"Define the LUN's alias in `/etc/multipath.conf` too, {THEN_UPDATE_INITRAMFS}. See docs/how-to/boot-from-san.md",
 )
 DUPLICATE_MULTIPATH_OWNER = NODE_NOTE_CODES.warning(
     "duplicate-multipath-owner",
@@ -320,7 +321,7 @@ NO_KERNEL_EVENTS = NODE_NOTE_CODES.warning(
     "no-kernel-events",
     "kernel events cannot be received, so changes are detected only by polling",
     "Kernel-Ereignisse können nicht empfangen werden, daher werden Änderungen nur durch Abfragen erkannt",
-    "Run `apt install libudev1`. The agent retries automatically",
+    f"{run_install('libudev1')}. The agent retries automatically",
 )
 STORAGE_CFG_OLD = NODE_NOTE_CODES.warning(
     "storage-cfg-old",

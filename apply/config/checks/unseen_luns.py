@@ -6,13 +6,12 @@ from functools import lru_cache
 from apply.config.host_facts import HostFacts
 from apply.config.lun_names import WwidDigits, closest_name
 from apply.config.model import Model
-from apply.options.values import split_list
 from apply.options.wwid_notations import interpret_wwid, naa_length_error
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.codes.multipath_options import LUN_NOT_SEEN, NO_WWID
 from store.codes.table import hint_for
-from store.document import STORAGE_PREFIX, WWID_PREFIX, Document
+from store.document import WWID_PREFIX, Document
 from store.errors import abbreviate_list
 from store.shell import shell_command
 
@@ -49,16 +48,14 @@ def check_unseen_luns(before: Document, after: Document, hosts: HostFacts) -> It
         yield finding_at(LUN_NOT_SEEN, WWID_PREFIX.rstrip("/"), message, severity=Severity.WARNING)
 
 
-def with_suggestions(problems: Iterable[Finding], after: Document, hosts: HostFacts) -> Iterator[Finding]:
+def with_suggestions(problems: Iterable[Finding], hosts: HostFacts) -> Iterator[Finding]:
     """Add "did you mean" to the problems of storages whose `wwids` or `base` contain a visible LUN's digits in another notation."""
     digits: WwidDigits | None = None
     for problem in problems:
         suggestion = None
-        if problem.key.startswith(STORAGE_PREFIX) and problem.code in ("unknown-wwid", "broken-base") and not problem.hint:
+        if problem.value and problem.code in ("unknown-wwid", "broken-base") and not problem.hint:
             digits = digits or WwidDigits(hosts.visible_wwids() or ())
-            value, words = after.get(problem.key, {}).get(problem.option, ""), problem.message.split()
-            names = [value.partition(":")[2]] if problem.option == "base" else split_list(value)
-            suggestion = next((digits.contained_in(name) for name in names if name in words), None)
+            suggestion = digits.contained_in(problem.value)
         yield problem._replace(hint=f"Did you mean {suggestion}?") if suggestion else problem
 
 

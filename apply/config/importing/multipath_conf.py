@@ -316,7 +316,7 @@ def _without(statements: Sequence[Statement], dropped_ids: set[int]) -> list[Sta
 
 def _reason(problem: Finding) -> str:
     """Return a problem's message without its position, which refers to the rendered overrides and not to the file."""
-    return problem.message.removeprefix(f"line {problem.line}, column {problem.column}: ")
+    return problem.unlocated_message or problem.message
 
 
 def _note_exceptions(imported: ImportedFile) -> None:

@@ -184,9 +184,7 @@ def test_every_place_that_takes_a_wwid_suggests_the_visible_lun(text: str) -> No
     for importing in (read_wwids(f"/{text}/\n"), read_bindings(f"data {text}\n")):
         assert [note.hint for note in importing({}, VisibleLuns(NETAPP), build_model)[1]] == [suggestion]
     document = {"storage/san": {"type": "multipath", "wwids": text}, "storage/vg": {"type": "lvm", "vgname": "vg", "base": f"san:{text}"}}
-    assert [problem.hint for problem in with_suggestions(build_model(document, {}).problems, document, VisibleLuns(NETAPP))] == [
-        suggestion
-    ] * 2
+    assert [problem.hint for problem in with_suggestions(build_model(document, {}).problems, VisibleLuns(NETAPP))] == [suggestion] * 2
 
 
 def test_a_text_that_cannot_be_a_wwid_is_refused_with_the_suggestion() -> None:

@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from store.codes.distributions import with_initramfs_command
+from store.codes.table import hint_for
 from tests.apply.files.test_initramfs import Host
 
 ADDED = 'add_dracutmodules+=" multipath "\n'
@@ -27,6 +29,7 @@ def stale_host(root: Path, settings: str, image: str = "boot/initramfs-6.1.img")
 def test_the_warning_names_the_command_that_ends_it(tmp_path: Path, name: str) -> None:
     host = stale_host(tmp_path, ADDED, f"boot/{name}")
     assert f"outdated configuration (conf.d). Run `dracut --force /boot/{name} 6.1`" in host.note()
+    assert with_initramfs_command(hint_for("initramfs-stale"), host.note()).startswith(f"Run `dracut --force /boot/{name} 6.1` before")
     host.write(tmp_path / "boot" / name)
     assert host.note() == ""
 
