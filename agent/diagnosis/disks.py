@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from apply.health.disk_identity import DiskConfirmation, DiskMismatch, compare_disks, normalized
+from apply.host.path_identity import parse_path_identity
 from store.codes.entry import Code
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS
 from store.health.detail import Detail
@@ -76,6 +77,19 @@ def compare_reports(reports: Mapping[str, DiskReport], excluded: Collection[str]
     shrunk = {node for node, report in reports.items() if LUN_SHRUNK in report.risks}
     shrunk |= {node for node, report in current.items() if report.disk.accepted_size and report.disk.accepted_size in sizes}
     return DiskComparison(merging, apart, renamed, shrunk)
+
+
+def nodes_by_target(paths: Mapping[str, Iterable[str]]) -> list[set[str]]:
+    """Return the nodes that reach each target, given the identities of each node's paths to one WWID.
+
+    For a generic WWID, only a common target shows that two nodes see one disk.
+    """
+    nodes: dict[str, set[str]] = {}
+    for node, identities in paths.items():
+        for path in map(parse_path_identity, identities):
+            if path.has_endpoints:
+                nodes.setdefault(path.target.lower(), set()).add(node)
+    return list(nodes.values())
 
 
 def identity_of(disks: Collection[DiskDetail]) -> DiskIdentity:

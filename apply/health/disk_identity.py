@@ -18,6 +18,12 @@ _SERIAL_PER_CONTROLLER = re.compile(
     r"|IBM,(1722|1724|1726|1742|1746|1813|1814|1815|1818|3526|3542|3552)|SUN,(CSM[12]00_R|LCSM100_|STK6580_6780|SUN_6180)"
 )
 """Matches `VENDOR,PRODUCT` of arrays on which a path reports the serial number of its controller instead of the LUN's."""
+_GENERIC_WWID = re.compile(
+    # tgt and IET number their targets and LUNs, so the first LUN of every such server has the same WWID and serial number.
+    r"360000000000000000e000000[0-9a-f]{8}|330000[0-9a-f]{3}0000[0-9a-f]{4}|1IET[_ ].*|149455400[0-9a-f]+"
+    # A vendor-specific identifier, as in `0QEMU_QEMU_HARDDISK_drive-scsi0`, and the placeholders of cheap controllers.
+    r"|0.*|[23][0-9a-f]?(?:0+|f+)"
+)
 
 
 class DiskConfirmation(NamedTuple):
@@ -45,6 +51,11 @@ def compare_disks(
     if len(products) < 2 or any(products <= entry.products for entry in confirmations):
         return DiskMismatch.NONE
     return DiskMismatch.DISKS if len(vendors) > 1 else DiskMismatch.PRODUCT_NAME
+
+
+def is_generic_wwid(wwid: str) -> bool:
+    """Return whether unrelated disks are known to have this WWID, so that it does not prove that two paths lead to one disk."""
+    return _GENERIC_WWID.fullmatch(wwid) is not None
 
 
 def has_serial_per_controller(vendors: Collection[str], products: Collection[str]) -> bool:

@@ -8,10 +8,12 @@ from operator import attrgetter
 
 from msgspec import UNSET
 
-from agent.diagnosis.disks import DATA_RISK_CODES, DiskReport, compare_reports, describe_disks
+from agent.diagnosis.disks import DATA_RISK_CODES, DiskReport, compare_reports, describe_disks, nodes_by_target
 from agent.diagnosis.map_detail import DiagnosedDetail, LastDisk, read_map_detail
 from agent.diagnosis.redundancy import fewer_paths_than_peers, is_learning
 from agent.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, with_monitor_hints
+from apply.cells.multipath_map import MapDetail
+from apply.health.disk_identity import is_generic_wwid
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
 from store.codes.maps import (
@@ -51,6 +53,10 @@ _HANGS_AND_NOT_WANTED = (
     "run `multipathd disablequeueing map MAP` on NODE, stop the processes that use the map, then run `multipath -f MAP`"
 )
 """How to remove a map that is no longer wanted but still has queued I/O."""
+_MAY_BE_DIFFERENT_DISKS = (
+    "This WWID is not unique, and the nodes do not reach it through one target, so they may see different disks. "
+    "Give each disk its own WWID on the storage server"
+)
 _NAMED_PATHS = {
     FLAPPING: (attrgetter("flapping_paths"), "flapping"),
     PATH_MARGINAL: (attrgetter("formerly_marginal_paths"), "still in the recovery time after being marginal"),
@@ -81,6 +87,9 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
     at_risk = {MERGED_LUNS: disks.merging | disks.apart, LUN_SHRUNK: disks.shrunk}
     unsafe = any(node not in excluded for nodes in at_risk.values() for node in nodes)
     behind = {} if unsafe else _undersized_nodes(counted, reported)
+    sized = _nodes_of_grown_disk(counted, reported) if behind and is_generic_wwid(wwid) else counted
+    if behind and (sized or not expectation.nodes):  # different disks are a problem only if the nodes are meant to share the LUN
+        behind = _undersized_nodes(sized, reported)
     flags = {node: list(detail.flags) for node, detail in details.items()}
     for code, nodes in at_risk.items():
         for node in nodes:
@@ -106,7 +115,9 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
     for code in findings.keys() & {SINGLE_PATH, BELOW_MIN_PATHS} if expectation.stray else ():
         findings[code] = findings[code]._replace(hint=_FEW_PATHS_AND_NOT_CONFIGURED)
     if behind:
-        findings[SIZES_DIFFER] = _with_sizes(findings[SIZES_DIFFER], counted, behind)
+        findings[SIZES_DIFFER] = _with_sizes(findings[SIZES_DIFFER], sized or counted, behind)
+    if behind and not sized:
+        findings[SIZES_DIFFER] = findings[SIZES_DIFFER]._replace(hint=_MAY_BE_DIFFERENT_DISKS)
     if IO_HANGS in findings and not expectation.nodes:
         findings[IO_HANGS] = findings[IO_HANGS]._replace(hint=_HANGS_AND_NOT_WANTED)
     without_paths = findings[ALL_PATHS_FAILED].nodes if ALL_PATHS_FAILED in findings else ()
@@ -236,6 +247,20 @@ def _undersized_nodes(details: Mapping[str, DiagnosedDetail], cells: Mapping[str
     sizes = {node: detail.size_bytes for node, detail in details.items() if detail.size_bytes}
     largest = max((size for node, size in sizes.items() if not details[node].resizing), default=0)
     return {node: size for node, size in sizes.items() if size < largest and _LOCAL_SIZE_CODES.isdisjoint(cells[node].reasons)}
+
+
+def _nodes_of_grown_disk(details: Mapping[str, DiagnosedDetail], cells: Mapping[str, EffectiveCell]) -> Mapping[str, DiagnosedDetail]:
+    """Return the details of nodes that see different sizes through one target, if there are any."""
+    paths = {}
+    for node in details:
+        if (cell := cells[node].cell) is not None:
+            detail = cell.read(MapDetail)
+            paths[node] = [*(path.id for path in detail.path_list), *detail.missing_paths]
+    for nodes in nodes_by_target(paths):
+        same_disk = {node: details[node] for node in nodes}
+        if _undersized_nodes(same_disk, cells):
+            return same_disk
+    return {}
 
 
 def _with_sizes(finding: Finding, details: Mapping[str, DiagnosedDetail], behind: Mapping[str, int]) -> Finding:

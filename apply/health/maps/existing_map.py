@@ -18,6 +18,7 @@ from apply.health.classify import (
     diagnose_map_paths,
     queueing_mode,
 )
+from apply.health.disk_identity import is_generic_wwid
 from apply.health.identify_paths import single_failure_domain
 from apply.health.maps.disk_risks import disk_faults, pending_size
 from apply.health.maps.expectation import compare_with_peers, path_expectation
@@ -133,6 +134,8 @@ def _left_out(inputs: MapInputs, missing: Collection[str]) -> list[str]:
     multipathd refuses a path that is larger than the map, and does not try again after the map is resized. A device of the map's size
     counts only while an expected path is missing, because an admin may have blacklisted it.
     """
+    if not missing and is_generic_wwid(inputs.wwid):
+        return []  # a device of another size is more likely another disk than a new path
     map_size, outside = inputs.size or 0, inputs.outside_map
     return sorted(dev for dev, size in outside.items() if size > map_size > 0 or (missing and size == map_size))[:MAX_PATHS_LISTED]
 

@@ -39,3 +39,9 @@ def test_a_left_out_path_is_noticed_although_multipathd_reports_no_change():
     quiet = [view(maps, now, sizes={W: GIB}) for now in (0.0, 10.0, 20.0)]
     derived = poll(*quiet, view(maps, 30.0, sizes={W: GIB}, outside_map={W: {"sdc": 2 * GIB}}), baselines=LEARNED)
     assert [cell(each).state for each in derived[-2:]] == ["healthy", "degraded"]
+
+
+def test_a_larger_disk_with_the_same_generic_wwid_is_no_path_of_the_map():
+    wwid = "360000000000000000e00000000010001"
+    [derived] = poll(view([a_map(fc("sda"), wwid=wwid)], sizes={wwid: GIB}, outside_map={wwid: {"sdc": 2 * GIB}}))
+    assert "path-left-out" not in cell(derived, wwid).reasons
