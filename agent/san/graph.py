@@ -11,6 +11,7 @@ from agent.san.labels import PortLabel
 from agent.san.parts import NAMED_KINDS, Link, Part, PartBuilder, PartKind, Topology, components
 from agent.san.paths import DOWN_STATES, UP_STATES, Group, SanNode
 from agent.san.ports import names_port
+from agent.san.renamed_ports import formerly_named, with_inherited_labels
 from store.errors import UsageError, abbreviate_list, quote_for_message
 
 
@@ -49,7 +50,7 @@ class San:
         self._topology: Topology = Topology(
             links=tuple(self.links),
             host_ports={(node.name, port.id): port for node in self.nodes.values() for port in node.ports.host_ports},
-            labels=self.labels,
+            labels=with_inherited_labels(self.labels, self.nodes.values()),
             controllers={port: controller.name for port, controller in self._controllers.items()},
             arrays={port: first for ports in arrays for first in [min(ports)] for port in ports},
         )
@@ -113,7 +114,8 @@ class San:
             name = text.removeprefix(f"{part.node}/") if part.node else text
             if part.kind in NAMED_KINDS and (part.name in (text, name) or (part.port and names_port(name, part.port))):
                 matches.append(part)
-        return matches
+        renamed = formerly_named(text, self.nodes.values(), self.labels)
+        return matches + [part for part in self.parts if part.id in renamed and part not in matches]
 
 
 def _links_of(node: SanNode) -> dict[Link, LinkStatus]:

@@ -7,6 +7,7 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.host.adapters import sas_adapter_name
 from apply.host.path_facts import PathFacts
 from apply.host.path_identity import PathIdentity
 from apply.host.sysfs import Sysfs, read_or_empty
@@ -89,7 +90,8 @@ class HostDisks:
             address = read_or_empty(classes / "iscsi_host" / host / "ipaddress")
             path = DaemonPath(dev, host_adapter=address, target_wwnn=read_or_empty(classes / "iscsi_session" / session / "targetname"))
         elif address := read_or_empty(self._block / dev / "device" / "sas_address"):
-            path = DaemonPath(dev, host_adapter=path.host_adapter, target_wwnn=address)
+            adapter = sas_adapter_name(self._sysfs.root, self._block / dev / "device")
+            path = DaemonPath(dev, host_adapter=adapter, target_wwnn=address)
         return sanitize(self._identify(path, self._sysfs).text())
 
     def _read(self, dev: str) -> Disk | None:
