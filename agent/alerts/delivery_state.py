@@ -9,11 +9,12 @@ from typing import Annotated
 import msgspec
 
 from store.codes.entry import Code
+from store.health.cells import ALERT_AGENT, ALERT_DESTINATION
 from store.health.detail import Detail
 
-DESTINATION_KIND = "alerts.destination"
+DESTINATION_KIND = ALERT_DESTINATION
 """The kind of the cells that contain a `DeliveryReport` and of the records that contain a `SentAlert`. Both are keyed by destination id."""
-AGENT_CELL = ("alerts.agent", "agent")
+AGENT_CELL = (ALERT_AGENT, "agent")
 """The kind and id of the cell that contains `AgentFindings`."""
 
 Fingerprints = Mapping[str, str]

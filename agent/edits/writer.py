@@ -21,6 +21,7 @@ from agent.edits.draft import Draft, DraftSummary, LunChange, ValidationContext,
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
 from agent.edits.host_facts import ReportedHostFacts
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
+from agent.san.labels import CONFIRMED_PREFIX
 from agent.view.cluster_view import ClusterView
 from apply.config.login_portals import PortalPolicy
 from apply.config.message_aliases import findings_with_aliases
@@ -34,7 +35,7 @@ from store.errors import ConflictError, UnavailableError, UsageError
 from store.replica.auth.members import Role
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
-from store.replica.feature_level import SAN_LEVEL, TASKS_LEVEL
+from store.replica.feature_level import ARRAYS_LEVEL, SAN_LEVEL, TASKS_LEVEL
 from store.shell import shell_command
 from store.threads import run_in_worker
 
@@ -42,7 +43,7 @@ MAX_INLINE_SECTIONS = 256
 """The largest number of sections that is validated on the event loop. Validating them blocks the loop for about 20 ms."""
 ChangeFunction = Callable[[Mapping[str, Options]], Changes]
 """A function that computes the changes from the document as it is at the time of the write."""
-_PREFIX_LEVELS = {SAN_PREFIX: SAN_LEVEL} | dict.fromkeys(TASK_PREFIXES, TASKS_LEVEL)
+_PREFIX_LEVELS = {SAN_PREFIX: SAN_LEVEL, CONFIRMED_PREFIX: ARRAYS_LEVEL} | dict.fromkeys(TASK_PREFIXES, TASKS_LEVEL)
 """The feature level that the keys with each prefix require."""
 
 

@@ -2,45 +2,55 @@
 
 import asyncio
 import time
-from collections.abc import Collection, Iterator, Sequence
-from itertools import groupby
-from operator import itemgetter
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import cache
 from typing import Any, NamedTuple
-
-from msgspec import UNSET
 
 from agent.diagnosis.impact.collect import cell_guests_json
 from agent.node import Node
-from agent.san.checks.ok_to_stop import DEFAULT_SETTLE_SECONDS, NodeAges, Question, check_stop, restart_progress
+from agent.reports.stop_evidence import UPGRADE_HERE, node_ages, report_doubts, reported_no_guests
+from agent.san.checks.dependence import WAIT, Doubt
+from agent.san.checks.ok_to_stop import check_stop
+from agent.san.checks.question import DEFAULT_SETTLE_SECONDS, Question
+from agent.san.checks.restart import RestartClaim, restart_doubt, restart_progress
 from agent.san.graph import San
-from agent.san.parts import Link, Part
+from agent.san.parts import Part
+from agent.san.paths import Attachment, Group
+from agent.san.patterns import direct_pattern
 from agent.view.cluster_view import ClusterView
 from agent.view.display_names import display_names
-from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAges
-from gossip.runner import boottime_ms
+from agent.view.lun_names import resolve_lun
+from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
 from store.document import SAN_PREFIX
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS
-from store.replica.feature_level import SAN_LEVEL
+from store.errors import UsageError, quote_for_message
+from store.health.cells import MULTIPATH_MAP
+from store.replica.feature_level import MAX_LEVEL
+from store.shell import shell_command
 
 CONFIRM_SECONDS = 10.0
 """How long the nodes have to answer a request for a new poll."""
 _CONFIRM_CHECK_SECONDS = 0.05
 SCOPE = "This answer covers only the hosts' paths. Hosts cannot see a takeover inside the array, so also run the array's own check."
+Losses = Mapping[str, Sequence[Group]]
 
 
 class StopRequest(NamedTuple):
     """The parts to stop, as the user named them, and the conditions.
 
-    With `after`, the report describes the links of that part too. `returned` states that the caller has seen it go down and return, so
-    that its maintenance no longer counts. With `confirm`, the answer is based on polls that began after the request.
+    With `after`, the report describes the links of that part too, and a yes needs a `restart` that these links support. The part's
+    maintenance then no longer counts. With `confirm`, the answer is based on polls that began after the request.
     """
 
     parts: Sequence[str]
     min_paths: int = 1
     settle: int = DEFAULT_SETTLE_SECONDS
     after: str = ""
-    returned: bool = False
+    restart: RestartClaim = RestartClaim()
     confirm: bool = False
+    ignore_luns: Sequence[str] = ()
+    ignore_nodes: Sequence[str] = ()
 
 
 async def ok_to_stop_json(node: Node, request: StopRequest) -> dict[str, Any]:
@@ -54,66 +64,92 @@ async def ok_to_stop_json(node: Node, request: StopRequest) -> dict[str, Any]:
     return body | {"would_lose": await _losses_json(view, losses)}
 
 
-def evaluate(
-    view: ClusterView, san: San, request: StopRequest, confirmed_by: Collection[str] | None
-) -> tuple[dict[str, Any], Sequence[tuple[str, str]]]:
+def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Collection[str] | None) -> tuple[dict[str, Any], Losses]:
     """Return the report and the LUNs that would be lost. `confirmed_by` are the nodes that polled again, or None if none was asked."""
-    parts = list(dict.fromkeys(map(san.resolve, request.parts)))
+    question = _question(view, san, request, confirmed_by)
     after = san.resolve(request.after) if request.after else None
-    ages = {name: node_ages for name in san.nodes if (node_ages := _node_ages(view, name)) is not None}
-    doubts = {name: list(_node_doubts(view, name, confirmed_by)) for name in san.nodes}
-    maintenance, missing = _parts_in_maintenance(view, san)
-    if request.returned and after in maintenance:
-        maintenance.remove(after)
-    general = [f"{key} has conflicting changes" for key in sorted(view.config.conflicts) if key.startswith(SAN_PREFIX)]
-    general += [f"{part_id} is in maintenance, but no such part exists any more, so its paths are unknown" for part_id in missing]
-    question = Question(parts, ages, request.min_paths, request.settle, maintenance, doubts, general)
+    if after is not None:
+        if doubt := restart_doubt(san, after, question, request.restart):
+            question = replace(question, general_doubts=[doubt, *question.general_doubts])
+        else:
+            returned = san.resolve_all(after.id)
+            question = replace(question, maintenance=[part for part in question.maintenance if part not in returned])
     verdict = check_stop(san, question, display_names(view).short)
     body: dict[str, Any] = {
         "answer": verdict.answer.value,
         "message": verdict.message,
-        "parts": [part.id for part in parts],
+        "parts": [part.id for part in question.parts],
         "reasons": list(verdict.reasons),
         "warnings": list(verdict.warnings),
         "left_out": list(verdict.left_out),
         "confirmed": confirmed_by is not None and all(name in confirmed_by or name in verdict.left_out for name in san.nodes),
         "scope": SCOPE,
+        "not_checked": [omission._asdict() for omission in verdict.not_checked],
+        "ignored_luns": sorted(question.ignored_luns),
     }
     if after is not None:
-        links = restart_progress(san, after, ages, request.settle)
+        links = restart_progress(san, after, question)
         names = {f"links_{state}": [f"{link.node}/{link.host_port}>{link.array_port}" for link in links[state]] for state in links}
-        body["after"] = {"id": after.id, "name": after.title, **names}
-    return body, verdict.would_lose
+        maintenance = _maintenance_state(view, san, after)
+        body["after"] = {"id": after.id, "name": after.title, **names, "ports_move": san.ports_move(after), "maintenance": maintenance}
+    return body, verdict.lost
 
 
-def _parts_in_maintenance(view: ClusterView, san: San) -> tuple[list[Part], list[str]]:
-    """Return the parts in maintenance, and the IDs of those that no longer exist although their paths may, as after a renaming."""
-    ids = sorted(view.san_maintenance())
-    missing = [part_id for part_id in ids if part_id not in san.by_id and part_id.startswith(("controller", "fabric", "adapter", "array"))]
-    return [san.by_id[part_id] for part_id in ids if part_id in san.by_id], missing
+def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: Collection[str] | None) -> Question:
+    if unknown := [name for name in request.ignore_nodes if name not in san.nodes]:
+        raise UsageError(f"no node is named {quote_for_message(unknown[0])}", code="not-found", hint="Run `pathmesh node ls`")
+    doubts = {name: list(report_doubts(view, name)) for name in san.nodes}
+    for name in san.nodes:
+        if confirmed_by is not None and name not in confirmed_by and not doubts[name]:
+            doubts[name].append(Doubt(f"did not poll its paths again within {CONFIRM_SECONDS:g} s", WAIT))
+    return Question(
+        parts=list(dict.fromkeys(part for text in request.parts for part in san.resolve_all(text))),
+        ages={name: ages for name in san.nodes if (ages := node_ages(view, name)) is not None},
+        min_paths=request.min_paths,
+        settle=request.settle,
+        maintenance=[part for part_id in sorted(view.san_maintenance()) for part in san.find_all(part_id)],
+        doubts=doubts,
+        general_doubts=list(_general_doubts(view, san)),
+        pathless={name: view.direct_disks(name).pathless for name in san.nodes},
+        without_guests=[name for name, node in san.nodes.items() if not node.fresh and reported_no_guests(view, node)],
+        ignored_nodes=request.ignore_nodes,
+        ignored_luns=_ignored_luns(view, san, request.ignore_luns),
+        level=view.config.level,
+    )
 
 
-def _node_ages(view: ClusterView, name: str) -> NodeAges | None:
-    entry = view.entries(name).get(LINK_AGES_CELL)
-    if entry is None or entry.cell.state != "healthy" or entry.cell.reasons:  # a truncated cell has a reason, and lacks its list
-        return None
-    report, elapsed = entry.cell.read(LinkAges), view.link_age_arrivals.elapsed(name, entry, boottime_ms() / 1000)
-    if len(report.changed) > MAX_CHANGED_LINKS:
-        return None
-    changed = {Link(name, link.host_port, link.array_port): link.seconds + elapsed for link in report.changed}
-    return NodeAges(report.others + elapsed, changed)
+def _general_doubts(view: ClusterView, san: San) -> Iterator[Doubt]:
+    if view.config.level > MAX_LEVEL:
+        yield Doubt(f"the cluster is at feature level {view.config.level}, and this version supports only {MAX_LEVEL}", UPGRADE_HERE)
+    for key in sorted(view.config.conflicts):
+        if key.startswith(SAN_PREFIX):
+            yield Doubt(f"{key} has conflicting changes", "Run `pathmesh conflicts`, and resolve them")
+    for part_id in sorted(view.san_maintenance()):
+        # A port that no longer exists has no paths, but those of a wider part may remain under another name.
+        if part_id.startswith(("controller", "fabric", "adapter", "array")) and not san.find_all(part_id):
+            command = shell_command("pathmesh", "san", "maintenance", part_id, "off")
+            why = f"{part_id} is in maintenance, but no such part exists any more, so its paths are unknown"
+            yield Doubt(why, f"When that work is finished, run `{command}`")
 
 
-def _node_doubts(view: ClusterView, name: str, confirmed_by: Collection[str] | None) -> Iterator[str]:
-    if view.cell(name, NODE_FACTS, "node") is None:
-        return  # the snapshot has this gap
-    facts = view.node_facts(name)
-    if view.cell(name, *LINK_AGES_CELL) is None and (facts.level is UNSET or facts.level < SAN_LEVEL):
-        yield "runs an older version of Pathmesh, which does not report for how long its paths have worked"
-    elif facts.daemon == "busy":
-        yield "has only earlier path states, because its multipathd is busy"
-    elif confirmed_by is not None and name not in confirmed_by:
-        yield f"did not poll its paths again within {CONFIRM_SECONDS:g} s"
+def _ignored_luns(view: ClusterView, san: San, names: Sequence[str]) -> frozenset[str]:
+    """Return the WWIDs and the storages without paths that the names denote. Raises UsageError for an unknown or ambiguous name."""
+    if not names:
+        return frozenset()
+    known = {lun for node in san.nodes.values() for group in (*node.groups, *node.detaching) for lun in group.luns}
+    known |= {storage.name for node in san.nodes for storage in view.direct_disks(node).pathless}
+    ignored = frozenset(name if name in known else resolve_lun(view, name) for name in names)
+    if unknown := ignored - known:
+        raise UsageError(f"no node has a LUN named {quote_for_message(min(unknown))}", code="not-found", hint="Run `pathmesh status`")
+    return ignored
+
+
+def _maintenance_state(view: ClusterView, san: San, part: Part) -> str:
+    """Return `on`, `expired` or `off`. Only an admin removes the entry of a maintenance that has expired."""
+    entries = {part_id for part_id in view.config.san_maintenance if part_id == part.id or part in san.find_all(part_id)}
+    if not entries:
+        return "off"
+    return "expired" if entries.isdisjoint(view.san_maintenance()) else "on"
 
 
 async def _poll_all_nodes(node: Node) -> set[str]:
@@ -129,16 +165,30 @@ async def _poll_all_nodes(node: Node) -> set[str]:
         await asyncio.sleep(_CONFIRM_CHECK_SECONDS)
 
 
-async def _losses_json(view: ClusterView, losses: Sequence[tuple[str, str]]) -> list[dict[str, Any]]:
-    """Return the losses with running guests first, then sorted by node and name. `losses` must be sorted by node."""
-    names = display_names(view)
-    name_of = {wwid: names.short(wwid) for wwid in {wwid for _, wwid in losses}}
+async def _losses_json(view: ClusterView, losses: Losses) -> list[dict[str, Any]]:
+    """Return the losses with running guests first, then sorted by node and name."""
+    name_of = cache(display_names(view).short)
     with_guests: list[dict[str, Any]] = []
     others: list[dict[str, Any]] = []
-    for node, lost in groupby(losses, itemgetter(0)):
-        for wwid in sorted(map(itemgetter(1), lost), key=name_of.__getitem__):
-            guests = cell_guests_json(view.cell(node, MULTIPATH_MAP, wwid))
-            entry = {"lun": wwid, "name": name_of[wwid], "node": node, "guests": guests}
+    for node, groups in sorted(losses.items()):
+        lost = _lost_guests(view, node, groups)
+        for wwid in sorted(lost, key=name_of):
+            guests = lost[wwid]
+            entry = {"lun": wwid, "name": name_of(wwid), "node": node, "guests": guests}
             (with_guests if guests and guests["running"] else others).append(entry)
         await asyncio.sleep(0)
     return with_guests + others
+
+
+def _lost_guests(view: ClusterView, node: str, groups: Sequence[Group]) -> dict[str, dict[str, Any] | None]:
+    """Return the guests that would lose each LUN. If only a path device beside the map is lost, the map's guests are not among them."""
+    patterns = {group.pattern for group in groups}
+    mapped = {wwid for group in groups if group.pattern.attachment is not Attachment.DIRECT for wwid in group.luns}
+    disks = defaultdict(list)
+    for disk in view.direct_disks(node).disks:
+        if direct_pattern(disk) in patterns:
+            disks[disk.wwid or disk.dev].append(disk)
+    guests = {}
+    for wwid in frozenset().union(*(group.luns for group in groups)):
+        guests[wwid] = cell_guests_json(view.cell(node, MULTIPATH_MAP, wwid) if wwid in mapped else None, disks.get(wwid, ()))
+    return guests

@@ -1,16 +1,19 @@
 """An immutable snapshot of the SAN: the nodes' paths, the links that they use, and the parts that the links depend on."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from enum import StrEnum
 from functools import cached_property
 from typing import NamedTuple
 
-from agent.san.controllers import assign
-from agent.san.labels import PortLabel
-from agent.san.parts import NAMED_KINDS, Link, Part, PartBuilder, PartKind, Topology, components
+from agent.san.arrays.contradictions import Contradiction, find_contradictions
+from agent.san.arrays.controllers import LABEL, assign
+from agent.san.arrays.families import UNKNOWN_FAMILY, port_profiles
+from agent.san.arrays.identity import Array, Arrays, luns_by_ports
+from agent.san.labels import PortLabel, independence_id
+from agent.san.parts import NAMED_KINDS, Link, Part, PartBuilder, PartKind, Topology
 from agent.san.paths import DOWN_STATES, UP_STATES, Group, SanNode
-from agent.san.ports import names_port
+from agent.san.ports import names_port, port_name
 from agent.san.renamed_ports import formerly_named, with_inherited_labels
 from store.errors import UsageError, abbreviate_list, quote_for_message
 
@@ -40,25 +43,67 @@ class LinkStatus(NamedTuple):
 class San:
     """The SAN as all nodes see it. The work depends on the number of patterns and links, and hardly on the number of LUNs."""
 
-    def __init__(self, nodes: Iterable[SanNode], labels: Mapping[str, PortLabel] | None = None, previous: "San | None" = None) -> None:
+    def __init__(
+        self,
+        nodes: Iterable[SanNode],
+        labels: Mapping[str, PortLabel] | None = None,
+        previous: "San | None" = None,
+        confirmed: Collection[str] = (),
+    ) -> None:
         """Build a snapshot. If the `previous` snapshot has the same topology, its parts are reused, which saves most of the work."""
         self.nodes: Mapping[str, SanNode] = {node.name: node for node in sorted(nodes, key=lambda node: node.name)}
         self.labels = labels or {}
         self.links: Mapping[Link, LinkStatus] = {link: status for node in self.nodes.values() for link, status in _links_of(node).items()}
-        arrays = _arrays(self.nodes.values())
-        self._controllers, self.proposals = assign((node.ports for node in self.nodes.values()), self.labels, arrays)
+        self.confirmed = confirmed
+        """The IDs of the admins' confirmations."""
+        self.arrays = Arrays(luns_by_ports(self.nodes.values()), port_profiles(node.ports for node in self.nodes.values()), self.labels)
+        self._controllers, self.proposals = assign(self.arrays, self.labels)
         self._topology: Topology = Topology(
             links=tuple(self.links),
             host_ports={(node.name, port.id): port for node in self.nodes.values() for port in node.ports.host_ports},
             labels=with_inherited_labels(self.labels, self.nodes.values()),
             controllers={port: controller.name for port, controller in self._controllers.items()},
-            arrays={port: first for ports in arrays for first in [min(ports)] for port in ports},
+            arrays={port: (min(array.ports), array.name) for array in self._listed_arrays() for port in array.ports},
         )
         self.parts: tuple[Part, ...] = (
             previous.parts if previous is not None and previous._topology == self._topology else PartBuilder(self._topology).build()
         )
         """The parts of all kinds, from narrow to wide."""
         self.by_id: Mapping[str, Part] = {part.id: part for part in self.parts}
+
+    def _listed_arrays(self) -> list[Array]:
+        """Return the arrays without single SAS disks, each of which has a port of its own."""
+        disks = [array for array in self.arrays.all() if len(array.ports) == 1 and min(array.ports).startswith("sas:")]
+        return [array for array in self.arrays.all() if array not in disks or min(array.ports) in self.labels]
+
+    @cached_property
+    def all_contradictions(self) -> tuple[Contradiction, ...]:
+        """The labels that contradict the hosts' reports."""
+        return tuple(find_contradictions(self.arrays, self._controllers))
+
+    @cached_property
+    def contradictions(self) -> tuple[Contradiction, ...]:
+        """The contradictions that no admin has confirmed."""
+        return tuple(contradiction for contradiction in self.all_contradictions if contradiction.id not in self.confirmed)
+
+    def are_stated_independent(self, first: Iterable[str], second: Iterable[str]) -> bool:
+        """Return whether an admin has stated that the parts with these `Part.members` are independent."""
+        return independence_id(first, second) in self.confirmed
+
+    def ports_move(self, part: Part) -> bool:
+        """Return whether the part is a controller whose ports may move to its partner, so that their paths work while it is down."""
+        if part.kind is not PartKind.CONTROLLER:
+            return False
+        families = {self.arrays.profile(port).family for port in part.array_ports}
+        return any(family.moves_ports for family in families - {UNKNOWN_FAMILY} or families)
+
+    def port_name(self, port: str) -> str:
+        """Return a port's name for a message."""
+        return self.labels.get(port, PortLabel()).name or port_name(port)
+
+    def labels_controller(self, port: str) -> bool:
+        """Return whether the controller of an array port comes from a label."""
+        return self.controller_of(port)[1] == LABEL
 
     def controller_of(self, port: str) -> tuple[str, str]:
         """Return the name of an array port's controller and its source, `label` or `rule`. An unknown controller is `("", "unknown")`."""
@@ -101,12 +146,41 @@ class San:
             links = frozenset().union(*(part.links for part in self._matching(port) if part.port))
             matches = [part for part in self.parts if part.kind == kind and not part.links.isdisjoint(links)]
         if not matches:
+            matches = self._controllers_called(text)
+            if len(matches) > 1 and text.startswith("controller:"):  # a stored ID from before these arrays were told apart
+                name, links = text.removeprefix("controller:"), frozenset().union(*(part.links for part in matches))
+                return Part(text, PartKind.CONTROLLER, name, links, f"controller {name}")
+        if not matches:
             message = f"no port, adapter, controller, fabric or array is named {quote_for_message(text)}"
             raise UsageError(message, code="not-found", hint="Run `pathmesh san ls` to list the parts of the SAN")
         if len(matches) > 1:
             hint = f"Use one of these IDs: {abbreviate_list([part.id for part in matches], 8)}"
             raise UsageError(f"{quote_for_message(text)} matches {len(matches)} parts of the SAN", code="malformed", hint=hint)
         return matches[0]
+
+    def resolve_all(self, text: str) -> list[Part]:
+        """Return the part like `resolve`, or all controllers with this name if several arrays have one."""
+        text = text.strip()
+        is_exact = text in self.by_id or self._matching(text)
+        return (not is_exact and self._controllers_called(text)) or [self.resolve(text)]
+
+    def find_all(self, part_id: str) -> list[Part]:
+        """Return the parts that a stored ID denotes now, if any."""
+        try:
+            return self.resolve_all(part_id)
+        except UsageError:
+            return []
+
+    def _controllers_called(self, text: str) -> list[Part]:
+        """Return the controllers for `NAME` or `NAME@ARRAY`. ARRAY is the name of an array or any of its ports."""
+        wanted = text.removeprefix("controller:")
+        controllers = [part for part in self.parts if part.kind is PartKind.CONTROLLER]
+        name, at, array = wanted.rpartition("@")
+        if not at:
+            return [part for part in controllers if wanted and part.name.rpartition("@")[0] == wanted]
+        named = (part for part in self._matching(array) if part.kind in (PartKind.ARRAY, PartKind.ARRAY_PORT))
+        ports = {port for part in named for port in self.arrays.of(min(part.array_ports)).ports}
+        return [part for part in controllers if name in (part.name, part.name.rpartition("@")[0]) and part.array_ports <= ports]
 
     def _matching(self, text: str) -> list[Part]:
         matches = []
@@ -134,18 +208,3 @@ def _links_of(node: SanNode) -> dict[Link, LinkStatus]:
                 groups.append(group)
     counts.pop(("", ""), None)
     return {Link(node.name, *ends): LinkStatus(total, up, down, tuple(users[ends])) for ends, (total, up, down) in sorted(counts.items())}
-
-
-def _arrays(nodes: Iterable[SanNode]) -> list[set[str]]:
-    """Return the ports of each array, which are the array ports that share LUNs."""
-    luns: dict[frozenset[str], set[str]] = defaultdict(set)
-    for node in nodes:
-        for group in node.groups:
-            if ports := frozenset(path.array_port for path in group.pattern.paths if path.array_port):
-                luns[ports] |= group.luns
-    # One pass over the LUNs is needed only if the ports are not all joined already.
-    if len(joined := components(luns)) < 2:
-        return joined
-    first_port: dict[str, str] = {}
-    shared = [{min(ports), *(first_port.setdefault(lun, min(ports)) for lun in members)} for ports, members in luns.items()]
-    return components([*joined, *shared])

@@ -1,6 +1,7 @@
-"""The labels that admins give to ports. Each port's labels are stored under `san/label/<port ID>`."""
+"""What admins state about the SAN: the labels of each port under `san/label/<port ID>`, and confirmations under `san/confirmed/<ID>`."""
 
-from collections.abc import Collection, Mapping
+import hashlib
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from store.document import SAN_PREFIX, Options
@@ -9,15 +10,17 @@ from store.limits import limit
 from store.shell import shell_command
 
 LABEL_PREFIX = f"{SAN_PREFIX}label/"
+CONFIRMED_PREFIX = f"{SAN_PREFIX}confirmed/"
 MAX_LABEL_CHARS = limit("label_chars")
 
 
 class PortLabel(NamedTuple):
-    """A port's own name, and the names of its controller and its fabric. An empty string means that the label is not set."""
+    """A port's own name, and the names of its controller, fabric and array. An empty string means that the label is not set."""
 
     name: str = ""
     controller: str = ""
     fabric: str = ""
+    array: str = ""
 
     def options(self) -> dict[str, str] | None:
         """Return the value to store, or None if no label is set."""
@@ -57,3 +60,27 @@ def label_changes(current: Mapping[str, PortLabel], ports: Collection[str], give
             raise UsageError(f"the name {name!r} is already used by {owner}", code="bad-label", hint=hint)
     labels = {port: current.get(port, PortLabel())._replace(**given) for port in sorted(ports)}
     return {port: label for port, label in labels.items() if label != current.get(port, PortLabel())}
+
+
+def same_name(first: str, second: str) -> bool:
+    """Return whether two labels differ only in case and punctuation, as a typing error would make them."""
+    return [*filter(str.isalnum, first.casefold())] == [*filter(str.isalnum, second.casefold())]
+
+
+def confirmation_id(kind: str, subjects: Iterable[str]) -> str:
+    """Return the ID under which a confirmation is stored. It is part of the stored format."""
+    digest = hashlib.sha256("\n".join(sorted(subjects)).encode()).hexdigest()
+    return f"{kind}-{digest[:16]}"
+
+
+def independence_id(first: Iterable[str], second: Iterable[str]) -> str:
+    """Return the ID of the statement that two parts are independent, from their `Part.members`.
+
+    The statement therefore survives a renaming, and ends when a label moves a port to another controller.
+    """
+    return confirmation_id("independent", (" ".join(sorted(members)) for members in (first, second)))
+
+
+def read_confirmations(values: Mapping[str, Options]) -> dict[str, Options]:
+    """Return the confirmations in the `san/` keys by ID."""
+    return {key.removeprefix(CONFIRMED_PREFIX): values[key] for key in sorted(values) if key.startswith(CONFIRMED_PREFIX)}

@@ -53,6 +53,16 @@ class Part(NamedTuple):
     node: str = ""
     port: str = ""
 
+    @property
+    def array_ports(self) -> set[str]:
+        """The known array ports of the links."""
+        return {link.array_port for link in self.links} - {""}
+
+    @property
+    def members(self) -> set[str]:
+        """The IDs that identify the part whatever its labels are: its own for a part of a node, and otherwise its array ports."""
+        return {self.id} if self.node else self.array_ports
+
 
 def host_port_id(node: str, port: str) -> str:
     """Return the part ID of a host port, or "" if the port is unknown. The part ID of an array port is its port ID."""
@@ -80,8 +90,8 @@ class Topology(NamedTuple):
     labels: Mapping[str, PortLabel]
     controllers: Mapping[str, str]
     """The name of each array port's controller."""
-    arrays: Mapping[str, str]
-    """For each array port, the lowest port ID of its array."""
+    arrays: Mapping[str, tuple[str, str]]
+    """For each port of an array, the array's lowest port ID and its name, which may be empty."""
 
 
 class PartBuilder:
@@ -96,7 +106,7 @@ class PartBuilder:
         members: dict[Part, set[Link]] = defaultdict(set)
         for link in self._links:
             parts = (*self._parts_of(link, self._controllers.get(link.array_port, "")), *fabrics.get(link, ()))
-            for part in (*parts, self._unnamed(PartKind.ARRAY, self._arrays[link.array_port])) if link.array_port else parts:
+            for part in (*parts, self._array(*self._arrays[link.array_port])) if link.array_port in self._arrays else parts:
                 members[part].add(link)
         parts_with_links = (part._replace(links=frozenset(links)) for part, links in members.items())
         return tuple(sorted(parts_with_links, key=lambda part: (KIND_ORDER[part.kind], part.id)))
@@ -122,6 +132,10 @@ class PartBuilder:
             title, name = f"controller {controller}", f"{node}>{controller}"
             yield _part(f"controller:{controller}", PartKind.CONTROLLER, controller, title)
             yield _part(f"node-controller:{name}", PartKind.NODE_CONTROLLER, name, f"{node} to {title}", node)
+
+    def _array(self, port: str, name: str) -> Part:
+        part = self._unnamed(PartKind.ARRAY, port)
+        return part._replace(name=name, title=f"array {name}") if name else part
 
     def _unnamed(self, kind: PartKind, port: str) -> Part:
         """Return a fabric or an array that is named after one of its ports. A number could silently come to mean another part."""

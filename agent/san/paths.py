@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from agent.san.gaps import Gap
 from apply.cells.ports import PortFacts
 from store.health.matrix import Freshness
 
@@ -67,6 +68,8 @@ class Pattern(NamedTuple):
     attachment: Attachment = Attachment.MAP
     truncated: bool = False
     """Whether the LUN has further paths, which exceed the limit of a report."""
+    detaching: bool = False
+    """Whether the map is presumed to be in the middle of a normal detach, so that its lost paths are no fault."""
 
     @property
     def paths_up(self) -> int:
@@ -90,11 +93,13 @@ class SanNode(Struct, frozen=True):
     maintenance: bool = False
     left: bool = False
     """Whether the node has left the cluster."""
-    gaps: tuple[str, ...] = ()
+    gaps: tuple[Gap, ...] = ()
     """Why the node may have LUNs that are in no group. Each is a clause that follows the node's name."""
     ports: PortFacts = PortFacts()
     subsystems: Mapping[str, str] = {}
     """The NQN of each native NVMe namespace by WWID. Findings and matrix rows refer to the subsystem."""
+    detaching: tuple[Group, ...] = ()
+    """The maps that are presumed to be detaching. They are not in `groups`, and count only before a part is stopped."""
 
     @property
     def fresh(self) -> bool:

@@ -11,8 +11,9 @@ from agent.san.paths import UP_STATES, Attachment, InUse, PathState, Pattern, Sa
 from agent.san.ports import path_ends
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
+from apply.cells.ports import ArrayPort, PortFacts
 from store.codes.entry import Code
-from store.codes.maps import DETACHING, NOT_VISIBLE, PATHS_NOT_LEARNED, PATHS_SETTLING
+from store.codes.maps import DETACHING, NOT_VISIBLE, PATHS_NOT_LEARNED, PATHS_SETTLING, TRUNCATED
 from store.health.cells import CellView
 from store.health.detail import ALL_OR_NOTHING, Detail
 from store.limits import limit
@@ -40,6 +41,7 @@ class _Path(Detail, frozen=True):
 
 
 class _Counts(Detail, frozen=True):
+    visible: int = 0
     expected: int | None = None
     expected_source: str = ""
 
@@ -73,13 +75,11 @@ def may_have_down_paths(cell: CellView) -> bool:
     return cell.state != "unexpected" or (cell.reasons not in ((), (PATHS_NOT_LEARNED,)) and DETACHING not in cell.reasons)
 
 
-def map_pattern(cell: CellView) -> Pattern | None:
-    """Return the pattern of a map, or None for a volume that is being detached.
+def map_pattern(cell: CellView) -> Pattern:
+    """Return the pattern of a map.
 
     `min_paths` is only an upper limit, which the caller lowers to the configured value.
     """
-    if DETACHING in cell.reasons:
-        return None
     current, measures = cell.read_with_measures(_Map, _Measures)
     in_use = InUse.UNKNOWN if current.used_by is UNSET else InUse.YES if current.used_by else InUse.NO
     without_users = msgspec.structs.replace(current, used_by=UNSET)  # they differ from LUN to LUN
@@ -100,7 +100,9 @@ def _shared_pattern(
     counts = detail.paths
     exact = counts.expected_source in _EXACT_SOURCES or not detail.allowed
     paths = _map_paths(detail.path_list[:_MAX_PATHS], missing[:_MAX_PATHS], _impairments(detail), dict(priorities))
-    return Pattern(paths, in_use, max(1, min(counts.expected or 1, NO_LIMIT)) if exact else NO_LIMIT, known)
+    min_paths = max(1, min(counts.expected or 1, NO_LIMIT)) if exact else NO_LIMIT
+    truncated = TRUNCATED in reasons or max(counts.visible, len(detail.path_list), len(missing)) > _MAX_PATHS
+    return Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=DETACHING in reasons)
 
 
 def _impairments(detail: _Paths) -> dict[str, PathState]:
@@ -149,6 +151,14 @@ def direct_pattern(disk: DirectDisk) -> Pattern:
     return Pattern((SanPath(*path_ends(disk.path), PathState.WORKING),), in_use, 1, True, Attachment.DIRECT)
 
 
+def with_direct_ports(facts: PortFacts, disks: Sequence[DirectDisk]) -> PortFacts:
+    """Return the facts with the vendor and product of the array ports that only disks without a map use."""
+    described = {"", *(port.id for port in facts.array_ports)}
+    ports = (ArrayPort(path_ends(disk.path)[1], disk.vendor or "", disk.product or "") for disk in disks)
+    added = [port for port in dict.fromkeys(ports) if port.id not in described]
+    return msgspec.structs.replace(facts, array_ports=(*facts.array_ports, *added)) if added else facts
+
+
 def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     """Return the patterns of a native NVMe subsystem's namespaces by WWID, and whether the cell lists all of them.
 
@@ -157,10 +167,11 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     detail, known = cell.read(SubsystemDetail), cell.state in _KNOWN_STATES or PATHS_SETTLING in cell.reasons
     lost = [SanPath(*path_ends(identity), PathState.LOST) for identity in detail.missing_paths[:_MAX_PATHS]]
     flapping = set(map(path_ends, (detail.flapping_paths or ())[:_MAX_PATHS]))
+    truncated = TRUNCATED in cell.reasons or max(detail.paths["visible"], len(detail.path_list), len(detail.missing_paths)) > _MAX_PATHS
 
     def pattern(paths: Iterator[SanPath], in_use: InUse = InUse.UNKNOWN) -> Pattern:
         marked = (path._replace(state=PathState.FLAPPING) if path[:2] in flapping and path.state in UP_STATES else path for path in paths)
-        return Pattern(tuple(sorted([*marked, *lost])), in_use, 1, known, Attachment.NVME)
+        return Pattern(tuple(sorted([*marked, *lost])), in_use, 1, known, Attachment.NVME, truncated)
 
     controllers, listed = detail.path_list[:_MAX_PATHS], (detail.namespaces or ())[: limit("nvme_namespaces")]
     patterns = {entry.wwid or f"{cell.id}/{entry.nsid}": pattern(_namespace_paths(entry, controllers)) for entry in listed}

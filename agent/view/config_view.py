@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from functools import cached_property
 
-from agent.san.labels import PortLabel, read_labels
+from agent.san.labels import PortLabel, read_confirmations, read_labels
 from agent.view.expiry.maintenance import SAN_MAINTENANCE_PREFIX, Maintenance, read_maintenance
 from apply.config.checks.lint import check_shared_keys
 from apply.config.expected_nodes import NO_PROXMOX_USERS, ExpectedNodes, ProxmoxUsers, expected_nodes
@@ -73,6 +73,11 @@ class ConfigView:
     def port_labels(self) -> Mapping[str, PortLabel]:
         """The labels that admins have given to ports, by port ID."""
         return read_labels(self.san)
+
+    @cached_property
+    def confirmations(self) -> Mapping[str, Options]:
+        """The admins' confirmations about the SAN, by ID."""
+        return read_confirmations(self.san)
 
     def with_sections(self, sections: Mapping[str, tuple[Options, tuple[int, bytes]] | None]) -> "ConfigView":
         """Return a copy in which these sections have the given value and rank. None removes a section."""

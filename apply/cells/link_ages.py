@@ -8,9 +8,10 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import UNSET, UnsetType
 
+from store.health.cells import SAN_LINKS
 from store.health.detail import Detail
 
-LINK_AGES_CELL = ("san.links", "ages")
+LINK_AGES_CELL = (SAN_LINKS, "ages")
 """The kind and id of the cell."""
 MAX_CHANGED_LINKS = 128
 """How many links a cell lists. Older changes are merged into `LinkAges.others`."""
@@ -22,6 +23,8 @@ class LinkAge(Detail, frozen=True):
     host_port: str = ""
     array_port: str = ""
     seconds: float = 0.0
+    new: bool | UnsetType = UNSET
+    """True if that change was the first appearance of the link, so that it shows no outage."""
 
 
 class LinkAges(Detail, frozen=True):

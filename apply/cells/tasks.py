@@ -3,11 +3,12 @@
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
+from store.health import cells
 from store.health.detail import Detail
 
-TASK_PROGRESS = "task.progress"
+TASK_PROGRESS = cells.TASK_PROGRESS
 """The kind of the cell whose id is a task's ID, whose state is a `StepState`, and whose detail is a `TaskProgress`."""
-INSPECTIONS_CELL = ("task.inspections", "luns")
+INSPECTIONS_CELL = (cells.TASK_INSPECTIONS, "luns")
 """The kind and id of the cell whose detail is `Inspections`."""
 
 

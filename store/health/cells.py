@@ -26,6 +26,16 @@ STORAGE_GROUPS = "storage.groups"
 PROXMOX_STORAGES = "storage.proxmox"
 PROXMOX_LUNS = "luns.proxmox"
 REMEMBERED_PATHS = "paths.remembered"
+SAN_LINKS = "san.links"
+TASK_PROGRESS = "task.progress"
+TASK_INSPECTIONS = "task.inspections"
+ALERT_DESTINATION = "alerts.destination"
+ALERT_AGENT = "alerts.agent"
+KNOWN_KINDS = frozenset(
+    {MULTIPATH_MAP, MULTIPATH_APPLY, NVME_SUBSYSTEM, NODE_FACTS, VISIBLE_LUNS, DIRECT_DISKS, SAN_PORTS, SAN_LINKS, GOSSIP_REACH, STORAGE}
+    | {STORAGE_GROUPS, PROXMOX_STORAGES, PROXMOX_LUNS, REMEMBERED_PATHS, TASK_PROGRESS, TASK_INSPECTIONS, ALERT_DESTINATION, ALERT_AGENT}
+)
+"""All kinds of cell. Any other kind comes from a later version and may describe LUNs, so it prevents a yes from `san ok-to-stop`."""
 
 if TYPE_CHECKING:  # a default needs Python 3.13
     import typing_extensions

@@ -57,12 +57,16 @@ def test_a_yes_is_based_on_a_new_poll_and_a_weakness_can_be_accepted() -> None:
             assert not n1.get("/v1/dump")["san_keys"]
             n1.run("san", "maintenance", "CT0", "on")
             assert "in maintenance" in ask("CT1", "--settle", "0")["reasons"][0]
-            assert n1.get("/v1/san/ok-to-stop?parts=CT1&settle=0&after=CT0&returned=true")["answer"] == "yes"
+            after = "/v1/san/ok-to-stop?parts=CT1&settle=0&after=CT0&returned=true"
+            assert n1.get(after)["answer"] == "unknown"  # the links of n1 have not changed
+            assert n1.get(f"{after}&since=3600")["answer"] == "yes"
+            assert [ask("CT0", "--settle", "0", "--check", command)["answer"] for command in ("true", "false")] == ["yes", "unknown"]
             assert ask("CT1", "--after", "CT0", "--settle", "0", "--max-wait", "0")["reasons"] == ["controller CT0 has not gone down yet"]
 
             for port in san.array_ports:  # with these labels, n2 reaches only one controller
                 n1.run("san", "label", port.address, "--controller", "right" if port.name == "CT1.FC1" else "left")
-            n1.run("san", "maintenance", "controller:CT0", "off")
+            n1.run("san", "maintenance", "left", "off")
+            n1.run("san", "confirm", "labels", f"array@{port.address}", "--reason", "checked")
             san.fail("n2+CT1.FC1", vanish=True)
             san.write()
             becomes("no", "left")

@@ -33,6 +33,8 @@ def san_screen(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
         if parts := [part for part in body["parts"] if part["kind"] == kind]:
             blocks.append(_table(console, header, sorted(parts, key=_name), width))
     blocks.append(list(_controller_advice(body, width)))
+    if confirmations := [[entry["id"], entry["message"]] for entry in body.get("confirmations", ())]:
+        blocks.append(console.table_lines(("CONFIRMATION", "FACT"), confirmations))
     for number, block in enumerate(filter(None, blocks)):
         yield from ["", *block] if number else block
 

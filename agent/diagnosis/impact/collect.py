@@ -36,9 +36,11 @@ def guests_json(cells: Iterable[EffectiveCell], disks: Iterable[DirectDisk] = ()
     return _merged_json([*(_bounded(disk.guests) for disk in disks), *map(_current_guests, cells)])
 
 
-def cell_guests_json(cell: CellView | None) -> dict[str, Any] | None:
+def cell_guests_json(cell: CellView | None, disks: Sequence[DirectDisk] = ()) -> dict[str, Any] | None:
     """Return the guests in one current cell, like `guests_json`. Cells with equal guests share the result, which must not be modified."""
     guests = _read_guests(cell) if cell is not None else None
+    if disks:
+        return _merged_json([*(_bounded(disk.guests) for disk in disks), *([guests] if cell is not None else [])])
     return _shared_json(guests) if guests is not None else None
 
 

@@ -44,6 +44,8 @@ class LinkAgeTracker:
         self._changed_at: dict[tuple[str, str], float] = {}
         self._links: set[tuple[str, str]] = set()
         """The links that have had a usable path."""
+        self._new_links: set[tuple[str, str]] = set()
+        """Those that have not changed since they appeared."""
         self._requests: Mapping[str, int] = {}
         self._published: tuple[object, Cell] | None = None
         """The last cell, and the inputs that it was built from."""
@@ -74,6 +76,7 @@ class LinkAgeTracker:
         if cells is None:
             return
         links = self._changed_links(cells)
+        self._new_links = (self._new_links - links) | (links - self._links)
         self._links |= links
         self._cells = cells
         if self._observed_since is None:
@@ -90,7 +93,7 @@ class LinkAgeTracker:
         inputs = (self._observed_since, self._changed_at, self.request, answered, simulated, returned)
         if self._published is None or self._published[0] != inputs:
             since = self._observed_since
-            changed = [LinkAge(*link, now - at) for link, at in sorted(self._changed_at.items())]
+            changed = [LinkAge(*link, now - at, link in self._new_links or UNSET) for link, at in sorted(self._changed_at.items())]
             last_change = max([since or 0.0, *self._changed_at.values()])
             others = 0.0 if since is None else now - since
             plain = LinkAges(changed, others, self.request, answered, last_change, simulated, returned or UNSET).to_plain()

@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 
-from agent.san.checks.exposure import medium
+from agent.san.checks.dependence import medium
 from agent.san.graph import San
 from agent.san.parts import KIND_ORDER, Link, Part, PartKind
 from agent.san.paths import UP_STATES, Attachment, Group, SanNode

@@ -1,51 +1,18 @@
 """Whether a link depends on a part. A link is independent of a part only if the known facts show it."""
 
 from collections.abc import Collection, Sequence
-from enum import IntEnum
 from functools import cached_property
-from typing import NamedTuple
 
-from agent.san.controllers import LABEL, assign
+from agent.san.checks.array_doubts import array_doubt
+from agent.san.checks.dependence import INDEPENDENT, Dependence, Doubt, Exposure, exposure_from, medium, needs_label, needs_statement
 from agent.san.graph import San
-from agent.san.labels import PortLabel
-from agent.san.parts import Link, Part, PartKind
+from agent.san.labels import PortLabel, same_name
+from agent.san.parts import Link, Part, PartKind, host_port_id
 from agent.san.ports import port_name
 from apply.cells.ports import AMBIGUOUS, HostPort
 
-
-class Dependence(IntEnum):
-    """How a link depends on a part. `ASSUMED_NOT` is a link in the other of two fabrics that only the zoning tells apart."""
-
-    NO = 0
-    ASSUMED_NOT = 1
-    POSSIBLE = 2
-    CERTAIN = 3
-
-
-class Exposure(NamedTuple):
-    """A link's dependence on a part. For `POSSIBLE`, `why` is a clause that names the missing knowledge."""
-
-    dependence: Dependence
-    why: str = ""
-
-
-_INDEPENDENT = Exposure(Dependence.NO)
-
-
-def _possible(why: str) -> Exposure:
-    return Exposure(Dependence.POSSIBLE, why)
-
-
-def medium(link: Link) -> str:
-    """Return `fc`, `sas` or `ip`. Links of different media share no fabric."""
-    transport = (link.array_port or link.host_port).partition(":")[0]
-    return "ip" if transport in ("iscsi", "nvme") else transport
-
-
-def _address(port: str, *, is_array_port: bool) -> str:
-    """Return the address of a port. iSCSI and NVMe on any TCP port of one IP address use the same physical port."""
-    name = port_name(port)
-    return name.rpartition(":")[0] if is_array_port and port.startswith(("iscsi:", "nvme:")) else name
+_RECONNECT = "Reconnect the path, and add `--wait`"
+_ADD_PATH = "Add a path through another physical port"
 
 
 class Exposures:
@@ -54,22 +21,31 @@ class Exposures:
     def __init__(self, san: San) -> None:
         self._san = san
         self._host_ports = {(node.name, port.id): port for node in san.nodes.values() for port in node.ports.host_ports}
-        self._by_array_port: dict[tuple[str, str], Exposure] = {}
+        self._by_array_port: dict[tuple[str, str], Doubt | None] = {}
+        self._media: dict[str, set[str]] = {}
 
     def of(self, link: Link, parts: Collection[Part]) -> Exposure:
         """Return the link's strongest dependence on any of the parts."""
-        return max((self._on(link, part) for part in parts), default=_INDEPENDENT)
+        return max((self._on(link, part) for part in parts), key=lambda exposure: exposure.dependence, default=INDEPENDENT)
 
     def host_facts(self, link: Link) -> HostPort:
         """Return what the link's node reports about its host port."""
         return self._host_ports.get((link.node, link.host_port)) or HostPort()
 
-    def name(self, port: str) -> str:
-        """Return a port's name for a message."""
-        return self._label(port).name or port_name(port)
+    def media(self, part: Part) -> set[str]:
+        """Return the media of a part's links."""
+        if part.id not in self._media:
+            self._media[part.id] = set(map(medium, part.links))
+        return self._media[part.id]
 
-    def _label(self, port: str) -> PortLabel:
-        return self._san.labels.get(port, PortLabel())
+    def physical_ports(self, link: Link) -> set[str]:
+        """Return the physical ports through which the link leaves its node, or nothing if they are unknown."""
+        facts = self.host_facts(link)
+        if facts.physical:
+            return set() if facts.physical == AMBIGUOUS else {facts.physical, *facts.nics}
+        if medium(link) == "ip":
+            return set(facts.nics)
+        return {link.host_port} if facts.id or medium(link) == "sas" else set()
 
     def _on(self, link: Link, part: Part) -> Exposure:
         if part.kind is PartKind.FABRIC:
@@ -77,109 +53,82 @@ class Exposures:
         if link in part.links:
             return Exposure(Dependence.CERTAIN)
         if part.node:
-            return self._on_host_part(link, part) if link.node == part.node else _INDEPENDENT
+            return exposure_from(self._host_doubt(link, part)) if link.node == part.node else INDEPENDENT
         if not link.array_port:
-            return _possible("the array port is unknown")
+            return INDEPENDENT if self._differs_in_sas(link, part) else exposure_from(Doubt("the array port is unknown", _RECONNECT))
         if (part.id, link.array_port) not in self._by_array_port:
-            self._by_array_port[part.id, link.array_port] = self._on_array_part(link.array_port, part)
-        return self._by_array_port[part.id, link.array_port]
+            self._by_array_port[part.id, link.array_port] = array_doubt(self._san, link.array_port, part)
+        return exposure_from(self._by_array_port[part.id, link.array_port])
 
-    def _on_host_part(self, link: Link, part: Part) -> Exposure:
+    def _differs_in_sas(self, link: Link, part: Part) -> bool:
+        """Return whether only one of the two uses SAS. Fibre Channel and IP can share a converged port, but SAS shares nothing."""
+        return bool(medium(link)) and all((medium(link) == "sas") != (other == "sas") for other in self.media(part))
+
+    def _host_doubt(self, link: Link, part: Part) -> Doubt | None:
+        """Return why the link may depend on a host port or an adapter of its own node."""
+        if self._differs_in_sas(link, part):
+            return None
         if not link.host_port:
-            return _possible("the host port is unknown")
-        address = _address(link.host_port, is_array_port=False)
-        if self._shares_interface(link, part) or any(address == _address(other.host_port, is_array_port=False) for other in part.links):
-            return _possible(f"host port {self.name(link.host_port)} shares a network interface with {part.title}")
-        if part.kind is PartKind.ADAPTER and not self.host_facts(link).adapter:
-            return _possible(f"the adapter of host port {self.name(link.host_port)} is unknown")
-        return _INDEPENDENT
+            return Doubt("the host port is unknown", _RECONNECT)
+        if doubt := self._shared_port_doubt(link, part):
+            return doubt
+        name, own_id = self._san.port_name(link.host_port), host_port_id(link.node, link.host_port)
+        if self._san.are_stated_independent([own_id], part.members):
+            return None
+        if part.kind is PartKind.ADAPTER:
+            adapter = self.host_facts(link).adapter
+            if adapter and adapter != part.name:
+                return None
+            return needs_statement(f"the adapter of host port {name} is unknown", "If the port works without it", own_id, part.id)
+        if medium(link) not in self.media(part) or (self.physical_ports(link) and self.physical_ports(min(part.links))):
+            return None
+        why = f"host port {name} and {part.title} may be virtual ports on one physical port"
+        return needs_statement(why, "If they use different physical ports", own_id, part.id)
 
-    def _shares_interface(self, link: Link, part: Part) -> bool:
-        """Return whether the link leaves its node through a network interface that one of the part's links uses too."""
-        own = self.host_facts(link)
-        interfaces = {*own.nics, own.interface} - {""}
-        others = (self.host_facts(other) for other in part.links if other.node == link.node)
-        return bool(interfaces) and any(not interfaces.isdisjoint({*facts.nics, facts.interface}) for facts in others)
+    def _shared_port_doubt(self, link: Link, part: Part) -> Doubt | None:
+        """Return a doubt if the link leaves its node through a port that one of the part's links is known to use too."""
+        own = self._port_names(link)
+        if all(own.isdisjoint(self._port_names(other)) for other in part.links if other.node == link.node):
+            return None
+        shared = "a network interface" if medium(link) == "ip" else "a physical port"
+        return Doubt(f"host port {self._san.port_name(link.host_port)} shares {shared} with {part.title}", _ADD_PATH)
 
-    def _on_array_part(self, port: str, part: Part) -> Exposure:
-        own_ports = {link.array_port for link in part.links}
-        if _address(port, is_array_port=True) in {_address(own, is_array_port=True) for own in own_ports}:
-            return _possible(f"array port {self.name(port)} shares its address with {part.title}")
-        if part.kind is not PartKind.CONTROLLER or self._is_other_vendor(port, own_ports):
-            return _INDEPENDENT
-        name, source = self._san.controller_of(port)
-        if not name:
-            return _possible(f"the controller of array port {self.name(port)} is unknown")
-        # Names from different sources, or from the rules for different transports, may be two names of one controller.
-        both_labelled = source == LABEL and any(self._san.controller_of(own)[1] == LABEL for own in own_ports)
-        by_rule = self._controllers_by_rule
-        rivals = {by_rule[own] for own in own_ports if own in by_rule and own.partition(":")[0] == port.partition(":")[0]}
-        if not _same_name(name, part.name) and (both_labelled or (rivals and port in by_rule and by_rule[port] not in rivals)):
-            return _INDEPENDENT
-        return _possible(f"controller {name} may be another name of {part.title}")
-
-    @cached_property
-    def _controllers_by_rule(self) -> dict[str, str]:
-        controllers = assign((node.ports for node in self._san.nodes.values()), {}).controllers
-        return {port: controller.name for port, controller in controllers.items()}
-
-    @cached_property
-    def _vendors(self) -> dict[str, set[str]]:
-        vendors: dict[str, set[str]] = {}
-        for node in self._san.nodes.values():
-            for port in node.ports.array_ports:
-                if port.vendor not in ("", AMBIGUOUS):
-                    vendors.setdefault(port.id, set()).add(port.vendor.casefold())
-        return vendors
-
-    def _is_other_vendor(self, port: str, own_ports: Collection[str]) -> bool:
-        """Return whether the port belongs to another vendor's array, which has none of these ports."""
-        arrays = (part for part in self._san.parts if part.kind is PartKind.ARRAY)
-        siblings = next((ports for part in arrays if port in (ports := {link.array_port for link in part.links})), set())
-        vendors = self._vendors
-        known = port in vendors and all(own in vendors for own in own_ports)
-        return known and siblings.isdisjoint(own_ports) and all(vendors[port].isdisjoint(vendors[own]) for own in own_ports)
+    def _port_names(self, link: Link) -> set[str]:
+        facts = self.host_facts(link)
+        return {link.host_port, port_name(link.host_port), facts.interface, facts.physical, *facts.nics} - {"", AMBIGUOUS}
 
     def _on_fabric(self, link: Link, part: Part) -> Exposure:
         fabrics = self._san.parts_of(link, PartKind.FABRIC)
         if link in part.links:
-            if len(fabrics) == 1 or part.name in (self._label(link.host_port).fabric, self._label(link.array_port).fabric):
+            labels = [self._san.labels.get(port, PortLabel()).fabric for port in (link.host_port, link.array_port)]
+            if len(fabrics) == 1 or part.name in labels:
                 return Exposure(Dependence.CERTAIN)
-        elif medium(link) and medium(link) not in self._fabric_media[part.id]:
-            return _INDEPENDENT
-        elif fabrics and not any(_same_name(fabric.name, part.name) for fabric in fabrics):
+        elif medium(link) and medium(link) not in self.media(part):
+            return INDEPENDENT
+        elif fabrics and not any(same_name(fabric.name, part.name) for fabric in fabrics):
             return self._in_other_fabric(link, part, fabrics)
-        return _possible(f"the fabric of port {self.name(link.array_port or link.host_port)} is unknown")
+        port = link.array_port or link.host_port
+        return exposure_from(needs_label(f"the fabric of port {self._san.port_name(port)} is unknown", "fabric", port))
 
     def _in_other_fabric(self, link: Link, part: Part, fabrics: Sequence[Part]) -> Exposure:
         """Return the dependence on a fabric of a link that belongs to other `fabrics`. What the hosts report outweighs the labels."""
-        if self._shares_interface(link, part):
-            return _possible(f"host port {self.name(link.host_port)} shares a network interface with {part.title}")
-        if self.host_facts(link).fabric_name in self._fabric_names[part.id]:
-            return _possible(f"host port {self.name(link.host_port)} reports the same fabric name as the ports of {part.title}")
-        if all(fabric.id.startswith("fabric:") for fabric in (part, *fabrics)):
-            return _INDEPENDENT
-        if not link.host_port:
-            return _possible("the host port is unknown")
-        if self._fabric_counts[medium(link)] == 2:  # of three or more, some are probably zones of one switch
+        if doubt := self._shared_port_doubt(link, part):
+            return exposure_from(doubt)
+        own_name, names = self.host_facts(link).fabric_name, self._fabric_names[part.id]
+        if own_name and own_name in names:
+            why = f"host port {self._san.port_name(link.host_port)} reports the same fabric name as the ports of {part.title}"
+            return exposure_from(Doubt(why, "Check the cabling, and correct the fabrics with `pathmesh san label`"))
+        unlabelled = [fabric for fabric in (part, *fabrics) if not fabric.id.startswith("fabric:")]
+        if not unlabelled:
+            return INDEPENDENT
+        # Of three or more fabrics, some are probably virtual fabrics of one switch.
+        is_pair = sum("fc" in self.media(self._san.by_id[fabric]) for fabric in self._fabric_names) == 2
+        if is_pair and own_name and names - {""}:
             return Exposure(Dependence.ASSUMED_NOT)
-        return _possible(f"{fabrics[0].title} and {part.title} may be zones of one switch")
+        ports = [min(other.array_port or other.host_port for other in fabric.links) for fabric in unlabelled]
+        return exposure_from(needs_label(f"{fabrics[0].title} and {part.title} may be zones of one switch", "fabric", *ports))
 
     @cached_property
     def _fabric_names(self) -> dict[str, set[str]]:
         fabrics = (part for part in self._san.parts if part.kind is PartKind.FABRIC)
-        return {part.id: {self.host_facts(link).fabric_name for link in part.links} - {""} for part in fabrics}
-
-    @cached_property
-    def _fabric_media(self) -> dict[str, set[str]]:
-        return {part.id: set(map(medium, part.links)) for part in self._san.parts if part.kind is PartKind.FABRIC}
-
-    @cached_property
-    def _fabric_counts(self) -> dict[str, int]:
-        media = [name for names in self._fabric_media.values() for name in names]
-        return {name: media.count(name) for name in media}
-
-
-def _same_name(first: str, second: str) -> bool:
-    """Return whether two labels differ only in case and punctuation, as a typing error would make them."""
-    return [*filter(str.isalnum, first.casefold())] == [*filter(str.isalnum, second.casefold())]
+        return {part.id: {self.host_facts(link).fabric_name for link in part.links} for part in fabrics}

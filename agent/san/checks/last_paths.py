@@ -3,7 +3,8 @@
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
-from agent.san.checks.exposure import Dependence, Exposures
+from agent.san.checks.dependence import Dependence
+from agent.san.checks.exposure import Exposures
 from agent.san.graph import San
 from agent.san.parts import Link, Part, PartKind
 from agent.san.paths import DOWN_STATES, Attachment, InUse, Pattern

@@ -11,10 +11,11 @@ from itertools import islice
 from typing import Protocol
 
 from agent.san.causes import Cause, find_causes
+from agent.san.gaps import Gap
 from agent.san.graph import San
 from agent.san.nvme_sources import nvme_sources, with_sources
 from agent.san.paths import Group, Pattern, SanNode
-from agent.san.patterns import direct_pattern, map_pattern, may_have_down_paths, subsystem_patterns
+from agent.san.patterns import direct_pattern, map_pattern, may_have_down_paths, subsystem_patterns, with_direct_ports
 from agent.view.config_view import ConfigView
 from agent.view.expiry.maintenance import Maintenance
 from agent.view.matrix.rows import VIEW_BATCH_SIZE
@@ -31,7 +32,7 @@ _MinPaths = tuple[int, Mapping[str, int]]
 """The default of `min-paths`, and the LUNs that have their own value."""
 _LUN_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM)
 _NODE_KINDS = (DIRECT_DISKS, NODE_FACTS, SAN_PORTS, LINK_AGES_CELL[0])
-_NO_REPORT = ("has not reported its paths",)
+_NO_REPORT = (Gap.NO_REPORT,)
 _MAX_BATCHES = 256
 """How often one reader yields to the event loop. If changes keep arriving, the rest is decoded without yielding."""
 
@@ -68,7 +69,7 @@ class _NodeIndex:
         self._subsystems: dict[str, tuple[dict[str, Pattern], bool]] = {}
         self._subsystem_of: dict[str, str] = {}
         self._direct: list[tuple[str, Pattern]] = []
-        self._gaps: tuple[str, ...] = _NO_REPORT
+        self._gaps: tuple[Gap, ...] = _NO_REPORT
         self._ports = PortFacts()
         self._grouped: tuple[_MinPaths, tuple[Group, ...]] | None = None
 
@@ -131,15 +132,15 @@ class _NodeIndex:
         direct = [(disk.wwid or disk.dev, direct_pattern(disk)) for disk in report.disks]
         if direct != self._direct:
             self._direct, self._grouped = direct, None
-        before, self._ports = self._ports, self._cells.port_facts(self._name)
+        before, self._ports = self._ports, with_direct_ports(self._cells.port_facts(self._name), report.disks)
         if nvme_sources(before) != nvme_sources(self._ports):
             self._grouped = None
         ages = self._cells.cell(self._name, *LINK_AGES_CELL)
         is_simulated = ages is not None and ages.read(LinkAges).simulated
         gaps = {
-            "cannot read its maps from multipathd": facts.daemon not in ("running", "busy", "not-installed"),
-            "has more maps than it can report": facts.omits_maps,
-            "does not report all disks that it uses without a map": not report.complete and not is_simulated,
+            Gap.NO_MULTIPATHD: facts.daemon not in ("running", "busy", "not-installed"),
+            Gap.OMITTED_MAPS: facts.omits_maps,
+            Gap.UNKNOWN_USERS: not report.complete and not is_simulated,
         }
         self._gaps = tuple(gap for gap, applies in gaps.items() if applies)
         if self._cells.cell(self._name, NODE_FACTS, "node") is None:
@@ -152,9 +153,12 @@ class _NodeIndex:
             self._grouped = (min_paths, self._group(*min_paths))
             self._subsystem_of = {wwid: nqn for nqn, (patterns, _) in sorted(self._subsystems.items()) for wwid in patterns}
         truncated = not all(complete for _, complete in self._subsystems.values())
-        gaps = (*self._gaps, "has more NVMe namespaces than it can report") if truncated else self._gaps
-        gaps += ("has a LUN whose paths lead to different disks",) if self._merged else ()
-        return SanNode(self._name, self._grouped[1], freshness, maintenance, left, gaps, self._ports, self._subsystem_of)
+        gaps = (*self._gaps, Gap.OMITTED_NAMESPACES) if truncated else self._gaps
+        gaps += (Gap.MERGED_LUNS,) if self._merged else ()
+        groups = self._grouped[1]
+        if detaching := tuple(group for group in groups if group.pattern.detaching):
+            groups = tuple(group for group in groups if not group.pattern.detaching)
+        return SanNode(self._name, groups, freshness, maintenance, left, gaps, self._ports, self._subsystem_of, detaching)
 
     def _group(self, default: int, overrides: Mapping[str, int]) -> tuple[Group, ...]:
         by_object: dict[tuple[int, int], list[str]] = defaultdict(list)  # hashing a pattern for each LUN would take much longer
@@ -193,8 +197,12 @@ class SanIndex:
             )
             for name, index in self._nodes.items()
         }
-        if self._san is None or self._san.nodes != nodes or self._san.labels != config.port_labels:
-            self._san = San(nodes.values(), config.port_labels, self._san)
+        if (
+            self._san is None
+            or self._san.nodes != nodes
+            or (self._san.labels, self._san.confirmed) != (config.port_labels, config.confirmations)
+        ):
+            self._san = San(nodes.values(), config.port_labels, self._san, config.confirmations)
         return self._san
 
     def snapshot_of(self, name: str) -> San:

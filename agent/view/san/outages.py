@@ -9,7 +9,8 @@ from typing import Protocol
 from agent.diagnosis.cluster import RESOURCE_KINDS
 from agent.diagnosis.outages import NO_OUTAGES, Blame, Outage, Outages, decode_paths, explain_rows
 from agent.san.causes import Cause, CauseKind
-from agent.san.checks.exposure import Dependence, Exposures
+from agent.san.checks.dependence import Dependence
+from agent.san.checks.exposure import Exposures
 from agent.san.graph import LinkState, San
 from agent.san.parts import Link, Part
 from agent.san.ports import normalize_port, path_ends

@@ -21,7 +21,13 @@ ON_THE_HOST = {"POST /v1/storages/{id}/activate", "POST /v1/storages/{id}/create
 """Operations that create no edit. The tests of `agent.loops.storage.actions` cover them."""
 WITH_PEERS = {"POST /v1/keys/rotate", "POST /v1/keys/accept", "POST /v1/cluster/admin", "POST /v1/cluster/fallen"}
 """Operations that need other nodes. They are covered in tests/cluster."""
-WITH_PATHS = {"POST /v1/adapters/accept", "POST /v1/san/forget", "PUT /v1/san/maintenance", "POST /v1/san/audit/accept"}
+WITH_PATHS = {
+    "POST /v1/adapters/accept",
+    "POST /v1/san/forget",
+    "PUT /v1/san/maintenance",
+    "POST /v1/san/audit/accept",
+    "POST /v1/san/confirmations",
+}
 """Operations that need a host with paths. See tests/agent/cli/test_replaced_adapter.py, tests/agent/cli/commands/test_san_ports.py and
 tests/cluster/test_ok_to_stop.py."""
 TASKS = {"POST /v1/tasks/resize", "POST /v1/tasks/retire", "POST /v1/tasks/{id}/cancel"}

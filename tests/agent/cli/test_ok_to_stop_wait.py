@@ -1,11 +1,14 @@
 """`san ok-to-stop --wait` and `--after`, against a scripted agent and a fake clock."""
 
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from agent.cli.commands.san.ok_to_stop import wait_for_yes
+from agent.cli.commands.san.array_check import run_check
+from agent.cli.commands.san.stop_wait import StopInquiry
 from agent.cli.errors import AgentUnreachable
+from scripts.cluster.nodes import wait_for
 
 
 def reply(answer: str = "yes", **links: str) -> dict[str, Any]:
@@ -14,17 +17,20 @@ def reply(answer: str = "yes", **links: str) -> dict[str, Any]:
     return {"answer": answer, "reasons": [] if answer == "yes" else ["a reason"], **({"after": {"name": "C0", **after}} if links else {})}
 
 
-def wait(*seconds: Any, confirmed: Any = None) -> tuple[dict[str, Any], int, list[str]]:
+def wait(*seconds: Any, confirmed: Any = None, check: Any = None) -> tuple[dict[str, Any], int, list[str]]:
     """Wait on an agent that gives one reply in each second. Return the result, the time taken and the progress."""
     now, progress = [0], list[str]()
 
-    def ask(*, confirm: bool, returned: bool = False) -> dict[str, Any]:
+    def ask(query: Any) -> dict[str, Any]:
+        confirm, returned = "confirm" in query, "returned" in query
         body = confirmed if confirm and confirmed else seconds[min(now[0], len(seconds) - 1)]
         if isinstance(body, Exception):
             raise body
         return {**body, "confirmed": confirm, "returned": returned}
 
-    result = wait_for_yes(ask, progress.append, 9, lambda: now[0], lambda _: now.__setitem__(0, now[0] + 1))
+    result = StopInquiry(ask, check and (lambda: check(now)), lambda: now[0]).wait(
+        progress.append, 9, lambda _: now.__setitem__(0, now[0] + 1)
+    )
     return result, now[0], [line.partition(": ")[2] for line in progress if line.startswith("waiting")]
 
 
@@ -66,6 +72,49 @@ def test_a_second_outage_closes_the_gate_again() -> None:
     assert (result["answer"], result["reasons"]) == ("unknown", ["C0 is down"])
 
 
-def test_the_answer_from_before_the_return_is_not_shown_as_progress() -> None:
-    _, _, progress = wait(reply("unknown", down="a"), reply("unknown", up="a"), reply(up="a"))
-    assert progress == ["C0 is down", "C0 is back"]
+def moving(maintenance, **links):
+    """Return an answer about a controller whose ports move to its partner."""
+    body = reply(**links)
+    body["after"] |= {"id": "controller:C0", "ports_move": True, "maintenance": maintenance}
+    return body
+
+
+@pytest.mark.parametrize("maintenance", ["off", "expired"])
+def test_without_a_maintenance_or_a_check_moving_ports_give_no_answer(maintenance):
+    result, taken, _ = wait(moving(maintenance, up="a"))
+    assert (result["answer"], taken) == ("unknown", 0)
+    assert "--check" in result["message"] and "pathmesh san maintenance controller:C0 on" in result["message"]
+
+
+@pytest.mark.parametrize(("end", "answer"), [("on", "unknown"), ("expired", "unknown"), ("off", "yes")])
+def test_only_an_admin_shows_that_a_controller_with_moving_ports_is_back(end, answer):
+    assert wait(moving("on", up="a"), moving("on", down="a"), moving("on", up="a"), moving(end, up="a"))[0]["answer"] == answer
+
+
+def test_a_maintenance_that_ended_before_the_outage_does_not_count():
+    assert wait(moving("on", up="a"), moving("off", down="a"), moving("off", up="a"))[0]["answer"] == "unknown"
+    second_outage = [moving("on", down="a"), moving("off", up="a", unsettled="a"), moving("off", down="a"), moving("off", up="a")]
+    assert wait(*second_outage)[0]["answer"] == "unknown"
+
+
+@pytest.mark.parametrize(("failure", "answer"), [("", "yes"), ("in takeover", "unknown")])
+def test_the_check_runs_only_after_the_paths_have_returned(failure, answer):
+    times = []
+    steps = [moving("off", up="a"), moving("off", down="a"), moving("off", up="a")]
+    result, _, _ = wait(*steps, check=lambda now: times.append(now[0]) or failure)
+    assert (result["answer"], result["check"], times) == (answer, "failed" if failure else "passed", [2])
+
+
+def test_a_path_that_fails_during_the_check_prevents_the_yes():
+    assert wait(reply(), reply("no"), check=lambda now: now.__setitem__(0, 1) or "")[0]["answer"] == "no"
+
+
+def test_the_result_of_a_check():
+    assert run_check("echo fine", 30) == ""
+    assert "exit status 3 (in takeover)" in run_check("echo first; echo in takeover >&2; exit 3", 30)
+
+
+def test_a_check_that_hangs_is_ended_with_its_children(tmp_path):
+    assert "did not finish within 1 s" in run_check(f"sleep 600 & echo $! > {tmp_path}/pid; wait", 1)
+    program = Path(f"/proc/{int((tmp_path / 'pid').read_text())}/exe")
+    wait_for("the child has ended", lambda: not program.exists(), 10)

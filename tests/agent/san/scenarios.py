@@ -15,7 +15,7 @@ from agent.san.graph import San
 from agent.san.labels import PortLabel
 from agent.san.parts import Link, Part
 from agent.san.paths import Group, InUse, PathState, Pattern, SanNode, SanPath
-from apply.cells.ports import HostPort, PortFacts
+from apply.cells.ports import ArrayPort, HostPort, PortFacts
 from store.health.matrix import Freshness
 
 FOUR_PATHS = (("h1", "a0"), ("h1", "a1"), ("h2", "b0"), ("h2", "b1"))
@@ -47,6 +47,8 @@ class Scenario:
     node_fields: dict[str, dict[str, Any]] = field(default_factory=lambda: defaultdict(dict))
     host_ports: dict[str, list[HostPort]] = field(default_factory=lambda: defaultdict(list))
     in_use: InUse = InUse.YES
+    array_ports: dict[str, dict[str, Any]] = field(default_factory=lambda: defaultdict(dict))
+    confirmed: list[str] = field(default_factory=list)
 
     def host_id(self, node: str, host: str) -> str:
         """Return the port ID of a host port."""
@@ -97,6 +99,12 @@ class Scenario:
         self.host_ports[node].append(HostPort(self.host_id(node, host), **facts))
         return self
 
+    def describe(self, *targets: str, **facts: Any) -> Self:
+        """Add facts about these array ports, or about all, such as `vendor` or `port_groups`."""
+        for target in targets or {path.target for path in self.paths}:
+            self.array_ports[target].update(facts)
+        return self
+
     def label(self, target: str, **fields: str) -> Self:
         """Change the labels of an array port."""
         port = self.target_id(target)
@@ -117,13 +125,14 @@ class Scenario:
         for path in self.paths:
             paths[path.node][path.lun].append(SanPath(self.host_id(path.node, path.host), self.target_id(path.target), path.state))
         nodes = []
+        described = tuple(ArrayPort(self.target_id(target), **facts) for target, facts in self.array_ports.items())
         for name, by_lun in paths.items():
             luns = defaultdict(set)
             for lun, own in by_lun.items():
                 luns[Pattern(tuple(sorted(own)), self.in_use)].add(lun)
             groups = tuple(Group(pattern, frozenset(luns[pattern])) for pattern in sorted(luns))
-            nodes.append(SanNode(name, groups, ports=PortFacts(tuple(self.host_ports[name])), **self.node_fields[name]))
-        return San(nodes, dict(self.labels))
+            nodes.append(SanNode(name, groups, ports=PortFacts(tuple(self.host_ports[name]), described), **self.node_fields[name]))
+        return San(nodes, dict(self.labels), confirmed=tuple(self.confirmed))
 
 
 def scenario(

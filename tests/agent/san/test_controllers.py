@@ -2,12 +2,20 @@
 
 import pytest
 
-from agent.san.controllers import Controller, assign
+from agent.san.arrays import controllers
+from agent.san.arrays.controllers import Controller
+from agent.san.arrays.families import port_profiles
+from agent.san.arrays.identity import Arrays
 from agent.san.labels import PortLabel
 from apply.cells.ports import AMBIGUOUS, ArrayPort, PortFacts
 
 POWERSTORE = "iqn.2015-10.com.dell:dellemc-powerstore-fnm00000000001"
 PORTAL = "iscsi:10.0.0.1:3260"
+
+
+def assign(facts, labels, arrays=()):
+    """Return the controllers and proposals. The ports in each of the `arrays` share a LUN."""
+    return controllers.assign(Arrays({frozenset(ports): ports[:1] for ports in arrays}, port_profiles(facts), labels), labels)
 
 
 def pure(ending: str, system: str = "000bb02") -> ArrayPort:
@@ -84,7 +92,11 @@ def test_port_groups_are_proposed_for_each_array_and_never_used() -> None:
     groups = [[1], [1], [2], [1, 2], [1], [2], [1], [1]]
     ports = [ArrayPort(f"iscsi:10.0.0.{n}:3260", "LIO-ORG", "disk", port_groups=group) for n, group in enumerate(groups)]
     ids = [port.id for port in ports]
-    result = assign([PortFacts((), ports)], {}, [ids[:4], ids[4:6], ids[6:]])
+    unnamed = assign([PortFacts((), ports)], {}, [ids[:4], ids[4:6]]).proposals
+    assert {proposal.controller: proposal.ports for proposal in unnamed} == {"group-1": (*ids[:2], ids[4]), "group-2": (ids[2], ids[5])}
+
+    named = {ids[number]: PortLabel(array=f"array{number}") for number in (0, 4, 6)}
+    result = assign([PortFacts((), ports)], named, [ids[:4], ids[4:6], ids[6:]])
     assert result.controllers == {}
     proposed = {proposal.controller: list(proposal.ports) for proposal in result.proposals}
     assert proposed == {"group-1": ids[:2], "group-2": [ids[2]], "group-1-2": [ids[4]], "group-2-2": [ids[5]]}

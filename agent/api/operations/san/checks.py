@@ -13,12 +13,14 @@ from agent.node import Node
 from agent.reports.ok_to_stop import StopRequest, ok_to_stop_json
 from agent.reports.san_audit import audit_json, current_audit
 from agent.san.checks.audit import ACCEPTED_PREFIX
-from agent.san.checks.ok_to_stop import DEFAULT_SETTLE_SECONDS
+from agent.san.checks.question import DEFAULT_SETTLE_SECONDS
+from agent.san.checks.restart import RestartClaim
 from store.errors import UsageError, quote_for_message
 
 MAX_PARTS = 64
 _MAX_MIN_PATHS = 64
 _MAX_SETTLE_SECONDS = 86_400
+_MAX_SINCE_SECONDS = 365 * 86_400
 _MAX_STORED_MESSAGE_CHARS = 400
 
 
@@ -32,18 +34,25 @@ class AuditAcceptBody(msgspec.Struct, forbid_unknown_fields=True):
 
 async def get_ok_to_stop(node: Node, request: Request) -> Response:
     """Answer from the latest reports. With `confirm`, every node polls its paths again before the answer can be yes."""
-    parts = request.query_params.get("parts", "").split(",")
-    if not all(part.strip() for part in parts) or len(parts) > MAX_PARTS:
-        raise UsageError(f"parts: expected 1 to {MAX_PARTS} names, separated by commas", code="malformed")
+    since = query_int(request, "since", 0, _MAX_SINCE_SECONDS)
     stop = StopRequest(
-        parts,
+        _names(request, "parts"),
         query_int(request, "min_paths", 1, _MAX_MIN_PATHS),
         query_int(request, "settle", DEFAULT_SETTLE_SECONDS, _MAX_SETTLE_SECONDS, least=0),
         request.query_params.get("after", ""),
-        returned=query_flag(request, "returned"),
+        RestartClaim(query_flag(request, "returned"), since, query_flag(request, "verified")),
         confirm=query_flag(request, "confirm"),
+        ignore_luns=_names(request, "ignore_luns") if "ignore_luns" in request.query_params else (),
+        ignore_nodes=_names(request, "ignore_nodes") if "ignore_nodes" in request.query_params else (),
     )
     return json_response(await ok_to_stop_json(node, stop))
+
+
+def _names(request: Request, parameter: str) -> list[str]:
+    names = request.query_params.get(parameter, "").split(",")
+    if not all(name.strip() for name in names) or len(names) > MAX_PARTS:
+        raise UsageError(f"{parameter}: expected 1 to {MAX_PARTS} names, separated by commas", code="malformed")
+    return names
 
 
 async def get_audit(node: Node, _: Request) -> Response:
@@ -83,6 +92,10 @@ OPERATIONS = (
             QueryParam("confirm", ParameterKind.FLAG),
             QueryParam("after"),
             QueryParam("returned", ParameterKind.FLAG),
+            QueryParam("since", ParameterKind.NUMBER),
+            QueryParam("verified", ParameterKind.FLAG),
+            QueryParam("ignore_luns"),
+            QueryParam("ignore_nodes"),
         ),
     ),
     Operation("GET", "/v1/san/audit", get_audit, "The single points of failure"),

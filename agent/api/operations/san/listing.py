@@ -13,11 +13,15 @@ from store.errors import UsageError
 
 
 async def san_document(node: Node) -> dict[str, Any]:
-    """Return the parts, links, causes and proposals."""
+    """Return the parts, links, causes, proposals and confirmations."""
     san = await node.view.prepare_san()
     windows = node.view.san_maintenance()
     maintenance = {part.id: windows[key].json() for key, part in node.view.san_outages.parts_in_maintenance().items() if key in windows}
-    return san_json(san, node.view.san_causes(), maintenance)
+    confirmations = [
+        {"id": name, "message": value.get("message", ""), "reason": value.get("reason", "")}
+        for name, value in node.view.config.confirmations.items()
+    ]
+    return san_json(san, node.view.san_causes(), maintenance) | {"confirmations": confirmations}
 
 
 async def get_san(node: Node, _: Request) -> Response:

@@ -1,4 +1,4 @@
-"""API operations that change what the cluster knows about ports: their labels, and the retirement of array ports."""
+"""API operations that change what the cluster knows about ports: their labels, confirmations, and the retirement of array ports."""
 
 from typing import Annotated, Any
 
@@ -11,6 +11,7 @@ from agent.api.requests import ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.edits.accept.port import forget_ports
 from agent.edits.port_labels import label_ports, resolve_array_port
+from agent.edits.san_confirmations import Action, change_confirmations
 from agent.node import Node
 from agent.san.labels import PortLabel
 from store.limits import limit
@@ -25,6 +26,15 @@ class LabelBody(msgspec.Struct, forbid_unknown_fields=True):
     name: str | None = None
     controller: str | None = None
     fabric: str | None = None
+    array: str | None = None
+    reason: ReasonText = ""
+
+
+class ConfirmationBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Confirm that the parts in `names` are `independent` or that the `labels` of these arrays are right, or `revoke` these IDs."""
+
+    action: Action
+    names: Annotated[list[Annotated[str, Meta(max_length=512)]], Meta(min_length=1, max_length=16)]
     reason: ReasonText = ""
 
 
@@ -44,13 +54,21 @@ async def post_labels(node: Node, request: Request) -> Response:
     """Set or remove labels. The response lists the ports that change, each with all its labels afterwards."""
     body, dry_run = await body_as(request, LabelBody), query_flag(request, "dry_run")
     given = {field: text for field in PortLabel._fields if (text := getattr(body, field)) is not None}
-    labels, edit = await label_ports(node.view, node.writer, body.ports, given, reason=body.reason, dry_run=dry_run)
+    labels, edit, warnings = await label_ports(node.view, node.writer, body.ports, given, reason=body.reason, dry_run=dry_run)
     changed = [_label_json(port, label) for port, label in labels.items()]
-    return json_response({"labels": changed, "edit": str(edit) if edit else None, "dry_run": dry_run})
+    return json_response({"labels": changed, "warnings": warnings, "edit": str(edit) if edit else None, "dry_run": dry_run})
 
 
 def _label_json(port: str, label: PortLabel) -> dict[str, str | None]:
     return {"port": port, **{field: text or None for field, text in label._asdict().items()}}
+
+
+async def post_confirmations(node: Node, request: Request) -> Response:
+    """Store or revoke confirmations. The response lists those that change."""
+    body, dry_run = await body_as(request, ConfirmationBody), query_flag(request, "dry_run")
+    messages, edit = await change_confirmations(node.view, node.writer, body.action, body.names, reason=body.reason, dry_run=dry_run)
+    changed = [{"id": name, "message": message, "reason": body.reason} for name, message in messages.items()]
+    return json_response({"confirmations": changed, "edit": str(edit) if edit else None, "dry_run": dry_run})
 
 
 async def post_forget(node: Node, request: Request) -> Response:
@@ -75,5 +93,14 @@ async def post_forget(node: Node, request: Request) -> Response:
 OPERATIONS = (
     Operation("GET", "/v1/san/labels", get_labels, "The labels of all ports, including ports that no longer exist"),
     Operation("POST", "/v1/san/labels", post_labels, "Set or remove the labels of ports", WRITE, LabelBody, query=DRY_RUN),
+    Operation(
+        "POST",
+        "/v1/san/confirmations",
+        post_confirmations,
+        "Confirm facts that the hosts cannot see, or revoke that",
+        WRITE,
+        ConfirmationBody,
+        query=DRY_RUN,
+    ),
     Operation("POST", "/v1/san/forget", post_forget, "Stop expecting the paths to retired array ports", WRITE, ForgetBody, query=DRY_RUN),
 )

@@ -4,6 +4,7 @@ import click
 
 from agent.cli.base import CommandGroup
 from agent.cli.commands.san.audit import accept, audit
+from agent.cli.commands.san.confirm import confirm
 from agent.cli.commands.san.listing import list_parts
 from agent.cli.commands.san.maintenance import part_maintenance
 from agent.cli.commands.san.ok_to_stop import ok_to_stop
@@ -18,6 +19,7 @@ def san() -> None:
 san.add_command(list_parts)
 san.add_command(part_maintenance)
 san.add_command(label)
+san.add_command(confirm)
 san.add_command(forget)
 san.add_command(ok_to_stop)
 san.add_command(audit)

@@ -16,7 +16,7 @@ from store.shell import shell_command
 
 LABELS_ROUTE = "/v1/san/labels"
 FORGET_ROUTE = "/v1/san/forget"
-_FIELDS = ("name", "controller", "fabric")
+_FIELDS = ("name", "controller", "fabric", "array")
 
 
 @click.command("label", cls=Command)
@@ -24,11 +24,12 @@ _FIELDS = ("name", "controller", "fabric")
 @click.option("--name", metavar="N", help="Show the port under this name.")
 @click.option("--controller", metavar="C", help="Assign the array ports to this controller.")
 @click.option("--fabric", metavar="F", help="Assign the ports to this fabric.")
+@click.option("--array", metavar="NAME", help="Name the array of these ports. Ports with the same name are on one array.")
 @click.option("--export", is_flag=True, help="Print all labels as commands that set them again.")
 @write_options
 @click.pass_obj
 def label(console: Console, /, ports: tuple[str, ...], export: bool, write: WriteOptions, **options: str | None) -> None:
-    """Name ports, their controllers and their fabrics.
+    """Name ports, controllers, fabrics and arrays.
 
     Specify each port by its WWPN, address or name, as shown by `pathmesh san ls`. Labels apply on all nodes and change no host. An empty
     value removes a label.
@@ -39,6 +40,7 @@ def label(console: Console, /, ports: tuple[str, ...], export: bool, write: Writ
     Examples:
       pathmesh san label 10.0.1.1 10.0.2.1 --controller ctrl-A
       pathmesh san label 52:4a:93:70:00:bb:02:00 --name ctrl-A/0 --fabric blue
+      pathmesh san label 10.0.1.1 --array site-1
       pathmesh san label ctrl-A/0 --fabric ''
     """
     given = {field: text for field, text in options.items() if text is not None}
@@ -48,13 +50,16 @@ def label(console: Console, /, ports: tuple[str, ...], export: bool, write: Writ
         _export(console)
         return
     if not ports or not given:
-        raise CliUsageError("specify at least one port, and --name, --controller or --fabric")
+        raise CliUsageError("specify at least one port, and --name, --controller, --fabric or --array")
     answer = write.send(checked_client(console, write), "POST", LABELS_ROUTE, ports=list(ports), **given)
+    for warning in answer.get("warnings", ()):
+        console.warn(warning)
     if console.output == "json":
         console.json(answer)
         return
-    rows = [[entry["port"], *(format_value(entry[field]) for field in _FIELDS)] for entry in answer["labels"]]
-    console.table(("PORT", "NAME", "CONTROLLER", "FABRIC"), rows, empty="nothing to change")
+    fields = _FIELDS if "array" in given else _FIELDS[:-1]  # the TSV of the other options keeps its columns
+    rows = [[entry["port"], *(format_value(entry[field]) for field in fields)] for entry in answer["labels"]]
+    console.table(("PORT", *map(str.upper, fields)), rows, empty="nothing to change")
     if write.dry_run:
         console.info("dry run: nothing was written")
 
@@ -65,7 +70,7 @@ def _export(console: Console) -> None:
         console.json(answer)
         return
     for entry in answer["labels"]:
-        options = [word for field in _FIELDS if entry[field] for word in (f"--{field}", entry[field])]
+        options = [word for field in _FIELDS if entry.get(field) for word in (f"--{field}", entry[field])]
         console.lines([shell_command("pathmesh", "san", "label", entry["port"], *options)])
 
 

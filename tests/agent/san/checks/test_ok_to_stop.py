@@ -2,13 +2,17 @@
 
 from collections.abc import Sequence
 from copy import deepcopy
+from math import inf
 from typing import Any
 
 import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from agent.san.checks.ok_to_stop import NodeAges, Question, Verdict, check_stop
+from agent.san.checks.dependence import Doubt
+from agent.san.checks.ok_to_stop import Verdict, check_stop
+from agent.san.checks.question import NodeAges, Question
+from agent.san.gaps import Gap
 from agent.san.graph import San
 from agent.san.labels import PortLabel
 from agent.san.parts import Link
@@ -20,7 +24,7 @@ from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import Freshness
 from tests.agent.san.scenarios import FOUR_PATHS, TWO_PATHS, Path, Scenario, scenario
 
-LONG_AGO = NodeAges(3600)
+LONG_AGO = NodeAges(3600, detection=30)
 C0, C1 = ("a0", "b0"), ("a1", "b1")
 DOWN = pytest.mark.parametrize("down", [PathState.FAILED, PathState.LOST])
 
@@ -36,8 +40,7 @@ def answers(site: Scenario, *parts: str) -> list[str]:
 
 
 def losers(verdict: Verdict) -> dict[str, int]:
-    nodes = [node for node, _ in verdict.would_lose]
-    return {node: nodes.count(node) for node in nodes}
+    return {node: sum(len(group.luns) for group in groups) for node, groups in verdict.lost.items()}
 
 
 def link(site: Scenario, node: str, host: str, target: str) -> Link:
@@ -45,7 +48,7 @@ def link(site: Scenario, node: str, host: str, target: str) -> Link:
 
 
 def assert_unknown(verdict: Verdict, words: str) -> None:
-    assert (verdict.answer, verdict.would_lose) == ("unknown", ()) and any(words in reason for reason in verdict.reasons), verdict
+    assert (verdict.answer, verdict.lost) == ("unknown", {}) and any(words in reason for reason in verdict.reasons), verdict
 
 
 def one_node(*patterns: Pattern, labels: Any = None, ports: Sequence[ArrayPort] = ()) -> San:
@@ -58,7 +61,7 @@ def working(*ends: tuple[str, str], **fields: Any) -> Pattern:
 
 
 def test_any_one_part_of_a_healthy_san_can_be_stopped_but_not_both_of_a_pair() -> None:
-    site = scenario()
+    site = scenario().report("n1", "h1").report("n1", "h2")
     assert answers(site, "a0", "n1/h1", "C0", "C1", "A", "B") == ["yes"] * 6
     assert ask(site, "C0").warnings == ()
     assert losers(ask(site, "C0", "C1")) == {"n1": 20, "n2": 20, "n3": 20}
@@ -80,7 +83,7 @@ def test_any_one_part_of_a_healthy_san_can_be_stopped_but_not_both_of_a_pair() -
     ids=["host-port", "array-port", "controller", "switch", "two-faults", "zone", "not-back-on-one-node"],
 )
 def test_after_a_fault(down: PathState, faults: Any, safe: list[str], fatal: str | None, lost: dict[str, int]) -> None:
-    site = scenario()
+    site = scenario().describe(vendor="ACME")
     for names in faults:
         site.set(down, **names)
     assert answers(site, *safe) == ["yes"] * len(safe)
@@ -114,12 +117,15 @@ def test_a_node_that_is_zoned_to_one_controller() -> None:
 def test_a_node_without_a_current_report_is_left_out_only_in_maintenance(freshness: Freshness) -> None:
     site = scenario().node("n3", freshness=freshness)
     assert_unknown(ask(site, "A"), "n3 is unreachable")
-    verdict = ask(site.node("n3", maintenance=True), "A")
+    assert_unknown(ask(site, "A", without_guests=["n3"]), "n3 is unreachable")
+    assert_unknown(ask(site.node("n3", maintenance=True), "A"), "may still run guests")
+    assert ask(site, "A", ignored_nodes=["n3"]).answer == "yes"
+    verdict = ask(site, "A", without_guests=["n3"])
     assert (verdict.answer, verdict.left_out) == ("yes", ("n3",)) and "n3 is left out" in verdict.warnings[0]
 
 
 def test_a_reachable_node_in_maintenance_counts() -> None:
-    assert losers(ask(scenario().remove(node="n3", target=C1).node("n3", maintenance=True), "C0")) == {"n3": 20}
+    assert losers(ask(scenario().remove(node="n3", target=C1).node("n3", maintenance=True), "C0", ignored_nodes=["n3"])) == {"n3": 20}
 
 
 def test_a_proven_loss_outweighs_a_doubt() -> None:
@@ -128,15 +134,15 @@ def test_a_proven_loss_outweighs_a_doubt() -> None:
 
 
 def test_incomplete_reports() -> None:
-    assert_unknown(ask(scenario().node("n2", gaps=("has more maps than it can report",)), "C0"), "n2 has more maps")
-    assert_unknown(ask(scenario(), "C0", doubts={"n2": ["is busy"]}), "n2 is busy")
-    assert_unknown(ask(scenario(), "C0", general_doubts=["labels conflict"]), "labels conflict")
+    assert_unknown(ask(scenario().node("n2", gaps=(Gap.OMITTED_MAPS,)), "C0"), "n2 has more maps")
+    assert_unknown(ask(scenario(), "C0", doubts={"n2": [Doubt("is busy", "Wait")]}), "n2 is busy")
+    assert_unknown(ask(scenario(), "C0", general_doubts=[Doubt("labels conflict", "Resolve")]), "labels conflict")
     assert_unknown(ask(scenario(), "C0", ages={"n2": None}, settle=0), "n2 does not report")
     assert_unknown(ask(one_node(working(("fc:1", "fc:2"), ("fc:3", "fc:4"), known=False)), "fc:2"), "are unknown")
 
 
 def test_a_partly_labelled_controller() -> None:
-    site = scenario(transport="iscsi", controllers=False).label("a0", controller="C0")
+    site = scenario(transport="iscsi", controllers=False).describe(vendor="ACME").label("a0", controller="C0")
     assert ask(site, "a0").answer == "yes"
     assert_unknown(ask(site, "C0"), "the controller of array port b0 is unknown")
     assert ask(site.label_all(), "C0").answer == "yes"
@@ -161,8 +167,11 @@ def test_a_label_and_a_rule_may_name_the_same_controller() -> None:
 
 def test_fabrics_without_labels() -> None:
     site = scenario(fabrics=False)
+    assert_unknown(ask(site, "fabric@a0"), "--fabric NAME")
+    for node in NODES:
+        site.report(node, "h1", fabric_name="f1").report(node, "h2", fabric_name="f2")
     verdict = ask(site, "fabric@a0")
-    assert verdict.answer == "yes" and "could be zones of one switch" in verdict.warnings[0]
+    assert verdict.answer == "yes" and "virtual fabrics of one switch" in verdict.warnings[0]
     assert_unknown(ask(scenario(cabling=[*TWO_PATHS, ("h3", "c0")], fabrics=False), "fabric@a0"), "may be zones of one switch")
     lone_link = scenario(cabling=TWO_PATHS, fabrics=False).remove(node=("n2", "n3"))
     assert_unknown(ask(lone_link.label("a0", fabric="A"), "A"), "the fabric of port b1 is unknown")
@@ -174,7 +183,7 @@ def test_two_fabrics_on_one_network_interface_are_not_independent(labelled: bool
         site = scenario(transport="iscsi", fabrics=labelled).report("n1", "h1", nics=["eno1"]).report("n1", "h2", nics=[second])
         return ask(site, "fabric@a0")
 
-    assert with_nics("eno2").answer == "yes"
+    assert with_nics("eno2").answer == ("yes" if labelled else "unknown")
     assert_unknown(with_nics("eno1"), "host port h2 shares a network interface with")
 
 
@@ -189,14 +198,14 @@ def test_labels_do_not_split_a_fabric_that_the_hosts_report_as_one() -> None:
 def test_a_path_from_an_unknown_host_port_is_not_in_another_inferred_fabric() -> None:
     site = scenario(transport="iscsi", fabrics=False).remove(node="n1", host="h2")
     site.paths += [Path("n1", f"lun{number:02}", "", "b0") for number in range(20)]
-    assert_unknown(ask(site, "fabric@a0"), "the host port is unknown")
+    assert_unknown(ask(site, "fabric@a0"), "may be zones of one switch")
 
 
 def test_a_port_whose_luns_disagree_about_the_vendor_is_not_another_vendors() -> None:
     own, partner, other = "fc:524a937000bb0200", "fc:524a937000bb0210", "fc:524a937000bb0201"
     ports = [ArrayPort(own, "PURE", "FlashArray"), ArrayPort(partner, "PURE", "FlashArray"), ArrayPort(other, "*", "*")]
     san = one_node(working(("fc:1", own), ("fc:2", partner)), working(("fc:1", other)), ports=ports)
-    assert_unknown(ask(san, "CT0"), "the controller of array port 524a937000bb0201 is unknown")
+    assert_unknown(ask(san, "CT0"), "524a937000bb0201 belong to one array")
 
 
 @pytest.mark.parametrize(
@@ -263,7 +272,7 @@ def test_standby_paths_count_with_a_warning() -> None:
 def test_min_paths_counts_links() -> None:
     assert [ask(scenario(), "C0", min_paths=count).answer for count in (2, 3)] == ["yes", "no"]
     two_sessions = ask(scenario(cabling=[*TWO_PATHS, ("h2", "b1")]), "C0", min_paths=2)
-    assert (two_sessions.answer, two_sessions.would_lose) == ("no", ())
+    assert (two_sessions.answer, two_sessions.lost) == ("no", {})
 
 
 def test_a_path_must_have_settled() -> None:
@@ -277,11 +286,16 @@ def test_a_path_must_have_settled() -> None:
 def test_a_port_that_another_node_has_just_lost_is_distrusted() -> None:
     site = scenario().remove(node="n2", target=("a1", "b0")).set(PathState.FAILED, node="n1", target="b1")
 
-    def after(seconds: float) -> Verdict:
-        return ask(site, "C0", ages={"n1": NodeAges(3600, {link(site, "n1", "h2", "b1"): seconds})})
+    def after(seconds: float, detection: float = 30) -> Verdict:
+        return ask(
+            site, "C0", ages={"n1": NodeAges(3600, {link(site, "n1", "h2", "b1"): seconds}, 30), "n2": NodeAges(3600, {}, detection)}
+        )
 
     assert_unknown(after(3), "other paths through port b1 have just failed")
     assert after(30).answer == "yes"
+    assert_unknown(after(129, detection=130), "may need 130 s")
+    assert after(130, detection=130).answer == "yes"
+    assert_unknown(after(3000, detection=inf), "polling interval is unknown")
 
 
 def test_a_host_port_without_a_link_is_believed_before_multipathd_notices() -> None:
@@ -291,14 +305,20 @@ def test_a_host_port_without_a_link_is_believed_before_multipathd_notices() -> N
 def test_paths_through_a_part_in_maintenance_do_not_count() -> None:
     assert_unknown(ask(scenario(), "C1", maintenance=["C0"]), "controller C0, which is in maintenance")
     assert [ask(scenario(), part, maintenance=["C0"]).answer for part in ("C0", "A")] == ["yes", "yes"]
-    partly_labelled = scenario(controllers=False).label("a0", controller="C0")
+    partly_labelled = scenario(controllers=False).describe(vendor="ACME").label("a0", controller="C0")
     assert_unknown(ask(partly_labelled, "a1", maintenance=["C0"]), "may lead through controller C0")
 
 
 def test_a_disk_without_a_map_and_a_namespace_count() -> None:
     both = (("fc:1", "fc:2"), ("fc:3", "fc:4"))
-    san = one_node(working(*both), working(both[0], attachment=Attachment.DIRECT), working(both[0], attachment=Attachment.NVME))
-    assert ask(san, "fc:2").would_lose == (("n1", "lun1"), ("n1", "lun2")) and "without a multipath map" in ask(san, "fc:2").reasons[0]
+    san = one_node(
+        working(*both),
+        working(both[0], attachment=Attachment.DIRECT),
+        working(both[0], attachment=Attachment.NVME),
+        ports=[ArrayPort("fc:4", "ACME")],
+    )
+    assert [group.luns for group in ask(san, "fc:2").lost["n1"]] == [{"lun1"}, {"lun2"}]
+    assert "without a multipath map" in ask(san, "fc:2").reasons[0]
     assert ask(san, "fc:4").answer == "yes"
 
 
@@ -309,7 +329,10 @@ def test_a_flapping_nvme_connection_does_not_count() -> None:
         "namespaces": [{"nsid": 1, "wwid": "w", "paths": dict.fromkeys(ids, "optimized")}],
         "flapping_paths": ids[1:],
     }
-    san = one_node(subsystem_patterns(Cell(NVME_SUBSYSTEM, "nqn", "degraded", (), detail))[0]["w"])
+    san = one_node(
+        subsystem_patterns(Cell(NVME_SUBSYSTEM, "nqn", "degraded", (), detail))[0]["w"],
+        ports=[ArrayPort(f"nvme:10.0.{net}.9:4420", "ACME") for net in (1, 2)],
+    )
     assert_unknown(ask(san, "10.0.1.9"), "it is flapping")
     assert ask(san, "10.0.2.9").answer == "yes"
 
@@ -329,10 +352,12 @@ def truths(draw: Any) -> tuple[Scenario, dict[tuple[str, str], str], str]:
         zoned = draw(st.just(list(FOUR_PATHS)) | st.lists(st.sampled_from(CABLES), min_size=2, unique=True))
         for lun in range(draw(st.integers(1, 2))):
             paths += [Path(node, f"lun{lun}", *ends, draw(st.sampled_from(STATES))) for ends in zoned]
-    site = Scenario(paths, draw(st.sampled_from(["fc", "iscsi"]))).label_all()
+    site = Scenario(paths, draw(st.sampled_from(["fc", "iscsi"]))).label_all().describe(vendor="ACME")
+    for path in paths:
+        site.label(path.target, array="only")
     adapters = {end: draw(st.sampled_from(ADAPTERS)) for end in sorted({(path.node, path.host) for path in paths})}
     for (node, host), adapter in adapters.items():
-        site.report(node, host, adapter=adapter)
+        site.report(node, host, adapter=adapter, nics=[host])
     return site, adapters, draw(st.sampled_from(sorted({name for path in paths for name in true_parts(path, adapters)})))
 
 

@@ -55,7 +55,7 @@ class FakeView(ReportedCells):
     def configure(self, default: int = 2, **min_paths: int) -> None:
         luns = {wwid: SimpleNamespace(min_paths=value) for wwid, value in min_paths.items()}
         model = SimpleNamespace(luns=luns, settings=SimpleNamespace(min_paths=default))
-        self.config: Any = SimpleNamespace(model=model, port_labels={}, command_name=str)
+        self.config: Any = SimpleNamespace(model=model, port_labels={}, confirmations={}, command_name=str)
 
     def label(self, port: str, label: PortLabel) -> None:
         self.config = SimpleNamespace(**{**vars(self.config), "port_labels": {port: label}})

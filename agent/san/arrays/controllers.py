@@ -1,17 +1,19 @@
 """The controller of each array port: from an admin's label, else from the rule for the array's family, else unknown.
 
-A wrong controller can lead to a wrong "yes" before that controller is stopped. Therefore a rule applies only if the vendor, the
-product and the form of the name all fit, and if all nodes that describe the port agree. Anything less certain is a proposal, which
-has no effect until an admin stores it as a label. docs/reference/san.md lists the evidence for each rule.
+Anything less certain than a rule is a proposal, which has no effect until an admin stores it as a label. A controller belongs to one
+array, so a label that several arrays have is followed by `@` and the array.
 """
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from itertools import combinations
 from typing import Any, NamedTuple
 
+from agent.san.arrays.families import PortProfile
+from agent.san.arrays.identity import Arrays
 from agent.san.labels import PortLabel
-from apply.cells.ports import ArrayPort, PortFacts
+from agent.san.ports import port_name
 from store.shell import shell_command
 
 LABEL, RULE = "label", "rule"
@@ -44,32 +46,6 @@ class Assignment(NamedTuple):
     proposals: tuple[Proposal, ...]
 
 
-class _Rule(NamedTuple):
-    """How one family encodes the controller in a name.
-
-    `pattern` is matched against the port's ID and node name, joined by a space. Its group `unit` identifies the controller within
-    the array that the group `system` identifies. `name` is the format of the controller's name.
-    """
-
-    vendor: str
-    product: str
-    pattern: str
-    name: str
-
-
-_RULES = (
-    _Rule("PURE", "FlashArray", r"fc:524a937(?P<system>[0-9a-f]{7})(?P<unit>[01])[0-9a-f] .*", "CT{}"),
-    _Rule("3PARdata", "VV", r"fc:2(?P<unit>[0-7])[0-9a-f]{2}0002ac(?P<system>[0-9a-f]{6}) .*", "node{}"),
-    _Rule("3PARdata", "VV", r"iscsi:\S+ iqn\.2000-05\.com\.3pardata:2(?P<unit>[0-7])[0-9a-f]{2}0002ac(?P<system>[0-9a-f]{6})", "node{}"),
-    _Rule("IBM", "2145", r"fc:5005076[0-9a-f]{5}(?P<unit>[0-9a-f]{4}) (?P<system>5005076[0-9a-f]{5})(?P=unit)", "node-{}"),
-    _Rule("IBM", "2145", r"iscsi:\S+ iqn\.1986-03\.com\.ibm:2145\.(?P<system>[a-z0-9._-]+)\.(?P<unit>[a-z0-9_][a-z0-9_-]*)", "{}"),
-    _Rule(
-        "DellEMC",
-        "PowerStore",
-        r"iscsi:\S+ iqn\.2015-10\.com\.dell:dellemc-powerstore-(?P<system>[a-z0-9]+)-(?P<unit>[ab])-[0-9a-f]+",
-        "node-{}",
-    ),
-)
 _UNCHECKED_NAMES = (
     (r"fc:58ccf09[0-7][0-9a-f]{8}", "node-a", "the WWPN has the form of a PowerStore's node A"),
     (r"fc:58ccf09[89a-f][0-9a-f]{8}", "node-b", "the WWPN has the form of a PowerStore's node B"),
@@ -86,33 +62,39 @@ class _Unit(NamedTuple):
     name: str
 
 
-def assign(facts: Iterable[PortFacts], labels: Mapping[str, PortLabel], arrays: Iterable[Collection[str]] = ()) -> Assignment:
-    """Return the controllers of the labelled ports and of the ports that the nodes describe.
-
-    `arrays` contains the port IDs of each array. It is needed only for proposals, which compare the ports of one array.
-    """
-    reports: dict[str, list[ArrayPort]] = defaultdict(list)
-    for node_facts in facts:
-        for port in node_facts.array_ports:
-            reports[port.id].append(port)
+def assign(arrays: Arrays, labels: Mapping[str, PortLabel]) -> Assignment:
+    """Return the controllers of the labelled ports and of the ports that the nodes describe."""
     labelled = {port: label.controller for port, label in labels.items() if label.controller}
-    controllers = {port: Controller(name, RULE) for port, name in _names_by_rule(reports, labelled).items()}
+    controllers = {port: Controller(name, RULE) for port, name in _names_by_rule(arrays.profiles, labelled).items()}
     controllers |= {port: Controller(name, LABEL) for port, name in labelled.items()}
-    return Assignment(controllers, _propose(reports, controllers, arrays))
+    return Assignment(controllers | _qualified(arrays, controllers), _propose(arrays, controllers))
 
 
-def _names_by_rule(reports: Mapping[str, Sequence[ArrayPort]], labelled: Mapping[str, str]) -> dict[str, str]:
+def _qualified(arrays: Arrays, controllers: Mapping[str, Controller]) -> dict[str, Controller]:
+    """Return unique names for the controllers whose name another array uses too."""
+    ports_by_name: dict[str, list[str]] = defaultdict(list)
+    for array in arrays.all():
+        for port in array.ports & controllers.keys():
+            ports_by_name[controllers[port].name].append(port)
+    qualified = {}
+    for name, ports in ports_by_name.items():
+        if any(arrays.are_distinct(*pair) for pair in combinations(ports, 2)):
+            for port in ports:
+                array = arrays.of(port)
+                qualified[port] = controllers[port]._replace(name=f"{name}@{array.label or port_name(min(array.ports))}")
+    return qualified
+
+
+def _names_by_rule(profiles: Mapping[str, PortProfile], labelled: Mapping[str, str]) -> dict[str, str]:
     """Return the controller of each port that a rule covers.
 
     A label on some ports of a controller renames the whole controller. Otherwise the remaining ports would look like a second
     controller that survives the first. If these labels contradict each other, the remaining ports have no known controller.
     """
     members: dict[_Unit, list[str]] = defaultdict(list)
-    for port, seen in reports.items():
-        # A report without names is ignored. A node whose names fit no rule contradicts the others.
-        units = {unit for report in seen if (unit := _apply_rules(report)) or (report.vendor and report.product and report.node_name)}
-        if len(units) == 1 and (unit := units.pop()) is not None:
-            members[unit].append(port)
+    for port, profile in profiles.items():
+        if profile.origin is not None and profile.origin.controller:
+            members[_Unit(profile.origin.system, profile.origin.controller)].append(port)
     uses = Counter(unit.name for unit in members)
     names = {unit: unit.name if uses[unit.name] == 1 else f"{unit.system}-{unit.name}" for unit in members}
     result: dict[str, str] = {}
@@ -125,37 +107,29 @@ def _names_by_rule(reports: Mapping[str, Sequence[ArrayPort]], labelled: Mapping
     return result
 
 
-def _apply_rules(port: ArrayPort) -> _Unit | None:
-    for rule in _RULES:
-        if (port.vendor, port.product) == (rule.vendor, rule.product) and (match := re.fullmatch(rule.pattern, _subject(port))):
-            return _Unit(match["system"], rule.name.format(match["unit"]))
-    return None
+def _propose(arrays: Arrays, known: Mapping[str, Controller]) -> tuple[Proposal, ...]:
+    """Return the proposals for the ports without a controller.
 
-
-def _subject(port: ArrayPort) -> str:
-    return f"{port.id} {port.node_name}"[:512]
-
-
-def _propose(
-    reports: Mapping[str, Sequence[ArrayPort]], known: Mapping[str, Controller], arrays: Iterable[Collection[str]]
-) -> tuple[Proposal, ...]:
-    """Return the proposals for the ports without a controller. No two arrays get the same name, because that would join them."""
+    Sets of ports that may be one array get the same names, because two names for one controller could lead to a wrong yes.
+    """
     proposals = []
     taken = {controller.name for controller in known.values()}
-    for ports in sorted(sorted(array) for array in arrays):
-        for (name, basis), members in _guess_controllers(ports, reports).items():
+    for ports in sorted(sorted(array) for array in arrays.possibly_same()):
+        is_split = len({arrays.of(port) for port in ports}) > 1
+        advice = ". If they are on different arrays, first name these with --array" if is_split else ""
+        for (name, basis), members in _guess_controllers(ports, arrays).items():
             if not (unknown := tuple(port for port in members if port not in known)):
                 continue
             siblings = {known[port].name for port in members if port in known}
             if len(siblings) > 1:
                 continue
             free = (candidate for n in range(1, len(taken) + 2) if (candidate := name if n == 1 else f"{name}-{n}") not in taken)
-            proposals.append(Proposal(siblings.pop() if siblings else next(free), unknown, basis))
+            proposals.append(Proposal(siblings.pop() if siblings else next(free), unknown, basis + advice))
             taken.add(proposals[-1].controller)
     return tuple(proposals)
 
 
-def _guess_controllers(ports: Sequence[str], reports: Mapping[str, Sequence[ArrayPort]]) -> dict[tuple[str, str], list[str]]:
+def _guess_controllers(ports: Sequence[str], arrays: Arrays) -> dict[tuple[str, str], list[str]]:
     """Group the ports of one array by the form of their names, or else by their ALUA port groups if there are several."""
     by_name: dict[tuple[str, str], list[str]] = defaultdict(list)
     by_group: dict[tuple[str, str], list[str]] = defaultdict(list)
@@ -163,7 +137,6 @@ def _guess_controllers(ports: Sequence[str], reports: Mapping[str, Sequence[Arra
         for pattern, name, basis in _UNCHECKED_NAMES:
             if re.fullmatch(pattern, port):
                 by_name[name, basis].append(port)
-        groups = {group for report in reports.get(port, ()) for group in report.port_groups}
-        if len(groups) == 1 and (group := groups.pop()) >= 0:
+        if (group := arrays.profile(port).port_group) is not None:
             by_group[f"group-{group}", f"the ports are in ALUA port group {group}"].append(port)
     return by_name or (by_group if len(by_group) > 1 else {})

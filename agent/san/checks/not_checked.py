@@ -1,0 +1,52 @@
+"""The list of what an answer does not cover. These facts could only have contradicted a label, or hosts cannot see them at all."""
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from agent.san.arrays.contradictions import informative_groups
+from agent.san.checks.dependence import medium
+from agent.san.checks.exposure import Exposures
+from agent.san.checks.question import Question
+from agent.san.graph import San
+from agent.san.parts import Link, PartKind
+from store.errors import abbreviate_list
+
+
+class Unchecked(NamedTuple):
+    """One omission. Programs use the `code`, and the `message` follows the words "not checked"."""
+
+    code: str
+    message: str
+
+
+def unchecked_facts(san: San, question: Question, exposures: Exposures) -> Iterator[Unchecked]:
+    """Yield the facts that an answer to this question takes on trust."""
+    parts = [*question.parts, *question.maintenance]
+    kinds = {part.kind for part in parts}
+    links = [link for link in san.links if san.nodes[link.node].fresh and medium(link) != "sas"]
+    if nodes := _nodes(link for link in links if link.host_port and not exposures.host_facts(link).link):
+        yield Unchecked("link-state", f"the link state of host ports on {nodes}, so only the path checks show that they work")
+    if PartKind.FABRIC in kinds:
+        yield Unchecked("fabric-labels", "whether the fabrics are on different switches")
+    if PartKind.ARRAY_PORT in kinds:
+        yield Unchecked("array-ports", "whether the array has put another address on the same physical port")
+    if kinds & {PartKind.ARRAY_PORT, PartKind.CONTROLLER, PartKind.ARRAY}:
+        yield from _unverified_labels(san)
+    if any(map(san.ports_move, parts)):
+        yield Unchecked("moved-ports", "whether a controller is down already: its ports may have moved to its partner")
+
+
+def _unverified_labels(san: San) -> Iterator[Unchecked]:
+    unverified = []
+    for array in san.arrays.all():
+        compared = {port for ports in informative_groups(san.arrays, array.ports).values() for port in ports}
+        unverified += [san.port_name(port) for port in sorted(array.ports - compared) if san.labels_controller(port)]
+    if unverified:
+        message = f"the controller labels of {abbreviate_list(unverified, 4)}, because no ALUA port groups confirm them"
+        yield Unchecked("controller-labels", message)
+    if len(names := [array.label for array in san.arrays.all() if array.label]) > 1:
+        yield Unchecked("array-labels", f"whether {abbreviate_list(names, 4)} are different arrays, as their labels say")
+
+
+def _nodes(links: Iterable[Link]) -> str:
+    return abbreviate_list(sorted({link.node for link in links}), 6)

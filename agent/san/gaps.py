@@ -1,0 +1,24 @@
+"""The reasons why a node's report may lack LUNs, each with the step that removes it."""
+
+from enum import StrEnum
+
+
+class Gap(StrEnum):
+    """One reason, as a clause that follows the node's name."""
+
+    NO_REPORT = "has not reported its paths"
+    NO_MULTIPATHD = "cannot read its maps from multipathd"
+    OMITTED_MAPS = "has more maps than it can report"
+    OMITTED_NAMESPACES = "has more NVMe namespaces than it can report"
+    UNKNOWN_USERS = "does not report all disks that it uses without a map"
+    MERGED_LUNS = "has a LUN whose paths lead to different disks"
+
+
+REMEDIES = {
+    Gap.NO_REPORT: "Add `--wait`, or run `pathmesh doctor` on that node",
+    Gap.NO_MULTIPATHD: "Run `systemctl status multipathd` on that node",
+    Gap.OMITTED_MAPS: "Remove the maps that it does not need",
+    Gap.OMITTED_NAMESPACES: "Disconnect the namespaces that it does not need",
+    Gap.UNKNOWN_USERS: "Check that its agent runs as root and that `multipath.storage_tools` is not off, and add `--wait`",
+    Gap.MERGED_LUNS: "Follow `pathmesh explain merged-luns`",
+}
