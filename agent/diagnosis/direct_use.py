@@ -13,6 +13,7 @@ from store.codes.storages import LV_ON_PATH
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import CellState, Row
+from store.shell import shell_command
 
 DirectUses = Mapping[tuple[str, str], Sequence[DirectDisk]]
 """The devices in use, by WWID and node."""
@@ -21,7 +22,8 @@ _MAX_LISTED = 3
 _UNEXPLAINED_CODES = frozenset({NOT_ASSEMBLED, BLACKLISTED, NOT_VISIBLE})
 """The problems of a missing map that do not name the user. With `CREATE_FAILED`, the error of the apply does."""
 _USE_TEXTS = {"mount": "mounted on {}", "swap": "swap", "pv": "volume group {}", "md": "RAID array {}", "zfs": "ZFS pool {}"}
-_USE_TEXTS |= {"dm": "held by {}", "open": "opened by {}"}
+_USE_TEXTS |= {"dm": "held by {}", "open": "opened by {}", "loop": "loop device {}"}
+_BYPASS_HINT = "Stop the user of the path device on NODE, and configure it to use the LUN's map in /dev/mapper instead"
 
 
 def single_path_uses(disks_by_node: Mapping[str, Iterable[DirectDisk]]) -> DirectUses:
@@ -39,7 +41,20 @@ def direct_use_findings(uses: DirectUses, rows: Mapping[str, Mapping[str, Row]])
     for (wwid, node), disks in sorted(uses.items()):
         row = rows[MULTIPATH_MAP].get(wwid)
         if row is None or not _is_reported(row, node, disks, rows[STORAGE].values()):
-            yield finding(PATH_USED_DIRECTLY, _describe(disks), about=Subject.LUN, ids=(wwid,), nodes=(node,))
+            problem = finding(PATH_USED_DIRECTLY, _describe(disks), about=Subject.LUN, ids=(wwid,), nodes=(node,))
+            yield problem._replace(hint=_bypass_hint(disks)) if disks[0].has_map else problem
+
+
+def _bypass_hint(disks: Sequence[DirectDisk]) -> str:
+    """Return how to move the users of path devices to the map that the LUN already has."""
+    uses = sorted({use for disk in disks for use in disk.used_by})
+    if not uses or not all(use.startswith("pv:") for use in uses):
+        return _BYPASS_HINT
+    deactivate = shell_command("vgchange", "--activate", "n", *(use.removeprefix("pv:") for use in uses))
+    return (
+        f"Stop the users of the volumes on NODE, and run `{deactivate}` there. "
+        "Check that `pvs` shows the map, then activate the volumes that this node needs"
+    )
 
 
 def with_direct_use(problem: Finding, uses: DirectUses) -> list[Finding]:
@@ -79,9 +94,12 @@ def _is_reported(row: Row, node: str, disks: Sequence[DirectDisk], storages: Ite
 
 def _describe(disks: Sequence[DirectDisk]) -> str:
     devices = [f"{disk.dev} ({abbreviate_list([*map(_describe_use, disk.used_by)], _MAX_LISTED)})" for disk in disks]
-    return f"in use through {abbreviate_list(devices, _MAX_LISTED)} without a map, although it has {disks[0].paths} paths"
+    how = "instead of its map" if disks[0].has_map else "without a map"
+    return f"in use through {abbreviate_list(devices, _MAX_LISTED)} {how}, although it has {disks[0].paths} paths"
 
 
 def _describe_use(use: str) -> str:
+    if use == "mount:(another namespace)":
+        return "mounted in another namespace"
     kind, _, name = use.partition(":")
     return _USE_TEXTS[kind].format(name) if kind in _USE_TEXTS else use

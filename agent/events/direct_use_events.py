@@ -27,5 +27,6 @@ class DirectUseEvents:
         self._logged[node] = uses
         wwids = sorted(wwid for wwid, _ in uses)
         names = abbreviate_list([*map(self._view.config.model.alias_or_wwid, wwids)], 3)
-        message = f"{node} uses {names} through one path without a map" if wwids else f"{node} no longer uses a LUN through one path"
+        how = "instead of a map" if any(disks[0].has_map for disks in uses.values()) else "without a map"
+        message = f"{node} uses {names} through one path {how}" if wwids else f"{node} no longer uses a LUN through one path"
         self._events.append("direct-use", message, node=node, wwids=wwids[:_MAX_LISTED])

@@ -6,6 +6,7 @@ immediately by a poll. The poll loop wakes the apply loop when multipathd starts
 
 import asyncio
 import os
+import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial
@@ -24,6 +25,7 @@ from agent.loops.shared_state import HostState
 from agent.loops.storage.actions import StorageActions
 from agent.loops.storage.allowed_portals import AllowedPortals
 from agent.loops.storage.direct_disks import DirectDiskLoop
+from agent.loops.storage.guests.names import GuestNames
 from agent.loops.storage.poll import StorageLoop
 from agent.loops.storage.proxmox import ProxmoxLoop
 from agent.loops.storage.proxmox_polling import StorageCfgWatcher
@@ -36,7 +38,7 @@ from agent.view.clock_skew import ClockSkew
 from agent.view.cluster_view import ClusterView
 from agent.view.connectivity import Connectivity
 from agent.view.expiry.maintenance import MAINTENANCE_PREFIX
-from apply.cells.direct_disks import DirectDisk
+from apply.cells.direct_disks import DirectDiskReport
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.config.model import Model
 from apply.files.dropins import DropIns
@@ -130,18 +132,26 @@ class Host:
         )
         self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
         self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
+        root = Path("/") if multipath.storage_tools == "auto" else settings.simulated_root
+        self._is_proxmox_host = root is not None and (root / "usr/bin/pmxcfs").exists()
         self._proxmox: ProxmoxLoop | None = None
         if settings.storage_cfg is not None:
-            watcher = StorageCfgWatcher(settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set)
+            watcher = StorageCfgWatcher(
+                settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set, is_proxmox_host=self._is_proxmox_host
+            )
             self._proxmox = ProxmoxLoop(name, watcher, self._storage_loop, view, records)
         self.storages = StorageActions(name, view, self._storage_loop, in_use, removal_gate, read_only=self.monitor_only)
         """The operations that an admin can request on this host's storages."""
-        root = Path("/") if multipath.storage_tools == "auto" else settings.simulated_root
         self._direct_disks: DirectDiskLoop | None = None
         self._has_no_devices = False
         if root is not None:
-            scan = partial(run_in_thread, self._scan_direct_disks, root, DirectDiskScanner(root, identify_path))
-            self._direct_disks = DirectDiskLoop(scan, multipath.poll_interval_ms / 1000, self._state.poll.set)
+            scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path), programs)
+            names = (
+                GuestNames(settings.proxmox_dir, HostProgramRunner(), time.monotonic, self._state.poll.set)
+                if settings.proxmox_dir
+                else None
+            )
+            self._direct_disks = DirectDiskLoop(scan, multipath.poll_interval_ms / 1000, self._state.poll.set, names=names)
         self._poll_loop = PollLoop(
             self._state,
             client=client,
@@ -188,16 +198,26 @@ class Host:
 
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information."""
-        cells = [*self._storage_loop.cells(maps), *(self._direct_disks.cells() if self._direct_disks is not None else ())]
+        cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells()]
         return self._proxmox.cells(cells) if self._proxmox is not None else cells
 
-    def _scan_direct_disks(self, root: Path, scanner: DirectDiskScanner) -> list[DirectDisk] | None:
+    def _direct_disk_cells(self) -> list[Cell]:
+        if self._direct_disks is None:
+            return []
+        if self._proxmox is not None:
+            return self._direct_disks.cells(*self._proxmox.pathless())
+        return self._direct_disks.cells(unread=["storage.cfg (the setting proxmox.storage_cfg is empty)"] if self._is_proxmox_host else ())
+
+    async def _scan_direct_disks(
+        self, root: Path, scanner: DirectDiskScanner, programs: HostProgramRunner, full: bool
+    ) -> DirectDiskReport | None:
         """Return the disks in use without a map, or None for a simulated host that does not show its devices."""
         if not (root / "sys" / "block").is_dir():
             self._has_no_devices = root != Path("/") and self._state.settings.socket not in ADDRESSES
             return None
         self._has_no_devices = False
-        return scanner.scan(self._poll_loop.collector.mapped_paths())
+        own_pids = await programs.wait_for_readers(0.0)
+        return await run_in_thread(lambda: scanner.scan(self._poll_loop.collector.mapped_paths(), own_pids, full=full))
 
     async def baselines(self) -> Mapping[str, Baseline]:
         """Return the paths that this host expects, by WWID or NQN."""
@@ -243,7 +263,9 @@ class Host:
             if self._proxmox is not None:
                 await self._proxmox.load()
             await self.tasks.load()
+            scans = [loop.refresh_users for loop in (self._storage_loop, self._direct_disks, self._proxmox) if loop is not None]
             async with asyncio.TaskGroup() as group:
+                group.create_task(self._poll_loop.link_ages.serve_requests(scans, self._state.poll.set), name="poll-requests")
                 group.create_task(self.portals.run(), name="portals")
                 group.create_task(self._poll_loop.run(), name="health")
                 group.create_task(self.apply_loop.run(), name="apply")

@@ -5,7 +5,7 @@ result, so a caller of this module cannot leak them.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -15,6 +15,8 @@ from store.limits import limit
 
 BLOCK_TYPES = frozenset({"lvm", "lvmthin", "iscsi", "iscsidirect", "zfspool"})
 """Storage types whose data may be on a LUN of this host."""
+PATHLESS_TYPES = frozenset({"iscsidirect", "zfs"})
+"""Storage types whose guests connect to the portal themselves. `zfs` is ZFS over iSCSI."""
 PROXMOX_TYPES = BLOCK_TYPES | frozenset(
     {"btrfs", "cephfs", "cifs", "dir", "drbd", "esxi", "glusterfs", "nfs", "pbs", "rbd", "sheepdog", "zfs"}
 )
@@ -57,6 +59,11 @@ class ProxmoxStorage:
     managed_multipath: bool = False
     """Whether Proxmox VE manages the maps of this iSCSI target's LUNs."""
 
+    def is_enabled_on(self, names: Collection[str]) -> bool:
+        """Return whether the storage is enabled for the host with these names."""
+        is_for_host = self.nodes is None or not {name.lower() for name in names}.isdisjoint(node.lower() for node in self.nodes)
+        return is_for_host and not self.disable
+
 
 class Skipped(NamedTuple):
     """A part of the file that was not read as a storage: its 1-based first line, and the reason."""
@@ -76,6 +83,8 @@ class StorageCfg:
     storages: tuple[ProxmoxStorage, ...] = ()
     swallowed: tuple[int, ...] = ()
     skipped: tuple[Skipped, ...] = ()
+    truncated: bool = False
+    """Whether the file exceeds the limit on bytes or on storages."""
 
 
 def lun_link(base: str) -> str:
@@ -122,7 +131,8 @@ def read_storage_cfg(text: str | bytes) -> StorageCfg:
     storages, max_storages, skipped = list(reader.storages.values()), limit("storage_cfg_storages"), reader.skipped
     for storage in storages[max_storages:]:
         skipped.append(Skipped(storage.line, f"storage {storage.id} is skipped: only {max_storages} storages are read"))
-    return StorageCfg(tuple(storages[:max_storages]), tuple(reader.swallowed), tuple(sorted(skipped)))
+    truncated = len(text) > limit("storage_cfg_bytes") or len(storages) > max_storages
+    return StorageCfg(tuple(storages[:max_storages]), tuple(reader.swallowed), tuple(sorted(skipped)), truncated)
 
 
 @dataclass

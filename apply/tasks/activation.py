@@ -14,8 +14,9 @@ from apply.host.run_command import ProgramRunner
 from apply.host.scsi.devices import ScsiDevice
 from apply.tasks.context import TaskHost
 from apply.tasks.inspection.stack import read_stack
+from apply.volumes.inventory.model import vg_in_dm_name
 from apply.volumes.lvm import Lvm
-from apply.volumes.usage import scan_stacked_devices, scan_usage, vg_in_dm_name
+from apply.volumes.usage import scan_usage
 from store.errors import UnavailableError, abbreviate_list
 from store.shell import shell_command
 from store.threads import run_in_thread
@@ -86,12 +87,12 @@ def _note(group: str, activated: Sequence[str]) -> str:
 def _volumes_by_lun(root: Path, disks: Sequence[ScsiDevice]) -> set[tuple[str, str]]:
     """Return the WWID and the name of each active volume on a map or directly on a path, without LVM's internal layers."""
     usage = scan_usage(root)
-    stacked = list(scan_stacked_devices(usage, root).devices)
+    stacked = [(wwid, device) for wwid, devices in usage.stacked.items() for device in devices]
     for disk in disks:
         if any(not holder.startswith("mpath-") for holder in disk.holders):
-            stacked += read_stack(disk.wwid, [disk.name], root).above
+            stacked += [(disk.wwid, device) for device in read_stack(disk.wwid, [disk.name], root).above]
     visible = {name for names in usage.active.values() for name in names}
-    return {(device.wwid, f"{vg_in_dm_name(device.name)}/{device.volume}") for device in stacked if device.volume in visible}
+    return {(wwid, f"{vg_in_dm_name(device.name)}/{device.volume}") for wwid, device in stacked if device.volume in visible}
 
 
 def _online_groups(root: Path) -> tuple[str, ...]:

@@ -28,10 +28,11 @@ from apply.tasks.inspection.boot_files import LunNames, has_absent_file_system, 
 from apply.tasks.inspection.contents import PHYSICAL_VOLUME, Content, probe_contents
 from apply.tasks.inspection.hypervisors import HypervisorFacts, Hypervisors
 from apply.tasks.inspection.paths import STALE, USABLE_CHECKER_STATES, Verdict, is_listed_as_path, verdict
-from apply.tasks.inspection.stack import LunStack, find_users, read_stack
+from apply.tasks.inspection.stack import LunStack, StackUsers, find_users, read_stack
 from apply.tasks.inspection.volumes import LunVolumes, has_lvm_label, read_volumes, volumes_without_lvm
 from apply.volumes.in_use import OPEN_COUNT_PROBE_SECONDS
-from apply.volumes.usage import OPEN_COUNTS_COMMAND, MapDevice, parse_open_counts
+from apply.volumes.inventory.model import BlockDevice
+from apply.volumes.usage import OPEN_COUNTS_COMMAND, parse_open_counts
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError
 from store.threads import run_in_thread
@@ -93,6 +94,7 @@ class LunInspector:
         # A probe such as `vgs` never ends on a map that queues for a LUN that is gone.
         probes_hang = mpath is not None and mpath.queues and not usable
         stack, users = await self._find_users(wwid, devices, with_probes=probes_hang)
+        unknown += users.unknown
         hypervisors = await self._hypervisors.read() if self._hypervisors is not None else HypervisorFacts()
         references = [*await run_in_thread(read_references, self._root), *hypervisors.references]
         inside_volumes = await run_in_thread(has_absent_file_system, references, self._root)
@@ -107,7 +109,7 @@ class LunInspector:
             unknown=_texts([*unknown, *unread]),
             map_name=sanitize(mpath.name if mpath else stack.map.name if stack.map else ""),
             devices=_texts(devices),
-            users=_texts(users),
+            users=_texts(users.named),
             boot=_texts([*system_mounts(stack), *(f"it is listed in {entry.text}" for entry in listed if entry.boot)]),
             listed_in=_texts(entry.text for entry in listed if not entry.boot),
             lvm_known=not unread,
@@ -128,7 +130,7 @@ class LunInspector:
         answers = await self._devices.identify(devices) if devices else ()
         return {device.name: verdict(wwid, device, answer) for device, answer in zip(devices, answers, strict=True)}
 
-    async def _find_users(self, wwid: str, devices: Sequence[str], *, with_probes: bool) -> tuple[LunStack, list[str]]:
+    async def _find_users(self, wwid: str, devices: Sequence[str], *, with_probes: bool) -> tuple[LunStack, StackUsers]:
         """Return the LUN's stack and its users. A map that is open in every sample has a user, even if none can be named."""
         unexplained: frozenset[str] | None = None
         for _ in range(OPEN_COUNT_SAMPLES):
@@ -142,7 +144,7 @@ class LunInspector:
             if not unexplained:
                 break
         hidden = (f"{name} is open by a user that cannot be named, such as the kernel or a container" for name in sorted(unexplained or ()))
-        return stack, [*users.named, *hidden]
+        return stack, users._replace(named=[*users.named, *hidden])
 
     async def _open_counts(self) -> Mapping[str, int]:
         """Return the open counts of all device-mapper devices, by device number. Raises UnavailableError."""
@@ -208,7 +210,7 @@ async def _probe_any(programs: ProgramRunner, paths: Sequence[str]) -> tuple[str
     return paths[-1], await probe_contents(programs, f"/dev/{paths[-1]}")
 
 
-def _physical_volumes(stack: LunStack, path: str, contents: Sequence[Content]) -> list[MapDevice]:
+def _physical_volumes(stack: LunStack, path: str, contents: Sequence[Content]) -> list[BlockDevice]:
     """Return the devices that LVM must read. The partitions of a LUN with a map exist only as partition maps."""
     places = {content.partition for content in contents if content.signature.type == PHYSICAL_VOLUME}
     if not places:

@@ -3,11 +3,9 @@
 from collections.abc import Collection
 from pathlib import Path
 
-from apply.volumes.in_use import HostUsageCheck
-from apply.volumes.usage import find_openers
+from apply.volumes.in_use import first_use
+from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.threads import run_in_thread
-
-_DAEMON = "multipathd"
 
 
 async def direct_use(devices: Collection[str], root: Path = Path("/")) -> str:
@@ -16,18 +14,11 @@ async def direct_use(devices: Collection[str], root: Path = Path("/")) -> str:
 
 
 def _direct_use(devices: Collection[str], root: Path) -> str:
-    host, names = HostUsageCheck(root), {}
+    inventory = Inventory(root)
     for name in sorted(devices):
-        disk = root / "sys" / "block" / name
-        for device in (disk, *sorted(marker.parent for marker in disk.glob("*/partition"))):
-            if use := host.stacked_use(device):
-                return f"{device.name} is {use}"
-            try:
-                names[(device / "dev").read_text().strip()] = device.name
-            except OSError:
-                continue
-    for number, programs in sorted(find_openers(names, root).items()):
-        # multipathd itself keeps the paths open in order to check them.
-        if others := [program for program in programs if program.split()[0] != _DAEMON]:
-            return f"{names[number]} is opened by {', '.join(others)}"
-    return ""
+        for device in inventory.with_partitions(name):
+            if use := first_use(inventory.holders(device), inventory.uses(device)):
+                return f"{device.kernel} is {use}"
+            if programs := {process.program for process in inventory.processes.openers(device.number) if not process.is_multipathd}:
+                return f"{device.kernel} is opened by {', '.join(sorted(programs))}"
+    return f"its paths may be in use, and {describe_unread(inventory.unread)[0]}" if inventory.unread else ""

@@ -1,25 +1,27 @@
 """The check of whether a LUN's map is in use on this host, which blocks its removal from the allow-list.
 
-A map is in use if it has a holder (a partition, a logical volume or an encrypted volume), a mount, a swap area, an fstab entry, or
+A map is in use if it has a holder (a partition, a logical volume or an encrypted volume), a use by the kernel, an fstab entry, or
 a non-zero open count. A map that does not exist is in use if fstab refers to it by WWID or by its configured name, because the
 entry still applies while the paths are down.
 """
 
-import contextlib
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Protocol
 
 from apply.host.run_command import HostProgramRunner, ProgramRunner
-from apply.host.sysfs import Sysfs
+from apply.host.sysfs import read_or_empty
+from apply.volumes.inventory.files import kernel_name
+from apply.volumes.inventory.model import BlockDevice, Use
+from apply.volumes.inventory.mounts import unescaped
+from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.errors import UnavailableError
 from store.threads import run_in_thread
 
 OPEN_COUNT_PROBE_SECONDS = 5.0
 _MAX_COUNT_ATTEMPTS = 3
 """How often the open count is read while the agent's own programs may be contributing to it."""
-_ESCAPE = re.compile(r"\\([0-7]{3})")
 _PARTITION = re.compile(r"(?:-part|p)?[0-9]+")
 _TAG_DIRECTORIES = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
@@ -42,7 +44,6 @@ class HostUsageCheck:
     """The usage check of a real host. `root` contains /sys, /proc, /dev and /etc."""
 
     def __init__(self, root: Path = Path("/"), programs: ProgramRunner | None = None) -> None:
-        self._sysfs = Sysfs(root / "sys")
         self._root = root
         self._programs = programs or HostProgramRunner()
 
@@ -55,51 +56,31 @@ class HostUsageCheck:
 
         If there is none, return an empty string if the map does not exist, and None if it does and its open count must be checked.
         """
-        block = self._sysfs.root / "block"
+        block = self._root / "sys" / "block"
         try:
             next(block.iterdir(), None)
         except OSError as error:
             return f"cannot determine whether it has a map: {block}: {error.strerror}"
-        device = self._sysfs.find_map(wwid)
-        if device is None:
-            return self._in_fstab(lambda spec: refers_to_lun(spec, wwid, name))
-        return (
-            self.stacked_use(device)
-            or self._in_fstab(lambda spec: self._kernel_name(spec) == device.name or refers_to_lun(spec, wwid, name))
-            or None
-        )
+        inventory = Inventory(self._root)
+        device = next((device for device in inventory.maps_of(wwid) if device.is_map), None)
 
-    def stacked_use(self, device: Path) -> str:
-        """Return the holders, the mount or the swap area on the block device with this sysfs directory, or an empty string."""
-        holders = sorted(path.name for path in _listing(device / "holders"))
-        if holders:
-            return f"held by {', '.join(_display_name(self._sysfs.root / 'block' / name) for name in holders[:4])}"
-        return self._mounted(_read(device / "dev"), device.name)
+        def is_this_lun(spec: str) -> bool:
+            return refers_to_lun(spec, wwid, name) or (device is not None and kernel_name(spec, self._root) == device.kernel)
 
-    def _mounted(self, number: str, name: str) -> str:
-        for line in _read(self._root / "proc" / "self" / "mountinfo").splitlines():
-            fields = line.split()
-            if len(fields) > 4 and (fields[2] == number or self._kernel_name(mount_source(fields)) == name):
-                return f"mounted on {unescaped(fields[4])}"
-        for line in _read(self._root / "proc" / "swaps").splitlines()[1:]:
-            if self._kernel_name(line.split()[0]) == name:
-                return "used as swap"
-        return ""
+        if device is not None and (use := first_use(inventory.holders(device), inventory.uses(device, ()))):
+            return use
+        if entry := self._in_fstab(is_this_lun):
+            return entry
+        if inventory.unread:
+            return f"cannot determine whether it is in use: {describe_unread(inventory.unread)[0]}"
+        return "" if device is None else None
 
     def _in_fstab(self, matches: Callable[[str], bool]) -> str:
         """Describe the first fstab entry whose device path satisfies `matches`, or return an empty string."""
-        for line in _read(self._root / "etc" / "fstab").splitlines():
+        for line in read_or_empty(self._root / "etc" / "fstab").splitlines():
             fields = line.split()
             if fields and not fields[0].startswith("#") and matches(device_of(fields[0])):
                 return f"listed in fstab for {fields[1] if len(fields) > 1 else fields[0]}"
-        return ""
-
-    def _kernel_name(self, device: str) -> str:
-        """Return the kernel name of a device node, following symbolic links."""
-        if not device.startswith("/dev/"):
-            return ""
-        with contextlib.suppress(OSError, RuntimeError):
-            return (self._root / device.lstrip("/")).resolve(strict=True).name
         return ""
 
     async def _open_count(self, wwid: str) -> str:
@@ -127,18 +108,11 @@ class HostUsageCheck:
         return f"open {count} times"
 
 
-def mount_source(fields: list[str]) -> str:
-    """Return the mount source in a mountinfo line (proc_pid_mountinfo(5)).
-
-    The source is needed because a file system that spans several devices has a device number of its own.
-    """
-    separator = fields.index("-") if "-" in fields else len(fields)
-    return unescaped(fields[separator + 2]) if separator + 2 < len(fields) else ""
-
-
-def unescaped(text: str) -> str:
-    """Return a field of mountinfo or fstab with its octal escapes resolved."""
-    return _ESCAPE.sub(lambda match: chr(int(match[1], 8)), text)
+def first_use(holders: Sequence[BlockDevice], uses: Sequence[Use]) -> str:
+    """Describe a device's holders or else its first use, or return an empty string."""
+    if holders:
+        return f"held by {', '.join(holder.name or holder.kernel for holder in holders[:4])}"
+    return uses[0].description if uses else ""
 
 
 def device_of(spec: str) -> str:
@@ -173,21 +147,3 @@ def fstab_mount_point(fstab: str, name: str) -> str:
         if len(fields) > 1 and not fields[0].startswith("#") and _refers_to_name(device_of(fields[0]), {name}):
             return unescaped(fields[1])
     return ""
-
-
-def _display_name(device: Path) -> str:
-    return _read(device / "dm" / "name") or device.name
-
-
-def _listing(directory: Path) -> list[Path]:
-    try:
-        return list(directory.iterdir())
-    except OSError:
-        return []
-
-
-def _read(path: Path) -> str:
-    try:
-        return path.read_text("utf-8", "replace").strip()
-    except OSError:
-        return ""

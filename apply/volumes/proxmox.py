@@ -57,9 +57,7 @@ def is_monitored(storage: ProxmoxStorage, model: Model, names: Collection[str]) 
     A storage is skipped if it is for other nodes, disabled, or already covered by a Pathmesh storage. `iscsidirect` is skipped
     because the guest's process connects to the target, so the host has no device.
     """
-    if storage.disable or storage.type == "iscsidirect":
-        return False
-    if storage.nodes is not None and {name.lower() for name in names}.isdisjoint(node.lower() for node in storage.nodes):
+    if not storage.is_enabled_on(names) or storage.type == "iscsidirect":
         return False
     managed = [configured.options for configured in model.storages.values() if configured.enabled]
     if storage.type in _LVM_TYPES:

@@ -2,12 +2,19 @@
 
 The node that has a path measures its age, so the age does not depend on which agent is asked. A request and its answer travel in
 the health reports: the answer arrives together with the cells of a poll that began after the request.
+
+    a request is    when
+    received        a peer's report has a new number, or this node asks
+    open            a full scan of the disks' users has finished that began after the request was received
+    answered        a health poll is published that began after the request became open
 """
 
+import asyncio
 import secrets
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from math import inf
 
+import structlog
 from msgspec import UNSET
 
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS
@@ -22,6 +29,8 @@ from store.health.detail import Detail
 from store.health.streams import HealthStream
 
 _USABLE_ANA_STATES = frozenset({"none", "optimized", "non-optimized"})
+
+log = structlog.get_logger("host")
 
 
 class _PathList(Detail, frozen=True):
@@ -47,12 +56,16 @@ class LinkAgeTracker:
         self._new_links: set[tuple[str, str]] = set()
         """Those that have not changed since they appeared."""
         self._requests: Mapping[str, int] = {}
+        self._open_requests: tuple[Mapping[str, int], int] = ({}, 0)
+        """The open requests of the peers, and that of this node."""
+        self._received = asyncio.Event()
         self._published: tuple[object, Cell] | None = None
         """The last cell, and the inputs that it was built from."""
 
     def new_request(self) -> int:
         """Ask all nodes for a new poll, and return the request's number. It starts at random, so that no old answer matches it."""
         self.request = (self.request or secrets.randbelow(2**48)) + 1
+        self._received.set()
         return self.request
 
     def read_requests(self, streams: Mapping[str, HealthStream], names: Iterable[str]) -> bool:
@@ -62,11 +75,27 @@ class LinkAgeTracker:
             entry = streams[name].entries.get(LINK_AGES_CELL) if name in streams else None
             if entry is not None and (request := entry.cell.read(LinkAges).request) and request != self._requests.get(name):
                 self._requests = {peer: number for peer, number in self._requests.items() if peer in streams} | {name: request}
+                self._received.set()
         return self._requests is not before
 
     def open_requests(self, own_name: str) -> dict[str, int]:
         """Return the requests that a poll answers if it begins now."""
-        return {**self._requests, **({own_name: self.request} if self.request else {})}
+        of_peers, own = self._open_requests
+        return {**of_peers, **({own_name: own} if own else {})}
+
+    async def serve_requests(self, scans: Sequence[Callable[[], Awaitable[None]]], poll_now: Callable[[], None]) -> None:
+        """Run the scans of users after each request, until cancelled. If one fails, the request gets no answer."""
+        while True:
+            await self._received.wait()
+            self._received.clear()
+            received = (self._requests, self.request)
+            results = await asyncio.gather(*(scan() for scan in scans), return_exceptions=True)
+            # Only the type is logged, because a message about storage.cfg may contain a password.
+            if errors := [type(result).__name__ for result in results if result is not None]:
+                log.error("failed to scan the users of disks", why=", ".join(errors))
+            else:
+                self._open_requests = received
+                poll_now()
 
     def record_poll(self, cells: Sequence[Cell] | None, now: float) -> None:
         """Record the cells of a poll. None means that the poll could not observe the paths."""

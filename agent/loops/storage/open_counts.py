@@ -3,10 +3,12 @@
 An unexplained open count matters only if two consecutive polls see it, because tools that probe a device open it briefly.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
-from apply.volumes.usage import HostUsage, find_openers
+from apply.volumes.inventory.model import Process
+from apply.volumes.inventory.reader import Inventory
+from apply.volumes.usage import HostUsage
 from store.threads import run_in_thread
 
 OPENER_SCAN_POLLS = 30
@@ -17,8 +19,8 @@ class OpenerTracker:
     """Tracker of the processes that have maps open. `root` contains the host's /proc."""
 
     def __init__(self, root: Path) -> None:
-        self.uses: Mapping[str, tuple[str, ...]] = {}
-        """The `open:<program>` uses by device number. An entry is retained while its device cannot be counted."""
+        self.openers: Mapping[str, tuple[Process, ...]] = {}
+        """The processes by device number, or none if the opener is no process. An entry is retained while its device cannot be counted."""
         self.counted: frozenset[str] = frozenset()
         """The devices whose open state is known.
 
@@ -30,6 +32,11 @@ class OpenerTracker:
         self._scan_inputs: tuple[Mapping[str, int], frozenset[int]] = ({}, frozenset())
         self._polls_since_scan = 0
 
+    @property
+    def uses(self) -> dict[str, tuple[str, ...]]:
+        """The `open:<program>` uses by device number."""
+        return {number: tuple(f"open:{p.program}" for p in processes) or ("open:process",) for number, processes in self.openers.items()}
+
     async def update(self, usage: HostUsage, counts: Mapping[str, int], own_pids: frozenset[int] = frozenset()) -> None:
         """Record the open count of each device, by device number. A device that is absent from `counts` could not be counted.
 
@@ -39,7 +46,7 @@ class OpenerTracker:
         measured = frozenset(numbers & counts.keys())
         unexplained = {number: counts[number] for number in measured if counts[number] > usage.explained.get(number, 0)}
         persistent = {number: count for number, count in unexplained.items() if number in self._unexplained}
-        retained = {number: uses for number, uses in self.uses.items() if number in numbers - measured}
+        retained = {number: processes for number, processes in self.openers.items() if number in numbers - measured}
         before = {number: count for number, count in self._unexplained.items() if number in numbers - measured}
         newly_open = unexplained.keys() - persistent.keys()
         self.counted = (self._previously_measured & measured) - newly_open
@@ -48,9 +55,13 @@ class OpenerTracker:
         if (persistent, own_pids) != self._scan_inputs or self._polls_since_scan >= OPENER_SCAN_POLLS:
             programs = await run_in_thread(find_openers, persistent.keys(), self._root, own_pids)
             self._scan_inputs, self._polls_since_scan = (persistent, own_pids), 0
-            fallback = () if own_pids else ("process",)
-            named = {number: tuple(f"open:{program}" for program in programs.get(number, fallback)) for number in persistent}
-            self.uses = retained | {number: uses for number, uses in named.items() if uses}
+            self.openers = retained | {number: processes for number, processes in programs.items() if processes or not own_pids}
         else:
-            self.uses = retained | {number: uses for number, uses in self.uses.items() if number in persistent}
-        self.counted -= persistent.keys() - self.uses.keys()
+            self.openers = retained | {number: processes for number, processes in self.openers.items() if number in persistent}
+        self.counted -= persistent.keys() - self.openers.keys()
+
+
+def find_openers(numbers: Collection[str], root: Path, own_pids: Collection[int]) -> dict[str, tuple[Process, ...]]:
+    """Return the processes that have each device open, apart from the agent's probes. This call blocks."""
+    processes = Inventory(root).processes
+    return {number: tuple(process for process in processes.openers(number) if process.pid not in own_pids) for number in numbers}

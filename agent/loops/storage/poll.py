@@ -3,6 +3,7 @@
 Kernel files and device-mapper are read in every poll. LVM is queried less often (see `agent.loops.storage.lvm_cache`).
 """
 
+import asyncio
 import math
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
@@ -34,6 +35,7 @@ from apply.host.iscsi_sessions import count_iscsi_sessions
 from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.options.option import Scope
 from apply.volumes import chap_file
+from apply.volumes.direct.scan import PROBE_SECONDS
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage, with_groups
 from apply.volumes.vg_health import LvmState, group_cell, groups_by_lun, groups_for_inference
@@ -101,6 +103,10 @@ class StorageLoop:
         self._detail_cache: dict[str, tuple[object, object, dict[str, Any]]] = {}
         """By WWID: a detail, its uses, and the combined detail. The combined object is reused while both inputs are unchanged."""
         self._uses: dict[str, tuple[str, ...]] = {}
+        self._kernel_uses: tuple[dict[str, tuple[str, ...]], set[str]] = ({}, set())
+        self._lvm_uses: tuple[Mapping[str, Collection[str]], Mapping[str, Collection[str]]] = ({}, {})
+        """The volume groups and their copies, by WWID."""
+        self._scan_lock = asyncio.Lock()
         self._map_usage = MapUsage()
         self._scan_requested_at = -math.inf
         self._openers = OpenerTracker(self._root)
@@ -128,6 +134,17 @@ class StorageLoop:
         """Poll immediately, and trigger a health poll afterwards even if the result is unchanged."""
         self._scan_requested_at = self._monotonic()
         self._state.storages.set()
+
+    async def refresh_users(self) -> None:
+        """Scan and publish the users of all maps now, even if a poll is waiting for LVM. A failure is raised."""
+        before = self._kernel_uses[0]
+        if not await self._scan_users():
+            return
+        uses, uncertain = self._kernel_uses
+        if uncertain or uses != before:  # a second scan distinguishes a new user from a probe
+            await asyncio.sleep(PROBE_SECONDS)
+            await self._scan_users()
+        self._publish(self._cells, self._polled_at)
 
     @property
     def uses(self) -> Mapping[str, tuple[str, ...]]:
@@ -198,9 +215,7 @@ class StorageLoop:
         config = (await self._desired_config() if self._desired_config is not None else None) or self._view.config
         started, model = self._monotonic(), self._view.config.model
         local_storages = self._local_storages()
-        self.usage = await run_in_thread(scan_usage, self._root)
-        own_pids = await programs.wait_for_readers(OWN_READERS_WAIT_SECONDS)
-        await self._find_openers(await _open_counts(self.usage, programs), own_pids)
+        await self._scan_users()
         lvm_storages = [storage for storage in local_storages if storage.type == Scope.LVM]
         lvm_cache.note_found_elsewhere(frozenset(storage.id for storage in lvm_storages if self._remote_luns(storage, lvm_cache.state)))
         await lvm_cache.refresh(self.usage, self.maps, lvm_storages, self._shared_groups(model, lvm_storages))
@@ -219,17 +234,26 @@ class StorageLoop:
     async def _poll_simulated_host(self) -> None:
         """Poll the users of a simulated host's maps, if it shows them. It has no LVM and no iSCSI."""
         started = self._monotonic()
-        try:
-            counts = parse_open_counts((self._root / "run" / "open-counts").read_text())
-        except FileNotFoundError:
-            return
-        self.usage = await run_in_thread(scan_usage, self._root)
-        await self._find_openers(counts)
-        self._publish(self._map_uses({}, {}), [], started)
+        if await self._scan_users():
+            self._publish([], started)
 
-    async def _find_openers(self, counts: Mapping[str, int], own_pids: frozenset[int] = frozenset()) -> None:
-        await self._openers.update(self.usage, counts, own_pids)
-        await self._guest_tracker.update(self.usage, counts, self._openers, own_pids)
+    async def _scan_users(self) -> bool:
+        """Read the users of all maps from the kernel. Return False if the host does not show them."""
+        async with self._scan_lock:
+            counts_file = self._root / "run" / "open-counts"
+            if self._programs is None and not (self._simulated and counts_file.exists()):
+                return False
+            usage = await run_in_thread(scan_usage, self._root)
+            if self._programs is None:
+                own_pids, counts = frozenset[int](), parse_open_counts(counts_file.read_text())
+            else:
+                own_pids = await self._programs.wait_for_readers(OWN_READERS_WAIT_SECONDS)
+                counts = await _open_counts(usage, self._programs)
+            await self._openers.update(usage, counts, own_pids)
+            await self._guest_tracker.update(usage, counts, self._openers, own_pids)
+            self.usage = usage
+            self._kernel_uses = self._with_openers(usage)
+            return True
 
     def _local_storages(self) -> list[Storage]:
         return [storage for storage in self._view.config.model.storages.values() if is_enabled_on(storage, self._state.name)]
@@ -255,18 +279,22 @@ class StorageLoop:
         if inferred:
             reported = DiscoveredVolumeGroups(dict(sorted(inferred.items())[: limit("inferred_groups")]))
             cells.append(Cell(STORAGE_GROUPS, "groups", "healthy", (), reported.to_plain(), {}, self._wall()))
-        self._publish(self._map_uses(groups, copies), cells, started)
+        self._lvm_uses = (groups, copies)
+        self._publish(cells, started)
 
-    def _map_uses(self, groups: Mapping[str, Collection[str]], copies: Mapping[str, Collection[str]]) -> dict[str, tuple[str, ...]]:
-        """Return the uses of each map whose usage is known, by WWID."""
-        numbers = self.usage.wwids_by_device_number()
-        opened = {numbers[number]: uses for number, uses in self._openers.uses.items() if number in numbers}
-        uses = with_groups({wwid: (*map_uses, *opened.get(wwid, ())) for wwid, map_uses in self.usage.uses.items()}, groups, copies)
-        uncounted = {wwid for number, wwid in numbers.items() if number not in self._openers.counted}
-        return {wwid: map_uses for wwid, map_uses in uses.items() if map_uses or wwid not in uncounted}
+    def _with_openers(self, usage: HostUsage) -> tuple[dict[str, tuple[str, ...]], set[str]]:
+        """Return the uses that the kernel shows by WWID, and the maps that may have further ones."""
+        uses, opened, uncertain = dict(usage.uses), self._openers.uses, set()
+        for device in usage.devices:
+            uses[device.wwid] += opened.get(device.number, ())
+            if usage.unread or device.number not in self._openers.counted:
+                uncertain.add(device.wwid)
+        return uses, uncertain
 
-    def _publish(self, uses: dict[str, tuple[str, ...]], cells: list[Cell], started: float) -> None:
-        """Store the result of the poll that began at `started`, and trigger a health poll if the result changed."""
+    def _publish(self, cells: list[Cell], started: float) -> None:
+        """Store the latest uses and the cells of the poll that began at `started`. Trigger a health poll if they changed."""
+        kernel_uses, uncertain = self._kernel_uses
+        uses = {wwid: map_uses for wwid, map_uses in with_groups(kernel_uses, *self._lvm_uses).items() if map_uses or wwid not in uncertain}
         changed = uses != self._uses or [*map(content_hash, cells)] != [*map(content_hash, self._cells)]
         guests_changed, self._guests = self._guest_tracker.by_wwid != self._guests, self._guest_tracker.by_wwid
         if self._scan_requested_at > self._polled_at:

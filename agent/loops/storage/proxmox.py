@@ -14,6 +14,7 @@ from agent.loops.storage.poll import StorageLoop
 from agent.loops.storage.proxmox_luns import RequestedOnHost
 from agent.loops.storage.proxmox_polling import ProxmoxRecord, StorageCfgWatcher, poll_periodically
 from agent.view.cluster_view import ClusterView
+from apply.cells.direct_disks import PathlessStorage
 from apply.cells.node_facts import NodeFacts
 from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages
 from apply.config.model import Lun, Model
@@ -81,6 +82,15 @@ class ProxmoxLoop:
             self._pools = await run_in_thread(pools_on, self._storages.usage.wwids_by_device_number(), self._root)
             self._imported = await run_in_thread(imported_pools, self._root)
         await self._record.save(dict(self._luns))
+
+    async def refresh_users(self) -> None:
+        """Read storage.cfg now."""
+        await self._cfg.poll()
+
+    def pathless(self) -> tuple[list[PathlessStorage], tuple[str, ...]]:
+        """Return this node's storages without host paths, and the sources that could not be read."""
+        enabled = [storage for storage in self._cfg.pathless if storage.is_enabled_on(self._names)]
+        return [PathlessStorage(storage.id, storage.portal) for storage in enabled], self._cfg.unread
 
     def cells(self, cells: list[Cell]) -> list[Cell]:
         """Return the cells of a poll, followed by the cells of Proxmox VE's storages."""

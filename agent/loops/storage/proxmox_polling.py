@@ -21,7 +21,7 @@ import structlog
 
 from apply.host.run_command import ProgramRunner
 from apply.syntax.multipath_cfg import ProxmoxLun, read_multipath_cfg
-from apply.syntax.storage_cfg import BLOCK_TYPES, ProxmoxStorage, read_storage_cfg
+from apply.syntax.storage_cfg import BLOCK_TYPES, PATHLESS_TYPES, ProxmoxStorage, read_storage_cfg
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
 from store.threads import run_in_thread
@@ -44,10 +44,18 @@ log = structlog.get_logger("host")
 class StorageCfgWatcher:
     """The last successfully read storage.cfg and multipath.cfg. They are saved, because the agent may start before pmxcfs."""
 
-    def __init__(self, file: Path, programs: ProgramRunner, records: Records, on_update: Callable[[], object]) -> None:
+    def __init__(
+        self, file: Path, programs: ProgramRunner, records: Records, on_update: Callable[[], object], *, is_proxmox_host: bool = False
+    ) -> None:
         """Create the watcher. `on_update()` is called when there is something new to report."""
         self.storages: tuple[ProxmoxStorage, ...] = ()
         """The storages whose data may be on a LUN."""
+        self.pathless: tuple[ProxmoxStorage, ...] = ()
+        """The storages whose guests connect to a portal themselves."""
+        self._is_proxmox_host = is_proxmox_host
+        self._read_error = "not read yet"
+        self._truncated = False
+        self._lock = asyncio.Lock()
         self.luns: tuple[ProxmoxLun, ...] = ()
         """The entries of multipath.cfg."""
         self._luns_record = ProxmoxRecord[tuple[ProxmoxLun, ...]](records, MULTIPATH_CFG, ())
@@ -67,6 +75,12 @@ class StorageCfgWatcher:
         old_luns = self._luns_failures >= STALE_AFTER_FAILURES and bool(self.luns)
         return old_luns or (self._failures >= STALE_AFTER_FAILURES and bool(self.storages))
 
+    @property
+    def unread(self) -> tuple[str, ...]:
+        """The file with the reason, if `pathless` may be incomplete."""
+        reason = self._read_error or ("too large" if self._truncated else "")
+        return (f"{self._file} ({reason})",) if reason else ()
+
     async def run(self) -> None:
         """Read until cancelled. Call `load` first."""
         await poll_periodically(self.poll)
@@ -78,8 +92,14 @@ class StorageCfgWatcher:
 
     async def poll(self) -> None:
         """Read each file once. If that fails, keep its previous content."""
+        async with self._lock:
+            await self._poll()
+
+    async def _poll(self) -> None:
         was_old = self.is_stale
-        if not self.storages and not self.luns and not self._directory_exists():
+        expects_file = self._is_proxmox_host or bool(self.storages or self.luns or self.pathless)
+        if not expects_file and not self._directory_exists():
+            self._read_error = ""
             return
         luns_text, luns_error = await self._read(self._file.with_name(MULTIPATH_CFG))
         text, error = await self._read(self._file)
@@ -97,10 +117,18 @@ class StorageCfgWatcher:
         else:
             self._failures = 0
             await self._update(text)
+        if error == _NO_SUCH_FILE and (not expects_file or await self._is_mounted()):
+            error, self.pathless, self._text_hash = "", (), None  # Proxmox VE works without the file
+        self._read_error = error
         await self._record.save(self.storages)
         await self._luns_record.save(self.luns)
         if self.is_stale != was_old:
             self._on_update()
+
+    async def _is_mounted(self) -> bool:
+        """Return whether pmxcfs is mounted. It always provides `.vmlist`."""
+        _, error = await self._read(self._file.with_name(".vmlist"))
+        return not error
 
     def _directory_exists(self) -> bool:
         """Return whether the file's directory exists, without accessing that directory."""
@@ -135,8 +163,10 @@ class StorageCfgWatcher:
         self._text_hash = hash(text)
         parsed = await run_in_thread(read_storage_cfg, text)
         storages = tuple(storage for storage in parsed.storages if storage.type in BLOCK_TYPES)
-        if storages != self.storages:
-            self.storages = storages
+        pathless = tuple(storage for storage in parsed.storages if storage.type in PATHLESS_TYPES)
+        self._truncated = parsed.truncated
+        if (storages, pathless) != (self.storages, self.pathless):
+            self.storages, self.pathless = storages, pathless
             self._on_update()
 
 

@@ -16,6 +16,7 @@ def path_device_entries(lun: LunSpec) -> dict[str, str | Path]:
         block = f"{device}/block/{path.dev}"
         sectors = (lun.size_bytes if path.size_bytes is None else path.size_bytes) // SECTOR_BYTES
         attributes[f"{device}/wwid"] = _WWID_KINDS[lun.wwid[0]] + lun.wwid[1:] if lun.wwid[0] in _WWID_KINDS else f"t10.{lun.wwid}"
+        attributes |= {f"{device}/vendor": lun.vendor, f"{device}/model": lun.product}
         attributes |= {f"{block}/dev": path.dev_t, f"{block}/size": str(sectors)}
         entries |= {f"sys/{name}": f"{value}\n" for name, value in attributes.items()}
         entries |= {f"run/udev/data/b{path.dev_t}": f"E:ID_SERIAL={lun.wwid}\n", f"dev/{path.dev}": ""}

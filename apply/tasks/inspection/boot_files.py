@@ -8,8 +8,10 @@ from typing import NamedTuple
 
 from apply.host.sysfs import read_or_empty
 from apply.host.udev_database import udev_properties
-from apply.tasks.inspection.stack import LunStack, kernel_name, label
-from apply.volumes.in_use import device_of, refers_to_lun, unescaped
+from apply.tasks.inspection.stack import LunStack, label
+from apply.volumes.in_use import device_of, refers_to_lun
+from apply.volumes.inventory.files import kernel_name
+from apply.volumes.inventory.mounts import unescaped
 
 SYSTEM_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/efi", "/etc", "/usr", "/var"})
 """The mount points without which a host cannot boot or run."""

@@ -10,8 +10,8 @@ from apply.host.udev_database import udev_properties
 from apply.tasks.inspection.boot_files import links_for
 from apply.tasks.inspection.contents import probe_at
 from apply.tasks.inspection.stack import LunStack
+from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from apply.volumes.lvm import Lvm
-from apply.volumes.usage import MapDevice, vg_in_dm_name
 from apply.volumes.vg_report import LvmDevice
 from store.codes.storages import LVM_GARBAGE
 from store.errors import UnavailableError
@@ -41,7 +41,7 @@ def has_lvm_label(stack: LunStack) -> bool:
     return any(udev_properties(device.number, stack.root).get("ID_FS_TYPE") == "LVM2_member" for device in stack.devices)
 
 
-async def read_volumes(programs: ProgramRunner, stack: LunStack, devices: Sequence[MapDevice], *, probe_contents: bool) -> LunVolumes:
+async def read_volumes(programs: ProgramRunner, stack: LunStack, devices: Sequence[BlockDevice], *, probe_contents: bool) -> LunVolumes:
     """Return the volumes on `devices`, which are one path or the partitions. Raises UnavailableError.
 
     With `probe_contents`, the links include the UUIDs and labels of the file systems in inactive volumes.

@@ -2,38 +2,36 @@
 
 from pathlib import Path
 
-from apply.tasks.inspection.stack import LunStack, btrfs_members, loop_devices, read_stack
-from apply.volumes.direct.scan import is_probe
-from apply.volumes.usage import MapDevice, find_openers, swap_devices
+from apply.tasks.inspection.stack import LunStack, read_stack
+from apply.volumes.inventory.model import BlockDevice, UseKind
+from apply.volumes.inventory.reader import Inventory
 from store.shell import shell_command
 
 
 def release_commands(wwid: str, root: Path) -> list[str]:
     """Return the commands that release a LUN's map, from the top of its stack to the bottom. This call blocks."""
     stack = read_stack(wwid, (), root)
-    devices = _only_on_lun(stack)
-    openers = find_openers([device.number for device in devices], root)
-    swaps, loops = swap_devices(root), loop_devices(root)
     commands = []
-    for device in reversed(devices):
+    for device in reversed(_only_on_lun(stack)):
         node = f"/dev/mapper/{device.name}"
-        for program in openers.get(device.number, ()):
-            scope = program.rpartition(" ")[2]
-            if program.startswith("kvm ") and scope.isdecimal():
-                commands.append(shell_command("qm", "stop", scope))
-            elif not is_probe(program):
+        for process in stack.inventory.processes.openers(device.number):
+            if process.name == "kvm" and process.scope.isdecimal():
+                commands.append(shell_command("qm", "stop", process.scope))
+            elif not process.is_probe:
                 commands.append(shell_command("fuser", "--kill", node))
         if stack.mounts[device.kernel]:
             commands += [shell_command("fuser", "--kill", "--mount", node), shell_command("umount", "--all-targets", node)]
-        if device.kernel in swaps:
-            commands.append(shell_command("swapoff", node))
-        commands += [shell_command("losetup", "--detach", f"/dev/{loop}") for loop in loops.get(device.kernel, ())]
+        for use in stack.inventory.uses(device, ()):
+            if use.kind is UseKind.SWAP:
+                commands.append(shell_command("swapoff", node))
+            elif use.kind is UseKind.LOOP:
+                commands.append(shell_command("losetup", "--detach", f"/dev/{use.name}"))
         if device in stack.above:  # LVM would have to read the dead LUN in order to deactivate a volume
             commands.append(shell_command("dmsetup", "remove", "--retry", node))
     return list(dict.fromkeys(commands))
 
 
-def _only_on_lun(stack: LunStack) -> list[MapDevice]:
+def _only_on_lun(stack: LunStack) -> list[BlockDevice]:
     """Return the device-mapper devices that have no other disk below them, each after those below it.
 
     A mirror, a pool or a file system with other disks may have survived the LUN, so its users must not be stopped.
@@ -47,9 +45,9 @@ def _only_on_lun(stack: LunStack) -> list[MapDevice]:
             break
         devices += ready
         pending = [device for device in pending if device not in ready]
-    return [device for device in devices if device.kernel not in stack.pools and len(btrfs_members(device.kernel, stack.root)) < 2]
+    return [device for device in devices if not stack.inventory.pool(device) and len(stack.inventory.members(device)) < 2]
 
 
 def table_devices(kernel: str, root: Path) -> set[str]:
     """Return the kernel names of the devices in the table of a device-mapper device. This call blocks."""
-    return {entry.name for entry in (root / "sys" / "block" / kernel).glob("slaves/*")}
+    return set(Inventory(root).below(kernel))

@@ -94,12 +94,12 @@ async def deletable_devices(host: TaskHost, wwid: str, answers: Answers) -> tupl
 async def _other_users(host: TaskHost, wwid: str, device: ScsiDevice) -> list[str]:
     """Describe everything that holds or opens a device, apart from the LUN's map and multipathd."""
     stack = await run_in_thread(read_stack, wwid, [device.name], host.root)
-    only_device = replace(stack, maps=(), above=(), mounts={path.kernel: stack.mounts[path.kernel] for path in stack.paths})
-    users = await run_in_thread(lambda: find_users(only_device, {}, with_probes=True).named)
-    if holders := [holder for holder in device.holders if holder != map_uuid(wwid)]:
-        kernel_names = {holder for path in stack.paths for holder in path.holders}
-        names = [above.name or above.kernel for above in stack.above if above.kernel in kernel_names]
-        users.append(f"{device.name} is held by {listing(names or holders)}")
+    only_device = replace(stack, maps=(), above=())
+    users = await run_in_thread(lambda: find_users(only_device, {}, with_probes=True).obstacles)
+    kernel_names = {holder for path in stack.paths for holder in path.holders}
+    names = [above.name or above.kernel for above in stack.above if above.kernel in kernel_names]
+    if holders := names or [holder for holder in device.holders if holder != map_uuid(wwid)]:
+        users.append(f"{device.name} is held by {listing(holders)}")
     return users
 
 
@@ -128,7 +128,7 @@ async def _is_used(host: TaskHost, in_use: UsageCheck, mpath: Map) -> bool:
     if await in_use.reason(mpath.uuid, mpath.name):
         return True
     # The reconciler's check does not see the users of a simulated host.
-    return host.programs is None and await run_in_thread(lambda: bool(find_users(read_stack(mpath.uuid, (), host.root), {}).named))
+    return host.programs is None and await run_in_thread(lambda: bool(find_users(read_stack(mpath.uuid, (), host.root), {}).obstacles))
 
 
 async def _error(host: TaskHost, wwid: str, mpath: Map | None, answers: Answers) -> Finding:

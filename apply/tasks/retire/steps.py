@@ -62,7 +62,7 @@ class RetireSteps:
         programs = self._host.programs
         own_pids = await programs.wait_for_readers(0.0) if programs is not None else frozenset()
         stack = await run_in_thread(read_stack, self._wwid, devices, self._host.root)
-        return (await run_in_thread(find_users, stack, {}, own_pids)).named
+        return (await run_in_thread(find_users, stack, {}, own_pids)).obstacles
 
     async def ask_devices(self) -> list[tuple[ScsiDevice, Verdict]]:
         """Ask each device that may be a path where it leads, and return the devices as they are after their answers.

@@ -1,1 +1,1 @@
-"""Detection of SAN disks that a host uses through one path device, without a multipath map."""
+"""Detection of SAN disks that a host uses through one path device, instead of a multipath map."""

@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable
 from enum import Enum, auto
 from pathlib import Path
 from typing import NamedTuple
@@ -20,6 +20,7 @@ _PLACEHOLDER_WWID = re.compile(r"[23][0-9a-f]?(?:0+|f+)")
 _PCI_ADDRESS = r"[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]"
 _WWID_PREFIXES = {"naa": "3", "eui": "2"}
 _VPD_HEADER_BYTES = 4
+_MAX_MODEL_CHARS = 40
 
 IdentifyPath = Callable[[DaemonPath, PathFacts], PathIdentity]
 """The function that identifies the paths of maps (`apply.health.identify_paths.identify_path`)."""
@@ -31,6 +32,7 @@ class Transport(Enum):
     FABRIC = auto()
     SAS = auto()
     OTHER = auto()
+    UNKNOWN = auto()
 
 
 class Disk(NamedTuple):
@@ -40,6 +42,11 @@ class Disk(NamedTuple):
     wwid: str
     serial: str
     transport: Transport
+
+    @property
+    def is_identified(self) -> bool:
+        """Whether the WWID and the transport are known."""
+        return bool(self.wwid) and self.transport is not Transport.UNKNOWN
 
 
 class HostDisks:
@@ -53,12 +60,12 @@ class HostDisks:
         self._cache: dict[tuple[str, int], Disk | None] = {}
         """By name and sysfs inode, which distinguishes a device from a later one with the same name."""
 
-    def outside_maps(self, mapped: Mapping[str, str]) -> list[Disk]:
-        """Return the disks that can be paths of a LUN, apart from the `mapped` ones. Raises OSError if sysfs is unreadable."""
+    def possible_paths(self) -> list[Disk]:
+        """Return the disks that can be paths of a LUN. Raises OSError if sysfs is unreadable."""
         with os.scandir(self._block) as entries:
-            keys = [(entry.name, entry.inode()) for entry in entries if entry.name not in mapped and _DISK.fullmatch(entry.name)]
+            keys = [(entry.name, entry.inode()) for entry in entries if _DISK.fullmatch(entry.name)]
         disks = {key: self._cache[key] if key in self._cache else self._read(key[0]) for key in keys}
-        self._cache = {key: disk for key, disk in disks.items() if disk is None or disk.wwid}  # udev may not know the WWID yet
+        self._cache = {key: disk for key, disk in disks.items() if disk is None or disk.is_identified}  # udev may need more time
         return [disk for disk in disks.values() if disk is not None]
 
     def path_count(self, disk: Disk, same_wwid: Iterable[Disk], used: Collection[str]) -> int:
@@ -94,28 +101,43 @@ class HostDisks:
             path = DaemonPath(dev, host_adapter=adapter, target_wwnn=address)
         return sanitize(self._identify(path, self._sysfs).text())
 
+    def model(self, dev: str) -> tuple[str, str]:
+        """Return the vendor and the product, each empty if it is unknown."""
+        vendor, product = (sanitize(read_or_empty(self._block / dev / "device" / name))[:_MAX_MODEL_CHARS] for name in ("vendor", "model"))
+        return vendor, product
+
     def _read(self, dev: str) -> Disk | None:
         """Return a device's facts, or None if it cannot be a path: a local disk, or an NVMe namespace with native multipathing."""
         directory, location = self._block / dev, self._location(dev)
         if dev.startswith("nvme"):
-            remote = read_or_empty(directory / "device" / "transport") not in ("", "pcie") and not (directory / "multipath").exists()
+            over_fabric = "/nvme-fabrics/" in location or read_or_empty(directory / "device" / "transport") not in ("", "pcie")
+            remote = over_fabric and not (directory / "multipath").exists()
             return Disk(dev, sanitize(read_or_empty(directory / "wwid")), "", Transport.FABRIC) if remote else None
         if _LOCAL_BUS.search(location):
             return None
-        fabric = _last_part(r"rport-[0-9:-]+|session[0-9]+", location)
-        transport = Transport.FABRIC if fabric else Transport.SAS if "/end_device-" in location else Transport.OTHER
+        transport = _transport(location)
         kind, _, digits = read_or_empty(directory / "device" / "wwid").partition(".")
         if kind in _WWID_PREFIXES:
             wwid = _WWID_PREFIXES[kind] + digits
-        elif fabric:
+        elif transport is Transport.FABRIC:
             wwid = udev_properties(read_or_empty(directory / "dev"), self._root).get("ID_SERIAL", "")
+        elif digits.startswith("ATA "):
+            return None  # a SATA disk on a SAS adapter
         else:
-            return None  # a vendor-specific identifier need not be unique
+            wwid = ""  # a vendor-specific identifier need not be unique
         return Disk(dev, sanitize(wwid), _serial(directory / "device" / "vpd_pg80"), transport)
 
     def _location(self, dev: str) -> str:
         """Return the device's position in the device tree."""
         return os.path.realpath(self._block / dev / "device").removeprefix(os.path.realpath(self._root))
+
+
+def _transport(location: str) -> Transport:
+    if _last_part(r"rport-[0-9:-]+|session[0-9]+", location):
+        return Transport.FABRIC
+    if "/end_device-" in location:
+        return Transport.SAS
+    return Transport.OTHER if "sys/devices/" in location else Transport.UNKNOWN
 
 
 def _last_part(pattern: str, location: str) -> str:

@@ -1,152 +1,192 @@
-"""The scan for disks that are in use without a map. It reads only sysfs, /proc and udev's database, and never opens a device.
+"""The scan for path devices that are in use, whether their LUN has no map or the user bypasses the map.
 
-Uses have the form that `apply.volumes.usage` defines, with the additional kinds `md:<array>` and `zfs:<pool>`.
+Uses have the form that `apply.volumes.usage` defines, with the additional kind `md:<array>`.
 """
 
+import math
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
-from apply.cells.direct_disks import DirectDisk
-from apply.host.sysfs import read_or_empty
-from apply.host.udev_database import udev_properties
-from apply.host.zfs_pools import imported_pools
+from apply.cells.direct_disks import DirectDisk, DirectDiskReport
+from apply.cells.guests import Guest, Guests
+from apply.multipathd.topology import sanitize
 from apply.volumes.direct.disks import Disk, HostDisks, IdentifyPath, Transport
-from apply.volumes.in_use import mount_source
-from apply.volumes.usage import bounded_uses, find_openers, mount_points, swap_devices, vg_in_dm_name
+from apply.volumes.inventory.model import BlockDevice, Process, Use, UseKind, guests_on
+from apply.volumes.inventory.reader import Inventory
+from apply.volumes.usage import bounded_uses, can_run_guests, holder_text
 
 OPENER_SCAN_SECONDS = 60.0
-"""The time between scans of all processes' open files, which are expensive. A new disk or a changed result triggers one earlier."""
-_PROBES = frozenset(
-    {"multipathd", "multipath", "systemd-udevd", "(udev-worker)", "scsi_id", "blkid", "kpartx", "lsblk", "smartd", "smartctl", "sg_inq"}
-    | {"lvm", "pvs", "vgs", "lvs", "pvscan", "vgscan", "lvscan"}
-)
-"""Programs that open a disk only to inspect it. On a failing path they can keep it open for minutes."""
+"""The time between scans of all processes, which are expensive. A new disk or a changed result triggers one earlier."""
+PROBE_SECONDS = 0.5
+"""A program that has closed a device again after this time was only probing it."""
+
+
+class _Path(NamedTuple):
+    """A path device. `devices` are the disk and its partitions, `holders` exclude the map, and `above` are stacked on `holders`."""
+
+    disk: Disk
+    in_map: bool
+    devices: Sequence[BlockDevice]
+    holders: Sequence[BlockDevice]
+    above: Sequence[BlockDevice]
+
+    @property
+    def stack(self) -> tuple[BlockDevice, ...]:
+        """All devices whose I/O depends on this one path."""
+        return (*self.devices, *self.holders, *self.above)
+
+
+class _ProcessScan(NamedTuple):
+    """The result of one scan of all processes, by device number."""
+
+    openers: Mapping[str, Sequence[Process]] = {}
+    mounted: frozenset[str] = frozenset()
+    unread: tuple[str, ...] = ()
+
+    def programs(self) -> set[tuple[str, str]]:
+        """Return each device with each program that has it open."""
+        return {(number, process.program) for number, processes in self.openers.items() for process in processes}
 
 
 class DirectDiskScanner:
-    """Finds the disks in use without a map on the host whose /sys, /proc, /dev and /run are below `root`."""
+    """Finds the path devices in use on the host whose /sys, /proc, /dev and /run are below `root`."""
 
-    def __init__(self, root: Path, identify: IdentifyPath, monotonic: Callable[[], float] = time.monotonic) -> None:
+    def __init__(
+        self,
+        root: Path,
+        identify: IdentifyPath,
+        monotonic: Callable[[], float] = time.monotonic,
+        sleep: Callable[[float], None] = time.sleep,
+    ) -> None:
         self._root = root
-        self._block = root / "sys" / "block"
         self._monotonic = monotonic
+        self._sleep = sleep
         self._disks = HostDisks(root, identify)
-        self._openers: Mapping[str, Sequence[str]] = {}
-        self._opener_scan: tuple[frozenset[str], float] | None = None
-        """The device numbers and the time of the last scan for openers, or None if the next scan must repeat it."""
+        self._processes = _ProcessScan()
+        self._scanned_numbers: frozenset[str] = frozenset()
+        self._processes_due = -math.inf
 
-    def scan(self, mapped: Mapping[str, str]) -> list[DirectDisk]:
-        """Return the disks in use. `mapped` has the WWID of each path that multipathd has in a map. Raises OSError.
+    def scan(self, mapped: Mapping[str, str], own_pids: Collection[int] = (), *, full: bool = False) -> DirectDiskReport:
+        """Return the disks in use. Their guests are not yet sorted or bounded, and Proxmox VE's have no names. This call blocks.
 
-        If all disks are local or in maps, this only lists /sys/block.
+        `mapped` has the WWID of each path that multipathd has in a map, and `own_pids` are the agent's probes. A `full` scan uses no
+        cached users.
         """
-        by_wwid = self._candidates(mapped)
-        devices = {disk.dev: self._with_partitions(disk.dev) for disks in by_wwid.values() for disk in disks}
-        if not devices:
-            return []
-        uses = self._uses(devices)
-        for disks in by_wwid.values():
-            for dev, pool in self._zfs_pools(disks, devices):
-                uses.setdefault(dev, set()).add(f"zfs:{pool}")
-        result = []
-        for disks in by_wwid.values():
-            for disk in (disk for disk in disks if disk.dev in uses):
-                paths = self._disks.path_count(disk, disks, uses)
-                if paths > 1 or disk.transport is not Transport.OTHER:
-                    result.append(DirectDisk(disk.wwid, disk.dev, self._disks.identity(disk.dev), paths, bounded_uses(uses[disk.dev])))
-        return result
+        inventory = Inventory(self._root)
+        try:
+            luns = self._san_luns(inventory, mapped)
+        except OSError as error:
+            return DirectDiskReport([], False, unread=[f"/sys/block ({error.strerror})"])
+        numbers = frozenset(device.number for paths in luns for path in paths for device in path.stack)
+        if full or numbers != self._scanned_numbers or self._monotonic() >= self._processes_due:
+            self._update_processes(numbers, own_pids)
+        disks = [disk for paths in luns for disk in self._used_disks(inventory, paths)]
+        unread = sorted({*inventory.unread, *self._processes.unread})
+        return DirectDiskReport(disks, not unread, unread=unread)
 
-    def _candidates(self, mapped: Mapping[str, str]) -> dict[str, list[Disk]]:
-        """Return the devices of each SAN disk that has no map, by WWID. The kernel knows the maps even if multipathd is down."""
-        by_wwid: dict[str, list[Disk]] = {}
-        for disk in self._disks.outside_maps(mapped):
-            by_wwid.setdefault(disk.wwid or disk.dev, []).append(disk)
-        with_map = set(mapped.values()) if by_wwid else set()
-        return {
-            wwid: disks
-            for wwid, disks in by_wwid.items()
-            if (len(disks) > 1 or disks[0].transport is not Transport.OTHER)
-            and wwid not in with_map
-            and not any(self._is_in_map(disk.dev) for disk in disks)
-        }
+    def _san_luns(self, inventory: Inventory, mapped: Mapping[str, str]) -> list[list[_Path]]:
+        """Return the paths of each disk that may be in a SAN. The kernel knows the maps even if multipathd is down."""
+        by_wwid: dict[str, list[_Path]] = {}
+        for disk in self._disks.possible_paths():
+            devices = inventory.with_partitions(disk.dev)
+            map_wwid, holders = mapped.get(disk.dev, ""), []
+            for device in devices:
+                for holder in inventory.holders(device):
+                    if holder.is_map:
+                        map_wwid = sanitize(holder.wwid)
+                    else:
+                        holders.append(holder)
+            identified = disk if map_wwid in ("", disk.wwid) else disk._replace(wwid=map_wwid)
+            path = _Path(identified, bool(map_wwid), devices, holders, inventory.above(holders))
+            by_wwid.setdefault(identified.wwid or disk.dev, []).append(path)
+        return [paths for paths in by_wwid.values() if len(paths) > 1 or paths[0].disk.transport is not Transport.OTHER]
 
-    def _is_in_map(self, dev: str) -> bool:
-        holders = (self._block / dev / "holders").glob("dm-*")
-        return any(read_or_empty(self._block / holder.name / "dm" / "uuid").startswith("mpath-") for holder in holders)
+    def _used_disks(self, inventory: Inventory, paths: Sequence[_Path]) -> Iterator[DirectDisk]:
+        """Yield those paths of one LUN that are in use."""
+        uses, map_paths = self._uses(inventory, paths), sum(path.in_map for path in paths)
+        for path in paths:
+            disk = path.disk
+            if disk.dev not in uses:
+                continue
+            count = max(self._disks.path_count(disk, (other.disk for other in paths), uses), map_paths if path.in_map else 1)
+            if count == 1 and disk.transport is Transport.OTHER:
+                continue
+            vendor, product = self._disks.model(disk.dev)
+            yield DirectDisk(
+                disk.wwid,
+                disk.dev,
+                self._disks.identity(disk.dev),
+                count,
+                bounded_uses(uses[disk.dev]),
+                vendor=vendor or UNSET,
+                product=product or UNSET,
+                guests=self._guests(inventory, path),
+                has_map=map_paths > 0 or UNSET,
+            )
 
-    def _with_partitions(self, dev: str) -> dict[str, Path]:
-        """Return the sysfs directories of a disk and of its partitions, by device number."""
-        disk = self._block / dev
-        return {number: device for device in (disk, *disk.glob(f"{dev}*")) if (number := read_or_empty(device / "dev"))}
-
-    def _uses(self, devices: Mapping[str, Mapping[str, Path]]) -> dict[str, set[str]]:
-        """Return the holders, mounts, swap areas and openers of each disk that has any."""
-        mounts, sources, swaps = mount_points(self._root), self._mount_sources(), swap_devices(self._root)
-        openers = self._find_openers(frozenset(number for parts in devices.values() for number in parts))
+    def _uses(self, inventory: Inventory, paths: Sequence[_Path]) -> dict[str, set[str]]:
+        """Return the uses of one LUN's paths, by device name."""
         uses: dict[str, set[str]] = {}
-        for dev, parts in devices.items():
-            disk_uses: set[str] = set()
-            for number, device in parts.items():
-                disk_uses.update(self._holder_use(holder.name) for holder in (device / "holders").glob("*"))
-                disk_uses.update(f"open:{program}" for program in openers.get(number, ()))
-                if mount := mounts.get(number) or mounts.get(sources.get(device.name, "")):
-                    disk_uses.add(f"mount:{mount}")
-                if device.name in swaps:
-                    disk_uses.add("swap")
-            if disk_uses:
-                uses[dev] = disk_uses
+        pools: dict[Use, list[tuple[tuple[int, int], bool, str]]] = {}
+        for path in paths:
+            texts = {f"md:{holder.kernel}" if holder.kernel.startswith("md") else holder_text(holder) for holder in path.holders}
+            for device in path.devices:
+                for process in self._processes.openers.get(device.number, ()):
+                    texts.add(f"open:{process.program}")
+                for use in inventory.uses(device, self._processes.mounted):
+                    if use.kind is UseKind.ZFS:
+                        pools.setdefault(use, []).append((inventory.writes_and_reads(device), path.in_map, path.disk.dev))
+                    else:
+                        texts.add(use.text)
+            if texts:
+                uses[path.disk.dev] = texts
+        # ZFS registers no holder, and every path shows the same label, so the I/O counters identify the path in use.
+        for use, candidates in pools.items():
+            (writes, _), in_map, dev = max(candidates)
+            # ZFS opens its devices exclusively, so it cannot share a path with a map.
+            is_on_map = in_map or (not writes and any(path.in_map for path in paths))
+            if not is_on_map:
+                uses.setdefault(dev, set()).add(use.text)
         return uses
 
-    def _mount_sources(self) -> dict[str, str]:
-        """Return the device number of each file system that has a number of its own, such as Btrfs, by its device's name."""
-        lines = (line.split() for line in read_or_empty(self._root / "proc" / "self" / "mountinfo").splitlines())
-        sources = ((mount_source(fields), fields[2]) for fields in lines if len(fields) > 4 and fields[2].startswith("0:"))
-        return {(self._root / source[1:]).resolve().name: number for source, number in sources if source.startswith("/dev/")}
+    def _guests(self, inventory: Inventory, path: _Path) -> Guests:
+        guests: list[Guest] = []
+        complete = not self._processes.unread
+        for device in path.stack:
+            is_mounted = any(use.kind is not UseKind.SWAP for use in inventory.uses(device, self._processes.mounted))
+            on_device, has_no_others = guests_on(device, self._processes.openers.get(device.number, ()), used_by_kernel=is_mounted)
+            guests += on_device
+            complete = complete and (has_no_others or not can_run_guests(self._root))
+        return Guests(tuple(guests), 0, complete)
 
-    def _holder_use(self, holder: str) -> str:
-        if holder.startswith("md"):
-            return f"md:{holder}"
-        uuid, name = (read_or_empty(self._block / holder / "dm" / attribute) for attribute in ("uuid", "name"))
-        return f"pv:{vg_in_dm_name(name)}" if uuid.startswith("LVM-") else f"dm:{name or holder}"
+    def _update_processes(self, numbers: frozenset[str], own_pids: Collection[int]) -> None:
+        scan = self._scan_processes(numbers, own_pids)
+        if not scan.programs() <= self._processes.programs():
+            self._sleep(PROBE_SECONDS)
+            lasting = scan.programs() & self._scan_processes(numbers, own_pids).programs()
+            openers = {number: [p for p in processes if (number, p.program) in lasting] for number, processes in scan.openers.items()}
+            scan = scan._replace(openers=openers)
+        # Only a result that was seen twice is cached, so the cache never prolongs a short use.
+        self._processes_due = self._monotonic() + OPENER_SCAN_SECONDS if scan == self._processes else -math.inf
+        self._processes, self._scanned_numbers = scan, numbers
 
-    def _find_openers(self, numbers: frozenset[str]) -> Mapping[str, Sequence[str]]:
-        """Return the programs that have these devices open. A cached result was seen twice, so it never prolongs a short open."""
-        now, last = self._monotonic(), self._opener_scan
-        if last is None or last[0] != numbers or now - last[1] >= OPENER_SCAN_SECONDS:
-            programs = find_openers(numbers, self._root).items()
-            openers = {number: users for number, names in programs if (users := [name for name in names if not is_probe(name)])}
-            self._opener_scan = (numbers, now) if openers == self._openers else None
-            self._openers = openers
-        return self._openers
-
-    def _zfs_pools(self, disks: Sequence[Disk], devices: Mapping[str, Mapping[str, Path]]) -> Iterator[tuple[str, str]]:
-        """Yield the device and the name of each imported pool on one LUN.
-
-        ZFS registers no holder, and every path shows the same label, so the I/O counters identify the path in use.
-        """
-        imported = imported_pools(self._root)
-        members: dict[str, list[tuple[tuple[int, int], str]]] = {}
-        for disk in disks if imported else ():
-            for number, device in devices[disk.dev].items():
-                if pool := imported_pool_on(device, number, imported, self._root):
-                    members.setdefault(pool, []).append((_writes_and_reads(device), disk.dev))
-        return ((max(candidates)[1], pool) for pool, candidates in members.items())
-
-
-def imported_pool_on(device: Path, number: str, imported: Collection[str], root: Path) -> str:
-    """Return which of the `imported` ZFS pools is on the device with this sysfs directory and number, or an empty string.
-
-    A guest's pool can have the name of one of the host's pools. The GUID tells them apart or, before ZFS published it, that the host
-    has written.
-    """
-    label = udev_properties(number, root)
-    if label.get("ID_FS_TYPE") != "zfs_member" or (pool := label.get("ID_FS_LABEL", "")) not in imported:
-        return ""
-    guid = read_or_empty(root / "proc/spl/kstat/zfs" / pool / "guid")
-    return pool if (guid == label.get("ID_FS_UUID") if guid else _writes_and_reads(device)[0]) else ""
+    def _scan_processes(self, numbers: frozenset[str], own_pids: Collection[int]) -> _ProcessScan:
+        if not numbers:
+            return _ProcessScan()
+        inventory = Inventory(self._root)
+        openers: dict[str, list[Process]] = {}
+        for number in numbers:
+            for process in inventory.processes.openers(number):
+                if not process.is_probe and process.pid not in own_pids:
+                    openers.setdefault(number, []).append(process)
+        # Each scan reads the agent's own mounts. If they were cached, they would appear as foreign mounts after an unmount.
+        foreign = (numbers & inventory.processes.mounted) - inventory.mounted
+        return _ProcessScan(openers, foreign, inventory.unread)
 
 
 def confirm_uses(disks: Collection[DirectDisk], previous: Collection[DirectDisk]) -> list[DirectDisk]:
@@ -160,14 +200,3 @@ def confirm_uses(disks: Collection[DirectDisk], previous: Collection[DirectDisk]
         return old.confirmed or not set(old.used_by).isdisjoint(disk.used_by)
 
     return [replace(disk, confirmed=is_confirmed(disk)) for disk in disks]
-
-
-def is_probe(program: str) -> bool:
-    """Return whether a program, as `find_openers` names it, opens disks only to inspect them."""
-    return program.partition(" ")[0] in _PROBES
-
-
-def _writes_and_reads(device: Path) -> tuple[int, int]:
-    """Return the numbers of completed writes and reads (Documentation/block/stat.rst)."""
-    fields = read_or_empty(device / "stat").split()
-    return (int(fields[4]), int(fields[0])) if len(fields) > 4 and (fields[0] + fields[4]).isdecimal() else (0, 0)

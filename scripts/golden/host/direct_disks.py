@@ -4,11 +4,15 @@ from collections.abc import Iterator
 
 import msgspec
 
-from apply.cells.direct_disks import DirectDisk, direct_disk_cells
+from apply.cells.direct_disks import DirectDisk, DirectDiskReport, PathlessStorage, direct_disk_cells
+from apply.cells.guests import Guest, Guests
 
 DISK = DirectDisk("36001405a", "sdb", "fc:0x2100000e1e000101>0x50014380242b0101", 2, ["mount:/srv"], confirmed=True)
+BESIDE_MAP = msgspec.structs.replace(DISK, vendor="PURE", product="FlashArray", guests=Guests([Guest("vm", 104, "db1")]), has_map=True)
+REPORT = DirectDiskReport([BESIDE_MAP], False, (PathlessStorage("nas", "10.0.1.10"),), ("/proc/PID/fd (Permission denied)",))
 
 
 def direct_disk_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     yield "disks.cell", msgspec.msgpack.encode(direct_disk_cells([DISK], 0.0)[0])
+    yield "users.cell", msgspec.msgpack.encode(direct_disk_cells(REPORT.disks, 0.0, pathless=REPORT.pathless, unread=REPORT.unread)[0])

@@ -16,7 +16,7 @@ from agent.diagnosis.scope import scope_to_node
 from agent.loops.storage.direct_disks import STALE_SECONDS, DirectDiskLoop
 from agent.reports.drift import drift_findings, map_details, map_differences
 from agent.reports.status import status_body
-from apply.cells.direct_disks import DirectDisk, DirectDisks, direct_disk_cells
+from apply.cells.direct_disks import DirectDisk, DirectDiskReport, DirectDisks, direct_disk_cells
 from apply.cells.multipath_map import no_paths
 from store.codes.entry import Code
 from store.codes.maps import NAMES_DIFFER
@@ -55,6 +55,12 @@ def test_a_single_path_and_an_unconfirmed_use_are_no_problem(disk: DirectDisk) -
     assert diagnose_cluster(evidence(disk)).findings == ()
 
 
+@pytest.mark.parametrize(("use", "step"), [("pv:moved", "`vgchange --activate n moved`"), ("open:kvm 104", "use the LUN's map")])
+def test_a_user_that_bypasses_a_healthy_map_is_a_problem(use: str, step: str) -> None:
+    [problem] = diagnose_cluster(evidence(replace(DISK, used_by=[use], has_map=True), row_of(n2=lun()))).findings
+    assert "instead of its map" in problem.message and step in problem.instructions()
+
+
 def test_the_missing_map_of_a_configured_lun_is_explained_and_not_reported_twice() -> None:
     missing = lun("missing", "not-assembled")
     findings = diagnose_cluster(evidence(DISK, row_of(n1=missing, n2=missing))).findings
@@ -72,10 +78,10 @@ def test_the_missing_map_of_a_configured_lun_is_explained_and_not_reported_twice
 async def test_the_last_result_becomes_unknown_while_scans_fail() -> None:
     now, results = [0.0], [[DISK], [DISK]]
 
-    async def scan() -> Sequence[DirectDisk]:
+    async def scan(full: bool) -> DirectDiskReport:
         if not results:
             raise OSError("sysfs is unreadable")
-        return results.pop()
+        return DirectDiskReport(results.pop(), True)
 
     loop = DirectDiskLoop(scan, 2.0, lambda: None, lambda: now[0])
     assert loop.cells() == []

@@ -1,17 +1,27 @@
 """Finding the disks that are in use without a map, on a directory that stands for the host."""
 
+import shutil
 from pathlib import Path
 from typing import Any
 
 import msgspec
 import pytest
 
-from apply.cells.direct_disks import DISKS_PER_CELL, MAX_DIRECT_DISKS, DirectDisk, DirectDisks, direct_disk_cells
+from apply.cells.direct_disks import (
+    DISKS_PER_CELL,
+    GUESTS_PER_DISK,
+    MAX_DIRECT_DISKS,
+    DirectDisk,
+    DirectDisks,
+    PathlessStorage,
+    direct_disk_cells,
+    read_direct_disks,
+)
+from apply.cells.guests import Guest, Guests
 from apply.health.identify_paths import identify_path
-from apply.volumes.direct import scan as module
 from apply.volumes.direct.scan import OPENER_SCAN_SECONDS, DirectDiskScanner, confirm_uses
 from apply.volumes.usage import bounded_uses
-from scripts.golden.host.direct_disks import DISK
+from scripts.golden.host.direct_disks import DISK, REPORT
 from store.health.cells import Cell, canonical_body
 from store.limits import limit
 
@@ -24,8 +34,10 @@ class Host:
 
     def __init__(self, root: Path) -> None:
         self.root, self.now = root, 0.0
-        self.scanner = DirectDiskScanner(root, identify_path, lambda: self.now)
+        self.scanner = DirectDiskScanner(root, identify_path, lambda: self.now, lambda _: None)
         (root / "sys/block").mkdir(parents=True)
+        (root / "etc").mkdir()
+        self.mount()
 
     def write(self, name: str, text: str = "") -> None:
         (self.root / name).parent.mkdir(parents=True, exist_ok=True)
@@ -44,11 +56,25 @@ class Host:
             (self.root / block / "device").symlink_to("../..")
             (self.root / "sys/block" / dev).symlink_to(self.root / block)
 
+    def add_map(self, paths: str) -> None:
+        for name, text in {"dev": "253:0", "dm/name": "pool", "dm/uuid": "mpath-36001"}.items():
+            self.write(f"sys/block/dm-0/{name}", text)
+        self.write("dev/dm-0")
+        for dev in paths.split():
+            self.write(f"sys/block/{dev}/holders/dm-0")
+
+    def process(self, pid: int, name: str, *devs: str, cgroup: str = "0::/") -> None:
+        self.write(f"proc/{pid}/comm", name)
+        self.write(f"proc/{pid}/cgroup", cgroup)
+        (self.root / f"proc/{pid}/fd").mkdir()
+        for descriptor, dev in enumerate(devs):
+            (self.root / f"proc/{pid}/fd/{descriptor}").symlink_to(self.root / "dev" / dev)
+
     def mount(self, *numbers: str) -> None:
         self.write("proc/self/mountinfo", "".join(f"36 1 {number} / /srv rw - ext4 /dev/root rw\n" for number in numbers))
 
     def scan(self, **mapped: str) -> list[tuple[str, int, list[str]]]:
-        return sorted((disk.dev, disk.paths, list(disk.used_by)) for disk in self.scanner.scan(mapped))
+        return sorted((disk.dev, disk.paths, list(disk.used_by)) for disk in self.scanner.scan(mapped).disks)
 
 
 @pytest.fixture
@@ -72,7 +98,7 @@ def test_each_use_is_found_with_the_identity_of_its_path(host: Host, files: dict
     assert host.scan() == []
     for name, text in files.items():
         host.write(name, text)
-    assert host.scanner.scan({}) == [DirectDisk("36001", "sdb", "fc:0x211>0x501", 2, (use,))]
+    assert host.scanner.scan({}).disks == [DirectDisk("36001", "sdb", "fc:0x211>0x501", 2, (use,), guests=Guests((), 0, True))]
 
 
 def test_an_iscsi_disk_with_one_path_and_a_t10_identifier_is_listed(host: Host) -> None:
@@ -83,16 +109,60 @@ def test_an_iscsi_disk_with_one_path_and_a_t10_identifier_is_listed(host: Host) 
     files |= {"iscsi_connection/connection0:0/persistent_address": "10.0.0.9", "iscsi_connection/connection0:0/persistent_port": "3260"}
     for name, text in files.items():
         host.write(f"sys/class/{name}", text)
-    assert host.scanner.scan({}) == [DirectDisk("1IET_01", "sda", "iscsi:10.0.0.5>10.0.0.9:3260,1,iqn.x", 1, ("mount:/srv",))]
+    assert host.scanner.scan({}).disks == [
+        DirectDisk("1IET_01", "sda", "iscsi:10.0.0.5>10.0.0.9:3260,1,iqn.x", 1, ("mount:/srv",), guests=Guests((), 0, True))
+    ]
 
 
-def test_a_lun_with_a_map_is_not_listed_even_if_multipathd_is_down(host: Host) -> None:
+def test_the_guests_that_bypass_a_map_are_listed_even_if_multipathd_is_down(host: Host) -> None:
     host.disks("sda sdb")
-    host.mount("8:16")
-    assert host.scan(sda="36001") == []
-    host.write("sys/block/sda/holders/dm-0")
-    host.write("sys/block/dm-0/dm/uuid", "mpath-36001")
-    assert host.scan() == []
+    host.add_map("sda sdb")
+    host.write("sys/block/sdb/device/vendor", "PURE  ")
+    host.write("sys/block/sdb/device/model", "FlashArray")
+    for vmid, dev in {100: "dm-0", 101: "sdb", 102: "sdb1"}.items():
+        host.process(vmid, "kvm", dev, cgroup=f"0::/qemu.slice/{vmid}.scope")
+    [disk] = host.scanner.scan({}).disks
+    assert (disk.dev, disk.paths, disk.has_map, disk.vendor, disk.product) == ("sdb", 2, True, "PURE", "FlashArray")
+    assert disk.guests == Guests((Guest("vm", 101), Guest("vm", 102)), 0, True)
+
+
+@pytest.mark.parametrize(
+    ("program", "cgroup", "guest"),
+    [
+        ("kvm", "0::/site.slice/qemu.slice/101.scope/vcpu", Guest("vm", 101)),
+        ("swtpm", "1:name=systemd:/qemu.slice/101.scope\n0::/", Guest("vm", 101)),
+        ("kvm", "0::/lxc/220/ns/qemu.slice/101.scope", Guest("ct", 220)),
+        ("qemu-kvm", r"0::/machine.slice/machine-prod.slice/machine-qemu\x2d1\x2ddb1.scope/libvirt", Guest("libvirt", None, "db1")),
+        ("qemu-kvm", "0::/machine/qemu-1-db1.libvirt-qemu/emulator", Guest("libvirt", None, "db1")),
+    ],
+)
+def test_a_guest_is_found_anywhere_in_the_cgroup_tree(host: Host, program: str, cgroup: str, guest: Guest) -> None:
+    host.disks("sda")
+    host.process(7, program, "sda", cgroup=cgroup)
+    assert host.scanner.scan({}).disks[0].guests == Guests((guest,), 0, True)
+
+
+def test_a_libvirt_guest_has_the_name_that_virsh_uses(host: Host) -> None:
+    host.disks("sda")
+    host.process(7, "qemu-kvm", "sda", cgroup=r"0::/machine.slice/machine-qemu\x2d1\x2ddb1.scope")
+    host.write("run/libvirt/qemu/db_1.pid", "7")
+    assert host.scanner.scan({}).disks[0].guests == Guests((Guest("libvirt", None, "db_1"),), 0, True)
+
+
+@pytest.mark.parametrize("parent", [FC, SAS])
+@pytest.mark.parametrize("fact", ["device", "device/wwid"])
+def test_a_disk_without_an_identity_is_listed(host: Host, parent: str, fact: str) -> None:
+    host.disks("sda", parent)
+    host.mount("8:0")
+    (host.root / "sys/block/sda" / fact).unlink()
+    assert host.scan() == [("sda", 1, ["mount:/srv"])]
+
+
+def test_a_local_disk_with_a_map_is_not_listed(host: Host) -> None:
+    host.disks("sda", RAID)
+    host.add_map("sda")
+    host.mount("8:1")
+    assert host.scanner.scan({})[:2] == ([], True)
 
 
 @pytest.mark.parametrize(
@@ -133,19 +203,32 @@ def test_a_zfs_pool_is_on_the_path_with_writes_and_a_guests_pool_of_the_same_nam
     assert host.scan() == []
     host.write("proc/spl/kstat/zfs/rpool/guid", "77\n")
     assert host.scan() == [("sdb", 2, ["zfs:rpool"])]
+    host.add_map("sda sdb")
+    assert host.scan() == [], "the paths of a map show the label and the writes of a pool on the map"
 
 
-def test_open_files_are_scanned_rarely_and_probes_are_ignored(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    programs, calls = {"8:0": ("(udev-worker)", "multipathd", "pvs")}, []
-    monkeypatch.setattr(module, "find_openers", lambda *_: calls.append(host.now) or dict(programs))
-    host.disks("sdc", RAID, "naa.6002")
-    assert host.scan() == [] and calls == []
+def test_open_files_are_scanned_rarely_or_on_request_and_probes_are_ignored(host: Host) -> None:
     host.disks("sda sdb")
-    assert host.scan() == host.scan() == [] and len(calls) == 1
-    host.now, programs["8:16"] = OPENER_SCAN_SECONDS, ("fdisk",)
-    assert host.scan() == [("sdb", 2, ["open:fdisk"])]
-    del programs["8:16"]
+    for pid, program in enumerate(("(udev-worker)", "multipathd", "pvs")):
+        host.process(pid, program, "sda")
     assert host.scan() == []
+    host.process(7, "fdisk", "sdb")
+    assert host.scan() == []
+    host.now = OPENER_SCAN_SECONDS
+    assert host.scan() == [("sdb", 2, ["open:fdisk"])]
+    shutil.rmtree(host.root / "proc/7")
+    assert host.scan() == host.scan() == []
+    host.process(8, "dd", "sdb")
+    assert not host.scanner.scan({}, {8}, full=True).disks
+    assert host.scanner.scan({}, full=True).disks
+
+
+def test_an_unknown_program_that_closes_the_disk_immediately_is_no_user(host: Host) -> None:
+    host.disks("sda sdb")
+    host.process(7, "sg_turs", "sda")
+    host.process(8, "dd", "sdb")
+    host.scanner = DirectDiskScanner(host.root, identify_path, sleep=lambda _: shutil.rmtree(host.root / "proc/7"))
+    assert host.scan() == [("sdb", 2, ["open:dd"])]
 
 
 def test_a_use_is_confirmed_by_a_second_scan() -> None:
@@ -162,7 +245,12 @@ def test_a_use_is_confirmed_by_a_second_scan() -> None:
 
 def test_the_largest_report_fits_its_cells_and_counts_the_omitted_disks() -> None:
     uses = bounded_uses([f"{n}" + "\U0001f4be" * 200 for n in range(20)])
-    cells = direct_disk_cells([DirectDisk("\U0001f4be" * 256, "sdaaa", "\U0001f4be" * 256, 2, uses)] * (MAX_DIRECT_DISKS + 3), 0.0)
+    wide = "\U0001f4be"
+    guests = Guests([Guest("libvirt", 999_999_999, wide * limit("guest_name_chars"))] * GUESTS_PER_DISK)
+    disk = DirectDisk(wide * 256, "sdaaa", wide * 256, 2, uses, True, wide * 40, wide * 40, guests, True)
+    pathless = [PathlessStorage("s" * 255, "p" * 255)] * limit("storage_cfg_storages")
+    cells = direct_disk_cells([disk] * (MAX_DIRECT_DISKS + 3), 0.0, pathless=pathless, unread=["u" * 200] * 99)
+    assert list(read_direct_disks({cell.id: cell for cell in cells}.get).pathless) == pathless
     assert len(cells) * DISKS_PER_CELL == MAX_DIRECT_DISKS and cells[0].read(DirectDisks).omitted == 3
     assert len(canonical_body(cells[0])) < limit("cell_bytes")
 
@@ -170,3 +258,5 @@ def test_the_largest_report_fits_its_cells_and_counts_the_omitted_disks() -> Non
 def test_the_released_cell_is_readable() -> None:
     cell = msgspec.msgpack.decode((Path(__file__).parents[2] / "data/golden/direct-1/disks.cell").read_bytes(), type=Cell)
     assert list(cell.read(DirectDisks).disks) == [DISK]
+    cell = msgspec.msgpack.decode((Path(__file__).parents[2] / "data/golden/direct-1/users.cell").read_bytes(), type=Cell)
+    assert read_direct_disks({"1": cell}.get) == REPORT

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from apply.host.sysfs import Sysfs
-from apply.volumes import direct_use as module
 from apply.volumes.direct_use import direct_use
+from tests.apply.volumes.test_direct_scan import Host
 
 pytestmark = pytest.mark.anyio
 
@@ -36,11 +36,12 @@ async def test_a_mounted_partition_and_a_holder_are_direct_uses(root: Path) -> N
     assert await direct_use(["sda"], root) == "sda is held by dm-7"
 
 
-async def test_an_open_device_is_a_direct_use_unless_multipathd_has_it_open(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    programs = {"8:0": ("multipathd",), "8:16": ("kvm 100", "multipathd")}
-    monkeypatch.setattr(
-        module, "find_openers", lambda numbers, _root: {number: programs[number] for number in numbers if number in programs}
-    )
+async def test_an_open_device_is_a_direct_use_unless_multipathd_has_it_open(tmp_path: Path) -> None:
+    root = tmp_path
+    host = Host(root)
+    host.disks("sda sdb")
+    host.process(5, "multipathd", "sda", "sdb")
+    host.process(7, "kvm", "sdb", cgroup="0::/qemu.slice/100.scope")
     assert await direct_use(["sda"], root) == ""
     assert await direct_use(["sda", "sdb"], root) == "sdb is opened by kvm 100"
 

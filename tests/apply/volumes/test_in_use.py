@@ -27,6 +27,7 @@ def root(tmp_path: Path) -> Path:
     for name in ("proc/self", "etc", "dev/mapper", "dev/disk/by-uuid"):
         (tmp_path / name).mkdir(parents=True)
     (tmp_path / "dev" / "dm-3").touch()
+    (tmp_path / "proc/self/mountinfo").touch()
     (tmp_path / "dev" / "mapper" / "pool").symlink_to("../dm-3")
     (tmp_path / "dev" / "disk" / "by-uuid" / "abc").symlink_to("../../dm-3")
     return tmp_path

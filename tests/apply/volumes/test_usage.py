@@ -7,7 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.volumes.usage import MAX_USES, HostUsage, classify_device, find_openers, scan_usage, vg_in_dm_name, with_groups
+from apply.volumes.inventory.model import vg_in_dm_name
+from apply.volumes.inventory.reader import Inventory
+from apply.volumes.usage import MAX_USES, HostUsage, classify_device, scan_usage, with_groups
 
 W, V = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35"
 GROUP = "uKP9qcyYxcOxs7b97pgduXqtgCZUid0v"
@@ -55,7 +57,7 @@ def host(tmp_path: Path) -> FakeHost:
 
 def test_a_host_without_anything(tmp_path: Path) -> None:
     assert scan_usage(tmp_path) == HostUsage(fingerprint=scan_usage(tmp_path).fingerprint)
-    assert find_openers([], tmp_path) == {} and find_openers(["253:0"], tmp_path) == {}
+    assert Inventory(tmp_path).processes.openers("253:0") == []
 
 
 def test_an_idle_map(host: FakeHost) -> None:
@@ -181,8 +183,8 @@ def test_openers_are_named_with_their_scope(host: FakeHost) -> None:
     for pid in (12, 13):
         (host.root / f"proc/{pid}/fd").mkdir(parents=True, exist_ok=True)
         (host.root / f"proc/{pid}/fd/4").symlink_to(host.root / "elsewhere")
-    assert find_openers(["253:0", "253:1"], host.root) == {"253:0": ("cat", "kvm 100")}
-    assert len(find_openers(["253:0"], host.root, {10})["253:0"]) == 1, "a process of our own is none"
+    processes = Inventory(host.root).processes
+    assert [process.program for process in processes.openers("253:0")] == ["kvm 100", "cat"] and not processes.openers("253:1")
 
 
 @given(

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from apply.cells.guests import Guest, GuestType
+from apply.cells.guests import Guest, Guests, GuestType
 from apply.host.run_command import ProgramRunner
 from store.errors import UnavailableError
 from store.limits import limit
@@ -93,3 +93,24 @@ class GuestNames:
         if guests != self.by_id:
             self.by_id = guests
             self._on_update()
+
+
+def named_guests(guests: Collection[Guest], names: GuestNames | None, max_listed: int, *, complete: bool) -> Guests:
+    """Return the guests with their names, each once, sorted and bounded.
+
+    An ID from a volume's name counts only if Proxmox VE has such a guest. Otherwise the volume's user is unknown.
+    """
+    existing = names.by_id if names is not None else {}
+    unique: dict[tuple[int, str], Guest] = {}
+    for guest in guests:
+        if guest.type == GuestType.UNKNOWN and guest.id not in existing:
+            complete = False
+        else:
+            unique[guest.id or 0, guest.name or ""] = existing.get(guest.id or 0, guest)
+    listed = [_with_short_name(unique[key]) for key in sorted(unique)[:max_listed]]
+    return Guests(tuple(listed), len(unique) - len(listed), complete)
+
+
+def _with_short_name(guest: Guest) -> Guest:
+    name = "".join(char if char.isprintable() else "?" for char in (guest.name or "")[: limit("guest_name_chars")])
+    return msgspec.structs.replace(guest, name=name or None)

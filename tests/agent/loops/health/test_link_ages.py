@@ -1,5 +1,6 @@
 """The ages of a node's links: what restarts them, and what leaves the report unchanged."""
 
+import asyncio
 from pathlib import Path
 from typing import Any
 
@@ -81,3 +82,26 @@ def test_time_alone_changes_no_report_but_a_request_updates_the_ages() -> None:
 def test_the_released_format_is_readable() -> None:
     cell = msgspec.msgpack.decode((Path(__file__).parents[3] / "data/golden/links-1/ages.cell").read_bytes(), type=Cell)
     assert cell.read(LinkAges).to_plain() == AGES.to_plain()
+
+
+@pytest.mark.anyio
+async def test_a_request_is_answered_only_after_a_successful_scan_that_began_after_it() -> None:
+    tracker, scans, poll = LinkAgeTracker(40), asyncio.Queue[asyncio.Future[None]](), asyncio.Event()
+
+    async def scan() -> None:
+        result = asyncio.Future[None]()
+        scans.put_nowait(result)
+        await result
+
+    async with asyncio.timeout(20), asyncio.TaskGroup() as group:
+        task = group.create_task(tracker.serve_requests([scan], poll.set))
+        tracker.new_request()
+        (await scans.get()).set_exception(OSError())
+        second = tracker.new_request()
+        running = await scans.get()
+        assert tracker.open_requests("n1") == {}
+        tracker.new_request()
+        running.set_result(None)
+        await poll.wait()
+        assert tracker.open_requests("n1") == {"n1": second}
+        task.cancel()

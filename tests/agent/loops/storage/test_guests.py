@@ -93,7 +93,14 @@ async def test_unknown_is_not_none(host: Host) -> None:
     guests = await host.settled()
     assert guests["b"] == Guests((), 0, False), "a file system may contain disk images"
     assert guests["c"] == NONE and scan_usage(host.root).uses["b"] == ("mount:/srv/guest images",)
-    assert await host.poll(counted=False) == {}
+    assert await host.poll(counted=False) == {"a": Guests((DB1, CT220), 0, False)}
+
+
+async def test_the_name_of_a_volume_counts_only_without_a_process_and_for_a_guest_that_exists(host: Host) -> None:
+    host.describe(a=ON_LVM)
+    for file in host.root.glob("sys/block/*/dm/name"):
+        file.write_text(file.read_text().replace("104", "7").replace("220", "9999"))
+    assert (await host.settled())["a"] == Guests((DB1,), 0, False)
 
 
 async def test_the_list_is_bounded(host: Host) -> None:
@@ -118,7 +125,7 @@ async def test_a_hanging_file_delays_no_poll_and_keeps_the_names(host: Host, mon
     monkeypatch.setattr(names_module, "READ_TIMEOUT_SECONDS", 600)
     async with asyncio.timeout(60):
         await host.poll()
-        assert (await host.poll())["a"].running == (Guest("guest", 7), DB1, CT220)
+        assert (await host.poll())["a"].running == (Guest("vm", 7), DB1, CT220)
     await host.tracker.stop()
     monkeypatch.setattr(names_module, "READ_TIMEOUT_SECONDS", 0.05)
     await host.names.read({7, 104, 220})

@@ -7,7 +7,8 @@ import pytest
 
 from agent.loops.storage import open_counts as module
 from agent.loops.storage.open_counts import OPENER_SCAN_POLLS, OpenerTracker
-from apply.volumes.usage import HostUsage, MapDevice
+from apply.volumes.inventory.model import BlockDevice, Process
+from apply.volumes.usage import HostUsage
 
 pytestmark = pytest.mark.anyio
 
@@ -15,7 +16,7 @@ ONE, TWO = "253:0", "253:1"
 
 
 def use(*numbers: str, **explained: int) -> HostUsage:
-    devices = tuple(MapDevice(f"36{number}", number, "dm", "x", (), False) for number in numbers)
+    devices = tuple(BlockDevice("dm", number, wwid=f"36{number}") for number in numbers)
     return HostUsage(devices, explained={number: explained.get(f"d{number[-1]}", 0) for number in numbers})
 
 
@@ -24,9 +25,9 @@ def scans(monkeypatch: pytest.MonkeyPatch) -> list[frozenset[str]]:
     """Record the devices of each process scan. Only the device `ONE` has an opener."""
     calls: list[frozenset[str]] = []
 
-    def openers(numbers: Collection[str], root: Path, but: Collection[int]) -> Mapping[str, tuple[str, ...]]:
+    def openers(numbers: Collection[str], root: Path, but: Collection[int]) -> Mapping[str, tuple[Process, ...]]:
         calls.append(frozenset(numbers))
-        return {number: ("kvm 100",) for number in numbers if number == ONE}
+        return {number: (Process(7, "kvm", "100"),) if number == ONE else () for number in numbers}
 
     monkeypatch.setattr(module, "find_openers", openers)
     return calls

@@ -38,6 +38,7 @@ class Rig:
         self.root, self.programs = directory / "root", directory / "programs"
         for name in ("sys/block", "sys/dev/block", "proc/self"):
             (self.root / name).mkdir(parents=True)
+        (self.root / "proc/self/mountinfo").touch()
         self.programs.mkdir()
         self.members = frozenset({"n1", "n2"})
         self.elsewhere: dict[str, Cell] = {}
@@ -553,3 +554,27 @@ async def test_an_unscanned_host_reports_nothing(tmp_path: Path) -> None:
     cell = Cell(MULTIPATH_MAP, A, "healthy")
     now[0] = 1e6
     assert loop.cells([cell]) == [cell] and loop.lvm is None and not loop.is_stale
+
+
+async def test_a_requested_scan_does_not_wait_for_lvm_and_ignores_a_probe(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    rig.program("dmsetup", "echo 253 0 0")
+    rig.dm(0, f"mpath-{A}", "pool")
+    await rig.until("the map is unused", lambda: rig.used_by() == [])
+    hanging = asyncio.Event()
+
+    async def hang(*_: object) -> None:
+        hanging.set()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(rig.loop._lvm_cache, "refresh", hang)
+    monkeypatch.setattr(poll, "PROBE_SECONDS", 0.0)
+    await rig.until("LVM hangs", hanging.is_set)
+    rig.program("dmsetup", f"mkdir {rig.root}/probed && echo 253 0 1 || echo 253 0 0")
+    await rig.loop.refresh_users()
+    assert rig.used_by() == []
+    (rig.root / "proc/self/mountinfo").unlink()
+    await rig.loop.refresh_users()
+    assert rig.used_by() is None
+    rig.program("dmsetup", "echo 253 0 1")
+    await rig.loop.refresh_users()
+    assert rig.used_by() == ["open:process"]

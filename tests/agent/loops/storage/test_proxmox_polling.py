@@ -167,3 +167,25 @@ async def test_the_files_are_parsed_off_the_event_loop(rig: Rig, monkeypatch: py
     rig.write(TEXT)
     await rig.cfg.poll()
     assert threads and threading.current_thread() not in threads
+
+
+async def test_storages_without_paths_are_known_only_while_the_file_is_readable(rig: Rig) -> None:
+    rig.write(f"{TEXT}\niscsidirect: one\n\tportal nas\n\nzfs: two\n\tportal 10.0.0.1\n")
+    assert rig.cfg.unread
+    await rig.cfg.poll()
+    assert ([storage.portal for storage in rig.cfg.pathless], bool(rig.cfg.unread)) == (["nas", "10.0.0.1"], False)
+    rig.file.unlink()
+    await rig.cfg.poll()
+    assert rig.cfg.pathless and rig.cfg.unread
+    rig.write("".join(f"dir: d{number}\n\n" for number in range(300)))
+    await rig.cfg.poll()
+    assert "too large" in rig.cfg.unread[0]
+
+
+@pytest.mark.parametrize(("installed", "other_file", "unread"), [(True, "x", True), (True, ".vmlist", False), (False, "x", False)])
+async def test_a_missing_file_is_unread_only_if_pmxcfs_is_down(rig: Rig, installed: bool, other_file: str, unread: bool) -> None:
+    rig.write("")
+    rig.file.rename(rig.file.with_name(other_file))
+    cfg = StorageCfgWatcher(rig.file, HostProgramRunner(), rig.records, rig.on_change, is_proxmox_host=installed)
+    await cfg.poll()
+    assert bool(cfg.unread) is unread

@@ -1,0 +1,220 @@
+"""The reader of a host's block devices and their users.
+
+A device has three kinds of user:
+
+    holders(device)              the device-mapper and md devices that are stacked on it
+    uses(device)                 mounts, swap areas, loop devices and ZFS pools
+    processes.openers(number)    the processes that have it open
+
+A device is unused only if all three are empty, and `unread` is empty afterwards.
+"""
+
+from collections.abc import Collection, Iterable
+from functools import cached_property
+from pathlib import Path
+
+from apply.host.zfs_pools import imported_pools
+from apply.volumes.inventory.files import KernelFiles, kernel_name
+from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind
+from apply.volumes.inventory.mounts import Mount, parse_mounts, unescaped
+from apply.volumes.inventory.processes import Processes
+
+_WITHOUT_DEVICES = frozenset({"bpf", "cgroup", "fuse", "pstore", "resctrl", "selinux", "smackfs"})
+"""The entries of /sys/fs that do not belong to a file system on disks."""
+_ZFS_STATE = "proc/spl/kstat/zfs"
+
+
+class Inventory:
+    """One scan of the host below `root`. Facts are read on first use and then cached, so create an instance per scan. All calls block."""
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+        self._files = KernelFiles(root)
+        self._devices: dict[str, BlockDevice] = {}
+        self.processes = Processes(self._files)
+
+    @property
+    def unread(self) -> tuple[str, ...]:
+        """The sources that the calls so far needed and could not read."""
+        return tuple(sorted(self._files.unread))
+
+    # -- devices ------------------------------------------------------------------------------------------------------
+
+    def device(self, kernel: str) -> BlockDevice:
+        """Return the device with this name in /sys/block."""
+        if kernel not in self._devices:
+            self._devices[kernel] = self._read_device(kernel, f"sys/block/{kernel}")
+        return self._devices[kernel]
+
+    def mapper_devices(self) -> list[BlockDevice]:
+        """Return all device-mapper devices."""
+        return [self.device(name) for name in self._block_names if name.startswith("dm-")]
+
+    def maps_of(self, wwid: str) -> list[BlockDevice]:
+        """Return a LUN's map and its partition maps."""
+        maps = []
+        for name in self._block_names:
+            if name.startswith("dm-") and self._files.text(f"sys/block/{name}/dm/uuid").endswith(f"mpath-{wwid}"):
+                maps.append(self.device(name))
+        return [device for device in maps if device.wwid == wwid]
+
+    def with_partitions(self, disk: str) -> list[BlockDevice]:
+        """Return a disk followed by its partitions, or nothing if the disk does not exist."""
+        directory = f"sys/block/{disk}"
+        entries = self._files.names(directory)
+        if not entries:
+            return []
+        partitions = [self._read_device(name, f"{directory}/{name}", partition=True) for name in entries if name.startswith(disk)]
+        devices = [self.device(disk), *partitions]
+        for device in devices:
+            if not device.number and (self.root / device.directory).exists():
+                self._files.unread.add(f"/{device.directory}/dev (no device number)")
+        return devices
+
+    def holders(self, device: BlockDevice) -> list[BlockDevice]:
+        """Return the devices that are stacked directly on a device."""
+        return [self.device(name) for name in device.holders]
+
+    def above(self, devices: Collection[BlockDevice]) -> list[BlockDevice]:
+        """Return all other devices that are stacked on these, at any height."""
+        seen, pending, stacked = {device.kernel for device in devices}, list(devices), []
+        while pending:
+            for holder in self.holders(pending.pop()):
+                if holder.kernel not in seen:
+                    seen.add(holder.kernel)
+                    pending.append(holder)
+                    stacked.append(holder)
+        return stacked
+
+    def below(self, kernel: str) -> list[str]:
+        """Return the kernel names of the devices on which a device is stacked directly."""
+        return self._files.names(f"sys/block/{kernel}/slaves")
+
+    def writes_and_reads(self, device: BlockDevice) -> tuple[int, int]:
+        """Return the numbers of completed writes and reads (Documentation/block/stat.rst)."""
+        fields = self._files.text(f"{device.directory}/stat").split()
+        return (int(fields[4]), int(fields[0])) if len(fields) > 4 and (fields[0] + fields[4]).isdecimal() else (0, 0)
+
+    @cached_property
+    def _block_names(self) -> list[str]:
+        return self._files.names("sys/block")
+
+    def _read_device(self, kernel: str, directory: str, *, partition: bool = False) -> BlockDevice:
+        files = self._files
+        number, holders = files.text(f"{directory}/dev"), tuple(files.names(f"{directory}/holders"))
+        if not kernel.startswith("dm-"):
+            return BlockDevice(kernel, number, directory, holders, partition)
+        name, uuid = files.text(f"{directory}/dm/name"), files.text(f"{directory}/dm/uuid")
+        match = MAP_UUID.fullmatch(uuid)
+        return BlockDevice(kernel, number, directory, holders, uuid.startswith("part"), name, uuid, match[1] if match else "")
+
+    # -- uses ---------------------------------------------------------------------------------------------------------
+
+    def uses(self, device: BlockDevice, mounted_elsewhere: Collection[str] | None = None) -> list[Use]:
+        """Return the kernel's uses of a device. Each of them keeps the device open once.
+
+        sysfs shows the common file systems of all namespaces. The others require `processes.mounted`, which is expensive. A periodic
+        caller passes an earlier value of it as `mounted_elsewhere`, or nothing if it also checks the device's open count.
+        """
+        if mounted_elsewhere is None:
+            mounted_elsewhere = self.processes.mounted
+        uses = []
+        if pool := self.pool(device):
+            uses.append(Use(UseKind.ZFS, pool))
+        if places := self._own_mount_points(device):
+            uses.append(Use(UseKind.MOUNT, places[0]))
+        elif device.kernel in self._file_systems or device.number in mounted_elsewhere:
+            uses.append(Use(UseKind.FOREIGN_MOUNT))
+        if device.kernel in self._swaps:
+            uses.append(Use(UseKind.SWAP))
+        for loop in self._loops.get(device.kernel, ()):
+            uses.append(Use(UseKind.LOOP, loop))
+        return uses
+
+    def mount_points(self, device: BlockDevice) -> list[str]:
+        """Return where the device's file system, or the datasets of its pool, are mounted in the agent's namespace."""
+        pool = self.pool(device)
+        datasets = [mount.where for mount in self._mounts if mount.kind == "zfs" and mount.source.partition("/")[0] == pool]
+        return [*self._own_mount_points(device), *datasets]
+
+    @property
+    def mounted(self) -> frozenset[str]:
+        """The numbers of the devices that are mounted in the agent's namespace."""
+        return frozenset(mount.number for mount in self._mounts)
+
+    def members(self, device: BlockDevice) -> list[str]:
+        """Return the kernel names of all devices of the file system on a device. For Btrfs, mountinfo shows only one of them."""
+        return self._file_systems.get(device.kernel, [device.kernel])
+
+    def pool(self, device: BlockDevice) -> str:
+        """Return the imported ZFS pool whose label the device has, or an empty string. Every path of a LUN shows the same label.
+
+        A guest's pool can have the name of one of the host's pools. The GUID tells them apart or, before ZFS published it, that the host
+        has written.
+        """
+        if not self._pools:
+            return ""
+        label = self._files.text(f"run/udev/data/b{device.number}").split("\n")
+        if "E:ID_FS_TYPE=zfs_member" not in label:
+            return ""
+        for pool in self._pools:
+            if f"E:ID_FS_LABEL={pool}" in label:
+                guid = self._files.text(f"{_ZFS_STATE}/{pool}/guid")
+                is_imported = f"E:ID_FS_UUID={guid}" in label if guid else self.writes_and_reads(device)[0] > 0
+                return pool if is_imported else ""
+        return ""
+
+    def _own_mount_points(self, device: BlockDevice) -> list[str]:
+        places: list[str] = []
+        for key in (device.number, *self.members(device)):
+            places += self._mount_index.get(key, ())
+        return list(dict.fromkeys(places))
+
+    @cached_property
+    def _mounts(self) -> list[Mount]:
+        return list(parse_mounts(self._files.text("proc/self/mountinfo", required=True)))
+
+    @cached_property
+    def _mount_index(self) -> dict[str, list[str]]:
+        """The mount points by device number, and by the kernel name of their source."""
+        index: dict[str, list[str]] = {}
+        sources = {source: kernel_name(source, self.root) for source in {mount.source for mount in self._mounts}}
+        for mount in self._mounts:
+            index.setdefault(mount.number, []).append(mount.where)
+            if source := sources[mount.source]:
+                index.setdefault(source, []).append(mount.where)
+        return index
+
+    @cached_property
+    def _file_systems(self) -> dict[str, list[str]]:
+        """The members of each mounted file system that sysfs shows, by the kernel name of each member."""
+        members: dict[str, list[str]] = {}
+        for kind in set(self._files.names("sys/fs")) - _WITHOUT_DEVICES:
+            for name in self._files.names(f"sys/fs/{kind}"):
+                devices = self._files.names(f"sys/fs/btrfs/{name}/devices") if kind == "btrfs" else [name]
+                members |= dict.fromkeys(devices, devices)
+        return members
+
+    @cached_property
+    def _swaps(self) -> set[str]:
+        nodes = (unescaped(line.split()[0]) for line in self._files.text("proc/swaps").split("\n") if line.startswith("/dev/"))
+        return {kernel_name(node, self.root) or node.rpartition("/")[2] for node in nodes}
+
+    @cached_property
+    def _loops(self) -> dict[str, list[str]]:
+        """The loop devices on each block device, by kernel name. They do not register as holders."""
+        loops: dict[str, list[str]] = {}
+        for name in self._block_names:
+            if name.startswith("loop"):
+                backing = self._files.text(f"sys/block/{name}/loop/backing_file")
+                loops.setdefault(kernel_name(backing, self.root), []).append(name)
+        return loops
+
+    @cached_property
+    def _pools(self) -> frozenset[str]:
+        return imported_pools(self.root) if self._files.names(_ZFS_STATE) else frozenset()
+
+
+def describe_unread(sources: Iterable[str]) -> list[str]:
+    """Return a reason for each source that could not be read."""
+    return [f"{source} cannot be read" for source in sources]
