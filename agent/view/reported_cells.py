@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Protocol
 
-from apply.cells.direct_disks import DISKS_PER_CELL, MAX_DIRECT_DISKS, DirectDisk, DirectDiskReport, DirectDisks
+from apply.cells.direct_disks import DirectDiskReport, read_direct_disks
 from apply.cells.node_facts import MoreLuns, NodeFacts, VisibleLun
 from apply.cells.ports import PortFacts
 from apply.multipathd.topology import DaemonSnapshot
@@ -53,15 +53,7 @@ class ReportedCells(Protocol):
 
     def direct_disks(self, node: str) -> DirectDiskReport:
         """Return the SAN disks that the node last reported as in use without a map. The report of an older version is incomplete."""
-        disks: list[DirectDisk] = []
-        complete = False
-        for number in range(1, MAX_DIRECT_DISKS // DISKS_PER_CELL + 1):
-            if (cell := self.cell(node, DIRECT_DISKS, str(number))) is None:
-                break
-            batch = cell.read(DirectDisks)
-            disks += batch.disks[:DISKS_PER_CELL]
-            complete = (complete or number == 1) and cell.state == "healthy" and not batch.omitted
-        return DirectDiskReport(disks, complete)
+        return read_direct_disks(lambda number: self.cell(node, DIRECT_DISKS, number))
 
 
 class CellsSnapshot(ReportedCells):

@@ -72,13 +72,6 @@ class Sysfs:
     def _is_map(self, sysfs: str, wwid: str) -> bool:
         return _DM.fullmatch(sysfs) is not None and read_attribute(f"{self._block_dir}/{sysfs}/dm/uuid") == f"mpath-{wwid}"
 
-    def find_map(self, wwid: str) -> Path | None:
-        """Return the sysfs directory of this WWID's map, whatever its number."""
-        for device in _children(self._block, "dm-*"):
-            if read_or_empty(device / "dm" / "uuid") == f"mpath-{wwid}":
-                return device
-        return None
-
     def attached_wwids(self) -> frozenset[str]:
         """Return the WWIDs of this host's SCSI disks in multipathd's notation, including disks that multipathd ignores."""
         return frozenset(self.attached_disks().values())

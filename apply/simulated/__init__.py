@@ -17,7 +17,7 @@ host sees:
     open = true                     # a process has the map open, so it cannot be removed; false if left out
     mount = "/srv/data"             # the map is mounted there
     volume_group = "vmdata"         # the volume group that contains the volumes of the LUN's guests
-    direct = "sda"                  # while there is no map, the users use this path device, and no map can be created
+    direct = "sda"                  # the users use this path device: they bypass an existing map, and prevent a new one
     removed = false                 # when set to true, the map is removed without the daemon's knowledge and is not recreated
     array_size_bytes = 134217728    # the array has resized the LUN; a path gets this size when it is rescanned or discovered
     needs_scan = false              # the array has just exported the LUN; its paths appear at the next scan

@@ -92,9 +92,9 @@ class SimulatedDaemon:
         """Return the host ports and the LUNs of the file."""
         return self._lun_file.host_ports, self.scsi.luns
 
-    def luns_without_map(self) -> list[LunSpec]:
-        """Return the LUNs of the file that are used through a path device and have no map."""
-        return [lun for lun in self.scsi.luns if lun.users is not None and lun.users.direct and lun.wwid not in self.maps]
+    def directly_used_luns(self) -> list[LunSpec]:
+        """Return the LUNs of the file that are used through a path device."""
+        return [lun for lun in self.scsi.luns if lun.users is not None and lun.users.direct]
 
     def find_map(self, name: str) -> SimulatedMap | None:
         """Find a map by its name or its dm device, but not by its WWID."""

@@ -178,7 +178,7 @@ class _Server:
         if self._io is not None:
             self._io.update(self._daemon.ports()[1], self._daemon.now)
         if self._tree is not None:
-            self._tree.update(self._daemon.maps.values(), self._daemon.users, self._daemon.luns_without_map())
+            self._tree.update(self._daemon.maps.values(), self._daemon.users, self._daemon.directly_used_luns())
 
 
 def _listen(address: str) -> sockets.socket:

@@ -29,9 +29,11 @@ class Users:
     volume_group: str = ""
     guests: tuple[GuestSpec, ...] = ()
     direct: str = ""
-    """The path device that these users use while the LUN has no map. They then prevent its creation."""
+    """The path device that these users use. They bypass the LUN's map if it has one, and otherwise prevent its creation."""
 
     @property
     def keep_map_open(self) -> bool:
         """Whether the kernel would refuse to remove the map."""
+        if self.direct:
+            return False
         return self.process or bool(self.mount) or any(guest.running or guest.disk != "raw" for guest in self.guests)

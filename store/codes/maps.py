@@ -249,8 +249,8 @@ CREATE_FAILED = NO_MAP_CODES.error(
 )
 PATH_USED_DIRECTLY = NO_MAP_CODES.warning(
     "path-used-directly",
-    "the LUN has several paths but no map, and is in use through one path",
-    "die LUN hat mehrere Pfade, aber keine Map, und wird über einen einzelnen Pfad genutzt",
+    "the LUN has several paths, but is in use through one path instead of a map",
+    "die LUN hat mehrere Pfade, wird aber über einen einzelnen Pfad statt über eine Map genutzt",
     "Stop using the path device on NODE before you create a map. Then see `pathmesh lun add LUN --dry-run` or, in monitor mode, allow "
     "the LUN in the host's own multipath configuration. Use the map from then on. For a boot disk, see docs/how-to/boot-from-san.md",
 )

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from apply.simulated.lun_file import parse_luns
 from scripts.cluster.nodes import Cluster, running, wait_for
 from scripts.cluster.san import SimulatedSan
 
@@ -40,6 +41,15 @@ def test_a_yes_is_based_on_a_new_poll_and_a_weakness_can_be_accepted() -> None:
             result = ask("CT1", "--wait", "--settle", "1", "--max-wait", "40")
             assert (result["answer"], result["confirmed"]) == ("yes", True) and "only the hosts' paths" in result["scope"]
             assert "is named" in n1.run("san", "ok-to-stop", "CT", check=False).stderr
+
+            # No periodic scan is due, so only the request can reveal this user.
+            original, header = n2.luns.read_text(), f'wwid = "{san.wwids["vm-01"]}"\n'
+            dev = parse_luns(original.encode(), n2.luns)[0].paths[0].dev
+            n2.luns.write_text(original.replace(header, f'{header}direct = "{dev}"\nopen = true\n'))
+            n2.ask_host("show daemon")  # the simulator reads its file at each command
+            processes = Path(f"{n2.host_socket}.host/proc")
+            wait_for("the path is open", lambda: any(link.readlink().name == dev for link in processes.glob("*/fd/*")))
+            assert n1.get("/v1/san/ok-to-stop?parts=CT0&settle=0&confirm=true")["answer"] == "no"
 
             san.fail("n2+CT0")
             san.write()

@@ -40,7 +40,7 @@ class HostTree:
         self._volume_minors: dict[str, int] = {}
 
     def update(self, maps: Iterable[SimulatedMap], users: Mapping[str, Users], direct: Sequence[LunSpec] = ()) -> None:
-        """Make the tree show these maps and their users, by WWID, and the LUNs that are used without a map. A failure is logged."""
+        """Make the tree show these maps and their users, by WWID, and the LUNs that are used through a path. A failure is logged."""
         self._enabled = self._enabled or bool(users)
         if not self._enabled:
             return
@@ -74,6 +74,8 @@ class _Layout:
 
     def add_map(self, wwid: str, name: str, minor: int, users: Users) -> None:
         self._add_device(minor, name, f"mpath-{wwid}")
+        if users.direct:
+            return
         if users.process:
             self._open(minor, "dd", "/user.slice/user-0.slice/session-1.scope")
         if users.mount:
@@ -83,7 +85,7 @@ class _Layout:
             self._add_guest(guest, minor, users.volume_group)
 
     def add_direct(self, lun: LunSpec) -> None:
-        """Add the path devices of a LUN without a map, and the users of one of them."""
+        """Add the path devices of a LUN, and the users of one of them."""
         users, paths = lun.users or Users(), path_device_entries(lun)
         self._entries |= paths
         path = next((path for path in lun.paths if path.dev == users.direct), None)

@@ -79,11 +79,6 @@ def test_a_path_is_gone_when_the_kernel_has_the_map_and_not_the_path(root: Path)
     assert not sysfs.is_removed("sdx", "undef", "361")
 
 
-def test_finding_a_map(root: Path) -> None:
-    assert Sysfs(root).find_map("361") == root / "block" / "dm-0"
-    assert Sysfs(root).find_map("abc") is None
-
-
 def test_the_portal_of_an_iscsi_path(root: Path) -> None:
     assert Sysfs(root).iscsi_portal("sda") == IscsiPortal("10.0.2.10", 3260, 2)
     assert Sysfs(root).iscsi_portal("sdb") is None
