@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from agent.diagnosis.impact.collect import cell_guests_json
 from agent.node import Node
 from agent.reports.stop_evidence import UPGRADE_HERE, node_ages, report_doubts, reported_no_guests
-from agent.san.checks.dependence import WAIT, Doubt
+from agent.san.checks.dependence import WAIT, Doubt, needs_end_of_maintenance
 from agent.san.checks.ok_to_stop import check_stop
 from agent.san.checks.question import DEFAULT_SETTLE_SECONDS, Question
 from agent.san.checks.restart import RestartClaim, restart_doubt, restart_progress
@@ -27,7 +27,6 @@ from store.document import SAN_PREFIX
 from store.errors import UsageError, quote_for_message
 from store.health.cells import MULTIPATH_MAP
 from store.replica.feature_level import MAX_LEVEL
-from store.shell import shell_command
 
 CONFIRM_SECONDS = 10.0
 """How long the nodes have to answer a request for a new poll."""
@@ -127,9 +126,8 @@ def _general_doubts(view: ClusterView, san: San) -> Iterator[Doubt]:
     for part_id in sorted(view.san_maintenance()):
         # A port that no longer exists has no paths, but those of a wider part may remain under another name.
         if part_id.startswith(("controller", "fabric", "adapter", "array")) and not san.find_all(part_id):
-            command = shell_command("pathmesh", "san", "maintenance", part_id, "off")
             why = f"{part_id} is in maintenance, but no such part exists any more, so its paths are unknown"
-            yield Doubt(why, f"When that work is finished, run `{command}`")
+            yield needs_end_of_maintenance(why, part_id)
 
 
 def _ignored_luns(view: ClusterView, san: San, names: Sequence[str]) -> frozenset[str]:

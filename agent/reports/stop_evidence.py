@@ -13,8 +13,9 @@ from agent.san.paths import Attachment, InUse, SanNode
 from agent.view.cluster_view import ClusterView
 from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAges
 from gossip.runner import boottime_ms
+from store.codes.maps import TRUNCATED
 from store.errors import abbreviate_list
-from store.health.cells import KNOWN_KINDS, MULTIPATH_MAP, NODE_FACTS
+from store.health.cells import DIRECT_DISKS, KNOWN_KINDS, MULTIPATH_MAP, NODE_FACTS, SAN_PORTS
 from store.replica.feature_level import ARRAYS_LEVEL
 
 UPGRADE_HERE = "Upgrade Pathmesh on this node, or ask on another node"
@@ -50,6 +51,9 @@ def report_doubts(view: ClusterView, name: str) -> Iterator[Doubt]:
         yield Doubt("has only earlier path states, because its multipathd is busy", WAIT)
     if unknown := {kind for kind, cell_id in view.entries(name) if kind not in KNOWN_KINDS and view.cell(name, kind, cell_id)}:
         yield Doubt(f"sends reports that this version cannot read ({abbreviate_list(sorted(unknown), 3)})", UPGRADE_HERE)
+    lists = (entry.cell for (kind, _), entry in view.entries(name).items() if kind in (NODE_FACTS, DIRECT_DISKS, SAN_PORTS))
+    if any(TRUNCATED in cell.reasons for cell in lists):
+        yield Doubt("has more ports or disks than fit into its report", "Remove the ports and disks that it does not need")
     if unread := view.direct_disks(name).unread:
         yield Doubt(f"cannot read {abbreviate_list(unread, 3)}", "Run its agent as root under the packaged systemd unit")
 

@@ -55,6 +55,11 @@ def needs_statement(why: str, condition: str, first: str, second: str) -> Doubt:
     return Doubt(why, f"{condition}, run `{command}`", ARRAYS_LEVEL)
 
 
+def needs_end_of_maintenance(why: str, part_id: str) -> Doubt:
+    """Return a doubt that ends with the maintenance of a part."""
+    return Doubt(why, f"When that work is finished, run `{shell_command('pathmesh', 'san', 'maintenance', part_id, 'off')}`")
+
+
 def medium(link: Link) -> str:
     """Return `fc`, `sas` or `ip`. Links of different media share no fabric."""
     transport = (link.array_port or link.host_port).partition(":")[0]

@@ -32,7 +32,7 @@ def unchecked_facts(san: San, question: Question, exposures: Exposures) -> Itera
         yield Unchecked("array-ports", "whether the array has put another address on the same physical port")
     if kinds & {PartKind.ARRAY_PORT, PartKind.CONTROLLER, PartKind.ARRAY}:
         yield from _unverified_labels(san)
-    if any(map(san.ports_move, parts)):
+    if any(map(san.ports_move, san.parts)):
         yield Unchecked("moved-ports", "whether a controller is down already: its ports may have moved to its partner")
 
 

@@ -1,5 +1,6 @@
 """Disks whose paths are not ordinary links of the SAN: local disks, and storages to which the guests connect themselves."""
 
+import re
 from collections.abc import Sequence
 from ipaddress import ip_address
 
@@ -11,19 +12,24 @@ from agent.san.paths import Group, SanNode
 from apply.cells.ports import LocalLun
 from apply.options.portals import canonical_portal
 
+_PCIE_PORT = re.compile(r"nvme:[0-9a-f]{4,5}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7].*")
+
 
 def unrelated_luns(node: SanNode, group: Group, parts: Sequence[Part], exposures: Exposures) -> frozenset[str]:
     """Return the group's LUNs whose transport or adapter proves that they cannot lead through the parts, whatever their state."""
     links = [Link(node.name, path.host_port, path.array_port) for path in group.pattern.paths]
-    media = set(map(medium, links))
-    if media == {"sas"} and not group.pattern.truncated:
+    if any(link in part.links for link in links for part in parts):
+        return frozenset()
+    if links and all(_PCIE_PORT.fullmatch(link.array_port) for link in links):
+        return group.luns
+    if set(map(medium, links)) == {"sas"}:
         asks_about_sas = any("sas" in exposures.media(part) and part.node in ("", node.name) for part in parts)
         if not asks_about_sas and all(exposures.of(link, parts).dependence is Dependence.NO for link in links):
             return group.luns
-    if media <= {""}:
-        local = (lun for lun in node.ports.local_luns or () if lun.wwid in group.luns)
-        return frozenset(lun.wwid for lun in local if all(_avoids(lun, node, part, exposures) for part in parts))
-    return frozenset()
+    if any(link.host_port for link in links):
+        return frozenset()
+    local = (lun for lun in node.ports.local_luns or () if lun.wwid in group.luns)
+    return frozenset(lun.wwid for lun in local if all(_avoids(lun, node, part, exposures) for part in parts))
 
 
 def _avoids(lun: LocalLun, node: SanNode, part: Part, exposures: Exposures) -> bool:

@@ -1,4 +1,4 @@
-"""The arrays that would be without two of their controllers.
+"""The arrays that would be without two of their controllers, or without a port that has moved to a partner.
 
 Two controllers may share disks that no other controller can reach. The hosts then keep working paths to an array that has lost their
 data. No path to such an array counts, so only a LUN that a second array serves too can get a yes.
@@ -7,7 +7,7 @@ data. No path to such an array counts, so only a LUN that a second array serves 
 from collections.abc import Iterator
 
 from agent.san.checks.array_doubts import other_array_doubt
-from agent.san.checks.dependence import Doubt, needs_label, needs_statement
+from agent.san.checks.dependence import Doubt, needs_end_of_maintenance, needs_label, needs_statement
 from agent.san.checks.question import Question
 from agent.san.graph import LinkState, San
 from agent.san.parts import Part, PartKind
@@ -17,13 +17,20 @@ def endangered_ports(san: San, question: Question) -> dict[str, Doubt]:
     """Return the array ports whose array may stop serving its LUNs, each with the reason."""
     endangered: dict[str, Doubt] = {}
     for stopped in question.parts:
-        if stopped.kind is not PartKind.CONTROLLER:
-            continue
-        if doubt := next(_partner_doubts(san, question, stopped), None):
+        find_doubts = _partner_doubts if stopped.kind is PartKind.CONTROLLER else _moved_port_doubts
+        if doubt := next(find_doubts(san, question, stopped), None):
             own_ports = stopped.array_ports
             ports = (port for array in san.arrays.all() for port in array.ports)
             endangered |= {port: doubt for port in ports if other_array_doubt(san, port, own_ports)}
     return endangered
+
+
+def _moved_port_doubts(san: San, question: Question, stopped: Part) -> Iterator[Doubt]:
+    for controller in question.maintenance:
+        if stopped.kind is PartKind.ARRAY_PORT and san.ports_move(controller) and stopped.port in controller.array_ports:
+            yield needs_end_of_maintenance(
+                f"{stopped.title} may have moved to any port of the partner of {controller.title}", controller.id
+            )
 
 
 def _partner_doubts(san: San, question: Question, stopped: Part) -> Iterator[Doubt]:

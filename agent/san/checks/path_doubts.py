@@ -2,14 +2,13 @@
 
 from math import inf
 
-from agent.san.checks.dependence import WAIT, Dependence, Doubt, Exposure
+from agent.san.checks.dependence import WAIT, Dependence, Doubt, Exposure, needs_end_of_maintenance
 from agent.san.checks.exposure import Exposures
 from agent.san.checks.partners import endangered_ports
 from agent.san.checks.question import DEFAULT_SETTLE_SECONDS, Question
 from agent.san.graph import LinkState, San
 from agent.san.parts import Link
 from agent.san.paths import PathState, SanPath
-from store.shell import shell_command
 
 _REPAIR = "Repair the path (see `pathmesh status`), and add `--wait`"
 _STATE_DOUBTS = {
@@ -52,8 +51,7 @@ class PathDoubts:
             dependence = self.exposures.of(link, [part]).dependence
             if dependence >= Dependence.POSSIBLE:
                 verb = "leads" if dependence is Dependence.CERTAIN else "may lead"
-                command = shell_command("pathmesh", "san", "maintenance", part.id, "off")
-                return Doubt(f"it {verb} through {part.title}, which is in maintenance", f"When that work is finished, run `{command}`")
+                return needs_end_of_maintenance(f"it {verb} through {part.title}, which is in maintenance", part.id)
         return None
 
     def _recent_change(self, link: Link) -> Doubt | None:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.san.labels import LABEL_PREFIX, PortLabel
+from agent.san.labels import CONFIRMED_PREFIX, LABEL_PREFIX, PortLabel, confirmation_id, independence_id
 from apply.cells.ports import ArrayPort, HostPort, LocalLun, PortFacts
 from apply.health.ports import encode_ports, ports_cell
 
@@ -34,3 +34,15 @@ def port_files() -> Iterator[tuple[str, bytes]]:
     yield "dependent-ports.cell", msgspec.msgpack.encode(ports_cell(DEPENDENT_PORTS, 0.0))
     yield "ports.record", encode_ports(FACTS)
     yield "labels.json", msgspec.json.encode({LABEL_PREFIX + FACTS.array_ports[0].id: LABEL.options()})
+    yield "arrays.json", msgspec.json.encode(_array_statements())
+
+
+def _array_statements() -> dict[str, dict[str, str] | None]:
+    """Return the name of an array, confirmed labels of the controllers C0 and C1, and the independence of C0 and C2."""
+    ports = [[f"iscsi:10.0.{net}.{100 + controller}:3260" for net in (1, 2)] for controller in range(3)]
+    labels = [f"{port} C{controller}" for controller in (0, 1) for port in ports[controller]]
+    return {
+        LABEL_PREFIX + ports[0][0]: PortLabel(controller="C0", array="main").options(),
+        CONFIRMED_PREFIX + confirmation_id("labels", labels): {"message": "one port group, two controllers", "reason": "checked"},
+        CONFIRMED_PREFIX + independence_id(ports[0], ports[2]): {"message": "C0 and C2 are independent", "reason": "checked"},
+    }

@@ -9,6 +9,7 @@ from agent.reports import ok_to_stop
 from agent.reports.stop_evidence import node_ages, reported_no_guests
 from apply.cells.direct_disks import direct_disk_cells
 from apply.cells.link_ages import LINK_AGES_CELL
+from store.codes.maps import TRUNCATED
 from store.errors import UsageError
 from store.health.cells import NODE_FACTS, Cell
 from store.replica.feature_level import ARRAYS_LEVEL, LEVEL_KEY, level_value
@@ -127,3 +128,8 @@ async def test_a_new_label_carries_the_maintenance_along(site):
     assert site.ask("C1")["answer"] == "unknown"
     await site.label(B0, controller="C1")  # a correction does not put the partner into maintenance
     assert set(site.view.san_maintenance()) == {"controller:left"}
+
+
+async def test_a_report_that_has_lost_its_lists_prevents_a_yes(site):
+    await site.report(Cell("san.ports", "node", "healthy", (TRUNCATED,)))
+    assert "than fit into its report" in site.ask("C0")["reasons"][0]

@@ -1,8 +1,11 @@
 """The identity of arrays, and the answers of `ok-to-stop` that depend on it."""
 
+import json
+from pathlib import Path
+
 import pytest
 
-from agent.san.labels import independence_id
+from agent.san.labels import independence_id, read_confirmations, read_labels
 from agent.san.parts import PartKind
 from agent.san.paths import PathState
 from store.errors import UsageError
@@ -117,3 +120,17 @@ def test_virtual_array_ports_may_share_a_physical_port(model):
     assert_unknown(ask(site.remove(node="n1", target=C1), "a0"), "may be virtual ports on one physical port")
     site.confirmed.append(independence_id([site.target_id("a0")], [site.target_id("b0")]))
     assert ask(site, "a0").answer == "yes"
+
+
+def test_a_port_of_a_controller_in_maintenance_may_be_on_its_partner():
+    assert_unknown(ask(scenario().describe(**ONTAP), "a0", maintenance=["C0"]), "may have moved")
+    assert ask(scenario().describe(vendor="ACME"), "a0", maintenance=["C0"]).answer == "yes"
+
+
+def test_stored_labels_and_confirmations_keep_their_meaning():
+    stored = json.loads((Path(__file__).parents[2] / "data/golden/ports-1/arrays.json").read_text())
+    site = four_controllers().describe(*C0, *C1, port_groups=[0]).describe(*SECOND[:2], port_groups=[1])
+    assert ask(site, "C0").answer == "unknown"
+    site.labels |= read_labels(stored)
+    site.confirmed += read_confirmations(stored)
+    assert ask(site, "C0", "C2").answer == "yes" and names(site, PartKind.ARRAY) == ["main"]

@@ -4,7 +4,7 @@ import { t, tOr } from "../strings.js";
 
 const PREFIXES = [
   "wwid/", "storage/", "member/", "ack/maintenance/", "ack/_disk/", "ack/_size/", "ack/", "san/label/", "san/maintenance/", "san/accepted/",
-  "task/", "cluster/task/",
+  "san/confirmed/", "task/", "cluster/task/",
 ];
 const LUN_PREFIXES = ["wwid/", "ack/_disk/", "ack/_size/"];
 const MAX_KEYS_SHOWN = 3;

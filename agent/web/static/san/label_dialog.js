@@ -1,11 +1,11 @@
-// The dialog that edits the labels of a port, or renames a controller or a fabric by labelling all its ports.
+// The dialog that edits the labels of a port, or renames a controller, a fabric or an array by labelling all its ports.
 
 import { write } from "../api.js";
 import { dialog, h, uniqueId } from "../dom.js";
 import { t } from "../strings.js";
 import { isPort, isUnnamed, partTitle, shortName } from "./model.js";
 
-const FIELDS = { "host-port": ["name", "fabric"], "array-port": ["name", "controller", "fabric"], controller: ["controller"], fabric: ["fabric"] };
+const FIELDS = { "host-port": ["name", "fabric"], "array-port": ["name", "controller", "fabric"], controller: ["controller"], fabric: ["fabric"], array: ["array"] };
 
 export const canLabel = ({ kind }) => Object.hasOwn(FIELDS, kind);
 

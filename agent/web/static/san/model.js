@@ -11,8 +11,8 @@ export const sanStateLabel = (state) => tOr(`san.state.${state}`, state);
 export const kindLabel = (kind) => tOr(`san.kind.${kind}`, kind);
 export const isPort = ({ kind }) => kind === "host-port" || kind === "array-port";
 
-/** Return whether a fabric or an array has no label. The agent then names it after one of its ports, as in `fabric@PORT`. */
-export const isUnnamed = ({ id, kind }) => id.startsWith(`${kind}@`);
+/** Return whether a fabric or an array has no name. The agent then names it after one of its ports, as in `fabric@PORT`. */
+export const isUnnamed = ({ id, kind, name }) => id.startsWith(`${kind}@`) && name.startsWith(`${kind}@`);
 export const shortName = (part) => (isUnnamed(part) ? t("san.unnamed", { port: part.name.slice(part.kind.length + 1) }) : part.name);
 /** Return a part's name, with its node if it belongs to one. */
 export const partName = (part) => (part.node ? t("san.on-node", { name: part.name, node: part.node }) : shortName(part));

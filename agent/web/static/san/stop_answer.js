@@ -82,7 +82,7 @@ export class StopAnswer {
   }
 }
 
-function explain({ answer, reasons = [], warnings = [], would_lose: losses = [] }) {
+function explain({ answer, reasons = [], warnings = [], would_lose: losses = [], not_checked: omissions = [] }) {
   const luns = [...Map.groupBy(losses, ({ lun }) => lun).values()];
   return [
     ...reasons.map((reason) => h("p", { lang: "en" }, isolated(reason))),
@@ -90,6 +90,7 @@ function explain({ answer, reasons = [], warnings = [], would_lose: losses = [] 
     luns.length > 0 && h("ul", {}, luns.slice(0, MAX_LOSSES_SHOWN).map(describeLoss),
       luns.length > MAX_LOSSES_SHOWN && h("li", {}, t("search.more", { n: luns.length - MAX_LOSSES_SHOWN }))),
     ...warnings.map((warning) => h("p", { lang: "en" }, stateIcon("degraded"), " ", isolated(warning))),
+    ...(answer === "yes" ? omissions : []).map(({ message }) => h("p", { class: "muted" }, t("san.stop.not-checked"), " ", isolated(message, { lang: "en" }))),
     answer === "yes" && h("p", { class: "muted" }, t("san.stop.scope"), " ", t("san.stop.confirm")),
   ];
 }

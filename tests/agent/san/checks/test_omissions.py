@@ -92,3 +92,9 @@ def test_a_restart_is_believed_only_as_far_as_the_links_support_it():
     assert not is_believed(returned._replace(since=65))
     assert is_believed(returned._replace(since=100), changed=0, others=70)  # the agent has restarted meanwhile
     assert not is_believed(returned, vendor="IBM") and is_believed(returned._replace(verified=True), vendor="IBM")
+
+
+def test_sata_and_pcie_disks_block_no_answer():
+    disks = {"sata": working(("", "sas:ata-1.00")), "pcie": working(("", "nvme:0000:3d:00.0"), attachment=Attachment.NVME)}
+    san = with_luns([LocalLun("sata", internal=True)], shelf=SAS_ARRAY, **disks)
+    assert [ask(san, part).answer for part in ("C0", "A", "sas:500c0ff000000000", "nvme:0000:3d:00.0")] == ["yes", "yes", "yes", "no"]
