@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Protocol
 
 from agent.access.logins import Logins
 from agent.change_dispatcher import ChangeDispatcher
@@ -19,6 +19,7 @@ from agent.membership.key_rotation import KeyRotation
 from agent.membership.leave import Departure
 from agent.membership.members import MemberAdmin
 from agent.membership.removal import MemberRemoval
+from agent.responses.service import DeliveryJson
 from agent.settings.schema import Settings
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.clock_skew import ClockSkew
@@ -34,7 +35,7 @@ class AlertService(Protocol):
     async def run(self) -> None:
         """Send the alerts that are due, until cancelled."""
 
-    async def test(self, *, large: bool = False) -> list[dict[str, Any]]:
+    async def test(self, *, large: bool = False) -> list[DeliveryJson]:
         """Send a test alert to every destination and return the results."""
 
 

@@ -21,6 +21,7 @@ from agent.node import Node
 from agent.reports.causes import affected_by
 from agent.reports.diagnose import storages_on
 from agent.reports.node_findings import persistent_findings
+from agent.responses.service import DeliveryJson
 from agent.view.display_names import display_names
 from gossip.events import Publish
 from store.codes.entry import Severity
@@ -105,7 +106,7 @@ class Alerts:
                 self._debouncer.pause(min(MAX_PAUSE_SECONDS, PAUSE_FACTOR * (time.perf_counter() - started)))
                 idle_seconds = BUSY_SECONDS if busy else IDLE_SECONDS
 
-    async def test(self, *, large: bool = False) -> list[dict[str, Any]]:
+    async def test(self, *, large: bool = False) -> list[DeliveryJson]:
         """Send a test alert to every destination and return the results.
 
         The test is sent even if another node is the elected sender. It counts as this node's last delivery attempt.

@@ -14,6 +14,7 @@ from agent.view.time_format import format_timestamp
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.codes.finding import finding as make_finding
+from store.codes.finding_json import FindingJson
 from store.codes.maps import PATH_FAILED, SINGLE_PATH
 from store.codes.table import worst_first
 from store.errors import abbreviate_list
@@ -123,7 +124,7 @@ def _grouped(problems: Iterable[AlertProblem], origin: Origin) -> list[Finding]:
     return group_findings(findings, origin.short_name_of, origin.aliases)
 
 
-def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, Any]]:
+def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[FindingJson]:
     return [finding._replace(hint=finding.hint or "Run `pathmesh doctor` for details").json() for finding in _grouped(problems, origin)]
 
 

@@ -6,7 +6,6 @@ The routes and the OpenAPI document are both generated from one table of operati
 from functools import cache
 from typing import Any
 
-import msgspec
 import structlog
 from starlette.applications import Starlette
 from starlette.convertors import PathConvertor, register_url_convertor
@@ -16,10 +15,10 @@ from starlette.responses import Response
 from starlette.routing import Route, Router
 from starlette.types import Receive, Scope, Send
 
-from agent import __version__
 from agent.access.clients import Client, require_writer
 from agent.access.usernames import acting_for, username_cache
 from agent.api.errors import handle_http_error, handle_pathmesh_error, handle_unexpected_error
+from agent.api.openapi import openapi_document
 from agent.api.operations import (
     alerts,
     cluster,
@@ -179,39 +178,4 @@ def _log_write(operation: Operation, request: Request, client: Client) -> None:
 @cache
 def openapi() -> dict[str, Any]:
     """Generate the OpenAPI 3.1 document from `OPERATIONS`."""
-    bodies = [o.body for o in OPERATIONS if o.body is not None]
-    _, components = msgspec.json.schema_components(bodies, ref_template="#/components/schemas/{name}")
-    paths: dict[str, dict[str, Any]] = {}
-    for operation in OPERATIONS:
-        path = operation.path.replace(":path}", "}")
-        paths.setdefault(path, {})[operation.method.lower()] = _describe_operation(operation, path)
-    return {
-        "openapi": "3.1.0",
-        "info": {"title": "Pathmesh", "version": __version__, "description": "The local API of one node, on its unix socket."},
-        "paths": paths,
-        "components": {"schemas": components},
-    }
-
-
-def _describe_operation(operation: Operation, path: str) -> dict[str, Any]:
-    names = [part[1:-1] for part in path.split("/") if part.startswith("{")]
-    parameters: list[dict[str, Any]] = [{"name": n, "in": "path", "required": True, "schema": {"type": "string"}} for n in names]
-    if operation.digest:
-        parameters.append({"name": "If-Match", "in": "header", "required": True, "schema": {"type": "string"}})
-    parameters += [{"name": name, "in": "query", "schema": {"type": kind.value}} for name, kind in operation.query]
-    description: dict[str, Any] = {
-        "summary": operation.summary,
-        "parameters": parameters,
-        "responses": {
-            "200": {"description": "Success"},
-            "default": {"description": "An error, as a problem document", "content": {"application/problem+json": {}}},
-        },
-    }
-    content: dict[str, Any] = {}
-    if operation.body is not None:
-        content["application/json"] = {"schema": {"$ref": f"#/components/schemas/{operation.body.__name__}"}}
-    if operation.text and operation.method != "GET":
-        content["text/plain"] = {"schema": {"type": "string"}}
-    if content:
-        description["requestBody"] = {"content": content}
-    return description
+    return openapi_document(OPERATIONS)

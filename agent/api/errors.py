@@ -1,7 +1,6 @@
 """The mapping from exceptions to HTTP status codes and problem documents (RFC 9457)."""
 
 from http import HTTPStatus
-from typing import Any
 
 import msgspec
 import structlog
@@ -10,6 +9,7 @@ from starlette.responses import Response
 
 from agent.edits.history.log import ChangedSince
 from agent.edits.writer import ConflictOpen, EditRejected, StaleDigest
+from agent.responses.writes import ErrorDetailsJson, ErrorJson
 from agent.tasks.retirement import RetirementRefused
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
 from store.codes.finding import finding_at
@@ -55,25 +55,25 @@ def http_status_of(error: PathmeshError) -> HTTPStatus:
     return HTTPStatus.SERVICE_UNAVAILABLE if isinstance(error, UnavailableError) else HTTPStatus.INTERNAL_SERVER_ERROR
 
 
-def problem_response(status: HTTPStatus, code: str, message: str, hint: str = "", **extra: Any) -> Response:
+def problem_response(status: HTTPStatus, code: str, message: str, hint: str = "", extra: ErrorDetailsJson | None = None) -> Response:
     """Build a problem document response. Additional keyword arguments become additional members of the document."""
-    body = {
+    body: ErrorJson = {
         "type": f"about:blank#{code}",
         "title": status.phrase,
         "status": status.value,
         "code": code,
         "detail": message,
         "hint": hint,
-    } | extra
+    }
     # Close a refused stream's connection. Otherwise it would still occupy one of its user's connection slots.
     headers = {"connection": "close"} if code == "too-many-streams" else None
-    return Response(msgspec.json.encode(body), status.value, headers, media_type="application/problem+json")
+    return Response(msgspec.json.encode(body | (extra or {})), status.value, headers, media_type="application/problem+json")
 
 
 async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
     """Convert a `PathmeshError` to a problem document. This is a Starlette exception handler."""
     assert isinstance(error, PathmeshError)
-    extra: dict[str, Any] = {}
+    extra: ErrorDetailsJson = {}
     if isinstance(error, StaleDigest):
         extra["digest"] = error.current
     elif isinstance(error, ConflictOpen):
@@ -86,7 +86,7 @@ async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
             extra["unknown_nodes"] = error.unknown_nodes
     elif isinstance(error, InvalidText):
         extra["problems"] = [finding_at(error.code, "", str(i), line=i.line, column=i.column).problem_json() for i in error.issues]
-    return problem_response(http_status_of(error), error.code, error.message, error.hint, **extra)
+    return problem_response(http_status_of(error), error.code, error.message, error.hint, extra)
 
 
 async def handle_unexpected_error(request: Request, error: Exception) -> Response:

@@ -5,7 +5,7 @@ from codecs import BOM_UTF8
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import cache
-from typing import Annotated, Any, TypeVar, cast
+from typing import Annotated, Any, Generic, TypeVar, cast
 from urllib.parse import parse_qsl, urlencode
 
 import msgspec
@@ -30,6 +30,7 @@ from store.text_decoding import (
 from store.threads import run_in_thread
 
 _Body = TypeVar("_Body")
+_Document = TypeVar("_Document")
 OptionValues = dict[str, str | int | bool]
 ReasonText = Annotated[str, Meta(max_length=4096)]
 _ETAG = re.compile(r'(?:W/)?"([0-9a-f]{64})"')
@@ -217,9 +218,20 @@ def _too_large(max_bytes: int) -> UsageError:
     return UsageError(f"the request body is larger than {max_bytes:,} bytes", code="request-too-large")
 
 
-def json_response(body: Any, headers: Mapping[str, str] | None = None) -> Response:
-    """Return a 200 response with a JSON body."""
-    return Response(msgspec.json.encode(body), 200, headers, "application/json")
+class JsonResponse(Response, Generic[_Document]):
+    """A response whose encoded body is a `_Document`. The OpenAPI document takes that type from the handler's return annotation."""
+
+    media_type = "application/json"
+
+
+def json_response(body: _Document, headers: Mapping[str, str] | None = None) -> JsonResponse[_Document]:
+    """Return a 200 response with a JSON body, which mypy checks against the handler's return type."""
+    return JsonResponse(msgspec.json.encode(body), 200, headers)
+
+
+def untyped_response(body: Mapping[str, Any]) -> JsonResponse[Any]:
+    """Return a 200 response whose body mypy cannot check. Only the tests compare it with the handler's return type."""
+    return json_response(body)
 
 
 def etag_header(digest: str) -> dict[str, str]:

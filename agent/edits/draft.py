@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from itertools import accumulate, pairwise
 
+from agent.responses.writes import LunChangeJson
 from agent.view.config_text_cache import ConfigTextCache
 from apply.config.checks.unseen_luns import check_unseen_luns, with_suggestions
 from apply.config.checks.validate import canonical_document, check_affected_sections, check_edit, has_errors, sections_to_check
@@ -46,7 +47,7 @@ class LunChange:
     alias: str | None
     becomes: LunChangeKind
 
-    def json(self) -> dict[str, str | None]:
+    def json(self) -> LunChangeJson:
         """Return the JSON form used in the response to a write."""
         return {"wwid": self.wwid, "alias": self.alias, "becomes": self.becomes.value}
 

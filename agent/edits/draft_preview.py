@@ -7,9 +7,9 @@ preview. The rest of a host's own unmanaged configuration is known only to that 
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import PurePosixPath
-from typing import Any
 
 from agent.edits.host_facts import parse_tools_version, reported_backports
+from agent.responses.writes import NodesPreviewJson, PreviewJson
 from agent.view.cluster_view import ClusterView
 from apply.config.model import Model
 from apply.files.render import render_diff, render_drop_ins
@@ -23,7 +23,7 @@ _Variant = tuple[ToolsVersion | None, frozenset[str], bool]
 """A node's multipath-tools version, its back-ported keywords, and whether it pins `find_multipaths`."""
 
 
-def prepare_preview(view: ClusterView, after: Document) -> Callable[[], dict[str, Any]]:
+def prepare_preview(view: ClusterView, after: Document) -> Callable[[], PreviewJson]:
     """Return a function that computes the preview for the documents `after`. The function is slow and may run in any thread.
 
     For each multipath-tools version, the preview lists the nodes, the diff of the files and the skipped options. A node that never
@@ -41,12 +41,10 @@ def prepare_preview(view: ClusterView, after: Document) -> Callable[[], dict[str
     return partial(_render_preview, config.model, partial(view.model_cache, after, config.order), after, groups)
 
 
-def _render_preview(
-    before: Model, build_model: Callable[[], Model], after: Document, groups: Mapping[_Variant, list[str]]
-) -> dict[str, Any]:
+def _render_preview(before: Model, build_model: Callable[[], Model], after: Document, groups: Mapping[_Variant, list[str]]) -> PreviewJson:
     model = build_model()
     digest = apply_digest(config_digest(after), text_digest(after.get(OVERRIDES, {}).get("text", "")), rendering_level(model.level))
-    previews = []
+    previews: list[NodesPreviewJson] = []
     for (version, backports, pin_strict), nodes in sorted(groups.items(), key=lambda item: item[1]):
         # Use the same digest in both headers. The real digests always differ, which would only add noise to the diff.
         old, new = (

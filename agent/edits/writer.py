@@ -14,13 +14,13 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any
 
 from agent.access.usernames import acting_user
 from agent.edits.draft import Draft, DraftSummary, LunChange, ValidationContext, make_draft, make_small_draft, summarize_draft
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
 from agent.edits.host_facts import ReportedHostFacts
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
+from agent.responses.writes import WriteJson
 from agent.san.labels import CONFIRMED_PREFIX
 from agent.view.cluster_view import ClusterView
 from apply.config.login_portals import PortalPolicy
@@ -139,7 +139,7 @@ class WriteResult:
         """The existing LUNs that the write removes, disables or changes."""
         return self.summary.luns
 
-    def json(self) -> dict[str, Any]:
+    def json(self) -> WriteJson:
         """Return the body of the API response."""
         return {
             "digest": self.digest,

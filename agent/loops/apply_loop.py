@@ -5,16 +5,15 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 import msgspec
 import structlog
-from msgspec import UNSET
 
 from agent.debounce import EDIT_DEBOUNCE_SECONDS, wait_for_event
 from agent.loops.last_applied import LastAppliedSections
 from agent.loops.removal_gate import RemovalGate
 from agent.loops.shared_state import HostState
+from agent.responses.host import ApplyOutcomeJson
 from agent.statedir.applied_clock import AppliedClock
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
@@ -130,7 +129,7 @@ class ApplyLoop:
         if self._completion is not None and not self._completion.done():
             self._completion.set_exception(_stopping_error())
 
-    async def apply_now(self, *, may_harm: bool = False) -> dict[str, Any]:
+    async def apply_now(self, *, may_harm: bool = False) -> ApplyOutcomeJson:
         """Apply again immediately, regardless of the last outcome, and return the new outcome in the form of the apply cell.
 
         With `may_harm`, this one apply does not wait for maps that it would damage.
@@ -146,9 +145,9 @@ class ApplyLoop:
         self._state.apply.set()
         await asyncio.shield(self._completion)
         assert self._state.outcome is not None
-        return msgspec.structs.replace(outcome_detail(self._state.outcome), applied_clock=UNSET).to_plain()
+        return msgspec.convert(outcome_detail(self._state.outcome).to_plain(), ApplyOutcomeJson)
 
-    async def purge(self) -> dict[str, Any]:
+    async def purge(self) -> ApplyOutcomeJson:
         """Permanently remove everything that Pathmesh manages from this host, and return the outcome in the form of the apply cell.
 
         Anything in use stays until it is released. Raises UnavailableError `purge-failed` if the removal fails, which leaves the

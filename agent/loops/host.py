@@ -11,7 +11,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
-from typing import Any
 
 from agent.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
 from agent.loops.apply_loop import ApplyLoop
@@ -31,6 +30,7 @@ from agent.loops.storage.proxmox import ProxmoxLoop
 from agent.loops.storage.proxmox_polling import StorageCfgWatcher
 from agent.loops.tasks.journal import TaskStore
 from agent.loops.tasks.loop import TaskLoop
+from agent.responses.host import ApplyEffectsJson, OwnRenderJson
 from agent.san.ports import path_ends
 from agent.settings.schema import Settings
 from agent.statedir.applied_clock import AppliedClock
@@ -71,6 +71,7 @@ from apply.volumes.in_use import HostUsageCheck
 from gossip.events import Publish
 from gossip.runner import Runner
 from store.codes.finding import Finding
+from store.codes.finding_json import MessageJson
 from store.codes.table import hint_for
 from store.health.cells import Cell
 from store.kv import Records
@@ -292,7 +293,7 @@ class Host:
         ownership = [self._paths.ownership_file] if os.path.lexists(self._paths.ownership_file) else []
         return [*DropIns(self._paths.conf_dir, self._paths.backup_dir).existing_paths(), *ownership]
 
-    async def render(self) -> dict[str, Any]:
+    async def render(self) -> OwnRenderJson:
         """Return the files that an apply would write, their diff against the current files, and the apply's other effects."""
         config = await self.apply_loop.desired_config() or self._view.config
         preview, version = await self.apply_loop.preview(), self._poll_loop.collector.facts.version
@@ -351,7 +352,7 @@ def _periodic_checks(paths: HostPaths, *, real: bool) -> list[Callable[[], Seque
     return [partial(other_manager_notes, paths), *([initramfs.notes] if real else [])]
 
 
-def _preview_json(preview: ApplyPreview) -> dict[str, Any]:
+def _preview_json(preview: ApplyPreview) -> ApplyEffectsJson:
     return {
         "allow_list": {
             "append": list(preview.append),
@@ -368,5 +369,5 @@ def _preview_json(preview: ApplyPreview) -> dict[str, Any]:
     }
 
 
-def _error_json(error: Finding) -> dict[str, str]:
+def _error_json(error: Finding) -> MessageJson:
     return {"code": error.code, "message": error.message, "hint": error.hint or hint_for(error.code)}

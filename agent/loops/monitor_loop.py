@@ -2,13 +2,13 @@
 
 import asyncio
 import time
-from typing import Any
 
 import msgspec
 import structlog
 
 from agent.debounce import wait_for_event
 from agent.loops.apply_loop import DRIFT_CHECK_SECONDS, ApplyLoop
+from agent.responses.host import ApplyOutcomeJson
 from agent.view.config_view import ConfigView
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState, merge_error_history, reported_clock
 from apply.multipathd.client import NotInstalled
@@ -30,10 +30,10 @@ class MonitorLoop(ApplyLoop):
     returns to managing continues like one that was switched off. That includes the recovery of an interrupted apply.
     """
 
-    async def apply_now(self, *, may_harm: bool = False) -> dict[str, Any]:
+    async def apply_now(self, *, may_harm: bool = False) -> ApplyOutcomeJson:
         raise MonitorModeError("apply the configuration")
 
-    async def purge(self) -> dict[str, Any]:
+    async def purge(self) -> ApplyOutcomeJson:
         raise MonitorModeError("remove anything from its host")
 
     async def run(self) -> None:

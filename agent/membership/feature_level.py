@@ -4,10 +4,10 @@ The effects are previewed first, because the level can never be lowered.
 """
 
 from dataclasses import dataclass, replace
-from typing import Any
 
 from agent.edits.writer import EditWriter
 from agent.membership.admins import require_admin
+from agent.responses.members import LevelChangesJson, LevelJson, LunEffectJson
 from agent.view.cluster_view import ClusterView
 from apply.config import recheck_wwid
 from apply.config.checks.shadowed_options import advise_defaults
@@ -35,10 +35,10 @@ class LevelChanges:
     sections: tuple[str, ...]
     remarks: tuple[Finding, ...]
 
-    def json(self) -> dict[str, Any]:
+    def json(self) -> LevelChangesJson:
         """Return the JSON form used in API responses."""
         return {
-            "luns": [lun.json() for lun in self.luns],
+            "luns": [_effect_json(lun) for lun in self.luns],
             "more_luns": self.more_luns,
             "sections": list(self.sections),
             "warnings": [problem.problem_json() for problem in self.remarks],
@@ -133,7 +133,7 @@ class FeatureLevels:
             levels[member.name] = feature_level.MAX_LEVEL if is_local else self._view.node_facts(member.name).level or None
         return levels
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> LevelJson:
         """Return the current level, the highest level that all members support and each member's level, as JSON."""
         supported = self.supported_levels()
         reported = [highest for highest in supported.values() if highest is not None]
@@ -165,3 +165,11 @@ class FeatureLevels:
         changes = level_changes(target, self._engine.replica.registers, self._view, self._writer.hosts)
         value = {feature_level.LEVEL_KEY: feature_level.level_value(target)}
         return await self._writer.record(value, reason=reason or f"level {target}", dry_run=dry_run), changes
+
+
+def _effect_json(lun: LunSettingsChange) -> LunEffectJson:
+    return {
+        "wwid": lun.wwid,
+        "alias": lun.alias,
+        "settings": [{"option": setting.option, "now": setting.now, "then": setting.then} for setting in lun.settings],
+    }

@@ -12,7 +12,6 @@ import contextlib
 import dataclasses
 import random
 from collections.abc import Sequence
-from typing import Any
 
 import msgspec
 import structlog
@@ -21,6 +20,7 @@ from agent.edits.writer import EditWriter
 from agent.membership.admins import admin_names, require_admin
 from agent.membership.offline_requests import KEY_REQUEST_PREFIX, VOTE_PREFIX, decode_offline_requests, encode_offline_request
 from agent.membership.removal import MemberRemoval
+from agent.responses.recovery import AcceptedKeysJson, KeysJson
 from agent.settings.schema import NodeSettings
 from agent.statedir.key_change import KeyChange, prepare_key_change, read_key_change, write_key_change
 from agent.statedir.node_identity import NodeIdentity, rejoin_steps
@@ -99,7 +99,7 @@ class KeyRotation:
     def _other_admin(self) -> str:
         return next((name for name in admin_names(self._engine) if name != self._identity.name), "another admin node")
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> KeysJson:
         """Return the public keys and the progress of the last rotation as JSON."""
         change, keys = self._change, self._keys
         state, lacking, request = "settled", [], None
@@ -260,7 +260,7 @@ class KeyRotation:
                 self._save(prepare_key_change(self._identity, self._keys, leaked=True))
                 self.restart_needed.set()
 
-    async def accept(self, text: str, *, reason: str = "", dry_run: bool = False) -> dict[str, Any]:
+    async def accept(self, text: str, *, reason: str = "", dry_run: bool = False) -> AcceptedKeysJson:
         """Sign another member's new keys and evict its old keys. The result lists the edits that this revokes."""
         require_admin(self._engine, "sign another node's new keys")
         self._require_level()

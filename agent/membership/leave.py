@@ -2,13 +2,13 @@
 
 import asyncio
 import time
-from typing import Any
 
 import msgspec
 import structlog
 
 from agent.edits.writer import EditWriter
 from agent.loops.host import Host
+from agent.responses.members import LeaveJson
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
@@ -82,7 +82,7 @@ class Departure:
     def _other_members(self) -> list[str]:
         return [member.name for member in self._engine.replica.registry.active if member.name != self._engine.identity.name]
 
-    async def leave(self, *, purge: bool, wait_seconds: float, reason: str, dry_run: bool = False) -> dict[str, Any]:
+    async def leave(self, *, purge: bool, wait_seconds: float, reason: str, dry_run: bool = False) -> LeaveJson:
         """Leave the cluster and wait until another member knows. With `purge`, first remove what apply wrote to this host.
 
         Raises UnavailableError `leave-unheard` if no member has the edit in time. The node has still left and keeps trying to send

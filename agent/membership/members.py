@@ -2,10 +2,10 @@
 
 import asyncio
 import time
-from typing import Any
 
 from agent.edits.writer import EditWriter
 from agent.membership.admins import require_admin
+from agent.responses.members import MemberJson, NewTokenJson, NodeMaintenanceJson, TokenJson
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.cluster_view import ClusterView
 from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance, maintenance_reason, maintenance_value
@@ -41,7 +41,7 @@ class MemberAdmin:
         self.join_endpoint = ""
         self.join_key = ""
 
-    def describe(self) -> list[dict[str, Any]]:
+    def describe(self) -> list[MemberJson]:
         """Return all members as JSON, including this node's view of each member's liveness."""
         now, maintenance = boottime_ms(), self._view.maintenance()
         return [
@@ -69,7 +69,7 @@ class MemberAdmin:
             return "retired"
         return "online" if name == self._engine.identity.name else self._engine.failure_detector.status(name).value
 
-    async def create_token(self, role: str, uses: int, ttl_seconds: int) -> dict[str, Any]:
+    async def create_token(self, role: str, uses: int, ttl_seconds: int) -> NewTokenJson:
         """Create a join token. Its secret appears only in the result."""
         require_admin(self._engine, "create join tokens")
         if role not in {r.value for r in Role}:
@@ -85,7 +85,7 @@ class MemberAdmin:
         )
         return {"token": token.text(), "id": token.id, "expires": format_timestamp(token.expires)}
 
-    async def list_tokens(self) -> list[dict[str, Any]]:
+    async def list_tokens(self) -> list[TokenJson]:
         """Return the tokens that this node created and still has records of."""
         now = time.time()
         return [
@@ -209,11 +209,11 @@ class MemberAdmin:
                     hint="Check whether the keys directory was copied from that node. Every node must create its own keys",
                 )
 
-    def maintenance_json(self, name: str, maintenance: Maintenance) -> dict[str, Any]:
+    def maintenance_json(self, name: str, maintenance: Maintenance) -> NodeMaintenanceJson:
         """Return a member's maintenance entry as JSON, including its author."""
         replica = self._engine.replica
         winner = replica.registers.winner(MAINTENANCE_PREFIX + name)
-        return maintenance.json() | {"author": winner and winner.author, "person": winner and audit_user_of(replica.signed(winner.dot))}
+        return {**maintenance.json(), "author": winner and winner.author, "person": winner and audit_user_of(replica.signed(winner.dot))}
 
     async def set_maintenance(
         self, name: str, on: bool, *, reason: str = "", expires_seconds: int | None = None, dry_run: bool = False

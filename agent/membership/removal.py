@@ -1,9 +1,8 @@
 """Retiring and evicting members, and reviewing the edits that this revokes."""
 
-from typing import Any
-
 from agent.edits.writer import EditWriter
 from agent.membership.admins import require_admin
+from agent.responses.recovery import EvictionJson, RemovalJson, RevocationsJson, RevokedJson
 from agent.view.time_format import format_timestamp
 from gossip.engine import Engine
 from store.document import WWID_PREFIX, in_document
@@ -27,7 +26,7 @@ class MemberRemoval:
         self._engine = engine
         self._writer = writer
 
-    async def remove(self, name: str, *, evict: bool, reason: str = "", dry_run: bool = False) -> dict[str, Any]:
+    async def remove(self, name: str, *, evict: bool, reason: str = "", dry_run: bool = False) -> RemovalJson:
         """Remove a member permanently. The removal takes effect on each node as soon as the edit arrives there.
 
         For an eviction, the result lists the edits that are revoked.
@@ -46,14 +45,16 @@ class MemberRemoval:
         if name == self._engine.identity.name:
             hint = f"Run the command on another admin node, or run `pathmesh leave` on {name}"
             raise UsageError("a node cannot retire itself", code="not-self", hint=hint)
-        preview = self.preview_eviction(member) if evict else {}
+        preview: EvictionJson = self.preview_eviction(member) if evict else {}
         change = {MEMBER_PREFIX + name: retirement_value(member, evicted=revokes)}
         await self._writer.record(
             change, reason=reason or f"{'evicted' if revokes else 'retired'} {name}", dry_run=dry_run, over_conflict=True
         )
-        return {"retired": name, "evicted": revokes, "dry_run": dry_run, **preview}
+        removal: RemovalJson = {"retired": name, "evicted": revokes, "dry_run": dry_run}
+        removal.update(preview)
+        return removal
 
-    def preview_eviction(self, member: Member) -> dict[str, Any]:
+    def preview_eviction(self, member: Member) -> EvictionJson:
         """Return the edits that evicting the member would revoke, and the member's contributions that would remain.
 
         Edits that this node has not committed are revoked, so the list includes only those that it knows are missing.
@@ -86,7 +87,7 @@ class MemberRemoval:
         revoked = _revoked_json(replica, waiting)
         return {"falls": revoked, "stays": {"members": sponsored, "sections": written}, "warnings": warnings}
 
-    def revoked_edits(self) -> dict[str, Any]:
+    def revoked_edits(self) -> RevokedJson:
         """Return the revoked edits that are still in the log.
 
         `held` lists the keys for which hosts keep their current settings. `digest` identifies this list for `confirm`.
@@ -137,7 +138,7 @@ def _original_sponsor(replica: Replica, member: Member) -> str:
     return ""
 
 
-def _revoked_json(replica: Replica, edits: list[Edit]) -> dict[str, Any]:
+def _revoked_json(replica: Replica, edits: list[Edit]) -> RevocationsJson:
     keys = sorted({key for edit in edits for key in edit.changes})
     newest = sorted(edits, key=lambda edit: (edit.lamport, edit.dot), reverse=True)
     return {

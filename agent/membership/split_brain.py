@@ -1,15 +1,15 @@
 """Split-brain recovery: the changes made on this side since the other side retired it, for an admin to carry over."""
 
 from functools import reduce
-from typing import Any
 
+from agent.responses.recovery import SplitJson
 from gossip.engine import Engine
 from store.document import OVERRIDES, is_config_key
 from store.replica.clocks import covers, dominates, meet_clocks
 from store.section_config import format_document, to_display_text
 
 
-def changes_since_split(engine: Engine) -> dict[str, Any]:
+def changes_since_split(engine: Engine) -> SplitJson:
     """Return the other sides, the sections that they are missing as text, the sections removed here, and any changed overrides."""
     registers, sides = engine.replica.registers, engine.split_sides
     common_clock = reduce(meet_clocks, (side.clock for side in sides.values()), dict(registers.clock))

@@ -5,7 +5,6 @@ are taken from the details that the status decodes anyway, so a LUN without drif
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from typing import Any
 
 from agent.view.cluster_view import ClusterView
 from agent.view.matrix.json_cache import Differences
@@ -13,6 +12,7 @@ from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.cells.multipath_map import MapDetail
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject, finding
+from store.codes.finding_json import FindingJson
 from store.codes.maps import NAMES_DIFFER, QUEUEING_DIFFERS, RECOVERING
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY
@@ -24,7 +24,7 @@ _HAS_MAP = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, C
 _QUEUEING_TEXTS = {"on": "unlimited", "retry": "limited", "off": "off", "none": "off"}
 
 
-def status_drift(view: ClusterView) -> list[dict[str, Any]]:
+def status_drift(view: ClusterView) -> list[FindingJson]:
     """Return the drift for the status. The caller must have encoded all rows, which records their differences."""
     cache = view.json_cache
     differences = sorted(cache.lun_differences.items())[: limit("drift_luns")]

@@ -1,9 +1,9 @@
 """The storage reports: each storage's underlying LUNs, its state on each node, and its volumes."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from agent.node import Node
+from agent.responses.storages import StorageDetailsJson, StorageJson, StorageStatusJson, VolumeJson, VolumesJson, VolumeUseJson
 from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import PROXMOX_PREFIX, SessionsDetail, StorageDetail, VolumeGroupDetail, VolumeGroupMeasures
@@ -21,7 +21,7 @@ from store.shell import shell_command
 _MAP_PRESENT_STATES = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED, CellState.UNKNOWN})
 
 
-def storages_json(node: Node) -> list[dict[str, Any]]:
+def storages_json(node: Node) -> list[StorageJson]:
     """Return all storages sorted by id: first those that Pathmesh manages, then the Proxmox VE storages on LUNs."""
     view = node.view
     model = view.config.model
@@ -31,7 +31,7 @@ def storages_json(node: Node) -> list[dict[str, Any]]:
     return [*managed, *(_proxmox_json(name, kind, rows.get(name), view) for name, kind in sorted(view.proxmox.storages.items()))]
 
 
-def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> dict[str, Any]:
+def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> StorageJson:
     """Return a Proxmox VE storage in the same format as a managed one. Every node that should have the storage reports it."""
     rows, nodes = view.matrix.rows(MULTIPATH_MAP), view.proxmox.nodes_of(name)
     luns = sorted({wwid for wwids in nodes.values() for wwid in wwids})
@@ -50,7 +50,7 @@ def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> d
     }
 
 
-def _storage_json(storage: Storage, expectation: Expectation, row: Row | None, view: ClusterView) -> dict[str, Any]:
+def _storage_json(storage: Storage, expectation: Expectation, row: Row | None, view: ClusterView) -> StorageJson:
     config, rows = view.config, view.matrix.rows(MULTIPATH_MAP)
     luns = set(volumes_of(storage, config.model))
     luns |= {wwid for wwid, entry in config.expected.items() if any(storage.id in (c.storage, c.via) for c in entry.consumers)}
@@ -80,7 +80,7 @@ def _enabled_nodes(storage: Storage, view: ClusterView) -> frozenset[str]:
 
 def _node_status(
     name: str, storage: Storage, luns: list[str], row: Row | None, rows: Mapping[str, Row], view: ClusterView
-) -> dict[str, Any]:
+) -> StorageStatusJson:
     """Return a storage's status on one node: the worst of the storage's own cell and the cells of its LUNs."""
     cells = [rows[wwid].nodes[name] for wwid in luns if wwid in rows and name in rows[wwid].nodes]
     cell = None
@@ -94,7 +94,7 @@ def _node_status(
     return _combine_cells(name, cells, cell, view)
 
 
-def _combine_cells(name: str, cells: Sequence[EffectiveCell], cell: CellView | None, view: ClusterView) -> dict[str, Any]:
+def _combine_cells(name: str, cells: Sequence[EffectiveCell], cell: CellView | None, view: ClusterView) -> StorageStatusJson:
     """Return the worst state among one node's cells, with the details that the node reported about the storage."""
     state = max((item.state for item in cells), key=lambda item: SEVERITY[item])
     reasons = dict.fromkeys(reason for item in cells if item.state is state for reason in item.reasons)
@@ -106,7 +106,7 @@ def _combine_cells(name: str, cells: Sequence[EffectiveCell], cell: CellView | N
     }
 
 
-def _reported_details(cell: CellView | None) -> dict[str, Any]:
+def _reported_details(cell: CellView | None) -> StorageDetailsJson:
     """Return the volume group or the iSCSI sessions that the node last reported for the storage, or an empty dict."""
     if cell is None:
         return {}
@@ -140,7 +140,7 @@ def _reported_details(cell: CellView | None) -> dict[str, Any]:
             return {}
 
 
-def volumes_json(node: Node, storage_id: str, name: str) -> dict[str, Any]:
+def volumes_json(node: Node, storage_id: str, name: str) -> VolumesJson:
     """Return a storage's volumes on one node, which are its allow-listed maps there. Each includes its state on the other nodes.
 
     Raises `UsageError`: `not-found` for an unknown storage, or `no-volumes` if the storage's volumes are not maps.
@@ -160,9 +160,9 @@ def volumes_json(node: Node, storage_id: str, name: str) -> dict[str, Any]:
         )
         raise UsageError(f"the volumes of storage {storage_id} are not multipath maps", code="no-volumes", hint=hint)
     rows, nodes = view.matrix.rows(MULTIPATH_MAP), _enabled_nodes(storage, view)
-    volumes = []
+    volumes: list[VolumeJson] = []
     for wwid in volumes_of(storage, model) if name in nodes else ():
-        by_node = _usage_by_node(rows.get(wwid), nodes)
+        by_node, sizes = _usage_by_node(rows.get(wwid), nodes)
         local = by_node.get(name)
         if local is not None:
             volumes.append(
@@ -171,22 +171,24 @@ def volumes_json(node: Node, storage_id: str, name: str) -> dict[str, Any]:
                     "wwid": wwid,
                     "alias": model.luns[wwid].alias,
                     "path": device_path(wwid),
-                    "size_bytes": local.pop("size_bytes"),
+                    "size_bytes": sizes[name],
                     "format": "raw",
                     **local,
-                    "nodes": {other: {"state": v["state"], "used_by": v["used_by"]} for other, v in by_node.items()},
+                    "nodes": by_node,
                 }
             )
     return {"storage": storage_id, "node": name, "volumes": volumes}
 
 
-def _usage_by_node(row: Row | None, nodes: frozenset[str]) -> dict[str, dict[str, Any]]:
+def _usage_by_node(row: Row | None, nodes: frozenset[str]) -> tuple[dict[str, VolumeUseJson], dict[str, int | None]]:
     """Return the known state, users and size of a LUN on each of `nodes` that has its map."""
-    usage = {}
+    usage: dict[str, VolumeUseJson] = {}
+    sizes: dict[str, int | None] = {}
     for name, effective in sorted(row.nodes.items()) if row is not None else ():
         if name not in nodes or effective.cell is None or effective.cell.state == CellState.MISSING:
             continue
         detail = effective.cell.read(MapDetail)
         if effective.state in _MAP_PRESENT_STATES or (effective.state is CellState.PENDING and detail.path_list):
-            usage[name] = {"state": effective.state.value, "used_by": detail.used_by or [], "size_bytes": detail.size_bytes or None}
-    return usage
+            usage[name] = {"state": effective.state.value, "used_by": detail.used_by or []}
+            sizes[name] = detail.size_bytes or None
+    return usage, sizes

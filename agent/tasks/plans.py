@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
+from agent.responses.tasks import PlanJson
 from agent.tasks.report import TaskState, task_report
 from agent.tasks.resize_risks import activation_warnings, check_no_other_pvresize, choose_pvresize_node, pvresize_action, pvresize_warnings
 from agent.view.cluster_view import ClusterView
@@ -38,7 +38,7 @@ class Plan:
     """Whether queueing can be ended only with `lose_queued_writes`."""
     warnings: Sequence[str] = ()
 
-    def json(self) -> dict[str, Any]:
+    def json(self) -> PlanJson:
         """Return the plan as the API shows it."""
         return {
             "name": self.task.name or None,

@@ -3,10 +3,11 @@
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from enum import StrEnum
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
+from agent.responses.tasks import FoundLunJson, TaskJson, TaskNodeJson
 from agent.tasks.history import DONE_BEFORE_RESTORE, reports_lun_added
 from agent.tasks.rules import is_expired, known_age
 from agent.tasks.summary import Summary, found_again, repeat_command, summarize
@@ -60,12 +61,12 @@ def resolve_task_id(view: ClusterView, text: str) -> str:
     return matches[0]
 
 
-def task_reports(view: ClusterView) -> list[dict[str, Any]]:
+def task_reports(view: ClusterView) -> list[TaskJson]:
     """Return the reports of all tasks, in the order of creation."""
     return [task_report(view, task_id) for task_id in view.config.tasks]
 
 
-def task_report(view: ClusterView, task_id: str) -> dict[str, Any]:
+def task_report(view: ClusterView, task_id: str) -> TaskJson:
     """Return the report of the task with this full ID, which must exist."""
     reports = {}
     for name, freshness in view.freshness_by_node().items():
@@ -100,7 +101,7 @@ def _found_by_later_scans(view: ClusterView, retirement: TaskEntry) -> list[str]
 
 def build_report(
     entry: TaskEntry, reports: Mapping[str, NodeReport], configured: Collection[str] = (), found_on: Sequence[str] = ()
-) -> dict[str, Any]:
+) -> TaskJson:
     """Return a task's report. `reports` has an item for every current node, and `configured` has the WWIDs of the enabled LUNs.
 
     `found_on` are the nodes on which a later scan has found the LUN that this task retires.
@@ -126,7 +127,7 @@ def build_report(
         summary = summary._replace(hint="The array still presents a retired LUN. Run `pathmesh lun retire WWID` again, then unmap it")
     return {
         "id": entry.id,
-        "operation": task and task.operation.value,
+        "operation": task.operation.value if task is not None else None,
         "wwid": (task and task.wwid) or None,
         "name": (task and task.name) or None,
         "state": state.value,
@@ -157,7 +158,7 @@ def _without_passing_age_notices(reports: Mapping[str, NodeReport]) -> Mapping[s
     }
 
 
-def _node_json(task: Task, name: str, report: NodeReport | None) -> dict[str, Any]:
+def _node_json(task: Task, name: str, report: NodeReport | None) -> TaskNodeJson:
     state, progress = _effective_progress(report)
     if task.cancelled and report is not None and state == UNKNOWN and not (report.reachable or report.has_left):
         progress = TaskProgress(message="the node is unreachable, and may not have received the cancellation")
@@ -197,7 +198,7 @@ def _effective_progress(report: NodeReport | None) -> tuple[str, TaskProgress]:
     return UNKNOWN, TaskProgress(message="the node reports a state of a newer version" if report.reachable else "the node is unreachable")
 
 
-def _task_state(entry: TaskEntry, nodes: Sequence[Mapping[str, Any]], reports: Iterable[NodeReport]) -> TaskState:
+def _task_state(entry: TaskEntry, nodes: Sequence[TaskNodeJson], reports: Iterable[NodeReport]) -> TaskState:
     states = {node["state"] for node in nodes}
     if entry.task is None:
         return TaskState.INVALID
@@ -216,7 +217,7 @@ def _task_state(entry: TaskEntry, nodes: Sequence[Mapping[str, Any]], reports: I
     return TaskState.FAILED if StepState.SKIPPED in states else TaskState.WAITING
 
 
-def _found_luns(done: Mapping[str, TaskProgress], configured: Collection[str]) -> list[dict[str, Any]]:
+def _found_luns(done: Mapping[str, TaskProgress], configured: Collection[str]) -> list[FoundLunJson]:
     """Merge the LUNs that the nodes found in a rescan. A node that has finished its scan and lacks a LUN has 0 paths to it."""
     sightings: dict[str, dict[str, FoundLun]] = {}
     for name, progress in done.items():
@@ -228,7 +229,7 @@ def _found_luns(done: Mapping[str, TaskProgress], configured: Collection[str]) -
     return sorted(luns, key=lambda lun: (lun["retired"], not lun["new"], lun["wwid"]))
 
 
-def _lun_json(wwid: str, by_node: Mapping[str, FoundLun], scanned: Collection[str]) -> dict[str, Any]:
+def _lun_json(wwid: str, by_node: Mapping[str, FoundLun], scanned: Collection[str]) -> FoundLunJson:
     paths = {name: by_node[name].paths if name in by_node else 0 for name in sorted(scanned)}
     first, most = next(iter(by_node.values())), max(paths.values())
     return {

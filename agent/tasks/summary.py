@@ -1,8 +1,9 @@
 """The closing sentences of a task's report: what the task has achieved, which nodes are not done and why, and what to do."""
 
-from collections.abc import Collection, Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
 
+from agent.responses.tasks import TaskNodeJson
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
 from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, SCAN_INCOMPLETE
@@ -18,7 +19,7 @@ _VERBS = {Operation.RESCAN: "Scanned", Operation.RESIZE: "Resized", Operation.RE
 _REASONS = {"pending": "not started yet", "running": "still running", "manual": "the commands must be run by hand"}
 _WITHDRAWN = {"cancelled": "The task was cancelled.", "expired": "The task has expired.", "conflict": "The task has conflicting changes."}
 
-_Nodes = Sequence[Mapping[str, Any]]
+_Nodes = Sequence[TaskNodeJson]
 
 
 class Summary(NamedTuple):
@@ -64,7 +65,7 @@ def _progress(task: Task, done: _Nodes) -> list[str]:
     return [f"{text} on {abbreviate_list([node['node'] for node in nodes], _MAX_NAMED)}." for text, nodes in groups if nodes]
 
 
-def _has_grown(node: Mapping[str, Any]) -> bool:
+def _has_grown(node: TaskNodeJson) -> bool:
     if node["grown"] is None:
         return not node["message"].startswith(LEGACY_NOT_GROWN_PREFIXES)
     return bool(node["grown"])

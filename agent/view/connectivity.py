@@ -6,8 +6,9 @@ only one direction.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from agent.responses.members import LivenessJson, ReachJson
 from gossip.engine import Engine
 from gossip.peers.failure_detector import PeerStatus
 from store.health.cells import GOSSIP_REACH, Cell, CellView
@@ -151,7 +152,7 @@ def describe_broken_links(reports: Mapping[str, Connectivity | None]) -> list[st
     return lines
 
 
-def connectivity_document(nodes: Mapping[str, Mapping[str, Any]], reports: Mapping[str, Connectivity | None]) -> dict[str, Any]:
+def connectivity_document(nodes: Mapping[str, LivenessJson], reports: Mapping[str, Connectivity | None]) -> ReachJson:
     """Return the API document for the connectivity matrix. `nodes` contains each node's `state` and `age_seconds`."""
     offline = frozenset(name for name, node in nodes.items() if node["state"] == "offline")
     links = connectivity_matrix(nodes, reports, offline)

@@ -4,10 +4,11 @@ A node that is unreachable, or that does not report the LUN's users, might be us
 """
 
 from collections.abc import Collection, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from msgspec import UNSET
 
+from agent.responses.storages import RemoteVolumesJson
 from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import VolumeGroupDetail
@@ -59,12 +60,13 @@ def remote_volume_groups(view: ClusterView, local_name: str, storage: str) -> di
     return {node: group for node, group in groups.items() if group.size_bytes > 0}
 
 
-def remote_active_volumes(view: ClusterView, local_name: str, storage: str, volumes: Collection[str] = ()) -> list[dict[str, Any]]:
+def remote_active_volumes(view: ClusterView, local_name: str, storage: str, volumes: Collection[str] = ()) -> list[RemoteVolumesJson]:
     """Return the other nodes that last reported the given logical volumes as active. No `volumes` means all of the storage.
 
     In each entry, `heard` is true if the node's report is fresh.
     """
-    reporters, entries = view.freshness_by_node(), []
+    reporters = view.freshness_by_node()
+    entries: list[RemoteVolumesJson] = []
     for node, group in sorted(remote_volume_groups(view, local_name, storage).items()):
         if active := [name for name in group.names if not volumes or name in volumes]:
             entries.append({"node": node, "volumes": active, "heard": reporters[node] is Freshness.FRESH})

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any
 
 from apply.config.checks.shadowed_options import autodetected_keywords
 from apply.config.defaults_placement import overridden_keywords, place_defaults
@@ -28,10 +27,6 @@ class SettingChange:
     def __str__(self) -> str:
         return f"{self.option} {self.then}" + ("" if self.now is None else f" instead of {self.now or 'none'}")
 
-    def json(self) -> dict[str, Any]:
-        """Return the representation used in API responses."""
-        return {"option": self.option, "now": self.now, "then": self.then}
-
 
 @dataclass(frozen=True, slots=True)
 class LunSettingsChange:
@@ -43,10 +38,6 @@ class LunSettingsChange:
 
     def __str__(self) -> str:
         return f"{self.alias or self.wwid}: {', '.join(map(str, self.settings))}"
-
-    def json(self) -> dict[str, Any]:
-        """Return the representation used in API responses."""
-        return {"wwid": self.wwid, "alias": self.alias, "settings": [setting.json() for setting in self.settings]}
 
 
 def effective_changes(before: Model, after: Model, hosts: HostFacts) -> Iterator[LunSettingsChange]:

@@ -7,6 +7,7 @@ import msgspec
 
 from agent.api.app import OPERATIONS
 from agent.api.errors import HTTP_STATUSES
+from agent.api.openapi import response_types, schema_name
 from agent.api.routes import Access
 from agent.events.kinds import EVENT_KINDS
 from store.codes.entry import Code
@@ -21,7 +22,8 @@ Every node serves the API on its Unix socket. Responses come from the node's loc
 curl --unix-socket /run/pathmesh/pathmesh.sock http://localhost/v1/status
 ```
 
-`GET /v1/openapi.json` returns this reference in machine-readable form. For an introduction, see [Scripting](../how-to/scripting.md).
+`GET /v1/openapi.json` returns this reference in machine-readable form, with the JSON Schema of each response in the table below. Later
+versions may add fields to a response. For an introduction, see [Scripting](../how-to/scripting.md).
 
 ## Access
 
@@ -69,8 +71,8 @@ configuration, send `PUT /v1/config` with `{"sections": []}`. To clear the overr
 
 ## Operations
 
-| operation | marks | query | body | description |
-|--|--|--|--|--|
+| operation | marks | query | body | response | description |
+|--|--|--|--|--|--|
 """
 
 _BODIES = """
@@ -175,7 +177,9 @@ def _operations() -> Iterator[str]:
         marks = (("W", operation.access is Access.WRITE), ("D", operation.digest), ("T", operation.text))
         query = ", ".join(f"`{name}`" for name, _ in operation.query)
         body = f"`{operation.body.__name__}`" if operation.body is not None else ""
-        yield f"| `{operation.method} {path}` | {' '.join(m for m, holds in marks if holds)} | {query} | {body} | {operation.summary} |\n"
+        response = " or ".join(f"`{schema_name(kind)}`" for kind in response_types(operation))
+        letters = " ".join(letter for letter, applies in marks if applies)
+        yield f"| `{operation.method} {path}` | {letters} | {query} | {body} | {response} | {operation.summary} |\n"
 
 
 def _bodies() -> Iterator[str]:

@@ -6,11 +6,14 @@ or returned as JSON.
 
 from collections.abc import Iterable
 from enum import StrEnum
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from store.codes.entry import Code, Severity
 from store.codes.hints import NODE, fill_placeholders, name_host, placeholders
 from store.codes.table import CODE_TABLE, lookup_condition
+
+if TYPE_CHECKING:
+    from store.codes.finding_json import FindingJson, ProblemJson
 
 _MAX_NAMED_HOSTS = 3
 
@@ -83,9 +86,9 @@ class Finding(NamedTuple):
         hint = fill_placeholders(template, values)
         return f"{hint}. Do the same for the other {' and '.join(others)}" if others else hint
 
-    def json(self) -> dict[str, Any]:
+    def json(self) -> "FindingJson":
         """Return the JSON form that the doctor report uses."""
-        return {
+        document: FindingJson = {
             "code": self.code,
             "severity": self.severity,
             "message": self.message,
@@ -93,20 +96,24 @@ class Finding(NamedTuple):
             "about": self.about,
             "ids": list(self.ids),
             "nodes": list(self.nodes),
-            **({"cause": self.cause} if self.cause else {}),
         }
+        if self.cause:
+            document["cause"] = self.cause
+        return document
 
-    def problem_json(self) -> dict[str, Any]:
+    def problem_json(self) -> "ProblemJson":
         """Return the JSON form that the API uses in its lists of problems and warnings."""
-        return {
+        document: ProblemJson = {
             "code": self.code,
             "key": self.key,
             "option": self.option,
             "message": self.message,
             "hint": self.instructions(),
             "severity": self.severity.value,
-            **({"line": self.line, "column": self.column} if self.line else {}),
         }
+        if self.line:
+            document["line"], document["column"] = self.line, self.column
+        return document
 
 
 def finding(

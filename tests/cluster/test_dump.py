@@ -15,9 +15,9 @@ import pytest
 
 from agent import __version__
 from agent.access.name_service import user_name
+from agent.responses.dump import DumpJson
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device, write_luns
-from scripts.reference.dump import Dump
 
 pytestmark = pytest.mark.slow
 DOCS = Path(__file__).parents[2] / "docs"
@@ -47,10 +47,10 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 def test_the_dump_matches_its_schema_and_contains_no_secret(node: Node, check_failure: Any) -> None:
     token = node.ask("POST", "/v1/members/tokens", {}).json["token"]
     text = node.run("dump").stdout
-    dump = msgspec.json.decode(text, type=Dump)
-    assert {*json.loads(text), "unavailable"} == set(Dump.__struct_fields__)
-    assert all(f"`{section}`" in REFERENCE for section in Dump.__struct_fields__)
-    assert dump.events and dump.history and dump.rollout and dump.storages and dump.findings and dump.maps.nodes[1].maps
+    dump = msgspec.json.decode(text, type=DumpJson)
+    assert {*json.loads(text), "unavailable"} == set(DumpJson.__annotations__)
+    assert all(f"`{section}`" in REFERENCE for section in DumpJson.__annotations__)
+    assert all(dump[section] for section in ("events", "history", "rollout", "storages", "findings")) and dump["maps"]["nodes"][1]["maps"]
     secrets = [re.findall(r"secret = (.+)", file.read_text())[0] for file in (node.directory / "keys").iterdir()]
     assert not [secret for secret in (*secrets, token) if secret in text]
     assert json.loads(node.run("dump", "--section", "versions").stdout).keys() == {"versions"}

@@ -3,9 +3,8 @@
 from typing import Any
 
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import etag_header, json_response, query_flag, query_int
+from agent.api.requests import JsonResponse, etag_header, json_response, query_flag, query_int, untyped_response
 from agent.api.routes import WRITE, Operation, ParameterKind, QueryParam
 from agent.api.startup_gate import is_caught_up
 from agent.diagnosis.direct_use import findings_with_direct_use
@@ -15,6 +14,11 @@ from agent.node import Node
 from agent.reports.diagnose import direct_uses
 from agent.reports.san_errors import san_error_findings
 from agent.reports.status import apply_json, node_json, status_body
+from agent.responses.cells import MapListJson
+from agent.responses.history import TraceJson
+from agent.responses.host import ApplyResultJson, ApplyStateJson, OwnRenderJson, PeerRenderJson
+from agent.responses.service import AliveJson, ReadyJson
+from agent.responses.status import NodeJson, NodesJson, StatusJson
 from agent.view.cluster_view import ClusterView
 from agent.view.matrix.cell_json import cell_json, map_json
 from apply.cells.multipath_map import MapDetail
@@ -26,14 +30,14 @@ from store.health.matrix import EffectiveCell, Freshness, effective_cell
 from store.threads import run_in_thread
 
 
-async def get_status(node: Node, _: Request) -> Response:
-    return Response(await node.status_response.get(lambda: status_body(node)), media_type="application/json")
+async def get_status(node: Node, _: Request) -> JsonResponse[StatusJson]:
+    return JsonResponse(await node.status_response.get(lambda: status_body(node)))
 
 
 # -- nodes -----------------------------------------------------------------------------------------------------------
 
 
-async def get_nodes(node: Node, _: Request) -> Response:
+async def get_nodes(node: Node, _: Request) -> JsonResponse[NodesJson]:
     view, uses = node.view, direct_uses(node)
     problems = (
         group_findings(
@@ -44,16 +48,16 @@ async def get_nodes(node: Node, _: Request) -> Response:
     )
     errors = [problem.json() for problem in san_error_findings(view)]
     nodes = [node_json(node, name) for name in view.node_names()]
-    return json_response({"nodes": nodes, "direct_use": [problem.json() for problem in problems], "san_errors": errors})
+    return untyped_response({"nodes": nodes, "direct_use": [problem.json() for problem in problems], "san_errors": errors})
 
 
-async def get_node(node: Node, request: Request) -> Response:
-    return json_response(node_json(node, _require_node(node.view, request.path_params["name"])))
+async def get_node(node: Node, request: Request) -> JsonResponse[NodeJson]:
+    return untyped_response(node_json(node, _require_node(node.view, request.path_params["name"])))
 
 
-async def get_node_maps(node: Node, request: Request) -> Response:
+async def get_node_maps(node: Node, request: Request) -> JsonResponse[MapListJson]:
     name = _require_node(node.view, request.path_params["name"])
-    return json_response(maps_document(node, name, priorities=query_flag(request, "priorities")))
+    return untyped_response(maps_document(node, name, priorities=query_flag(request, "priorities")))
 
 
 def maps_document(node: Node, name: str, *, priorities: bool = False) -> dict[str, Any]:
@@ -102,7 +106,7 @@ def _require_node(view: ClusterView, name: str) -> str:
 # -- apply, tracing and probes ----------------------------------------------------------------------------------------
 
 
-async def _render_for_node(view: ClusterView, name: str) -> dict[str, Any]:
+async def _render_for_node(view: ClusterView, name: str) -> PeerRenderJson:
     """Render the configuration for the multipath-tools version that a node reported, or else for the newest version.
 
     Only that node knows its files on disk. The result therefore has no `diff`, and omits the settings that the node retains for
@@ -129,24 +133,24 @@ async def _render_for_node(view: ClusterView, name: str) -> dict[str, Any]:
     }
 
 
-async def get_render(node: Node, request: Request) -> Response:
+async def get_render(node: Node, request: Request) -> JsonResponse[OwnRenderJson | PeerRenderJson]:
     name = request.query_params.get("node", node.identity.name)
     return json_response(await (node.host.render() if name == node.identity.name else _render_for_node(node.view, name)))
 
 
-async def get_apply(node: Node, _: Request) -> Response:
-    return json_response({"apply": apply_json(node.view.cell(node.identity.name, MULTIPATH_APPLY, "config"))})
+async def get_apply(node: Node, _: Request) -> JsonResponse[ApplyStateJson]:
+    return untyped_response({"apply": apply_json(node.view.cell(node.identity.name, MULTIPATH_APPLY, "config"))})
 
 
-async def post_apply(node: Node, _: Request) -> Response:
+async def post_apply(node: Node, _: Request) -> JsonResponse[ApplyResultJson]:
     return json_response({"apply": await node.host.apply_loop.apply_now()})
 
 
-async def post_forced_apply(node: Node, _: Request) -> Response:
+async def post_forced_apply(node: Node, _: Request) -> JsonResponse[ApplyResultJson]:
     return json_response({"apply": await node.host.apply_loop.apply_now(may_harm=True)})
 
 
-async def get_trace(node: Node, request: Request) -> Response:
+async def get_trace(node: Node, request: Request) -> JsonResponse[TraceJson]:
     """Return when edits were committed and health was received here, for measuring propagation delay between nodes on one host.
 
     Times are CLOCK_MONOTONIC nanoseconds.
@@ -158,11 +162,11 @@ async def get_trace(node: Node, request: Request) -> Response:
     )
 
 
-async def get_healthz(_: Node, __: Request) -> Response:
+async def get_healthz(_: Node, __: Request) -> JsonResponse[AliveJson]:
     return json_response({"ok": True})
 
 
-async def get_readyz(node: Node, _: Request) -> Response:
+async def get_readyz(node: Node, _: Request) -> JsonResponse[ReadyJson]:
     """Report readiness. A node is ready once it knows its own membership, so that it serves the cluster's state and not an empty one."""
     engine = node.runner.engine
     if engine.name_taken:

@@ -1,13 +1,14 @@
 """API operations that read and replace the configuration as a whole document."""
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TypeVar
 
 import msgspec
 from starlette.requests import Request
-from starlette.responses import PlainTextResponse, Response
+from starlette.responses import PlainTextResponse
 
 from agent.api.requests import (
+    JsonResponse,
     OptionValues,
     ReasonText,
     body_as,
@@ -25,7 +26,8 @@ from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import line_numbers_by_wwid
 from agent.edits.writer import MAX_INLINE_SECTIONS, EditRejected, ExpectedDigests
 from agent.node import Node
-from agent.view.config_view import ConfigView
+from agent.responses.config import ConfigJson, SectionJson, VersionedJson
+from agent.responses.writes import WriteJson
 from apply.config.importing.own_format import all_issues, section_positions
 from apply.options.normalize import option_texts
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys
@@ -34,6 +36,8 @@ from store.limits import limit
 from store.section_config import DEFAULTS_ID, free_text_start, parse, to_document
 from store.text_decoding import InvalidText
 from store.threads import parse_in_worker, run_in_worker
+
+_Versioned = TypeVar("_Versioned", bound=VersionedJson)
 
 
 class SectionBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -51,15 +55,16 @@ class DocumentBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: ReasonText = ""
 
 
-async def get_config(node: Node, request: Request) -> Response:
+async def get_config(node: Node, request: Request) -> JsonResponse[ConfigJson] | PlainTextResponse:
     config = node.view.config
     if wants_text(request):
         return PlainTextResponse(config.text, headers=etag_header(config.digest))
     sections = [section_json(key, config.document[key]) for key in config_keys(config.document)]
-    return read_response(config, sections=sections, problems=[p.problem_json() for p in config.problems], conflicts=list(config.conflicts))
+    problems = [problem.problem_json() for problem in config.problems]
+    return versioned_response({"digest": config.digest, "sections": sections, "problems": problems, "conflicts": list(config.conflicts)})
 
 
-async def put_config(node: Node, request: Request) -> Response:
+async def put_config(node: Node, request: Request) -> JsonResponse[WriteJson]:
     digest = if_match_digest(request)
     is_text = sends_text(request)
     if is_text:
@@ -119,7 +124,7 @@ def _document_from_sections(sections: list[SectionBody]) -> dict[str, dict[str, 
     return document
 
 
-def section_json(key: str, options: Options) -> dict[str, Any]:
+def section_json(key: str, options: Options) -> SectionJson:
     """Return the JSON form of one entry of the document."""
     if key == DEFAULTS:
         return {"type": DEFAULTS, "id": DEFAULTS_ID, "options": dict(options)}
@@ -132,9 +137,9 @@ def section_json(key: str, options: Options) -> dict[str, Any]:
     }
 
 
-def read_response(config: ConfigView, **fields: Any) -> Response:
-    """Return the fields with the digest that a later write must send in `If-Match`."""
-    return json_response({"digest": config.digest, **fields}, etag_header(config.digest))
+def versioned_response(body: _Versioned) -> JsonResponse[_Versioned]:
+    """Return a response that repeats the document's version as its `ETag`."""
+    return json_response(body, etag_header(body["digest"]))
 
 
 OPERATIONS = (

@@ -1,16 +1,16 @@
 """API operations that read and change single entries of the configuration: the defaults, LUNs and storages."""
 
 from collections.abc import Callable
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 from msgspec import Meta
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.operations.config import read_response, section_json
-from agent.api.operations.overrides import check_preview, preview_field
+from agent.api.operations.config import section_json, versioned_response
+from agent.api.operations.overrides import check_preview, write_json
 from agent.api.requests import (
+    JsonResponse,
     OptionValues,
     ReasonText,
     body_as,
@@ -24,6 +24,16 @@ from agent.api.routes import DRY_RUN, DRY_RUN_REASON, PREVIEW_QUERY, WRITE, Oper
 from agent.edits.lun_references import storages_by_wwid
 from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests
 from agent.node import Node
+from agent.responses.config import (
+    DefaultsJson,
+    LunConfigJson,
+    LunConfigsJson,
+    LunSectionJson,
+    SectionJson,
+    StorageConfigJson,
+    StorageConfigsJson,
+)
+from agent.responses.writes import WriteJson
 from agent.view.config_view import ConfigView
 from agent.view.lun_names import lun_names
 from apply.config.checks.validate import canonical_document
@@ -81,7 +91,7 @@ class EditBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: ReasonText = ""
 
 
-async def post_edits(node: Node, request: Request) -> Response:
+async def post_edits(node: Node, request: Request) -> JsonResponse[WriteJson]:
     digest = if_match_digest(request)
     body = await body_as(request, EditBody)
 
@@ -103,12 +113,12 @@ async def post_edits(node: Node, request: Request) -> Response:
     return await _write_change(node, request, compute_changes, digest, body.reason)
 
 
-async def get_defaults(node: Node, _: Request) -> Response:
+async def get_defaults(node: Node, _: Request) -> JsonResponse[DefaultsJson]:
     config = node.view.config
-    return read_response(config, options=dict(config.document.get(DEFAULTS, {})))
+    return versioned_response({"digest": config.digest, "options": dict(config.document.get(DEFAULTS, {}))})
 
 
-async def patch_defaults(node: Node, request: Request) -> Response:
+async def patch_defaults(node: Node, request: Request) -> JsonResponse[WriteJson]:
     digest = if_match_digest(request)
     body = await body_as(request, PatchBody)
 
@@ -118,17 +128,17 @@ async def patch_defaults(node: Node, request: Request) -> Response:
     return await _write_change(node, request, change, digest, body.reason)
 
 
-async def get_wwids(node: Node, _: Request) -> Response:
+async def get_wwids(node: Node, _: Request) -> JsonResponse[LunConfigsJson]:
     config = node.view.config
-    return read_response(config, wwids=[_lun_json(key, config) for key in _keys(config, WWID_PREFIX)])
+    return versioned_response({"digest": config.digest, "wwids": [_lun_json(key, config) for key in _keys(config, WWID_PREFIX)]})
 
 
-async def get_wwid(node: Node, request: Request) -> Response:
+async def get_wwid(node: Node, request: Request) -> JsonResponse[LunConfigJson]:
     config, key = node.view.config, _lun_key(node, request.path_params["wwid"], writing=False)
-    return read_response(config, **_lun_json(key, config))
+    return versioned_response({"digest": config.digest, **_lun_json(key, config)})
 
 
-async def post_wwid(node: Node, request: Request) -> Response:
+async def post_wwid(node: Node, request: Request) -> JsonResponse[WriteJson]:
     digest = if_match_digest(request)
     body = await body_as(request, LunBody)
 
@@ -140,11 +150,11 @@ async def post_wwid(node: Node, request: Request) -> Response:
     return await _write_change(node, request, added, digest, body.reason)
 
 
-async def patch_wwid(node: Node, request: Request) -> Response:
+async def patch_wwid(node: Node, request: Request) -> JsonResponse[WriteJson]:
     return await _patch(node, request, lambda: _lun_key(node, request.path_params["wwid"]))
 
 
-async def delete_wwid(node: Node, request: Request) -> Response:
+async def delete_wwid(node: Node, request: Request) -> JsonResponse[WriteJson]:
     return await _delete(node, request, lambda: _lun_key(node, request.path_params["wwid"]))
 
 
@@ -161,18 +171,18 @@ def _lun_key(node: Node, text: str, *, writing: bool = True) -> str:
     raise _not_allow_listed(wwid, hint)
 
 
-async def get_storages_config(node: Node, _: Request) -> Response:
+async def get_storages_config(node: Node, _: Request) -> JsonResponse[StorageConfigsJson]:
     config = node.view.config
-    return read_response(config, storages=[_storage_json(key, config) for key in _keys(config, STORAGE_PREFIX)])
+    return versioned_response({"digest": config.digest, "storages": [_storage_json(key, config) for key in _keys(config, STORAGE_PREFIX)]})
 
 
-async def get_storage_config(node: Node, request: Request) -> Response:
+async def get_storage_config(node: Node, request: Request) -> JsonResponse[StorageConfigJson]:
     config, key = node.view.config, STORAGE_PREFIX + request.path_params["id"]
     _require_entry(config.document, key)
-    return read_response(config, **_storage_json(key, config))
+    return versioned_response({"digest": config.digest, **_storage_json(key, config)})
 
 
-async def post_storage(node: Node, request: Request) -> Response:
+async def post_storage(node: Node, request: Request) -> JsonResponse[WriteJson]:
     digest = if_match_digest(request)
     body = await body_as(request, StorageBody)
     key = STORAGE_PREFIX + body.id
@@ -183,15 +193,15 @@ async def post_storage(node: Node, request: Request) -> Response:
     return await _write_change(node, request, change, digest, body.reason)
 
 
-async def patch_storage(node: Node, request: Request) -> Response:
+async def patch_storage(node: Node, request: Request) -> JsonResponse[WriteJson]:
     return await _patch(node, request, lambda: STORAGE_PREFIX + request.path_params["id"])
 
 
-async def delete_storage(node: Node, request: Request) -> Response:
+async def delete_storage(node: Node, request: Request) -> JsonResponse[WriteJson]:
     return await _delete(node, request, lambda: STORAGE_PREFIX + request.path_params["id"])
 
 
-async def _patch(node: Node, request: Request, key_of: Callable[[], str]) -> Response:
+async def _patch(node: Node, request: Request, key_of: Callable[[], str]) -> JsonResponse[WriteJson]:
     """Patch one entry. `key_of()` is evaluated in the state that the write is based on."""
     digest = if_match_digest(request)
     body = await body_as(request, PatchBody)
@@ -203,7 +213,7 @@ async def _patch(node: Node, request: Request, key_of: Callable[[], str]) -> Res
     return await _write_change(node, request, patched, digest, body.reason)
 
 
-async def _delete(node: Node, request: Request, key_of: Callable[[], str]) -> Response:
+async def _delete(node: Node, request: Request, key_of: Callable[[], str]) -> JsonResponse[WriteJson]:
     digest = if_match_digest(request)
 
     def removed(document: Document) -> dict[str, Options | None]:
@@ -214,18 +224,18 @@ async def _delete(node: Node, request: Request, key_of: Callable[[], str]) -> Re
     return await _write_change(node, request, removed, digest, request_reason(request))
 
 
-async def _write_change(node: Node, request: Request, change: ChangeFunction, digest: str, reason: str) -> Response:
+async def _write_change(node: Node, request: Request, change: ChangeFunction, digest: str, reason: str) -> JsonResponse[WriteJson]:
     """Write the changes that `change` computes from the document with this digest, and return the response."""
     check_preview(request)
     result = await node.writer.change(change, ExpectedDigests(config=digest), reason=reason, dry_run=query_flag(request, "dry_run"))
-    return json_response({**result.json(), **await preview_field(node, request, result)}, etag_header(result.digest))
+    return json_response(await write_json(node, request, result), etag_header(result.digest))
 
 
-def _lun_json(key: str, config: ConfigView) -> dict[str, Any]:
+def _lun_json(key: str, config: ConfigView) -> LunSectionJson:
     return {"wwid": key.removeprefix(WWID_PREFIX), "options": dict(config.document[key])}
 
 
-def _storage_json(key: str, config: ConfigView) -> dict[str, Any]:
+def _storage_json(key: str, config: ConfigView) -> SectionJson:
     section = section_json(key, config.document[key])
     return {"id": section["id"], "type": section["type"], "options": section["options"]}
 

@@ -1,17 +1,17 @@
 """API operations that list and resolve conflicts between concurrent edits."""
 
 from functools import reduce
-from typing import Any
 
 import msgspec
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import OptionValues, ReasonText, body_as, json_response, query_flag
+from agent.api.requests import JsonResponse, OptionValues, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.edits.history.edit_json import explain_winner
 from agent.edits.history.previous_values import PreviousValue
 from agent.node import Node
+from agent.responses.config import AncestorJson, ConflictJson, ConflictsJson, SiblingJson
+from agent.responses.writes import WriteJson
 from agent.view.lun_names import lun_names
 from agent.view.time_format import format_timestamp
 from apply.options.normalize import option_texts
@@ -30,15 +30,15 @@ class ResolveBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: ReasonText = ""
 
 
-async def get_conflicts(node: Node, _: Request) -> Response:
+async def get_conflicts(node: Node, _: Request) -> JsonResponse[ConflictsJson]:
     """List the siblings of each conflicting key, and the key's value in the last state that all their authors had seen."""
     replica = node.runner.engine.replica
     registers = replica.registers
-    conflicts: list[dict[str, Any]] = []
+    conflicts: list[ConflictJson] = []
     common: dict[str, Vector] = {}
     for key in registers.conflicts:
         winner = registers.winner(key)
-        siblings = [
+        siblings: list[SiblingJson] = [
             {
                 "dot": str(s.dot),
                 "lamport": s.lamport,
@@ -51,16 +51,20 @@ async def get_conflicts(node: Node, _: Request) -> Response:
             }
             for s in registers.siblings(key)
         ]
-        conflicts.append({"key": key, "siblings": siblings, "why_applied": explain_winner(registers, key)})
+        conflicts.append(
+            {"key": key, "siblings": siblings, "why_applied": explain_winner(registers, key), "ancestor": _ancestor_json(None)}
+        )
         edits = [replica.signed(s.dot) for s in registers.siblings(key)]
         contexts = [signed.edit.context for signed in edits if signed is not None]
         if len(contexts) == len(edits):
             common[key] = reduce(meet_clocks, contexts)
     before = await node.history.values_at(common) if common else {}
-    return json_response({"conflicts": [conflict | {"ancestor": _ancestor_json(before.get(conflict["key"]))} for conflict in conflicts]})
+    for conflict in conflicts:
+        conflict["ancestor"] = _ancestor_json(before.get(conflict["key"]))
+    return json_response({"conflicts": conflicts})
 
 
-def _ancestor_json(ancestor: PreviousValue | None) -> dict[str, Any]:
+def _ancestor_json(ancestor: PreviousValue | None) -> AncestorJson:
     """Return the common ancestor of a key's values as JSON. `known` is false if this node can no longer reconstruct it."""
     if ancestor is None or not ancestor.known:
         return {"known": False, "value": None}
@@ -75,7 +79,7 @@ def _conflict_key(node: Node, text: str) -> str:
     return WWID_PREFIX + lun_names(node.view).resolve_existing(text.removeprefix(WWID_PREFIX), writing=True)
 
 
-async def post_resolve(node: Node, request: Request) -> Response:
+async def post_resolve(node: Node, request: Request) -> JsonResponse[WriteJson]:
     body = await body_as(request, ResolveBody)
     if (body.take is None) == (body.value is msgspec.UNSET):
         raise UsageError("specify either `take` or `value`" + (", not both" if body.take is not None else ""), code="malformed")

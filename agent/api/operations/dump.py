@@ -11,13 +11,12 @@ from typing import Any
 
 import msgspec
 from starlette.requests import Request
-from starlette.responses import Response
 
 from agent import __version__
 from agent.api.operations.cluster import maps_document
 from agent.api.operations.membership import connectivity_json
 from agent.api.operations.san.listing import san_document
-from agent.api.requests import json_response
+from agent.api.requests import JsonResponse
 from agent.api.routes import Operation, QueryParam
 from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.node import Node
@@ -26,8 +25,11 @@ from agent.reports.doctor import doctor_findings
 from agent.reports.san_audit import audit_json
 from agent.reports.status import status_body
 from agent.reports.storages import storages_json
+from agent.responses.dump import DumpJson, NodeVersionsJson, VersionsJson
+from agent.responses.history import HistoryJson, RolloutJson
 from agent.tasks.report import task_reports
 from apply.cells.multipath_map import MapDetail
+from store.codes.finding_json import FindingJson
 from store.errors import UnavailableError, UsageError
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Freshness
@@ -85,12 +87,12 @@ async def _events(node: Node) -> list[msgspec.Raw]:
     return events
 
 
-async def _history(node: Node) -> dict[str, Any]:
+async def _history(node: Node) -> HistoryJson:
     page = await node.history.page(None, limit("dump_edits"))
     return {"edits": page["edits"], "next": page["next"]}
 
 
-async def _rollout(node: Node) -> dict[str, Any] | None:
+async def _rollout(node: Node) -> RolloutJson | None:
     try:
         edit = await newest_config_edit(node.history)
     except UsageError:  # nothing was ever configured
@@ -98,7 +100,7 @@ async def _rollout(node: Node) -> dict[str, Any] | None:
     return rollout_json(node.runner.engine, node.view, edit)
 
 
-def _findings(node: Node) -> list[dict[str, Any]]:
+def _findings(node: Node) -> list[FindingJson]:
     cluster = current_diagnosis(node).findings
     reported = {(finding.code, finding.message) for finding in cluster}
     return [
@@ -106,8 +108,8 @@ def _findings(node: Node) -> list[dict[str, Any]]:
     ]
 
 
-def _versions(node: Node) -> dict[str, Any]:
-    nodes = []
+def _versions(node: Node) -> VersionsJson:
+    nodes: list[NodeVersionsJson] = []
     for name, level in sorted(node.feature_levels.supported_levels().items()):
         facts = node.view.node_facts(name)
         version = __version__ if name == node.identity.name else facts.version or None
@@ -154,7 +156,7 @@ def _requested_sections(text: str | None) -> list[str]:
     return [name for name in _SECTIONS if name in names]
 
 
-async def get_dump(node: Node, request: Request) -> Response:
+async def get_dump(node: Node, request: Request) -> JsonResponse[DumpJson]:
     """Return the dump. A failing database omits only the sections that depend on it, because a dump is needed most in that case."""
     document: dict[str, Any] = {}
     for name in _requested_sections(request.query_params.get("sections")):
@@ -164,7 +166,7 @@ async def get_dump(node: Node, request: Request) -> Response:
         except UnavailableError as error:
             document[name] = None
             document.setdefault("unavailable", {})[name] = error.message
-    return Response(redact_reservation_keys(bytes(json_response(document).body)), media_type="application/json")
+    return JsonResponse(redact_reservation_keys(msgspec.json.encode(document)))
 
 
 OPERATIONS = (

@@ -3,19 +3,20 @@
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import suppress
+from typing import Any
 
 import msgspec
 from starlette.requests import Request
-from starlette.responses import Response
 
 from agent.access import name_service
 from agent.access.clients import Client
 from agent.access.quotas import SlotHolder, UserTier, slot_holder_of
 from agent.api.event_stream import EVENT_STREAM_TYPE, EventStream, encode_sse
 from agent.api.operations.matrix import matrix_version
-from agent.api.requests import json_response, query_flag, query_int
+from agent.api.requests import JsonResponse, json_response, query_flag, query_int
 from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.node import Node
+from agent.responses.history import EventsJson
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 
@@ -48,7 +49,7 @@ def _matrix_event(version: str) -> bytes:
     return encode_sse(msgspec.json.encode({"version": version}).decode(), kind="matrix")
 
 
-async def get_events(node: Node, request: Request) -> Response:
+async def get_events(node: Node, request: Request) -> JsonResponse[EventsJson] | EventStream:
     events = node.events
     if EVENT_STREAM_TYPE in request.headers.get("accept", ""):
         since = _last_event_id(request) if "last-event-id" in request.headers else _since(request)
@@ -57,7 +58,7 @@ async def get_events(node: Node, request: Request) -> Response:
         slot = events.follower_slot(await _stream_holder(node, request.state.client))
         return EventStream(stream, slot, keepalive_seconds=_KEEPALIVE_SECONDS, send_seconds=limit("event_send_seconds"))
     page = await events.read(_since(request), query_int(request, "limit", _DEFAULT_PAGE_SIZE, limit("events_in_memory")))
-    encoded = [msgspec.Raw(event.json()) for event in page.events]
+    encoded: list[Any] = [msgspec.Raw(event.json()) for event in page.events]
     return json_response({"events": encoded, "next": page.next, "gap": page.gap, "newest": events.newest})
 
 

@@ -2,12 +2,13 @@
 
 import msgspec
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import ReasonText, body_as, etag_header, if_match_digest, json_response, query_flag, query_int
+from agent.api.requests import JsonResponse, ReasonText, body_as, etag_header, if_match_digest, json_response, query_flag, query_int
 from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
 from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.node import Node
+from agent.responses.history import EditDetailsJson, HistoryPageJson, RolloutJson
+from agent.responses.writes import WriteJson
 from store.errors import UsageError
 
 _DEFAULT_PAGE_SIZE = 50
@@ -20,27 +21,27 @@ class RevertBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: ReasonText = ""
 
 
-async def get_history(node: Node, request: Request) -> Response:
+async def get_history(node: Node, request: Request) -> JsonResponse[HistoryPageJson]:
     key, cursor = request.query_params.get("key"), request.query_params.get("cursor")
     if key == "":
         raise UsageError("key: specify a section, a WWID or an alias", code="malformed")
     return json_response(await node.history.page(key, query_int(request, "limit", _DEFAULT_PAGE_SIZE, _MAX_PAGE_SIZE), cursor))
 
 
-async def get_edit(node: Node, request: Request) -> Response:
+async def get_edit(node: Node, request: Request) -> JsonResponse[EditDetailsJson]:
     """Return one edit. The entity tag is the digest that a revert of this edit must send in `If-Match`."""
     edit = await node.history.edit_details(request.path_params["edit"])
     return json_response(edit, etag_header(edit["digest"]))
 
 
-async def post_revert(node: Node, request: Request) -> Response:
+async def post_revert(node: Node, request: Request) -> JsonResponse[WriteJson]:
     digest = if_match_digest(request)
     body = await body_as(request, RevertBody)
     result = await node.history.revert(request.path_params["edit"], digest, reason=body.reason, dry_run=query_flag(request, "dry_run"))
     return json_response(result.json(), etag_header(result.overrides_digest if result.changed == ("overrides",) else result.digest))
 
 
-async def get_rollout(node: Node, request: Request) -> Response:
+async def get_rollout(node: Node, request: Request) -> JsonResponse[RolloutJson]:
     name = request.path_params.get("edit")
     edit = await newest_config_edit(node.history) if name is None else node.history.resolve(name)
     return json_response(rollout_json(node.runner.engine, node.view, edit))

@@ -5,15 +5,15 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import body_partly_decoded, etag_header, if_match_digest, json_response, query_flag, request_reason
+from agent.api.requests import JsonResponse, body_partly_decoded, etag_header, if_match_digest, json_response, query_flag, request_reason
 from agent.api.routes import DRY_RUN_REASON, WRITE, Operation
 from agent.edits.empty_input_check import NoSection
 from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import headers_by_wwid, line_numbers_by_wwid
 from agent.edits.writer import EditRejected, ExpectedDigests
 from agent.node import Node
+from agent.responses.writes import ImportJson
 from apply.config.effective_changes import effective_changes, truncate_changes
 from apply.config.host_facts import HostFacts
 from apply.config.importing.own_format import ImportedSections, merge_into_document
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from apply.config.importing.read_file import FileFormat
 
 
-async def post_import(node: Node, request: Request) -> Response:
+async def post_import(node: Node, request: Request) -> JsonResponse[ImportJson]:
     """Import a file in any supported format. The response's `notes` explain how each line was handled.
 
     The file is merged into the configuration. Settings that it does not mention are kept.
@@ -66,8 +66,13 @@ async def post_import(node: Node, request: Request) -> Response:
             )
     changed = await run_in_worker(lambda: [*_effect_notes(before, models(result.after, config.order), hosts)])
     notes = (*notes, *changed)
-    details = {"format": kind.code, "format_words": kind.description, "notes": [note.problem_json() for note in notes]}
-    return json_response(result.json() | details, etag_header(result.digest))
+    body: ImportJson = {
+        **result.json(),
+        "format": kind.code,
+        "format_words": kind.description,
+        "notes": [note.problem_json() for note in notes],
+    }
+    return json_response(body, etag_header(result.digest))
 
 
 def _effect_notes(before: Model, after: Model, hosts: HostFacts) -> Iterator[Finding]:

@@ -5,9 +5,8 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import UNSET, Meta
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import ReasonText, body_as, json_response, query_flag
+from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, untyped_response
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.diagnosis.direct_use import direct_use_findings, with_direct_use
 from agent.diagnosis.disks import identity_of
@@ -24,6 +23,18 @@ from agent.reports.drift import lun_drift
 from agent.reports.nvme import find_namespace, subsystem_json
 from agent.reports.san_errors import san_error_findings
 from agent.reports.status import lun_json
+from agent.responses.cells import LunPathsJson
+from agent.responses.luns import (
+    AcceptedAdapterJson,
+    AcceptedPathsJson,
+    AcceptedSizeJson,
+    AdapterLunJson,
+    ConfirmedDiskJson,
+    NodeAcceptanceJson,
+    ScanJson,
+    VisibleLunJson,
+)
+from agent.responses.status import LunDetailsJson, SubsystemDetailsJson
 from agent.view.lun_names import lun_names, resolve_lun
 from agent.view.matrix.cell_json import cell_json, map_json
 from apply.health.disk_identity import DiskConfirmation
@@ -73,14 +84,14 @@ class AdapterBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: ReasonText = ""
 
 
-async def get_scan(node: Node, _: Request) -> Response:
+async def get_scan(node: Node, _: Request) -> JsonResponse[ScanJson]:
     """List the LUNs that some node sees and that are not on the allow-list.
 
     `local` marks the nodes' local disks, which may have the same identifier on different nodes. `retired` marks a LUN that
     was retired on at least one of the nodes that see it.
     """
     allowed = {wwid for wwid, lun in node.view.config.model.luns.items() if lun.enabled}
-    luns: dict[str, dict[str, Any]] = {}
+    luns: dict[str, VisibleLunJson] = {}
     shared: set[str] = set()
     for name in node.view.node_names():
         for visible in node.view.visible_luns(name):
@@ -88,14 +99,17 @@ async def get_scan(node: Node, _: Request) -> Response:
                 lun = luns.setdefault(
                     visible.wwid, {"wwid": visible.wwid, "vendor": None, "product": None, "size_bytes": None, "nodes": {}}
                 )
-                for field, value in (("vendor", visible.vendor), ("product", visible.product), ("size_bytes", visible.size_bytes)):
-                    lun[field] = lun[field] or value or None
+                lun["vendor"] = lun["vendor"] or visible.vendor or None
+                lun["product"] = lun["product"] or visible.product or None
+                lun["size_bytes"] = lun["size_bytes"] or visible.size_bytes or None
                 lun["nodes"][name] = {"paths": visible.paths}
                 if visible.retired:
                     lun["retired"] = True
                 if not (is_local(visible.wwid, visible.paths) if visible.local is UNSET else visible.local):
                     shared.add(visible.wwid)
-    return json_response({"luns": [luns[wwid] | ({} if wwid in shared else {"local": True}) for wwid in sorted(luns)]})
+    for wwid in luns.keys() - shared:
+        luns[wwid]["local"] = True
+    return json_response({"luns": [luns[wwid] for wwid in sorted(luns)]})
 
 
 def _resolve_lun(node: Node, request: Request, nodes: list[str] | None = None, *, writing: bool = False) -> tuple[str, str]:
@@ -108,11 +122,11 @@ def _resolve_lun(node: Node, request: Request, nodes: list[str] | None = None, *
     return resolve_lun(node.view, text, nodes, writing=writing), ""
 
 
-async def get_lun(node: Node, request: Request) -> Response:
+async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson | SubsystemDetailsJson]:
     wwid, _ = _resolve_lun(node, request)
     if (subsystem := node.view.matrix.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
         problems = [finding.json() for finding in group_findings(subsystem.findings, str)]
-        return json_response({"wwid": wwid, **subsystem_json(node.view, subsystem), "findings": problems})
+        return untyped_response({"wwid": wwid, **subsystem_json(node.view, subsystem), "findings": problems})
     row = node.view.matrix.rows(MULTIPATH_MAP).get(wwid)
     uses = {key: disks for key, disks in direct_uses(node).items() if key[0] == wwid}
     if row is None and uses:  # no node has a map of this LUN
@@ -125,10 +139,10 @@ async def get_lun(node: Node, request: Request) -> Response:
         [*explained, *direct_use_findings(uses, node.view.matrix.rows_by_kind())], lambda _: "", node.view.config.command_aliases
     )
     findings = [*san_error_findings(node.view, wwid), *findings, *lun_drift(node.view, row)]
-    return json_response({**lun_json(node, row), "findings": [finding.json() for finding in findings]})
+    return untyped_response({**lun_json(node, row), "findings": [finding.json() for finding in findings]})
 
 
-async def get_lun_paths(node: Node, request: Request) -> Response:
+async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJson]:
     """Return a LUN's paths as each node last reported them. A cell whose state is unknown shows the last report, marked as such."""
     wwid, _ = _resolve_lun(node, request)
     kind = NVME_SUBSYSTEM if wwid in node.view.matrix.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
@@ -141,10 +155,10 @@ async def get_lun_paths(node: Node, request: Request) -> Response:
         document = cell_json(EffectiveCell(effective.state, effective.reasons, cell), node.view.seq(name, kind, wwid))
         age = node.view.host_age_seconds(name)
         nodes[name] = {**document, **map_json(cell), "age_seconds": None if age is None else round(age, 1)}
-    return json_response({"kind": kind, "wwid": wwid, "nodes": nodes})
+    return untyped_response({"kind": kind, "wwid": wwid, "nodes": nodes})
 
 
-async def post_confirm_disk(node: Node, request: Request) -> Response:
+async def post_confirm_disk(node: Node, request: Request) -> JsonResponse[ConfirmedDiskJson]:
     """Confirm a disk. The response lists the confirmed values as `shown`, and each node's report as `nodes`."""
     body, dry_run = await body_as(request, ConfirmDiskBody), query_flag(request, "dry_run")
     wwid = lun_names(node.view).resolve_existing(request.path_params["wwid"], writing=True)
@@ -165,7 +179,7 @@ async def post_confirm_disk(node: Node, request: Request) -> Response:
     )
 
 
-async def post_accept_size(node: Node, request: Request) -> Response:
+async def post_accept_size(node: Node, request: Request) -> JsonResponse[AcceptedSizeJson]:
     """Accept a smaller size without resizing any map. The response has `size_bytes`, and each node's map size as `map_sizes`."""
     body, dry_run = await body_as(request, AcceptSizeBody), query_flag(request, "dry_run")
     wwid = lun_names(node.view).resolve_existing(request.path_params["wwid"], writing=True)
@@ -183,7 +197,7 @@ async def post_accept_size(node: Node, request: Request) -> Response:
     )
 
 
-async def post_accept_paths(node: Node, request: Request) -> Response:
+async def post_accept_paths(node: Node, request: Request) -> JsonResponse[AcceptedPathsJson]:
     body = await body_as(request, AcceptBody)
     wwid, namespace = _resolve_lun(node, request, body.nodes, writing=True)
     options: dict[str, Any] = {
@@ -201,40 +215,53 @@ async def post_accept_paths(node: Node, request: Request) -> Response:
         accepted = await accept_paths(node.view, node.writer, wwid, body.nodes, shown=body.shown, **options)
         losses = {name: lost for name, lost in losses.items() if name in accepted.paths}
     dot = await accept_namespaces(node.writer, wwid, losses, **options) or accepted.edit
-    namespaces = [{"node": name, "given_up": lost.entries, "remaining": lost.unlisted} for name, lost in losses.items()]
-    name = node.view.config.command_name(wwid)
-    return json_response(
-        {
-            "accepted": [
-                {"node": n, "paths": list(paths.kept), "given_up": list(paths.given_up)}
-                | ({"failing": list(paths.failing)} if paths.failing else {})
-                | ({"warning": warning} if (warning := paths.warning(name)) else {})
-                | ({"still_expected": True, "hint": lost_lun_hint(name)} if n in accepted.still_expected else {})
-                for n, paths in accepted.paths.items()
-            ],
-            **({"namespaces": namespaces} if namespaces else {}),
-            "left_out": [{"node": n, "code": code} for n, code in accepted.left_out.items()],
-            "edit": str(dot) if dot else None,
-            "dry_run": query_flag(request, "dry_run"),
-        }
-    )
+    response: AcceptedPathsJson = {
+        "accepted": [_acceptance_json(accepted, name, node.view.config.command_name(wwid)) for name in accepted.paths],
+        "left_out": [{"node": name, "code": code} for name, code in accepted.left_out.items()],
+        "edit": str(dot) if dot else None,
+        "dry_run": query_flag(request, "dry_run"),
+    }
+    if losses:
+        response["namespaces"] = [{"node": name, "given_up": lost.entries, "remaining": lost.unlisted} for name, lost in losses.items()]
+    return json_response(response)
 
 
-async def post_accept_adapter(node: Node, request: Request) -> Response:
+def _acceptance_json(accepted: AcceptedPaths, node: str, lun_name: str) -> NodeAcceptanceJson:
+    paths = accepted.paths[node]
+    entry: NodeAcceptanceJson = {"node": node, "paths": list(paths.kept), "given_up": list(paths.given_up)}
+    if paths.failing:
+        entry["failing"] = list(paths.failing)
+    if warning := paths.warning(lun_name):
+        entry["warning"] = warning
+    if node in accepted.still_expected:
+        entry["still_expected"] = True
+        entry["hint"] = lost_lun_hint(lun_name)
+    return entry
+
+
+async def post_accept_adapter(node: Node, request: Request) -> JsonResponse[AcceptedAdapterJson]:
     """Accept a replaced adapter. The response lists each affected LUN under `accepted`, or under `left_out` with the reason."""
     body, dry_run = await body_as(request, AdapterBody), query_flag(request, "dry_run")
     ports, baselines = await run_in_thread(host_ports), await node.host.baselines()
     result = await accept_adapter(node.view, node.writer, baselines, ports, reason=body.reason, shown=body.shown, dry_run=dry_run)
     luns = node.view.config.model.luns
-    response: dict[str, Any] = {"node": node.identity.name, "accepted": [], "left_out": []}
+    edits = [str(dot) for dot in result.edits]
+    response: AcceptedAdapterJson = {
+        "node": node.identity.name,
+        "accepted": [],
+        "left_out": [],
+        "shown": result.shown,
+        "edit": edits[-1] if edits else None,
+        "edits": edits,
+        "dry_run": dry_run,
+    }
     for wwid, replacement in result.luns.items():
-        entry = {"wwid": wwid, "alias": (luns[wwid].alias or None) if wwid in luns else None, "new": replacement.new}
+        entry: AdapterLunJson = {"wwid": wwid, "alias": (luns[wwid].alias or None) if wwid in luns else None, "new": replacement.new}
         if replacement.obstacle:
             response["left_out"].append({**entry, "gone": replacement.gone, "message": replacement.obstacle})
         else:
             response["accepted"].append({**entry, "given_up": replacement.gone, "paths": replacement.expected})
-    edits = [str(dot) for dot in result.edits]
-    return json_response({**response, "shown": result.shown, "edit": edits[-1] if edits else None, "edits": edits, "dry_run": dry_run})
+    return json_response(response)
 
 
 OPERATIONS = (

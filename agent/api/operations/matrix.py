@@ -8,9 +8,10 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import etag_header, query_flag, query_int
+from agent.api.requests import JsonResponse, etag_header, query_flag, query_int
 from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.node import Node
+from agent.responses.cells import BriefMatrixJson, MatrixJson
 from agent.view.lun_names import lun_names
 from agent.view.matrix.rows import ROW_KINDS
 from agent.view.single_flight import join_json_array
@@ -26,7 +27,7 @@ def matrix_version(node: Node) -> str:
     return f"{node.runner.engine.identity.epoch}.{node.view.matrix.version}"
 
 
-async def get_matrix(node: Node, request: Request) -> Response:
+async def get_matrix(node: Node, request: Request) -> JsonResponse[MatrixJson | BriefMatrixJson] | Response:
     """Return the matrix. Encoded rows are cached until they change. The entity tag is the version, so an unchanged matrix gets a 304."""
     view, query = node.view, request.query_params
     tag = f'"{matrix_version(node)}"'
@@ -49,7 +50,7 @@ async def get_matrix(node: Node, request: Request) -> Response:
     head = msgspec.json.encode({"version": version, "kinds": list(ROW_KINDS), "next": next_cursor, "reporters": reporters, **changes})
     rows = view.json_cache.brief_rows(keys) if query_flag(request, "brief") else view.json_cache.encoded_rows(keys)
     body = await join_json_array(head[:-1] + b',"resources":[', rows, b"]}")
-    return Response(body, 200, etag_header(version), "application/json")
+    return JsonResponse(body, 200, etag_header(version))
 
 
 def _changed_rows(node: Node, request: Request, keys: list[tuple[str, str]]) -> tuple[list[tuple[str, str]], dict[str, Any]]:

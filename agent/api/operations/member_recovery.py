@@ -2,12 +2,13 @@
 
 import msgspec
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import ReasonText, body_as, json_response, query_flag
+from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.membership.split_brain import changes_since_split
 from agent.node import Node
+from agent.responses.recovery import AcceptedKeysJson, AddressJson, KeysJson, PromotionJson, RevokedJson, RotationJson, SplitJson, VoteJson
+from agent.responses.writes import RecordedJson
 from gossip.events import Located
 from gossip.wire.addresses import parse_endpoint
 from store.codes.node_lifecycle import CLONED
@@ -41,11 +42,11 @@ class AddressBody(msgspec.Struct, forbid_unknown_fields=True):
     endpoint: str
 
 
-async def get_keys(node: Node, _: Request) -> Response:
+async def get_keys(node: Node, _: Request) -> JsonResponse[KeysJson]:
     return json_response(node.key_rotation.describe())
 
 
-async def post_rotate(node: Node, request: Request) -> Response:
+async def post_rotate(node: Node, request: Request) -> JsonResponse[RotationJson]:
     body, dry_run = await body_as(request, RotateBody), query_flag(request, "dry_run")
     # After a leak, new keys are also the way out for a node whose keys are not accepted. A copy must not replace its original's keys.
     if (error := node.runner.refusal()) is not None and error.code == CLONED:
@@ -59,17 +60,17 @@ async def post_rotate(node: Node, request: Request) -> Response:
     return json_response({**node.key_rotation.describe(), "dry_run": dry_run})
 
 
-async def post_accept_keys(node: Node, request: Request) -> Response:
+async def post_accept_keys(node: Node, request: Request) -> JsonResponse[AcceptedKeysJson]:
     body = await body_as(request, CarriedBody)
     return json_response(await node.key_rotation.accept(body.text, reason=body.reason, dry_run=query_flag(request, "dry_run")))
 
 
-async def post_vote(node: Node, request: Request) -> Response:
+async def post_vote(node: Node, request: Request) -> JsonResponse[VoteJson]:
     _require_root(request)
     return json_response({"vote": node.key_rotation.vote(request.path_params["name"])})
 
 
-async def post_promote(node: Node, request: Request) -> Response:
+async def post_promote(node: Node, request: Request) -> JsonResponse[PromotionJson]:
     body, dry_run = await body_as(request, CarriedBody), query_flag(request, "dry_run")
     _require_root(request)
     names = await node.key_rotation.promote(body.text, reason=body.reason, dry_run=dry_run)
@@ -81,21 +82,21 @@ def _require_root(request: Request) -> None:
         raise PathmeshError("only root can vote for an admin or promote this node", code="forbidden", hint="Run the command as root")
 
 
-async def get_revoked(node: Node, _: Request) -> Response:
+async def get_revoked(node: Node, _: Request) -> JsonResponse[RevokedJson]:
     return json_response(node.removals.revoked_edits())
 
 
-async def post_confirm_revoked(node: Node, request: Request) -> Response:
+async def post_confirm_revoked(node: Node, request: Request) -> JsonResponse[RecordedJson]:
     body, dry_run = await body_as(request, ConfirmBody), query_flag(request, "dry_run")
     dot = await node.removals.confirm(body.digest, reason=body.reason, dry_run=dry_run)
     return json_response({"edit": str(dot) if dot else None, "dry_run": dry_run})
 
 
-async def get_split(node: Node, _: Request) -> Response:
+async def get_split(node: Node, _: Request) -> JsonResponse[SplitJson]:
     return json_response(changes_since_split(node.runner.engine))
 
 
-async def put_address(node: Node, request: Request) -> Response:
+async def put_address(node: Node, request: Request) -> JsonResponse[AddressJson]:
     """Try a member at a new address. No edit is made: once the member answers there with its key, it registers the address itself."""
     body, name = await body_as(request, AddressBody), request.path_params["name"]
     if name not in node.runner.engine.mesh.other_members:

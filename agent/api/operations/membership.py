@@ -1,17 +1,30 @@
 """API operations for members, join tokens, maintenance, connectivity, leaving, the feature level and `doctor`."""
 
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 from msgspec import Meta
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import ReasonText, body_as, json_response, query_flag, request_reason
+from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, request_reason
 from agent.api.routes import DRY_RUN, DRY_RUN_REASON, WRITE, Operation, ParameterKind, QueryParam
 from agent.membership.admins import admin_names
 from agent.node import Node
 from agent.reports.doctor import doctor_findings, recommendations
+from agent.responses.members import (
+    LeaveJson,
+    LevelJson,
+    LivenessJson,
+    MaintenanceChangeJson,
+    MembersJson,
+    NewTokenJson,
+    RaisedLevelJson,
+    ReachJson,
+    RevokedTokenJson,
+    TokensJson,
+)
+from agent.responses.recovery import RemovalJson
+from agent.responses.service import DoctorJson
 from agent.view.connectivity import connectivity_document, read_connectivity
 from gossip.runner import boottime_ms
 from store.health.cells import GOSSIP_REACH
@@ -51,26 +64,26 @@ class LevelBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: ReasonText = ""
 
 
-async def get_members(node: Node, _: Request) -> Response:
+async def get_members(node: Node, _: Request) -> JsonResponse[MembersJson]:
     return json_response({"members": node.members.describe()})
 
 
-async def get_tokens(node: Node, _: Request) -> Response:
+async def get_tokens(node: Node, _: Request) -> JsonResponse[TokensJson]:
     return json_response({"tokens": await node.members.list_tokens()})
 
 
-async def post_token(node: Node, request: Request) -> Response:
+async def post_token(node: Node, request: Request) -> JsonResponse[NewTokenJson]:
     body = await body_as(request, TokenBody)
     node.runner.require_writable()
     return json_response(await node.members.create_token(body.role, body.uses, body.ttl_seconds))
 
 
-async def delete_token(node: Node, request: Request) -> Response:
+async def delete_token(node: Node, request: Request) -> JsonResponse[RevokedTokenJson]:
     await node.members.revoke_token(request.path_params["id"])
     return json_response({"revoked": request.path_params["id"]})
 
 
-async def delete_member(node: Node, request: Request) -> Response:
+async def delete_member(node: Node, request: Request) -> JsonResponse[RemovalJson]:
     """Retire a member. With `evict`, also revoke the member's edits that this node has not seen.
 
     The response to an eviction lists the revoked edits that are known here, and the live tokens.
@@ -85,7 +98,7 @@ async def delete_member(node: Node, request: Request) -> Response:
     return json_response(result)
 
 
-async def put_maintenance(node: Node, request: Request) -> Response:
+async def put_maintenance(node: Node, request: Request) -> JsonResponse[MaintenanceChangeJson]:
     """Start or end maintenance. Repeating the request with other values updates the entry. Ending it twice is harmless."""
     body, name, dry_run = await body_as(request, MaintenanceBody), request.path_params["name"], query_flag(request, "dry_run")
     dot = await node.members.set_maintenance(name, body.on, reason=body.reason, expires_seconds=body.expires_seconds, dry_run=dry_run)
@@ -94,15 +107,17 @@ async def put_maintenance(node: Node, request: Request) -> Response:
     return json_response({"name": name, "maintenance": entry, "edit": str(dot) if dot else None, "dry_run": dry_run})
 
 
-async def get_reach(node: Node, _: Request) -> Response:
+async def get_reach(node: Node, _: Request) -> JsonResponse[ReachJson]:
     return json_response(connectivity_json(node))
 
 
-def connectivity_json(node: Node) -> dict[str, Any]:
+def connectivity_json(node: Node) -> ReachJson:
     """Return the connectivity matrix. This node's row is current, and the others are as last reported by reachable nodes only."""
     view, now = node.view, boottime_ms()
     members = {m.name: m for m in node.runner.engine.replica.registry.active}
-    nodes = {name: {"state": node.members.status_of(name, now), "age_seconds": view.age_seconds(name)} for name in members}
+    nodes: dict[str, LivenessJson] = {
+        name: {"state": node.members.status_of(name, now), "age_seconds": view.age_seconds(name)} for name in members
+    }
     reachable = frozenset(view.fresh_nodes())
     reports = {name: read_connectivity(view.cell(name, GOSSIP_REACH, "reach")) if name in reachable else None for name in members}
     if node.identity.name in reports:
@@ -110,18 +125,18 @@ def connectivity_json(node: Node) -> dict[str, Any]:
     return connectivity_document(nodes, reports)
 
 
-async def post_leave(node: Node, request: Request) -> Response:
+async def post_leave(node: Node, request: Request) -> JsonResponse[LeaveJson]:
     body = await body_as(request, LeaveBody)
     node.runner.require_writable()
     dry_run = query_flag(request, "dry_run")
     return json_response(await node.departure.leave(purge=body.purge, wait_seconds=body.wait_seconds, reason=body.reason, dry_run=dry_run))
 
 
-async def get_level(node: Node, _: Request) -> Response:
+async def get_level(node: Node, _: Request) -> JsonResponse[LevelJson]:
     return json_response(node.feature_levels.describe())
 
 
-async def put_level(node: Node, request: Request) -> Response:
+async def put_level(node: Node, request: Request) -> JsonResponse[RaisedLevelJson]:
     body, dry_run = await body_as(request, LevelBody), query_flag(request, "dry_run")
     dot, changes = await node.feature_levels.raise_to(body.level, reason=body.reason, dry_run=dry_run)
     return json_response(
@@ -129,9 +144,9 @@ async def put_level(node: Node, request: Request) -> Response:
     )
 
 
-async def get_doctor(node: Node, _: Request) -> Response:
+async def get_doctor(node: Node, _: Request) -> JsonResponse[DoctorJson]:
     """Return this node's problems, most severe first. The list is empty if there are none."""
-    body = {"node": node.identity.name, "findings": [finding.json() for finding in doctor_findings(node)]}
+    body: DoctorJson = {"node": node.identity.name, "findings": [finding.json() for finding in doctor_findings(node)]}
     advice = [finding.json() for finding in recommendations(node)]
     return json_response({**body, "recommendations": advice} if advice else body)
 

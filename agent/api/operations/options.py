@@ -1,24 +1,22 @@
 """The API operation that lists the available configuration options, for building forms."""
 
-from dataclasses import asdict
 from functools import cache
-from typing import Any
 
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import json_response
+from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import Operation
 from agent.node import Node
-from apply.options.lookup import STORAGE_TYPES, describe_options, input_field_for
+from agent.responses.config import InputFieldJson, OptionJson, OptionsJson
+from apply.options.lookup import STORAGE_TYPES, InputField, describe_options, input_field_for
 from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES
 
 
 @cache
-def options_json() -> dict[str, Any]:
+def options_json() -> OptionsJson:
     """Return the options of each entry type in group order, and the refused options with the reason for each."""
-    options: dict[str, list[dict[str, Any]]] = {scope.value: [] for scope in OPTION_TABLES}
+    options: dict[str, list[OptionJson]] = {scope.value: [] for scope in OPTION_TABLES}
     refused: dict[str, dict[str, str]] = {scope.value: {} for scope in OPTION_TABLES}
     for row in describe_options():
         if row.refused:
@@ -29,7 +27,7 @@ def options_json() -> dict[str, Any]:
                     "name": row.name,
                     "group": row.group,
                     "values": row.type,
-                    "form": asdict(input_field_for(OPTION_TABLES[Scope(row.scope)][row.name].type)),
+                    "form": _form_json(input_field_for(OPTION_TABLES[Scope(row.scope)][row.name].type)),
                     "default": row.default,
                     "since": row.since,
                     "note": row.note,
@@ -40,7 +38,18 @@ def options_json() -> dict[str, Any]:
     return {"storage_types": list(STORAGE_TYPES), "options": options, "refused": refused}
 
 
-async def get_options(_: Node, __: Request) -> Response:
+def _form_json(field: InputField) -> InputFieldJson:
+    return {
+        "control": field.control,
+        "words": field.words,
+        "low": field.low,
+        "high": field.high,
+        "unit": field.unit,
+        "longest": field.longest,
+    }
+
+
+async def get_options(_: Node, __: Request) -> JsonResponse[OptionsJson]:
     return json_response(options_json())
 
 

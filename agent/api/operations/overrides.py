@@ -1,16 +1,16 @@
 """API operations that read, replace and check the overrides (free-form multipath.conf text that an admin supplies)."""
 
-from typing import Any
-
 from starlette.requests import Request
-from starlette.responses import PlainTextResponse, Response
+from starlette.responses import PlainTextResponse
 
-from agent.api.requests import body_text, etag_header, if_match_digest, json_response, query_flag, request_reason, wants_text
+from agent.api.requests import JsonResponse, body_text, etag_header, if_match_digest, json_response, query_flag, request_reason, wants_text
 from agent.api.routes import DRY_RUN_REASON, PREVIEW_QUERY, WRITE, Operation
 from agent.edits.draft_preview import prepare_preview
 from agent.edits.empty_input_check import check_overrides_not_emptied
 from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests, WriteResult
 from agent.node import Node
+from agent.responses.config import OverridesCheckJson, OverridesJson
+from agent.responses.writes import WriteJson
 from apply.config.checks.validate import check_overrides
 from apply.syntax.lexer import conf_comment_start
 from store.document import OVERRIDES, Changes, Document
@@ -18,11 +18,12 @@ from store.errors import UsageError
 from store.threads import run_in_worker
 
 
-async def preview_field(node: Node, request: Request, result: WriteResult) -> dict[str, Any]:
-    """Return the `preview` field for a dry run's response, or an empty dictionary if the client did not request a preview."""
-    if not query_flag(request, "preview") or not result.dry_run:
-        return {}
-    return {"preview": await run_in_worker(prepare_preview(node.view, result.after))}
+async def write_json(node: Node, request: Request, result: WriteResult) -> WriteJson:
+    """Return the response to a write, with the preview if a dry run requests it."""
+    body = result.json()
+    if query_flag(request, "preview") and result.dry_run:
+        body["preview"] = await run_in_worker(prepare_preview(node.view, result.after))
+    return body
 
 
 def check_preview(request: Request) -> None:
@@ -31,7 +32,7 @@ def check_preview(request: Request) -> None:
         raise UsageError("a preview is available only in a dry run", code="malformed", hint="Add dry_run=true")
 
 
-async def get_overrides(node: Node, request: Request) -> Response:
+async def get_overrides(node: Node, request: Request) -> JsonResponse[OverridesJson] | PlainTextResponse:
     config = node.view.config
     headers = etag_header(config.overrides_digest)
     if wants_text(request):
@@ -39,7 +40,7 @@ async def get_overrides(node: Node, request: Request) -> Response:
     return json_response({"digest": config.overrides_digest, "text": config.overrides}, headers)
 
 
-async def put_overrides(node: Node, request: Request) -> Response:
+async def put_overrides(node: Node, request: Request) -> JsonResponse[WriteJson]:
     digest = if_match_digest(request)
     text = await body_text(request, conf_comment_start)
 
@@ -56,17 +57,17 @@ async def put_overrides(node: Node, request: Request) -> Response:
         raise
 
 
-async def delete_overrides(node: Node, request: Request) -> Response:
+async def delete_overrides(node: Node, request: Request) -> JsonResponse[WriteJson]:
     return await _write_overrides(node, request, {OVERRIDES: None}, if_match_digest(request))
 
 
-async def post_overrides_check(node: Node, request: Request) -> Response:
+async def post_overrides_check(node: Node, request: Request) -> JsonResponse[OverridesCheckJson]:
     text = await body_text(request, conf_comment_start)
     problems = await run_in_worker(check_overrides, node.view.config.document, text, node.writer.hosts.snapshot())
     return json_response({"problems": [problem.problem_json() for problem in problems]})
 
 
-async def _write_overrides(node: Node, request: Request, change: Changes | ChangeFunction, digest: str) -> Response:
+async def _write_overrides(node: Node, request: Request, change: Changes | ChangeFunction, digest: str) -> JsonResponse[WriteJson]:
     check_preview(request)
     result = await node.writer.change(
         change,
@@ -74,7 +75,7 @@ async def _write_overrides(node: Node, request: Request, change: Changes | Chang
         reason=request_reason(request),
         dry_run=query_flag(request, "dry_run"),
     )
-    return json_response({**result.json(), **await preview_field(node, request, result)}, etag_header(result.overrides_digest))
+    return json_response(await write_json(node, request, result), etag_header(result.overrides_digest))
 
 
 _QUERY = DRY_RUN_REASON + PREVIEW_QUERY

@@ -1,19 +1,26 @@
 """The API operation that searches for LUNs."""
 
-from starlette.requests import Request
-from starlette.responses import Response
+from typing import TypedDict
 
-from agent.api.requests import json_response
+from starlette.requests import Request
+
+from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import Operation, QueryParam
 from agent.node import Node
 from agent.view.reported_cells import CellsSnapshot
-from agent.view.search import search
+from agent.view.search import Hit, search
 from store.errors import UsageError
 from store.limits import limit
 from store.threads import run_in_thread
 
 
-async def get_search(node: Node, request: Request) -> Response:
+class SearchJson(TypedDict):
+    """The matching LUNs, exact matches first."""
+
+    luns: list[Hit]
+
+
+async def get_search(node: Node, request: Request) -> JsonResponse[SearchJson]:
     """Return the LUNs that match `q`. An empty query matches nothing."""
     text, max_chars = request.query_params.get("q", ""), limit("search_characters")
     if len(text) > max_chars:

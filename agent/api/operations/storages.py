@@ -5,12 +5,20 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import body_as, json_response, query_flag
+from agent.api.requests import JsonResponse, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation, QueryParam
 from agent.node import Node
 from agent.reports.storages import storages_json, volumes_json
+from agent.responses.storages import (
+    ActivatedGroupJson,
+    ActivatedMapsJson,
+    AllowedPortalsJson,
+    CreatedGroupJson,
+    LogicalVolumesJson,
+    StoragesJson,
+    VolumesJson,
+)
 from agent.view.lun_names import lun_names
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.options.portals import MAX_PORTALS, canonical_portal
@@ -53,18 +61,18 @@ class AllowBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: Annotated[str, Meta(max_length=512)] = ""
 
 
-async def get_storages(node: Node, _: Request) -> Response:
+async def get_storages(node: Node, _: Request) -> JsonResponse[StoragesJson]:
     return json_response({"digest": node.view.config.digest, "node": node.identity.name, "storages": storages_json(node)})
 
 
-async def get_volumes(node: Node, request: Request) -> Response:
+async def get_volumes(node: Node, request: Request) -> JsonResponse[VolumesJson]:
     name = request.query_params.get("node", node.identity.name)
     if name not in node.view.node_names():
         raise UsageError(f"no node named {name[:80]!r}", code="malformed", hint="Run `pathmesh node ls` to list the nodes")
     return json_response(volumes_json(node, request.path_params["id"], name))
 
 
-async def post_activate(node: Node, request: Request) -> Response:
+async def post_activate(node: Node, request: Request) -> JsonResponse[ActivatedMapsJson | ActivatedGroupJson]:
     body, dry_run = await body_as(request, ActivateBody), query_flag(request, "dry_run")
     name = request.path_params["id"]
     return json_response(await node.host.storages.activate(name, _volumes(node, name, body), everything=body.all, dry_run=dry_run))
@@ -79,19 +87,19 @@ def _volumes(node: Node, name: str, body: ActivateBody) -> list[str]:
     return [names.resolve_existing(volume.removeprefix(f"{name}:"), writing=True) for volume in body.volumes]
 
 
-async def post_deactivate(node: Node, request: Request) -> Response:
+async def post_deactivate(node: Node, request: Request) -> JsonResponse[LogicalVolumesJson]:
     body = await body_as(request, DeactivateBody)
     return json_response(await node.host.storages.deactivate(request.path_params["id"], body.volumes))
 
 
-async def post_create_vg(node: Node, request: Request) -> Response:
+async def post_create_vg(node: Node, request: Request) -> JsonResponse[CreatedGroupJson]:
     body, dry_run = await body_as(request, CreateGroupBody), query_flag(request, "dry_run")
     actions = node.host.storages
     result = await actions.create_group(request.path_params["id"], dry_run=dry_run, ignored=body.ignore_nodes, reason=body.reason)
     return json_response(result)
 
 
-async def post_allow_portals(node: Node, request: Request) -> Response:
+async def post_allow_portals(node: Node, request: Request) -> JsonResponse[AllowedPortalsJson]:
     body, dry_run = await body_as(request, AllowBody), query_flag(request, "dry_run")
     engine, portals = node.runner.engine, {canonical_portal(word): word for word in body.portals}
     if "" in portals:

@@ -3,24 +3,23 @@
 import asyncio
 import contextlib
 from collections.abc import Sequence
-from typing import Any
 
 from starlette.requests import Request
-from starlette.responses import Response
 
 from agent import __version__
 from agent.access import name_service
 from agent.access.clients import Client, may_write
 from agent.access.web_sessions import WebSession
-from agent.api.requests import json_response
+from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import WRITE, Operation
 from agent.node import Node
+from agent.responses.service import EndedSessionsJson, WebLinkJson, WebSessionJson, WebSessionsJson, WhoamiJson
 from agent.view.time_format import format_timestamp
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 
 
-async def get_whoami(node: Node, request: Request) -> Response:
+async def get_whoami(node: Node, request: Request) -> JsonResponse[WhoamiJson]:
     """Return the identities of the client and the agent. `may_write` is null while the name service is unavailable."""
     client: Client = request.state.client
     can_write: bool | None = None
@@ -39,17 +38,17 @@ async def get_whoami(node: Node, request: Request) -> Response:
     )
 
 
-async def post_link(node: Node, request: Request) -> Response:
+async def post_link(node: Node, request: Request) -> JsonResponse[WebLinkJson]:
     url = node.logins.issue_link(request.state.client)
     return json_response({"url": url, "local_url": node.logins.local_link(url), "expires_seconds": limit("web_link_seconds")})
 
 
-async def get_sessions(node: Node, request: Request) -> Response:
+async def get_sessions(node: Node, request: Request) -> JsonResponse[WebSessionsJson]:
     _require_local_socket(request)
     return json_response({"sessions": await _sessions_json(node.logins.sessions())})
 
 
-async def delete_session(node: Node, request: Request) -> Response:
+async def delete_session(node: Node, request: Request) -> JsonResponse[EndedSessionsJson]:
     _require_local_socket(request)
     label = request.path_params["label"]
     sessions = [session for session in node.logins.sessions() if session.label == label]
@@ -60,7 +59,7 @@ async def delete_session(node: Node, request: Request) -> Response:
     return json_response({"ended": await _sessions_json(sessions)})
 
 
-async def delete_sessions(node: Node, request: Request) -> Response:
+async def delete_sessions(node: Node, request: Request) -> JsonResponse[EndedSessionsJson]:
     _require_local_socket(request)
     return json_response({"ended": await _sessions_json(node.logins.end_all())})
 
@@ -74,7 +73,7 @@ def _require_local_socket(request: Request) -> None:
         )
 
 
-async def _sessions_json(sessions: Sequence[WebSession]) -> list[dict[str, Any]]:
+async def _sessions_json(sessions: Sequence[WebSession]) -> list[WebSessionJson]:
     users = await asyncio.gather(*(name_service.host_name_service.name(session.owner.uid) for session in sessions))
     return [
         {

@@ -2,10 +2,10 @@
 
 import heapq
 from collections.abc import Sequence
-from typing import Any
 
 from agent.edits.history.previous_values import KeyHistory, edit_sort_key
 from agent.edits.history.task_lines import describe_task_changes
+from agent.responses.history import ChangeJson, EditJson
 from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, SAN_MAINTENANCE_PREFIX, maintenance_reason
 from agent.view.time_format import format_timestamp
 from store.document import TASK_PREFIXES, WWID_PREFIX, Options
@@ -22,7 +22,7 @@ MAX_CONCURRENT_SHOWN = 16
 
 def history_entry_json(
     replica: Replica, signed: SignedEdit, past: KeyHistory, *, keys: int | None = None, sought: str | None = None
-) -> dict[str, Any]:
+) -> EditJson:
     """Return the JSON form of an edit. `past` must cover all keys of the edit.
 
     The changes of at most `keys` keys are listed, and the key `sought` is always one of them.
@@ -109,7 +109,7 @@ def _overall_state(states: set[str]) -> str:
     return states.pop() if len(states) == 1 else "partial" if states else "void"
 
 
-def _change_json(replica: Replica, edit: Edit, key: str, state: str, past: KeyHistory) -> dict[str, Any]:
+def _change_json(replica: Replica, edit: Edit, key: str, state: str, past: KeyHistory) -> ChangeJson:
     """Describe the edit's change to one key. If the previous value is unknown, all new options are listed without old values."""
     before_known, before = past.value_before(edit, key)
     after = edit.changes[key]

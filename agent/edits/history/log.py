@@ -16,6 +16,7 @@ import structlog
 from agent.edits.history.edit_json import history_entry_json, short_edit_id, writer_of
 from agent.edits.history.previous_values import CheckpointState, DotRanges, KeyHistory, PreviousValue, edit_sort_key
 from agent.edits.writer import ConflictOpen, EditWriter, ExpectedDigests, WriteResult
+from agent.responses.history import EditDetailsJson, HistoryPageJson
 from agent.view.cluster_view import ClusterView
 from agent.view.lun_names import lun_names
 from gossip.engine import Engine
@@ -81,7 +82,7 @@ class EditHistory:
         self._lock = asyncio.Lock()
         self._alias_cache: tuple[Vector, dict[str, set[str]]] = ({}, {})
 
-    async def page(self, key: str | None, count: int, cursor: str | None = None) -> dict[str, Any]:
+    async def page(self, key: str | None, count: int, cursor: str | None = None) -> HistoryPageJson:
         """Return a page of up to `count` edits, newest first, starting after `cursor`. The page is shorter if the edits are large.
 
         `key` restricts the page to a key, a storage id or a LUN by any of its names. The result's `next` is the cursor of the next
@@ -95,20 +96,20 @@ class EditHistory:
                 resolved_key = await self._key_by_former_alias(replica, key.strip()) or resolved_key
             scan = await self._select(replica, lambda signed: resolved_key is None or resolved_key in signed.edit.changes, count, below)
             past = await self._key_history(replica, scan)
-            entries: list[bytes] = []
+            entries: list[Any] = []  # each an `EditJson`, already encoded to measure its size
             size, last = 0, None
             for signed in scan.selected:
                 entry = msgspec.json.encode(history_entry_json(replica, signed, past, keys=MAX_KEYS_SHOWN, sought=resolved_key))
                 if entries and size + len(entry) > limit("history_answer_bytes"):
                     break
-                entries.append(entry)
+                entries.append(msgspec.Raw(entry))
                 size, last = size + len(entry), signed.edit
                 await asyncio.sleep(0)
             more = last is not None and (scan.more or len(entries) < len(scan.selected))
             next_cursor = _cursor(last) if last is not None and more else None
         if key is not None and not exists and not scan.selected and below is None:
             raise self._not_found_error(key)
-        return {"key": resolved_key, "edits": [msgspec.Raw(entry) for entry in entries], "next": next_cursor}
+        return {"key": resolved_key, "edits": entries, "next": next_cursor}
 
     async def newest(self, matches: Callable[[str], bool]) -> Dot | None:
         """Return the newest edit of any key for which `matches` is true, or None if no such key was ever written.
@@ -142,7 +143,7 @@ class EditHistory:
                 self._alias_cache = (clock, aliases)
             return self._alias_cache[1]
 
-    async def edit_details(self, text: str) -> dict[str, Any]:
+    async def edit_details(self, text: str) -> EditDetailsJson:
         """Return the full JSON form of one edit. Its `digest` is that of the document that a revert would change.
 
         Raises UsageError, for example `not-found` or `history-gone`.
@@ -150,7 +151,7 @@ class EditHistory:
         async with self._lock:
             replica = self._engine.replica
             signed, past = await self._find(replica, text)
-            return history_entry_json(replica, signed, past) | {"digest": self._digest(signed.edit)}
+            return {**history_entry_json(replica, signed, past), "digest": self._digest(signed.edit)}
 
     async def revert(self, text: str, digest: str, *, reason: str = "", dry_run: bool = False) -> WriteResult:
         """Restore the previous value of each key of an edit, in a new edit based on the document with the given digest.

@@ -1,9 +1,9 @@
 """The rollout status of an edit: which members have committed it and which hosts have applied it, as far as this node knows."""
 
 from collections.abc import Mapping
-from typing import Any
 
 from agent.edits.history.log import EditHistory
+from agent.responses.history import NodeRolloutJson, RolloutJson
 from agent.view.cluster_view import ClusterView
 from agent.view.time_format import approximate_duration, format_timestamp
 from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
@@ -28,7 +28,7 @@ ROLLOUT_STATES = (ROLLOUT_FAILED, ROLLOUT_UNKNOWN, ROLLOUT_WAITING, ROLLOUT_COMM
 """The rollout states of a member, starting with those that most need attention."""
 
 
-def rollout_json(engine: Engine, view: ClusterView, dot: Dot) -> dict[str, Any]:
+def rollout_json(engine: Engine, view: ClusterView, dot: Dot) -> RolloutJson:
     """Return the rollout status of an edit as JSON.
 
     For an edit that affects hosts (the configuration or the overrides), `done` means that every member has applied it. For any
@@ -65,7 +65,7 @@ async def newest_config_edit(history: EditHistory) -> Dot:
 
 def _member_status(
     engine: Engine, view: ClusterView, name: str, dot: Dot, freshness: Mapping[str, Freshness], *, hosts: bool
-) -> dict[str, Any]:
+) -> NodeRolloutJson:
     """Return the rollout status of one member.
 
     Once a member is known to have an edit, that remains true. Its current activity is known only while it is reachable.

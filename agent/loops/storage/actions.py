@@ -4,13 +4,13 @@ import asyncio
 import os
 from collections.abc import Collection, Sequence
 from pathlib import Path
-from typing import Any
 
 import structlog
 
 from agent.edits.writer import ConflictOpen
 from agent.loops.removal_gate import RemovalGate
 from agent.loops.storage.poll import StorageLoop
+from agent.responses.storages import ActivatedGroupJson, ActivatedMapsJson, CreatedGroupJson, LogicalVolumesJson, VolumeDeviceJson
 from agent.view.cluster_view import ClusterView
 from agent.view.matrix.cell_json import map_problem_codes
 from agent.view.remote_usage import node_with_volume_group, remote_active_volumes, remote_users, remote_volume_groups
@@ -25,6 +25,7 @@ from apply.volumes.lvm import Lvm
 from apply.volumes.vg_create_checks import check_creation
 from apply.volumes.vg_health import single_paths
 from apply.volumes.vg_report import LvmReport
+from store.codes.finding_json import NoticeJson
 from store.codes.maps import IO_HANGS, MERGED_LUNS
 from store.codes.storages import (
     DEVICE_MISSING,
@@ -76,7 +77,7 @@ class StorageActions:
 
     async def activate(
         self, storage_id: str, volumes: Sequence[str] = (), *, everything: bool = False, dry_run: bool = False
-    ) -> dict[str, Any]:
+    ) -> ActivatedMapsJson | ActivatedGroupJson:
         """Make a storage, or some of its volumes, ready for use on this node, and return what is ready.
 
         For a storage of maps, verify the given volumes, or else all that are expected on this node. Each device must exist, be the
@@ -99,7 +100,7 @@ class StorageActions:
             named = [wwid for volume in volumes for wwid in resolve_volumes(model, storage, volume)]
             expected = self._view.config.expected
             wanted = named or [wwid for wwid in resolve_volumes(model, storage, None) if self._name in expected[wwid].nodes]
-            ready = [
+            ready: list[VolumeDeviceJson] = [
                 {"volid": f"{storage_id}:{wwid}", "wwid": wwid, "path": await run_in_thread(check_device, wwid, self._root)}
                 for wwid in dict.fromkeys(wanted)
             ]
@@ -111,7 +112,7 @@ class StorageActions:
 
     async def _activate_group(
         self, model: Model, storage: Storage, volumes: Sequence[str], *, everything: bool, dry_run: bool
-    ) -> dict[str, Any]:
+    ) -> ActivatedGroupJson:
         self._require_writable("activate logical volumes")
         group, names = _vg_name(storage), resolve_logical_volumes(storage, volumes)
         if not names and not everything:
@@ -128,10 +129,10 @@ class StorageActions:
                 await lvm.activate(group, names)
             finally:
                 self._loop.wake(force=True)
-        answer = {"storage": storage.id, "node": self._name, "vg": group, "volumes": list(names), "active": not dry_run}
+        answer: LogicalVolumesJson = {"storage": storage.id, "node": self._name, "vg": group, "volumes": list(names), "active": not dry_run}
         return {**answer, "elsewhere": elsewhere, "dry_run": dry_run}
 
-    async def deactivate(self, storage_id: str, volumes: Sequence[str] = ()) -> dict[str, Any]:
+    async def deactivate(self, storage_id: str, volumes: Sequence[str] = ()) -> LogicalVolumesJson:
         """Deactivate the given logical volumes of an `lvm` storage on this node, or all of them. LVM refuses open volumes."""
         storage = self._view.config.model.storages.get(storage_id)
         if storage is None:
@@ -152,7 +153,7 @@ class StorageActions:
             log.info("deactivated", storage=storage_id, group=group, volumes=names or "all")
         return {"storage": storage_id, "node": self._name, "vg": group, "volumes": list(names), "active": False}
 
-    async def create_group(self, storage_id: str, *, dry_run: bool, ignored: Collection[str] = (), reason: str = "") -> dict[str, Any]:
+    async def create_group(self, storage_id: str, *, dry_run: bool, ignored: Collection[str] = (), reason: str = "") -> CreatedGroupJson:
         """Create the volume group of an `lvm` storage on the map of its base LUN, if all checks pass. `dry_run` only runs the checks.
 
         `ignored` lists nodes that may be unreachable, because an admin has verified that they do not use the LUN.
@@ -194,8 +195,16 @@ class StorageActions:
                 finally:
                     self._loop.wake(force=True)
                 log.info("volume group created", storage=storage_id, group=group, device=device)
-        answer = {"storage": storage_id, "node": self._name, "vg": group, "wwid": wwid, "path": device, "dry_run": dry_run}
-        return {**answer, "autoactivation": autoactivate, "warnings": [_autoactivation_warning(group)] if shared and autoactivate else []}
+        return {
+            "storage": storage_id,
+            "node": self._name,
+            "vg": group,
+            "wwid": wwid,
+            "path": device,
+            "dry_run": dry_run,
+            "autoactivation": autoactivate,
+            "warnings": [_autoactivation_warning(group)] if shared and autoactivate else [],
+        }
 
     # -- checks -------------------------------------------------------------------------------------------------------
 
@@ -332,7 +341,7 @@ class StorageActions:
             self._check_single_disk(wwid)
 
 
-def _autoactivation_warning(group: str) -> dict[str, str]:
+def _autoactivation_warning(group: str) -> NoticeJson:
     """Return the warning for a shared volume group whose autoactivation this LVM version cannot disable."""
     entry = CODE_TABLE[SHARED_AUTOACTIVATION]
     hint = hint_for(SHARED_AUTOACTIVATION, VG=group)

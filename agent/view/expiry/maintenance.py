@@ -5,8 +5,9 @@ A window is stored under `ack/maintenance/<name>`, which editors may write. Its 
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from agent.responses.members import MaintenanceJson
 from agent.view.time_format import format_timestamp
 from store.document import Options
 
@@ -26,7 +27,7 @@ class Maintenance(NamedTuple):
         """Return whether the window has not expired yet."""
         return self.expires is None or now < self.expires
 
-    def json(self) -> dict[str, Any]:
+    def json(self) -> MaintenanceJson:
         """Return the form that the API shows."""
         expires = None if self.expires is None else format_timestamp(self.expires)
         return {"reason": self.reason, "since": format_timestamp(self.since), "expires": expires}

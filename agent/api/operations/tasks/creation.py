@@ -6,14 +6,14 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import ReasonText, body_as, json_response, query_flag
+from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.edits.tasks import create_task, new_task_id
 from agent.edits.writer import ConflictOpen
 from agent.membership.admins import require_admin
 from agent.node import Node
+from agent.responses.tasks import TaskCreationJson
 from agent.tasks.plans import Plan, plan_rescan, plan_resize, resizable_wwid
 from agent.tasks.report import resolve_task_id, task_report
 from agent.tasks.retirement import draft_retirement, plan_retirement
@@ -54,13 +54,13 @@ class RetireLunBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: ReasonText = ""
 
 
-async def post_rescan(node: Node, request: Request) -> Response:
+async def post_rescan(node: Node, request: Request) -> JsonResponse[TaskCreationJson]:
     body = await body_as(request, RescanBody)
     await _prepare(node)
     return await _create(node, request, plan_rescan(node.view, new_task_id(), body.nodes or ()), body.reason)
 
 
-async def post_resize(node: Node, request: Request) -> Response:
+async def post_resize(node: Node, request: Request) -> JsonResponse[TaskCreationJson]:
     body = await body_as(request, ResizeBody)
     await _prepare(node)
     wwid = resizable_wwid(node.view, body.lun)
@@ -74,7 +74,7 @@ async def post_resize(node: Node, request: Request) -> Response:
     return await _create(node, request, plan_resize(node.view, new_task_id(), wwid, pvresize=body.pvresize, answers=answers), body.reason)
 
 
-async def post_retire(node: Node, request: Request) -> Response:
+async def post_retire(node: Node, request: Request) -> JsonResponse[TaskCreationJson]:
     """Ask all nodes to inspect the LUN, and create the task if nothing forbids it. A dry run also inspects."""
     body, engine = await body_as(request, RetireLunBody), node.runner.engine
     if body.lose_queued_writes and not body.dead:
@@ -96,7 +96,7 @@ async def _prepare(node: Node) -> None:
     await node.view.matrix.refresh_in_batches()
 
 
-async def _create(node: Node, request: Request, plan: Plan, reason: str) -> Response:
+async def _create(node: Node, request: Request, plan: Plan, reason: str) -> JsonResponse[TaskCreationJson]:
     dry_run, task_id = query_flag(request, "dry_run"), plan.task.id
     if not dry_run:
         await node.host.tasks.created(task_id)

@@ -5,13 +5,13 @@ import time
 
 import msgspec
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import ReasonText, body_as, json_response, query_flag
+from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.edits.tasks import cancel_task
 from agent.membership.admins import require_admin
 from agent.node import Node
+from agent.responses.tasks import TaskCancellationJson, TaskJson, TasksJson
 from agent.tasks.report import TaskState, resolve_task_id, task_report, task_reports
 from apply.cells.tasks import StepState
 from store.document import ADMIN_TASK_PREFIX
@@ -29,15 +29,15 @@ class CancelTaskBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: ReasonText = ""
 
 
-async def get_tasks(node: Node, _: Request) -> Response:
+async def get_tasks(node: Node, _: Request) -> JsonResponse[TasksJson]:
     return json_response({"tasks": task_reports(node.view)})
 
 
-async def get_task(node: Node, request: Request) -> Response:
+async def get_task(node: Node, request: Request) -> JsonResponse[TaskJson]:
     return json_response(task_report(node.view, resolve_task_id(node.view, request.path_params["id"])))
 
 
-async def post_cancel(node: Node, request: Request) -> Response:
+async def post_cancel(node: Node, request: Request) -> JsonResponse[TaskCancellationJson]:
     """Cancel a task. `changed` is false if it was already done or cancelled. `unreached_nodes` have not confirmed the cancellation."""
     body, dry_run, view = await body_as(request, CancelTaskBody), query_flag(request, "dry_run"), node.view
     task_id = resolve_task_id(view, request.path_params["id"])
@@ -51,8 +51,16 @@ async def post_cancel(node: Node, request: Request) -> Response:
     while (unreached := _unreached_nodes(node, task_id)).intersection(view.fresh_nodes()) and time.monotonic() < deadline:  # noqa: ASYNC110
         await asyncio.sleep(CONFIRMATION_POLL_SECONDS)  # the engine publishes no event for a peer's clock
     report = task_report(view, task_id) if task_id in view.config.tasks else None
-    answer = {"id": task_id, "task": report, "changed": changed, "edit": str(dot) if dot else None, "dry_run": dry_run}
-    return json_response({**answer, "unreached_nodes": sorted(unreached)})
+    return json_response(
+        {
+            "id": task_id,
+            "task": report,
+            "changed": changed,
+            "edit": str(dot) if dot else None,
+            "dry_run": dry_run,
+            "unreached_nodes": sorted(unreached),
+        }
+    )
 
 
 def _unreached_nodes(node: Node, task_id: str) -> set[str]:

@@ -1,0 +1,115 @@
+"""Responses that list unconfigured LUNs, or that accept a change of a LUN's paths, disk or size."""
+
+from collections.abc import Mapping, Sequence
+from typing import NotRequired, TypedDict
+
+from agent.responses.writes import RecordedJson
+
+
+class SightingJson(TypedDict):
+    """The number of paths that one node has to a LUN."""
+
+    paths: int
+
+
+class VisibleLunJson(TypedDict):
+    """A LUN that is visible but not configured."""
+
+    wwid: str
+    vendor: str | None
+    product: str | None
+    size_bytes: int | None
+    nodes: dict[str, SightingJson]
+    retired: NotRequired[bool]
+    local: NotRequired[bool]
+
+
+class ScanJson(TypedDict):
+    """The LUNs that are visible but not configured."""
+
+    luns: list[VisibleLunJson]
+
+
+class ConfirmedDiskJson(RecordedJson):
+    """The serial numbers and products that are confirmed to be one disk, and those that each node reports."""
+
+    wwid: str
+    alias: NotRequired[str | None]
+    shown: dict[str, list[str]]
+    nodes: dict[str, dict[str, list[str]]]
+
+
+class AcceptedSizeJson(RecordedJson):
+    """The accepted size of a LUN, and the size of its map on each node."""
+
+    wwid: str
+    alias: NotRequired[str | None]
+    size_bytes: int
+    map_sizes: Mapping[str, int]
+
+
+class NodeAcceptanceJson(TypedDict):
+    """The paths that a node now expects, and those that it no longer expects."""
+
+    node: str
+    paths: list[str]
+    given_up: list[str]
+    failing: NotRequired[list[str]]
+    warning: NotRequired[str]
+    still_expected: NotRequired[bool]
+    hint: NotRequired[str]
+
+
+class AcceptedNamespacesJson(TypedDict):
+    """The namespaces that a node no longer expects. `remaining` counts those that need another request."""
+
+    node: str
+    given_up: Sequence[str]
+    remaining: int
+
+
+class SkippedNodeJson(TypedDict):
+    """A node whose paths were not accepted."""
+
+    node: str
+    code: str
+
+
+class AcceptedPathsJson(RecordedJson):
+    """The result of accepting a LUN's paths."""
+
+    accepted: list[NodeAcceptanceJson]
+    namespaces: NotRequired[list[AcceptedNamespacesJson]]
+    left_out: list[SkippedNodeJson]
+
+
+class AdapterLunJson(TypedDict):
+    """A LUN with its paths through a new adapter."""
+
+    wwid: str
+    alias: str | None
+    new: Sequence[str]
+
+
+class AcceptedAdapterLunJson(AdapterLunJson):
+    """A LUN whose new paths replace the paths `given_up`."""
+
+    given_up: Sequence[str]
+    paths: Sequence[str]
+
+
+class SkippedAdapterLunJson(AdapterLunJson):
+    """A LUN whose new paths cannot replace the paths that are `gone`."""
+
+    gone: Sequence[str]
+    message: str
+
+
+class AcceptedAdapterJson(RecordedJson):
+    """The result of accepting an adapter. `shown` is a hash of the listed changes."""
+
+    node: str
+    accepted: list[AcceptedAdapterLunJson]
+    left_out: list[SkippedAdapterLunJson]
+    shown: str
+    edits: list[str]

@@ -1,0 +1,185 @@
+"""Responses that show the status of the cluster, its nodes, LUNs and NVMe subsystems."""
+
+from collections.abc import Mapping, Sequence
+from typing import NotRequired, TypedDict, final
+
+from agent.responses.cells import CellJson, CellStateJson, GuestsJson, ImpactJson, PathSummaryJson, SinceJson
+from agent.responses.host import ApplyJson
+from agent.responses.san import SanCauseJson
+from store.codes.finding_json import FindingJson, ProblemJson
+
+
+class ConsumerJson(TypedDict):
+    """A storage that uses a LUN, directly or `via` another storage."""
+
+    storage: str
+    type: str
+    via: str | None
+
+
+class LunJson(SinceJson):
+    """A LUN and its status on each node."""
+
+    wwid: str
+    alias: str | None
+    configured: bool
+    vendor: str | None
+    product: str | None
+    size_bytes: int | None
+    device: str
+    state: str
+    expected_nodes: list[str]
+    expected_source: str
+    consumers: list[ConsumerJson]
+    nodes: dict[str, CellJson]
+
+
+@final
+class LunDetailsJson(LunJson):
+    """A LUN with its problems and their impact."""
+
+    affects: NotRequired[list[ImpactJson]]
+    findings: list[FindingJson]
+
+
+class NvmeControllerJson(TypedDict):
+    """A controller of an NVMe subsystem."""
+
+    id: str
+    state: str
+
+
+class SubsystemCellJson(CellStateJson, PathSummaryJson):
+    """The status of an NVMe subsystem on one node."""
+
+    controllers: list[NvmeControllerJson]
+    namespace_count: int
+    lost_namespace_count: int
+    age_seconds: float | None
+
+
+class NamespaceCellJson(TypedDict):
+    """The status of a namespace on one node, with the state of its path through each controller."""
+
+    state: str
+    paths: dict[str, str]
+
+
+class NamespaceJson(TypedDict):
+    """A namespace of an NVMe subsystem."""
+
+    nsid: int
+    wwid: str
+    size_bytes: int | None
+    nodes: dict[str, NamespaceCellJson]
+    state: str
+
+
+class SubsystemJson(SinceJson):
+    """A native NVMe subsystem."""
+
+    nqn: str
+    product: str | None
+    serial: str | None
+    state: str
+    namespaces: list[NamespaceJson]
+    nodes: dict[str, SubsystemCellJson]
+
+
+@final
+class SubsystemDetailsJson(SubsystemJson):
+    """An NVMe subsystem with its problems. `wwid` repeats its NQN."""
+
+    wwid: str
+    findings: list[FindingJson]
+
+
+class DirectDiskJson(TypedDict):
+    """A path device that is used without a map."""
+
+    wwid: str
+    dev: str
+    path: str
+    paths: int
+    used_by: Sequence[str]
+    confirmed: bool
+    vendor: NotRequired[str]
+    product: NotRequired[str]
+    guests: NotRequired[GuestsJson]
+
+
+class DirectDisksJson(TypedDict):
+    """The path devices that a node uses without a map. Unless the list is `complete`, there may be more."""
+
+    complete: bool
+    disks: list[DirectDiskJson]
+
+
+class LastNodeStateJson(TypedDict):
+    """The last known states of an unreachable node."""
+
+    daemon: str
+    apply: str | None
+
+
+class NodeJson(TypedDict):
+    """The status of a node. `cells` counts its maps by state."""
+
+    node: str
+    state: str
+    role: str
+    mode: NotRequired[str | None]
+    maintenance: bool
+    age_seconds: float | None
+    observed_at: str | None
+    tools_version: str | None
+    daemon: str
+    apply: ApplyJson
+    cells: Mapping[str, int]
+    notes: Sequence[str]
+    direct_disks: NotRequired[DirectDisksJson]
+    last: NotRequired[LastNodeStateJson]
+
+
+class NodesJson(TypedDict):
+    """All nodes, and the problems of disks that are used without a map."""
+
+    nodes: list[NodeJson]
+    san_errors: NotRequired[list[FindingJson]]
+    direct_use: NotRequired[list[FindingJson]]
+
+
+class ConfigStatusJson(TypedDict):
+    """The version of the configuration, and its problems."""
+
+    digest: str
+    overrides_digest: str
+    edits: int
+    conflicts: int
+    problems: list[ProblemJson]
+
+
+class OutageJson(SanCauseJson):
+    """A common cause of failed paths, with its impact."""
+
+    maintenance: bool
+    affects: list[ImpactJson]
+
+
+class StatusJson(TypedDict):
+    """The status of the cluster. `counts` counts the LUNs by state."""
+
+    schema: int
+    generated: str
+    node: str
+    cluster: str
+    cluster_state: str
+    config: ConfigStatusJson
+    findings: list[FindingJson]
+    causes: NotRequired[list[OutageJson]]
+    drift: NotRequired[list[FindingJson]]
+    affects: NotRequired[list[ImpactJson]]
+    counts: Mapping[str, int]
+    luns: list[LunJson]
+    subsystems: NotRequired[list[SubsystemJson]]
+    nodes: list[NodeJson]

@@ -1,0 +1,94 @@
+"""Responses that show tasks and their plans."""
+
+from typing import NotRequired, TypedDict
+
+from agent.responses.writes import RecordedJson
+
+
+class TaskNodeJson(TypedDict):
+    """The progress of a task on one node."""
+
+    node: str
+    state: str
+    reachable: bool
+    ignored: bool
+    step: str
+    code: str
+    message: str
+    hint: str
+    notes: list[str]
+    commands: list[str]
+    size_bytes: int | None
+    grown: NotRequired[bool | None]
+
+
+class FoundLunJson(TypedDict):
+    """A LUN that a rescan has found, with the number of paths on each node."""
+
+    wwid: str
+    size_bytes: int
+    vendor: str
+    product: str
+    new: bool
+    retired: bool
+    paths: dict[str, int]
+    fewer_paths: list[str]
+
+
+class TaskJson(TypedDict):
+    """A task. `operation` is null if the task is invalid."""
+
+    id: str
+    operation: str | None
+    wwid: str | None
+    name: str | None
+    state: str
+    message: str
+    hint: str
+    author: str
+    reason: str
+    created: str
+    nodes: list[TaskNodeJson]
+    luns: list[FoundLunJson]
+
+
+class TasksJson(TypedDict):
+    """All tasks, oldest first."""
+
+    tasks: list[TaskJson]
+
+
+class NodePlanJson(TypedDict):
+    """The actions of a task on one node, and the users that will get I/O errors."""
+
+    node: str
+    actions: list[str]
+    users: list[str]
+
+
+class PlanJson(TypedDict):
+    """The actions that a task will perform."""
+
+    name: str | None
+    wwid: str | None
+    nodes: list[NodePlanJson]
+    inactive_volumes: list[str]
+    contents: NotRequired[dict[str, str]]
+    needs_override: bool
+    warnings: list[str]
+
+
+class TaskCreationJson(RecordedJson):
+    """A new task. `task` is null in a dry run."""
+
+    task: TaskJson | None
+    plan: PlanJson
+
+
+class TaskCancellationJson(RecordedJson):
+    """A cancellation. `task` is null if the task was invalid and has been deleted."""
+
+    id: str
+    task: TaskJson | None
+    changed: bool
+    unreached_nodes: NotRequired[list[str]]

@@ -1,0 +1,35 @@
+"""The JSON forms of a finding, as part of the API's responses (`agent.responses`)."""
+
+from typing import NotRequired, TypedDict
+
+
+class MessageJson(TypedDict):
+    """A code, with what happened and what to do."""
+
+    code: str
+    message: str
+    hint: str
+
+
+class NoticeJson(MessageJson):
+    """A message with its severity."""
+
+    severity: str
+
+
+class FindingJson(NoticeJson):
+    """A problem of the resources `ids` on `nodes`. `cause` is the ID of the outage that explains it."""
+
+    about: str
+    ids: list[str]
+    nodes: list[str]
+    cause: NotRequired[str]
+
+
+class ProblemJson(NoticeJson):
+    """A problem in the section `key` of the configuration, or at a position in a text."""
+
+    key: str
+    option: str
+    line: NotRequired[int]
+    column: NotRequired[int]

@@ -1,0 +1,145 @@
+"""Real responses match their published schemas, and have no undeclared fields."""
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from agent.api.app import OPERATIONS
+from agent.api.openapi import response_types, schema_definitions
+from agent.statedir.bootstrap import init_cluster
+from apply.cells.apply_outcome import ApplyDetail, ReportedError
+from apply.cells.direct_disks import DirectDisk, direct_disk_cells
+from apply.cells.guests import Guest, Guests
+from apply.cells.multipath_map import UnknownMap, with_uses
+from apply.cells.node_facts import NodeFacts, VisibleLun
+from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
+from apply.cells.storage import ReportedLoginError, SessionsDetail, VolumeGroupDetail
+from apply.cells.tasks import TASK_PROGRESS, FoundLun, TaskProgress
+from scripts.cluster.nodes import wait_for
+from scripts.reference import dump
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
+from tests.agent.api.schema_check import SchemaCheck
+
+A, B, C = (f"3624a9370e92ace0b12e941bf000cb4d{n}" for n in range(3))
+NQN = "nqn.2014-08.com.example:one"
+PORT = "0x5001438024200000"
+READS = [operation for operation in OPERATIONS if operation.method == "GET" and response_types(operation)]
+QUERIES = {
+    "/v1/check": ["luns"],
+    "/v1/dump": ["", "sections=all"],
+    "/v1/matrix": ["", "brief", "changed_since=0.0"],
+    "/v1/nodes/{name}/maps": ["", "priorities"],
+    "/v1/render": ["", "node=n2"],
+    "/v1/san/luns": [f"part={PORT}"],
+    "/v1/san/ok-to-stop": [f"parts={PORT}", f"parts={PORT}&after=0x5001438024200001"],
+    "/v1/search": ["q=vm"],
+}
+NOT_PROVOKED = {"HeldSection", "PathIo", "Rename", "RevokedEdit", "RowKey", "WebSession"}
+NOT_PROVOKED |= {"AuditAcceptance", "AuditFinding", "Maintenance", "Proposal", "UnusedAcceptance"}
+"""The types that only occur in situations which this module does not set up."""
+
+
+@pytest.fixture
+def settings(tmp_path: Any, settings_in: Any) -> Any:
+    settings = settings_in(tmp_path)
+    init_cluster(settings, "n1", "san")
+    return settings
+
+
+@pytest.fixture
+def busy(settings: Any, plant_edits: Any, live_node: Any) -> Iterator[Any]:
+    """Run a node that has storages, a conflict and an unreachable peer."""
+    config = {
+        f"wwid/{A}": {"alias": "vm-a"},
+        "storage/san": {"type": "multipath"},
+        "storage/lvm": {"type": "lvm", "base": f"san:{A}", "vgname": "vg"},
+        "storage/nas": {"type": "iscsi", "portal": "127.0.0.1", "target": "iqn.2001-05.com.example:a"},
+    }
+    plant_edits(settings, {"n1": config}, {name: {f"wwid/{B}": {"alias": "vm-a", "comment": name}} for name in ("n1", "n2")})
+    with live_node(settings) as node:
+        yield node
+
+
+def health(map_cell: Any, task_id: str) -> list[Cell]:
+    guests = Guests([Guest("vm", 104, "db")], complete=True)
+    maps = [with_uses(map_cell(wwid, "degraded", usable=1, reasons=("path-lost",)), ["pv:vg"], guests) for wwid in (A, B)]
+    maps[1].detail["acked"] = {"id": "ab:1", "by": "n1", "person": "ann"}
+    namespace = ListedNamespace(1, "eui.01", 2**30, "healthy", {"tcp:a>b": "optimized"})
+    subsystem = SubsystemDetail(path_list=[ListedController("tcp:a>b", "active", 1, "live")], namespaces=[namespace])
+    details = [
+        (NODE_FACTS, "node", "healthy", NodeFacts(daemon="running", visible=[VisibleLun(C, paths=2, retired=True)])),
+        (MULTIPATH_APPLY, "config", "failed", ApplyDetail("failed", errors=[ReportedError("not-installed")])),
+        (MULTIPATH_MAP, "360001", "unknown", UnknownMap(last={"state": "healthy", "reasons": []})),
+        (NVME_SUBSYSTEM, NQN, "healthy", subsystem),
+        (STORAGE, "lvm", "healthy", VolumeGroupDetail(type="lvm", vg="vg", size_bytes=2**30, on=[A])),
+        (STORAGE, "nas", "healthy", SessionsDetail(type="iscsi", errors=[ReportedLoginError()])),
+        (TASK_PROGRESS, task_id, "done", TaskProgress(found=[FoundLun(C, 2)])),
+    ]
+    others = [Cell(kind, name, state, (), detail.to_plain(), {}, 1.0) for kind, name, state, detail in details]
+    return [*maps, *others, *direct_disk_cells([DirectDisk(C, "sdz", paths=2, confirmed=True, guests=guests)], 1.0)]
+
+
+def test_all_json_routes_have_a_schema() -> None:
+    without = {operation.path for operation in OPERATIONS if not response_types(operation) and "/san" not in operation.path}
+    assert without == {"/metrics", "/v1/recording", "/v1/openapi.json"}
+
+
+def test_responses_match_their_schemas(busy: Any, map_cell: Any) -> None:
+    check, errors = SchemaCheck(), set()
+
+    def ask(method: str, route: str, body: Any = None, query: str = "", status: int = 200, **names: str) -> Any:
+        answer = busy.write(method, f"{route.format(**names)}?{query}", body)
+        assert answer.status == status, (route, answer.body)
+        errors.update(check.response(method, route, answer.json, status))
+        return answer.json
+
+    task_id = ask("POST", "/v1/tasks/rescan", {})["task"]["id"]
+    busy.observe(*health(map_cell, task_id))
+    edit = ask("PATCH", "/v1/config/wwids/{wwid}", {"set": {"comment": "x"}}, wwid=A)["edit"]
+    ask("PATCH", "/v1/config/defaults", {"set": {"no-such-option": "1"}}, status=422)
+    ask("POST", "/v1/config/edits", {"changes": [{"key": f"wwid/{C}"}]}, "dry_run&preview")
+    ask("POST", "/v1/members/tokens", {})
+    ask("PUT", "/v1/members/{name}/maintenance", {"on": True}, name="n2")
+    ask("DELETE", "/v1/members/{name}", query="evict&dry_run", name="n2")
+    ask("POST", "/v1/luns/{wwid}/accept", {}, "dry_run", wwid=A)
+    ask("POST", "/v1/tasks/{id}/cancel", {}, "dry_run", id=task_id)
+    for route in (operation.path for operation in READS):
+        for query in QUERIES.get(route, [""]):
+            ask("GET", route, query=query, name="n1", wwid=A, edit=edit, id=task_id if "tasks" in route else "san")
+    ask("GET", "/v1/luns/{wwid}", wwid=NQN)
+    ask("GET", "/v1/luns/{wwid}/paths", wwid=NQN)
+
+    assert sorted(errors) == []
+    declared = schema_definitions([kind for operation in READS for kind in response_types(operation)], "")
+    unseen = sorted(declared.keys() - check.seen - NOT_PROVOKED)
+    assert not unseen, f"no response contains a value of these types: {unseen}"
+
+
+def test_the_reports_of_a_polled_host_match_their_schemas(settings: Any, live_node: Any) -> None:
+    check = SchemaCheck()
+    with live_node(settings, luns=(A,)) as node:
+        assert node.write("POST", "/v1/config/wwids", {"wwid": A}).status == 200
+        assert check.response("POST", "/v1/apply", node.ask("POST", "/v1/apply").json) == []
+        wait_for("the map", lambda: any(entry["path_groups"] for entry in node.get("/v1/nodes/n1/maps")["maps"]))
+        assert check.response("GET", "/v1/dump", node.get("/v1/dump?sections=all")) == []
+        assert check.response("GET", "/v1/matrix", node.get("/v1/matrix")) == []
+
+
+@pytest.mark.parametrize(
+    ("member", "error"),
+    [
+        ({"name": "n1", "level": None, "new": 1}, "MemberLevel.new: not declared in agent/responses"),
+        ({"name": "n1"}, "MemberLevel.level: missing"),
+        ({"name": "n1", "level": True}, "MemberLevel.level: expected integer, found bool"),
+    ],
+)
+def test_a_mismatch_is_detected(member: Any, error: str) -> None:
+    assert SchemaCheck().response("GET", "/v1/cluster/level", {"level": 1, "highest": 1, "members": [member]}) == [error]
+
+
+def test_the_schema_of_the_dump_keeps_its_published_names() -> None:
+    schema = json.loads(dump.reference())
+    assert schema["$ref"] == "#/$defs/Dump" and "status" in schema["$defs"]["Dump"]["required"]
+    assert schema["$defs"].keys() >= {"Status", "Lun", "Cell", "Node", "Map", "NodeMaps", "Finding", "Fault", "Edit", "Task"}
