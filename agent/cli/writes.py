@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial, wraps
 from http import HTTPStatus
-from typing import Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
 
@@ -26,6 +26,11 @@ from store.errors import ConflictError, UsageError, abbreviate_list, amount
 from store.limits import limit
 from store.text_bounds import check_length
 from store.text_decoding import FreeTextLocator, InvalidText, position_prefix, read_text, strip_punctuation
+
+if TYPE_CHECKING:
+    from agent.responses.writes import WriteJson
+
+    _Result = TypeVar("_Result", bound=WriteJson)
 
 _Callback = TypeVar("_Callback", bound=Callable[..., Any])
 
@@ -180,7 +185,7 @@ def canonical_option_name(name: str) -> str:
     return name.strip().replace("_", "-")
 
 
-def print_write_result(console: Console, result: Mapping[str, Any], *, subject: str = "") -> None:
+def print_write_result(console: Console, result: "WriteJson", *, subject: str = "") -> None:
     """Print the result of a write as JSON or TSV, or else as one line on standard error. A dry run also prints its diff."""
     if console.output == "json":
         console.json(result)
@@ -210,17 +215,14 @@ def print_write_result(console: Console, result: Mapping[str, Any], *, subject: 
         console.info(f"changed {summary} ({edit}, {label} {short_digest(result.get(field))})")
 
 
-def preview_and_write(
-    console: Console, write: WriteOptions, send: Callable[[WriteOptions], dict[str, Any]], *, ask: bool = True
-) -> dict[str, Any]:
+def preview_and_write(console: Console, write: WriteOptions, send: Callable[[WriteOptions], "_Result"], *, ask: bool = True) -> "_Result":
     """Do a dry run, list the LUNs that the write removes or changes, and then write.
 
     On a terminal, ask for confirmation if any LUN is removed or disabled. Pass `ask=False` if the user named those LUNs explicitly.
     Raises `click.Abort` if the user declines.
     """
     preview = send(write.as_dry_run())
-    loses_luns = any(lun["becomes"] != "changed" for lun in preview.get("luns") or ())
-    prompts = ask and loses_luns and not write.dry_run and is_interactive()
+    prompts = ask and _loses_luns(preview) and not write.dry_run and is_interactive()
     print_affected_luns(console, preview, prompts=prompts)
     if write.dry_run:
         return preview
@@ -229,7 +231,11 @@ def preview_and_write(
     return send(write)
 
 
-def print_affected_luns(console: Console, result: Mapping[str, Any], *, prompts: bool = False) -> None:
+def _loses_luns(result: "WriteJson") -> bool:
+    return any(lun["becomes"] != "changed" for lun in result.get("luns") or ())
+
+
+def print_affected_luns(console: Console, result: "WriteJson", *, prompts: bool = False) -> None:
     """List on standard error the LUNs that a write removes, disables or changes. If a prompt follows, --quiet is ignored."""
     luns = result.get("luns") or ()
     for becomes, verb in (("changed", "changes"), ("disabled", "disables"), ("removed", "removes")):

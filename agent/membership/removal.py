@@ -50,9 +50,7 @@ class MemberRemoval:
         await self._writer.record(
             change, reason=reason or f"{'evicted' if revokes else 'retired'} {name}", dry_run=dry_run, over_conflict=True
         )
-        removal: RemovalJson = {"retired": name, "evicted": revokes, "dry_run": dry_run}
-        removal.update(preview)
-        return removal
+        return {"retired": name, "evicted": revokes, "dry_run": dry_run, **preview}
 
     def preview_eviction(self, member: Member) -> EvictionJson:
         """Return the edits that evicting the member would revoke, and the member's contributions that would remain.

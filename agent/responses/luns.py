@@ -1,7 +1,7 @@
 """Responses that list unconfigured LUNs, or that accept a change of a LUN's paths, disk or size."""
 
 from collections.abc import Mapping, Sequence
-from typing import NotRequired, TypedDict
+from typing import NotRequired, TypedDict, final
 
 from agent.responses.writes import RecordedJson
 
@@ -24,6 +24,7 @@ class VisibleLunJson(TypedDict):
     local: NotRequired[bool]
 
 
+@final
 class ScanJson(TypedDict):
     """The LUNs that are visible but not configured."""
 

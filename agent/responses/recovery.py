@@ -79,8 +79,13 @@ class RemovalJson(EvictionJson):
     retired: str
     evicted: bool
     dry_run: bool
-    tokens: NotRequired[list[TokenJson]]
-    other_admins: NotRequired[list[str]]
+
+
+class EvictedNodeJson(RemovalJson):
+    """The result of evicting a node, with the valid join tokens of this node and the admins that may have more."""
+
+    tokens: list[TokenJson]
+    other_admins: list[str]
 
 
 class AcceptedKeysJson(EvictionJson):

@@ -62,6 +62,14 @@ class ProposalJson(TypedDict):
     command: str
 
 
+class ConfirmationJson(TypedDict):
+    """A fact that the hosts cannot see, and that an admin has confirmed."""
+
+    id: str
+    message: str
+    reason: str
+
+
 class SanJson(TypedDict):
     """The parts of the SAN and their links."""
 
@@ -69,6 +77,7 @@ class SanJson(TypedDict):
     links: list[SanLinkJson]
     causes: list[SanCauseJson]
     proposals: list[ProposalJson]
+    confirmations: NotRequired[list[ConfirmationJson]]
 
 
 class AuditAcceptanceJson(TypedDict):

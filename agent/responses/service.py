@@ -1,7 +1,7 @@
 """Responses about the agent itself: probes, checks, test alerts and web sessions."""
 
 from collections.abc import Mapping
-from typing import NotRequired, TypedDict
+from typing import NotRequired, TypedDict, final
 
 from store.codes.finding_json import FindingJson
 
@@ -21,9 +21,9 @@ class ReadyJson(TypedDict):
 
 
 class DoctorJson(TypedDict):
-    """The problems on this node. `recommendations` require no action."""
+    """The problems on this node. `recommendations` require no action. `node` is null if the command line reaches no agent."""
 
-    node: str
+    node: str | None
     findings: list[FindingJson]
     recommendations: NotRequired[list[FindingJson]]
 
@@ -36,12 +36,14 @@ class CheckResultJson(TypedDict):
     values: Mapping[str, int]
 
 
+@final
 class LunCheckJson(CheckResultJson):
     """The result for one LUN."""
 
     id: str
 
 
+@final
 class CheckJson(CheckResultJson):
     """The overall result, and on request the result for each LUN."""
 
@@ -95,12 +97,14 @@ class WebSessionJson(TypedDict):
     expires: str
 
 
+@final
 class WebSessionsJson(TypedDict):
     """The open web sessions."""
 
     sessions: list[WebSessionJson]
 
 
+@final
 class EndedSessionsJson(TypedDict):
     """The web sessions that were ended."""
 

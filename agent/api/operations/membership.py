@@ -23,7 +23,7 @@ from agent.responses.members import (
     RevokedTokenJson,
     TokensJson,
 )
-from agent.responses.recovery import RemovalJson
+from agent.responses.recovery import EvictedNodeJson, RemovalJson
 from agent.responses.service import DoctorJson
 from agent.view.connectivity import connectivity_document, read_connectivity
 from gossip.runner import boottime_ms
@@ -83,7 +83,7 @@ async def delete_token(node: Node, request: Request) -> JsonResponse[RevokedToke
     return json_response({"revoked": request.path_params["id"]})
 
 
-async def delete_member(node: Node, request: Request) -> JsonResponse[RemovalJson]:
+async def delete_member(node: Node, request: Request) -> JsonResponse[RemovalJson | EvictedNodeJson]:
     """Retire a member. With `evict`, also revoke the member's edits that this node has not seen.
 
     The response to an eviction lists the revoked edits that are known here, and the live tokens.
@@ -92,10 +92,12 @@ async def delete_member(node: Node, request: Request) -> JsonResponse[RemovalJso
     result = await node.removals.remove(
         request.path_params["name"], evict=evict, reason=request_reason(request), dry_run=query_flag(request, "dry_run")
     )
-    if evict:
-        result["tokens"] = [token for token in await node.members.list_tokens() if token["state"] == "live"]
-        result["other_admins"] = [name for name in admin_names(node.runner.engine) if name not in (node.identity.name, result["retired"])]
-    return json_response(result)
+    if not evict:
+        return json_response(result)
+    tokens = [token for token in await node.members.list_tokens() if token["state"] == "live"]
+    admins = [name for name in admin_names(node.runner.engine) if name not in (node.identity.name, result["retired"])]
+    eviction: EvictedNodeJson = {**result, "tokens": tokens, "other_admins": admins}
+    return json_response(eviction)
 
 
 async def put_maintenance(node: Node, request: Request) -> JsonResponse[MaintenanceChangeJson]:

@@ -1,6 +1,6 @@
 """The `pathmesh alerts` commands, which test this node's alert destinations."""
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -9,6 +9,9 @@ from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
 from agent.cli.output import FormattedValue
 from store.limits import limit
+
+if TYPE_CHECKING:
+    from agent.responses.service import AlertTestJson, DeliveryJson
 
 
 @click.group(cls=CommandGroup)
@@ -27,7 +30,7 @@ def test(console: Console, large: bool) -> None:
     The exit status is 1 if any destination fails.
     """
     query = {"large": "true"} if large else None
-    body = console.client(3 * limit("alert_seconds")).request("POST", "/v1/alerts/test", query=query).json()
+    body: AlertTestJson = console.client(3 * limit("alert_seconds")).request("POST", "/v1/alerts/test", query=query).json()
     results = body["destinations"]
     if console.output == "json":
         console.json(body)
@@ -38,5 +41,5 @@ def test(console: Console, large: bool) -> None:
         exit_with(EXIT_FAILED)
 
 
-def _details(result: dict[str, Any]) -> str:
+def _details(result: "DeliveryJson") -> str:
     return ": ".join(filter(None, (result["error"], result.get("note"), result["said"])))

@@ -5,10 +5,10 @@ import os
 import pwd
 import re
 import stat
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 import click
 
@@ -19,6 +19,9 @@ from agent.cli.errors import SocketDenied
 from agent.cli.output import printable_line
 from agent.cli.param_types import Seconds
 from store.errors import PathmeshError
+
+if TYPE_CHECKING:
+    from agent.responses.service import CheckJson, CheckResultJson, LunCheckJson
 
 STATUSES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 """The plugin statuses, indexed by exit status."""
@@ -92,7 +95,7 @@ def check(console: Console, lun: str | None, node: str | None, storage: str | No
     console.timeout = timeout or console.timeout
     query = {"lun": lun, "node": node, "storage": storage, "luns": "true" if checkmk else None}
     try:
-        result = console.client(CHECK_TIMEOUT_SECONDS).get("/v1/check", query)
+        result: CheckJson = console.client(CHECK_TIMEOUT_SECONDS).get("/v1/check", query)
         for entry in (result, *result.get("luns", ())):
             _checkmk_line(entry)  # verify that every entry can be formatted before anything is printed
     except SocketDenied as error:
@@ -120,16 +123,18 @@ def _access_advice(path: str) -> str:
     return f"add the user {user} to the group {group}, then restart the monitoring service"
 
 
-def _unknown_result(reason: str) -> dict[str, Any]:
+def _unknown_result(reason: str) -> "CheckJson":
     return {"status": "UNKNOWN", "summary": printable_line(reason), "values": {}}
 
 
-def _print_and_exit(console: Console, result: Mapping[str, Any], *, checkmk: bool, include_overall: bool = True) -> NoReturn:
+def _print_and_exit(console: Console, result: "CheckJson", *, checkmk: bool, include_overall: bool = True) -> NoReturn:
     if console.output == "json":
         console.json(result)
     elif checkmk:
         luns = result.get("luns") or []
-        console.lines(map(_checkmk_line, [*luns, result] if include_overall or not luns else luns))
+        console.lines(map(_checkmk_line, luns))
+        if include_overall or not luns:
+            console.lines([_checkmk_line(result)])
     elif console.output == "tsv":
         console.table(
             ["status", "summary", *result["values"]], [[result["status"], result["summary"], *map(str, result["values"].values())]]
@@ -140,7 +145,7 @@ def _print_and_exit(console: Console, result: Mapping[str, Any], *, checkmk: boo
     exit_with(STATUSES.index(result["status"]))
 
 
-def _checkmk_line(result: Mapping[str, Any]) -> str:
+def _checkmk_line(result: "CheckJson | LunCheckJson") -> str:
     """Format a result as a Checkmk local check. The service is named after the WWID, so it keeps its history if the alias changes."""
     name = "Pathmesh LUN " + re.sub(r"[^A-Za-z0-9_.:-]", "_", result["id"]) if "id" in result else "Pathmesh"
     values = "|".join(f"{name}={value}" for name, value in result["values"].items())
@@ -148,7 +153,7 @@ def _checkmk_line(result: Mapping[str, Any]) -> str:
     return f'{STATUSES.index(result["status"])} "{name}" {values or "-"} {summary}'
 
 
-def _summary(result: Mapping[str, Any]) -> str:
+def _summary(result: "CheckResultJson") -> str:
     """Return the summary, truncated and without `|`, which would start the performance data."""
     text = printable_line(result["summary"]).replace("|", "/").encode(errors="replace")
     return text[:SUMMARY_BYTES].decode(errors="ignore") + ("..." if len(text) > SUMMARY_BYTES else "")

@@ -1,9 +1,8 @@
 """The `pathmesh config` commands, which handle the whole configuration as one SectionConfig text."""
 
 import os
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -35,6 +34,10 @@ from store.errors import PathmeshError, UsageError
 from store.section_config import free_text_start, to_display_text
 from store.text_decoding import read_text
 
+if TYPE_CHECKING:
+    from agent.responses.config import ConfigJson
+    from agent.responses.writes import ImportJson, WriteJson
+
 CONFIG_ROUTE = "/v1/config"
 EXIT_DIFFERS = 1
 
@@ -61,10 +64,10 @@ def show(console: Console, raw: bool) -> None:
         console.json(console.get(CONFIG_ROUTE))
         return
     if console.output == "tsv":
-        sections = console.get(CONFIG_ROUTE)["sections"]
+        body: ConfigJson = console.get(CONFIG_ROUTE)
         rows = [
             (section["type"], section["id"], name, value)
-            for section in sections
+            for section in body["sections"]
             for name, value in sorted(section["options"].items()) or [("", "")]
         ]
         console.table(("type", "id", "option", "value"), rows)
@@ -169,7 +172,9 @@ def import_file(console: Console, source: str, write: WriteOptions) -> None:
     data = read_bytes(source)
     digest = digest_for(client, write)
     with errors_with_filename(source):
-        answer = preview_and_write(console, write, lambda write: write.send_text(client, "POST", f"{CONFIG_ROUTE}/import", digest, data))
+        answer: ImportJson = preview_and_write(
+            console, write, lambda write: write.send_text(client, "POST", f"{CONFIG_ROUTE}/import", digest, data)
+        )
     if console.output != "json":
         for note in answer.get("notes") or ():
             console.problem(locate_in_file(note, source) if note.get("line") else note)
@@ -257,14 +262,17 @@ def _fetch_text(client: AgentClient) -> tuple[str, str]:
     return to_display_text(response.text()), response.digest()
 
 
-def _put(client: AgentClient, text: str, write: WriteOptions, digest: str, *, empty: bool = False) -> Any:
+def _put(client: AgentClient, text: str, write: WriteOptions, digest: str, *, empty: bool = False) -> "WriteJson":
     """Replace the configuration with a text. With `empty`, clear it instead, since the agent refuses an empty text."""
+    answer: WriteJson
     if empty:
-        return write.send(client, "PUT", CONFIG_ROUTE, digest, sections=[])
-    return write.send_text(client, "PUT", CONFIG_ROUTE, digest, text)
+        answer = write.send(client, "PUT", CONFIG_ROUTE, digest, sections=[])
+    else:
+        answer = write.send_text(client, "PUT", CONFIG_ROUTE, digest, text)
+    return answer
 
 
-def _replace(console: Console, source: str, text: str, write: WriteOptions) -> dict[str, Any]:
+def _replace(console: Console, source: str, text: str, write: WriteOptions) -> "WriteJson":
     client = console.client()
     digest = digest_for(client, write)
     with errors_with_filename(source):
@@ -273,7 +281,7 @@ def _replace(console: Console, source: str, text: str, write: WriteOptions) -> d
     return answer
 
 
-def _problem_comments(body: Mapping[str, Any]) -> str:
+def _problem_comments(body: "ConfigJson") -> str:
     """Format problems and open conflicts as comment lines, which the format allows anywhere."""
     lines = [f"# conflict: {printable_line(str(key))} (see `pathmesh conflicts`)" for key in body.get("conflicts") or ()]
     for problem in body.get("problems") or ():

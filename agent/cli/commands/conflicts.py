@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from http import HTTPStatus
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -32,6 +32,10 @@ from store.shell import shell_command
 from store.text_bounds import check_json_nesting
 from store.text_decoding import InvalidText, strip_punctuation
 
+if TYPE_CHECKING:
+    from agent.responses.config import ConflictJson, ConflictsJson, SiblingJson
+    from agent.responses.writes import WriteJson
+
 _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
 
 
@@ -45,7 +49,7 @@ def conflicts(console: Console) -> None:
 
     The exit status is 4 if there is an open conflict.
     """
-    body = console.get("/v1/conflicts")
+    body: ConflictsJson = console.get("/v1/conflicts")
     open_conflicts = body["conflicts"]
     if console.output == "json":
         console.json(body)
@@ -88,7 +92,8 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
         problem = "--take and --value cannot be combined" if take is not None else "no version to keep is specified"
         raise CliUsageError(f"{problem}: use either --take or --value")
     client = checked_client(console, write, OVERRIDES_ROUTE if key == OVERRIDES else DEFAULTS_ROUTE)
-    open_conflicts = {entry["key"]: entry for entry in client.get("/v1/conflicts")["conflicts"]}
+    listing: ConflictsJson = client.get("/v1/conflicts")
+    open_conflicts = {entry["key"]: entry for entry in listing["conflicts"]}
     key = key if key in open_conflicts else _lun_key(client, key)
     conflict = open_conflicts.get(key)
     if conflict is None:
@@ -100,7 +105,7 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
     else:
         body["value"] = _read_value(key, siblings, str(source))
     path = f"/v1/conflicts/{percent_encode(key)}/resolve"
-    answer = preview_and_write(console, write, lambda write: write.send(client, "POST", path, **body), ask=False)
+    answer: WriteJson = preview_and_write(console, write, lambda write: write.send(client, "POST", path, **body), ask=False)
     print_write_result(console, answer, subject=key)
 
 
@@ -114,7 +119,7 @@ def _lun_key(client: AgentClient, key: str) -> str:
         return key
 
 
-def _sibling_number(siblings: Sequence[Mapping[str, Any]], take: str) -> int:
+def _sibling_number(siblings: "Sequence[SiblingJson]", take: str) -> int:
     """Return the 1-based number of the sibling that `take` selects, by number or by edit. A prefix of the edit's actor is enough."""
     take = strip_punctuation(take)
     if take.isascii() and take.isdigit() and 1 <= int(take) <= len(siblings):
@@ -133,7 +138,7 @@ def _sibling_number(siblings: Sequence[Mapping[str, Any]], take: str) -> int:
     return matches[0]
 
 
-def _read_value(key: str, siblings: Sequence[Mapping[str, Any]], source: str) -> dict[str, str] | None:
+def _read_value(key: str, siblings: "Sequence[SiblingJson]", source: str) -> dict[str, str] | None:
     """Read the options for the section `key` from a file. None removes the section. An empty input is accepted only from /dev/null."""
     from apply.syntax import lexer
     from store import section_config
@@ -163,10 +168,10 @@ def _read_value(key: str, siblings: Sequence[Mapping[str, Any]], source: str) ->
     return {canonical_option_name(name): value for name, value in document[key].items()}
 
 
-def _section_header(key: str, siblings: Sequence[Mapping[str, Any]]) -> str:
+def _section_header(key: str, siblings: "Sequence[SiblingJson]") -> str:
     kind, _, name = key.partition("/")
     if key.startswith(STORAGE_PREFIX):
-        kind = next((str(s["value"]["type"]) for s in siblings if s.get("value") and "type" in s["value"]), "")
+        kind = next((str(s["value"]["type"]) for s in siblings if s["value"] and "type" in s["value"]), "")
         if not kind:
             raise CliUsageError(
                 f"the type of {key} is unknown, because every version is a removal. Start the value with the line `TYPE: {name}`"
@@ -190,7 +195,7 @@ def _json_value(text: str) -> dict[str, str] | None:
     return {canonical_option_name(name): bool_names[v] if isinstance(v, bool) else str(v) for name, v in value.items()}
 
 
-def _conflict_lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
+def _conflict_lines(console: Console, conflict: "ConflictJson") -> list[str]:
     key = printable(str(conflict["key"]))
     lines, explanation = [console.paint(key, "bold")], ""
     for number, sibling in enumerate(conflict["siblings"], start=1):
@@ -209,13 +214,13 @@ def _conflict_lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
     return lines
 
 
-def _value_lines(value: Mapping[str, Any] | None) -> list[str]:
+def _value_lines(value: Mapping[str, str] | None) -> list[str]:
     if value is None:
         return ["(removed)"]
     return [f"{printable(name)} {printable(line)}" for name in sorted(value) for line in str(value[name]).splitlines()]
 
 
-def _tsv_records(conflict: Mapping[str, Any]) -> list[tuple[str, ...]]:
+def _tsv_records(conflict: "ConflictJson") -> list[tuple[str, ...]]:
     return [
         (
             str(conflict["key"]),

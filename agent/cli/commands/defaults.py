@@ -1,11 +1,16 @@
 """The `pathmesh defaults` commands, which show and change the options that apply to every LUN."""
 
+from typing import TYPE_CHECKING
+
 import click
 
 from agent.cli.base import CommandGroup
 from agent.cli.client import DEFAULTS_ROUTE
 from agent.cli.console import Console
 from agent.cli.writes import WriteOptions, canonical_option_name, digest_for, parse_assignments, print_write_result, write_options
+
+if TYPE_CHECKING:
+    from agent.responses.config import DefaultsJson
 
 
 @click.group(cls=CommandGroup)
@@ -17,7 +22,7 @@ def defaults() -> None:
 @click.pass_obj
 def show(console: Console) -> None:
     """Show the default options."""
-    body = console.get(DEFAULTS_ROUTE)
+    body: DefaultsJson = console.get(DEFAULTS_ROUTE)
     if console.output == "json":
         console.json(body)
         return

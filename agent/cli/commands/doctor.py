@@ -1,14 +1,17 @@
 """The `pathmesh doctor` command, which lists this node's problems and how to fix them."""
 
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
 from agent.cli.base import Command, exit_with
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable
+
+if TYPE_CHECKING:
+    from agent.responses.service import DoctorJson
+    from store.codes.finding_json import FindingJson
 
 
 @click.command(cls=Command)
@@ -21,11 +24,10 @@ def doctor(console: Console) -> None:
     The exit status is 1 if a problem is found.
     """
     try:
-        body = console.get("/v1/doctor")
-        findings: list[Mapping[str, Any]] = body["findings"]
+        body: DoctorJson = console.get("/v1/doctor")
     except AgentUnreachable as error:
-        findings = _offline_findings(console, error)
-        body = {"node": None, "findings": findings}
+        body = {"node": None, "findings": _offline_findings(console, error)}
+    findings = body["findings"]
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
@@ -39,7 +41,7 @@ def doctor(console: Console) -> None:
         exit_with(EXIT_FAILED)
 
 
-def _offline_findings(console: Console, error: AgentUnreachable) -> list[Mapping[str, Any]]:
+def _offline_findings(console: Console, error: AgentUnreachable) -> "list[FindingJson]":
     from agent.reports.offline_doctor import check_offline
     from store.codes.cluster import AGENT_UNREACHABLE
     from store.codes.finding import finding

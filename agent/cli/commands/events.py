@@ -3,8 +3,8 @@
 import json
 import sys
 import time
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
@@ -13,6 +13,9 @@ from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
 from agent.cli.output import format_records, printable, printable_line
 from agent.cli.param_types import IntParamType
+
+if TYPE_CHECKING:
+    from agent.responses.history import EventJson, EventsJson
 
 EVENTS_ROUTE = "/v1/events"
 SSE_MEDIA_TYPE = "text/event-stream"
@@ -97,7 +100,7 @@ def events(console: Console, follow: bool, since: int | None, limit: int) -> Non
         _follow(console, since)
         return
     query = {"since": None if since is None else str(since), "limit": str(limit)}
-    body = console.get(EVENTS_ROUTE, query)
+    body: EventsJson = console.get(EVENTS_ROUTE, query)
     if body.get("gap"):
         _warn_of_gap(console, foreign=since is not None and since > body["newest"])
     if console.output == "json":
@@ -181,7 +184,7 @@ def _show(console: Console, message: ServerSentEvent) -> None:
     sys.stdout.flush()
 
 
-def _is_folded(console: Console, event: Mapping[str, Any]) -> bool:
+def _is_folded(console: Console, event: "EventJson") -> bool:
     """Return whether the events of a cause stand for this event."""
     return not console.verbose and bool(event.get("cause")) and not str(event.get("kind")).startswith("cause-")
 
@@ -194,17 +197,17 @@ def _warn_of_gap(console: Console, *, foreign: bool) -> None:
         console.info("warning: some events after this cursor are no longer stored")
 
 
-def _role_of(kind: str, event: Mapping[str, Any]) -> str:
+def _role_of(kind: str, event: "EventJson") -> str:
     """Return the role that selects the colour of an event's kind."""
     return _TASK_ROLES.get(str(event.get("state")), "") if kind.startswith("task-") else _ROLES.get(kind, "")
 
 
-def _event_line(console: Console, event: Mapping[str, Any]) -> str:
+def _event_line(console: Console, event: "EventJson") -> str:
     kind = printable(str(event.get("kind")))
     label = console.paint(kind, _role_of(kind, event)) + " " * max(0, _KIND_WIDTH - len(kind))
     cursor = printable(str(event.get("cursor"))).rjust(_CURSOR_WIDTH)
     return f"{cursor}  {event.get('at')}  {label}  {printable_line(str(event.get('message')))}"
 
 
-def _tsv_record(event: Mapping[str, Any]) -> tuple[str, ...]:
-    return tuple(str(event[name]) if event.get(name) is not None else "" for name in _HEADER)
+def _tsv_record(event: "EventJson") -> tuple[str, ...]:
+    return tuple("" if value is None else str(value) for value in map(event.get, _HEADER))

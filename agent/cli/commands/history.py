@@ -3,8 +3,8 @@
 import difflib
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 import click
 
@@ -25,6 +25,9 @@ from agent.cli.output import (
 )
 from agent.cli.param_types import Seconds
 from agent.cli.writes import WriteOptions, format_edit, preview_and_write, print_write_result, resolve_digest, write_options
+
+if TYPE_CHECKING:
+    from agent.responses.history import ChangeJson, EditJson, HistoryPageJson, NodeRolloutJson, OptionChangeJson, RolloutJson
 
 HISTORY_ROUTE = "/v1/history"
 ROLLOUT_ROUTE = "/v1/rollout"
@@ -129,7 +132,7 @@ def rollout(console: Console, edit: str | None, wait: float | None, watch: bool)
       pathmesh config rollout 9f3a21c0:17 --wait 120
     """
     path = ROLLOUT_ROUTE if edit is None else f"{ROLLOUT_ROUTE}/{percent_encode(edit)}"
-    body = console.get(path)
+    body: RolloutJson = console.get(path)
     if wait is not None or watch:
         body = _wait_for_rollout(
             console, body, f"{ROLLOUT_ROUTE}/{percent_encode(str(body['edit']))}", wait or ROLLOUT_WAIT_SECONDS, watch=watch
@@ -141,14 +144,14 @@ def rollout(console: Console, edit: str | None, wait: float | None, watch: bool)
         exit_with(EXIT_FAILED)
 
 
-def _fetch_history(console: Console, key: str | None, limit: int) -> dict[str, Any]:
+def _fetch_history(console: Console, key: str | None, limit: int) -> "HistoryPageJson":
     """Fetch up to `limit` edits, page by page. A page may contain fewer edits than requested."""
     client = console.client()
-    edits: list[Any] = []
+    edits: list[EditJson] = []
     cursor: str | None = None
     while True:
         query = {"key": key, "limit": str(min(1_000, limit - len(edits))), "cursor": cursor}
-        page: dict[str, Any] = client.get(HISTORY_ROUTE, query)
+        page: HistoryPageJson = client.get(HISTORY_ROUTE, query)
         edits += page["edits"]
         cursor = page["next"]
         if not cursor or not page["edits"] or len(edits) >= limit:
@@ -158,7 +161,7 @@ def _fetch_history(console: Console, key: str | None, limit: int) -> dict[str, A
 # -- history ----------------------------------------------------------------------------------------------------------
 
 
-def _edit_lines(console: Console, entry: Mapping[str, Any]) -> list[str]:
+def _edit_lines(console: Console, entry: "EditJson") -> list[str]:
     state = str(entry.get("state"))
     marks = [console.paint(state, _STATE_ROLES.get(state, ""))]
     if entry.get("late"):
@@ -177,7 +180,7 @@ def _edit_lines(console: Console, entry: Mapping[str, Any]) -> list[str]:
     return [head, *(f"    {line}" for line in lines)]
 
 
-def _change_lines(change: Mapping[str, Any], *, verbose: bool) -> Iterator[str]:
+def _change_lines(change: "ChangeJson", *, verbose: bool) -> Iterator[str]:
     """Yield the lines for one change: its short options on one line, then a diff for each multi-line option.
 
     A member's keys are omitted unless `verbose` is set.
@@ -200,7 +203,7 @@ def _change_lines(change: Mapping[str, Any], *, verbose: bool) -> Iterator[str]:
         yield from (f"  {printable(line)}" for line in [*difflib.unified_diff(before, after, n=1, lineterm="")][2:])
 
 
-def _option_text(option: Mapping[str, Any]) -> str:
+def _option_text(option: "OptionChangeJson") -> str:
     name, before, after = (
         printable_line(str(option[part]).replace("\t", " ")) if option.get(part) else None for part in ("option", "before", "after")
     )
@@ -209,11 +212,11 @@ def _option_text(option: Mapping[str, Any]) -> str:
     return f"{name} {before} -> {'(unset)' if after is None else after}"
 
 
-def _tsv_records(entry: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
+def _tsv_records(entry: "EditJson") -> Iterator[tuple[str, ...]]:
     head = tuple(str(entry.get(name) or "") for name in ("edit", "wall", "author", "kind", "state"))
     head += ("yes" if entry.get("late") else "no", str(entry.get("reason") or ""))
     for change in entry.get("changes") or ():
-        for option in change.get("options") or [{}]:
+        for option in change.get("options") or [{"option": "", "before": None, "after": None}]:
             parts = (str(option[part]) if option.get(part) is not None else "" for part in ("option", "before", "after"))
             yield (*head, str(change["key"]), str(change["action"]), *parts)
 
@@ -221,7 +224,7 @@ def _tsv_records(entry: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
 # -- rollout ----------------------------------------------------------------------------------------------------------
 
 
-def _wait_for_rollout(console: Console, body: dict[str, Any], path: str, seconds: float, *, watch: bool) -> dict[str, Any]:
+def _wait_for_rollout(console: Console, body: "RolloutJson", path: str, seconds: float, *, watch: bool) -> "RolloutJson":
     """Poll until the rollout is done, an apply fails, or the time is up. A failure ends the wait although the node will retry."""
     deadline = time.monotonic() + seconds
     while not body["done"] and not body["counts"].get("failed") and time.monotonic() < deadline:
@@ -233,7 +236,7 @@ def _wait_for_rollout(console: Console, body: dict[str, Any], path: str, seconds
     return body
 
 
-def _show_rollout(console: Console, body: Mapping[str, Any]) -> None:
+def _show_rollout(console: Console, body: "RolloutJson") -> None:
     if console.output == "json":
         console.json(body)
         return
@@ -246,7 +249,7 @@ def _show_rollout(console: Console, body: Mapping[str, Any]) -> None:
     console.lines(console.table_lines(("NODE", "STATE", "REPORT", "AGE", "DETAILS"), [_rollout_row(node) for node in body["nodes"]]))
 
 
-def _rollout_row(node: Mapping[str, Any]) -> Sequence[TableCell]:
+def _rollout_row(node: "NodeRolloutJson") -> Sequence[TableCell]:
     state = str(node["state"])
     reason = ": ".join(printable_line(str(node[name])) for name in ("code", "message") if node.get(name))
     return (

@@ -1,7 +1,7 @@
 """The `pathmesh render` and `apply` commands, which show the files for this node's multipathd and the state of applying them."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 import click
 
@@ -11,6 +11,17 @@ from agent.cli.errors import EXIT_FAILED
 from agent.cli.output import TableCell, format_value, printable, printable_line, short_digest, state_cell
 from store.codes.host import MAP_AT_RISK
 from store.errors import UsageError
+
+if TYPE_CHECKING:
+    from agent.responses.host import (
+        ApplyJson,
+        ApplyOutcomeJson,
+        ApplyResultJson,
+        ApplyStateJson,
+        OwnRenderJson,
+        PeerRenderJson,
+        ReportedFaultJson,
+    )
 
 APPLY_TIMEOUT_SECONDS = 120.0
 """With dead paths, a reconfigure may take a minute, and its result must then be verified."""
@@ -28,7 +39,7 @@ def render(console: Console, node: str | None, diff: bool) -> None:
     With --node, the files are generated for that node's version of multipath-tools. To use --diff, or to see additional settings that a
     node keeps (such as the names of maps in use), run the command on that node.
     """
-    body = console.get("/v1/render", {"node": node})
+    body: OwnRenderJson | PeerRenderJson = console.get("/v1/render", {"node": node})
     if "other_node" in body:
         if diff:
             raise UsageError(
@@ -48,7 +59,7 @@ def render(console: Console, node: str | None, diff: bool) -> None:
     elif console.output == "tsv":
         lines = [(name, str(n), line) for name, text in sorted(files.items()) for n, line in enumerate(text.splitlines(), start=1)]
         console.table(("file", "line", "text"), lines)
-    elif diff:
+    elif diff and "other_node" not in body:
         if body.get("mode") == "monitor":
             console.info("This node is in monitor mode. The following shows what it would change if it managed its host.")
         console.diff(str(body.get("diff") or ""))
@@ -66,9 +77,9 @@ def render(console: Console, node: str | None, diff: bool) -> None:
             console.problem({"severity": "warning", **problem})
 
 
-def _other_changes(body: Mapping[str, Any]) -> Iterator[str]:
+def _other_changes(body: "OwnRenderJson") -> Iterator[str]:
     """Yield the changes that an apply would make to this host apart from its files."""
-    allow, maps = body.get("allow_list") or {}, body.get("maps") or {}
+    allow, maps = body.get("allow_list", {}), body.get("maps", {})
     yield from (f"allow-list: + {wwid}" for wwid in allow.get("append") or ())
     yield from (f"allow-list: - {wwid}" for wwid in allow.get("disable") or ())
     yield from (f"allow-list: {entry.get('message')}" for entry in allow.get("deferred") or ())
@@ -98,7 +109,7 @@ def apply(console: Console, now: bool, force: bool) -> None:
     if force and not now:
         raise CliUsageError("--force requires --now")
     client = console.client(APPLY_TIMEOUT_SECONDS)
-    body = client.request("POST" if now else "GET", "/v1/apply").json()
+    body: ApplyStateJson | ApplyResultJson = client.request("POST" if now else "GET", "/v1/apply").json()
     if force and _warn_of_damage(console, body["apply"]):
         body = client.request("POST", "/v1/apply/force").json()
     state = body["apply"]
@@ -114,7 +125,7 @@ def apply(console: Console, now: bool, force: bool) -> None:
         exit_with(EXIT_FAILED)
 
 
-def _warn_of_damage(console: Console, state: Mapping[str, Any]) -> bool:
+def _warn_of_damage(console: Console, state: "ApplyJson | ApplyOutcomeJson") -> bool:
     """Print a warning for each map that the apply is waiting for, and return whether there is one."""
     risks = [problem for problem in _errors_and_notes(state) if problem.get("code") == MAP_AT_RISK]
     for risk in risks:
@@ -122,11 +133,11 @@ def _warn_of_damage(console: Console, state: Mapping[str, Any]) -> bool:
     return bool(risks)
 
 
-def _errors_and_notes(state: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def _errors_and_notes(state: "ApplyJson | ApplyOutcomeJson") -> "list[ReportedFaultJson]":
     return [*(state.get("errors") or ()), *(state.get("notes") or ())]
 
 
-def _apply_lines(console: Console, state: Mapping[str, Any]) -> list[str]:
+def _apply_lines(console: Console, state: "ApplyJson | ApplyOutcomeJson") -> list[str]:
     name = str(state.get("state", "unknown"))
     rows: list[list[TableCell]] = [
         ["state", state_cell(name)],

@@ -1,7 +1,6 @@
 """The `pathmesh key` commands, which show and rotate this node's keys, and accept another node's new keys."""
 
-from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -13,6 +12,9 @@ from agent.cli.writes import WriteOptions, checked_client, read_document, write_
 from store.errors import abbreviate_list
 from store.section_config import free_text_start
 
+if TYPE_CHECKING:
+    from agent.responses.recovery import AcceptedKeysJson, KeysJson, RotationJson
+
 
 @click.group(cls=CommandGroup)
 def key() -> None:
@@ -23,11 +25,11 @@ def key() -> None:
 @click.pass_obj
 def show(console: Console) -> None:
     """Show this node's public keys."""
-    body = console.get("/v1/keys")
+    body: KeysJson = console.get("/v1/keys")
     if console.output == "json":
         console.json(body)
     else:
-        console.table(("KEY", "PUBLIC"), [[name, body[f"{name}_key"]] for name in ("mesh", "join", "signing")])
+        console.table(("KEY", "PUBLIC"), [["mesh", body["mesh_key"]], ["join", body["join_key"]], ["signing", body["signing_key"]]])
 
 
 @key.command("status")
@@ -55,7 +57,7 @@ def rotate(console: Console, leaked: bool, write: WriteOptions) -> None:
       pathmesh key rotate
       ssh root@n3 pathmesh key rotate --leaked | pathmesh key accept -
     """
-    answer = write.send(checked_client(console, write), "POST", "/v1/keys/rotate", leaked=leaked)
+    answer: RotationJson = write.send(checked_client(console, write), "POST", "/v1/keys/rotate", leaked=leaked)
     if write.dry_run and console.output != "json":
         console.info(f"dry run: {answer['node']} would get new keys, nothing was written")
     else:
@@ -78,7 +80,7 @@ def accept(console: Console, source: str, write: WriteOptions) -> None:
     node itself.
     """
     text = read_document(source, free_text_start)
-    answer = write.send(checked_client(console, write), "POST", "/v1/keys/accept", text=text)
+    answer: AcceptedKeysJson = write.send(checked_client(console, write), "POST", "/v1/keys/accept", text=text)
     if console.output == "json":
         console.json(answer)
         return
@@ -86,12 +88,12 @@ def accept(console: Console, source: str, write: WriteOptions) -> None:
     console.info(f"{answer['node']} ({answer['role']}) {'would have' if write.dry_run else 'has'} the signing key {answer['signing_key']}")
 
 
-def _print_key_status(console: Console, body: Mapping[str, Any]) -> None:
+def _print_key_status(console: Console, body: "KeysJson") -> None:
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
         names = ("node", "state", "waiting_for", "request")
-        console.table(names, [[format_value(body[name]) for name in names]])
+        console.table(names, [[format_value(body.get(name)) for name in names]])
     elif body["request"]:
         console.lines([body["request"]])
         console.info(f"{body['node']} is isolated until you pass this request to `pathmesh key accept -` on another admin node")

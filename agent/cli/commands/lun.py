@@ -1,7 +1,7 @@
 """The `pathmesh lun` commands, which manage the allow-list and each LUN's options, and show the LUNs that nodes see."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -31,6 +31,12 @@ from agent.cli.writes import (
 )
 from agent.diagnosis.rank import LAST_PATH_LABEL
 from store.errors import PathmeshError, abbreviate_list
+
+if TYPE_CHECKING:
+    from agent.responses.config import LunConfigJson, LunConfigsJson
+    from agent.responses.luns import ScanJson
+    from agent.responses.status import LunDetailsJson, SubsystemDetailsJson
+    from agent.responses.writes import WriteJson
 
 _MIN_VENDOR_WWID_CHARS = 16
 """A WWID that consists of vendor text contains the vendor, the model and a serial number."""
@@ -93,10 +99,12 @@ def _subsystems(selection: StatusFilter, status: Mapping[str, Any]) -> dict[str,
 
 def _fetch_selected(console: Console, selection: StatusFilter) -> dict[str, Any]:
     """Fetch the allow-list, keep the selected LUNs, and add the health fields that the list shows."""
-    body, status = console.get(WWIDS_ROUTE), console.get("/v1/status")
+    body: LunConfigsJson = console.get(WWIDS_ROUTE)
+    status = console.get("/v1/status")
     selection.require_known_node(status["nodes"])
     health_by_wwid = {entry["wwid"]: entry for entry in status["luns"]}
-    luns, ranks = [], {}
+    luns: list[dict[str, Any]] = []
+    ranks = {}
     for section in body["wwids"]:
         health = health_by_wwid.get(section["wwid"], {"state": "unknown", "nodes": {}})
         state = health["state"] if selection.node is None else health["nodes"].get(selection.node, {}).get("state", "absent")
@@ -159,12 +167,14 @@ def show(console: Console, wwid: str) -> None:
 
     To show a native NVMe subsystem with its controllers and namespaces, specify its NQN or the WWID of one of its namespaces.
     """
-    health, health_error = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
-    if health is not None and "nqn" in health:
-        show_subsystem(console, health)
+    found: LunDetailsJson | SubsystemDetailsJson | ScanJson | None
+    section: LunConfigJson | None
+    found, health_error = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
+    if found is not None and "nqn" in found:
+        show_subsystem(console, found)
         return
-    if health is not None and "wwid" not in health:
-        health = None  # `/v1/luns/scan` is a different endpoint, but `scan` may still be an alias
+    # `/v1/luns/scan` is a different endpoint, but `scan` may still be an alias.
+    health = found if found is not None and "wwid" in found else None
     wwid = health["wwid"] if health is not None else wwid
     section, section_error = _get_or_not_found(console, section_path(WWIDS_ROUTE, wwid))
     if section is not None and section.get("wwid", wwid) != wwid:
@@ -270,7 +280,9 @@ def remove(console: Console, wwids: tuple[str, ...], write: WriteOptions) -> Non
     client = console.client()
     resolved, digest = _resolve_aliases(client, write, wwids)
     changes = [{"key": f"wwid/{wwid}", "remove": True} for wwid in dict.fromkeys(resolved)]
-    answer = preview_and_write(console, write, lambda write: write.send(client, "POST", EDITS_ROUTE, digest, changes=changes), ask=False)
+    answer: WriteJson = preview_and_write(
+        console, write, lambda write: write.send(client, "POST", EDITS_ROUTE, digest, changes=changes), ask=False
+    )
     print_write_result(console, answer)
 
 
@@ -282,14 +294,14 @@ def scan(console: Console) -> None:
     A host's internal disks are marked `local`. Such disks can have the same WWID on several hosts, although they are not shared.
     A LUN is marked `retired` if a scan has found it again after `pathmesh lun retire`.
     """
-    body = console.get(f"{LUNS_ROUTE}/scan")
+    body: ScanJson = console.get(f"{LUNS_ROUTE}/scan")
     if console.output == "json":
         console.json(body)
         return
     rows: list[list[TableCell]] = []
     for entry in body["luns"]:
         nodes = entry.get("nodes") or {}
-        paths = [f"{name}:{(report or {}).get('paths', '?')}" for name, report in sorted(nodes.items())]
+        paths = [f"{name}:{report['paths']}" for name, report in sorted(nodes.items())]
         rows.append(
             [
                 str(entry["wwid"]),
@@ -312,7 +324,7 @@ lun.add_command(resize)
 lun.add_command(retire)
 
 
-def _get_or_not_found(console: Console, path: str) -> tuple[dict[str, Any] | None, ApiError | None]:
+def _get_or_not_found(console: Console, path: str) -> tuple[Any, ApiError | None]:
     """Send a GET request. Return the body and None, or None and the error if the status is 404."""
     try:
         return console.get(path), None
@@ -333,7 +345,7 @@ def _resolve_aliases(client: AgentClient, write: WriteOptions, names: Sequence[s
 
     Any other name is passed through for the agent to resolve or reject. Raises `PathmeshError` if several LUNs have the alias.
     """
-    body = client.get(WWIDS_ROUTE)
+    body: LunConfigsJson = client.get(WWIDS_ROUTE)
     allow_listed = {entry["wwid"] for entry in body["wwids"]}
     wwids = []
     for name in names:

@@ -1,6 +1,6 @@
 """The `pathmesh lun` commands that accept a change as intended: lost paths, a replaced adapter, serial numbers and a smaller size."""
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -10,6 +10,9 @@ from agent.cli.console import Console
 from agent.cli.output import FormattedValue, format_size, format_value
 from agent.cli.writes import Duration, WriteOptions, checked_client, is_interactive, write_options
 from store.errors import abbreviate_list
+
+if TYPE_CHECKING:
+    from agent.responses.luns import AcceptedAdapterJson, AcceptedPathsJson, AcceptedSizeJson, ConfirmedDiskJson
 
 ACCEPT_ADAPTER_ROUTE = "/v1/adapters/accept"
 
@@ -47,7 +50,7 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
             f"specify exactly one LUN. To accept all LUNs after replacing an adapter, run `pathmesh lun accept-adapter` on {where}"
         )
     path = f"{LUNS_ROUTE}/{percent_encode(wwids[0])}/accept"
-    answer = write.send(checked_client(console, write), "POST", path, nodes=list(nodes) or None, expires_seconds=expires)
+    answer: AcceptedPathsJson = write.send(checked_client(console, write), "POST", path, nodes=list(nodes) or None, expires_seconds=expires)
     if console.output == "json":
         console.json(answer)
         return
@@ -57,18 +60,18 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
     ]
     namespaces = answer.get("namespaces") or ()
     console.table(("NODE", "PATHS", "EXPECTED NOW", "NO LONGER EXPECTED"), rows, empty="" if namespaces else "nothing to accept")
-    for entry in namespaces:
-        for name in entry["given_up"]:
-            console.info(f"{entry['node']}: no longer expected: namespace {name.replace(' ', ' through ', 1)}")
-        if entry["remaining"]:
-            console.info(f"{entry['node']} has lost {entry['remaining']} more namespaces. Run the command again to accept them.")
+    for lost in namespaces:
+        for name in lost["given_up"]:
+            console.info(f"{lost['node']}: no longer expected: namespace {name.replace(' ', ' through ', 1)}")
+        if lost["remaining"]:
+            console.info(f"{lost['node']} has lost {lost['remaining']} more namespaces. Run the command again to accept them.")
     for entry in answer.get("accepted") or ():
         if entry.get("warning"):
             console.warn(f"{entry['node']}: {entry['warning']}")
         if entry.get("still_expected"):
             console.info(f"The LUN is still expected on {entry['node']}, so it is still reported as missing. {entry.get('hint')}")
-    for entry in answer.get("left_out") or ():
-        console.info(f"{entry['node']}: skipped ({entry['code']})")
+    for skipped in answer.get("left_out") or ():
+        console.info(f"{skipped['node']}: skipped ({skipped['code']})")
     if write.dry_run:
         console.info("dry run: nothing was written")
     elif answer.get("edit") is None:
@@ -91,7 +94,7 @@ def accept_adapter(console: Console, write: WriteOptions) -> None:
     Example:
       pathmesh lun accept-adapter --reason "new HBA in slot 2"
     """
-    answer = preview_write(console, ACCEPT_ADAPTER_ROUTE, write)
+    answer: AcceptedAdapterJson = preview_write(console, ACCEPT_ADAPTER_ROUTE, write)
     if console.output != "json":
         rows = [
             [entry["wwid"], format_value(entry["alias"]), format_value(entry["given_up"]), format_value(entry["new"])]
@@ -132,7 +135,7 @@ def confirm_disk(console: Console, wwid: str, write: WriteOptions) -> None:
       pathmesh lun confirm-disk vmpool-a --reason "one serial number per controller"
     """
     path = f"{LUNS_ROUTE}/{percent_encode(wwid)}/confirm-disk"
-    answer = preview_write(console, path, write)
+    answer: ConfirmedDiskJson = preview_write(console, path, write)
     if console.output != "json":
         rows = [[node, *(format_value(disk[key]) for key in ("vendors", "products", "serials"))] for node, disk in answer["nodes"].items()]
         console.table(("NODE", "VENDOR", "PRODUCT", "SERIAL NUMBERS"), rows)
@@ -160,7 +163,7 @@ def accept_size(console: Console, wwid: str, write: WriteOptions) -> None:
       pathmesh lun accept-size vmpool-a --reason "recreated with 40 GiB"
     """
     path = f"{LUNS_ROUTE}/{percent_encode(wwid)}/accept-size"
-    answer = preview_write(console, path, write)
+    answer: AcceptedSizeJson = preview_write(console, path, write)
     if console.output != "json":
         rows = [[node, format_size(size), format_size(answer["size_bytes"])] for node, size in answer["map_sizes"].items()]
         console.table(("NODE", "MAP SIZE", "NEW SIZE"), rows)

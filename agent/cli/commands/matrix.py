@@ -1,8 +1,8 @@
 """The `pathmesh matrix` command, which shows every resource on every node, once or continuously."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
@@ -13,12 +13,16 @@ from agent.cli.screens.filters import StatusFilter
 from agent.cli.screens.matrix import NO_RESOURCES_MESSAGE, matrix_screen
 from agent.cli.screens.watch import poll_and_show, watch_options
 
+if TYPE_CHECKING:
+    from agent.responses.cells import MatrixJson, RowJson
+    from agent.responses.config import LunSectionJson
+
 
 class _MatrixData(NamedTuple):
     """The API's response, its rows reduced to the selected nodes, and the aliases by WWID."""
 
-    document: dict[str, Any]
-    rows: list[dict[str, Any]]
+    document: "MatrixJson"
+    rows: "list[RowJson]"
     aliases: dict[str, str]
 
 
@@ -66,19 +70,19 @@ def matrix(
 
 def _fetch_data(console: Console, query: Mapping[str, str | None]) -> _MatrixData:
     document = fetch_matrix(console, query)
-    luns = console.get(WWIDS_ROUTE)["wwids"] if console.output == "table" else ()
+    luns: Sequence[LunSectionJson] = console.get(WWIDS_ROUTE)["wwids"] if console.output == "table" else ()
     aliases = {lun["wwid"]: lun["options"]["alias"] for lun in luns if "alias" in lun["options"]}
     return _MatrixData(document, list(map(StatusFilter(node=query["node"]).filter_cells, document["resources"])), aliases)
 
 
-def fetch_matrix(console: Console, query: Mapping[str, str | None]) -> dict[str, Any]:
+def fetch_matrix(console: Console, query: Mapping[str, str | None]) -> "MatrixJson":
     """Fetch all pages of the matrix and join them."""
     client = console.client()
-    document: dict[str, Any] = client.get("/v1/matrix", query)
+    document: MatrixJson = client.get("/v1/matrix", query)
     resources = list(document.get("resources") or ())
     cursor = document.get("next")
     while cursor:
-        page = client.get("/v1/matrix", {**query, "cursor": str(cursor)})
+        page: MatrixJson = client.get("/v1/matrix", {**query, "cursor": str(cursor)})
         resources.extend(page.get("resources") or ())
         cursor = page.get("next")
     return {**document, "resources": resources, "next": None}
@@ -96,13 +100,13 @@ def _show(console: Console, data: _MatrixData) -> None:
         console.info(NO_RESOURCES_MESSAGE)
 
 
-def _tsv_records(resources: list[dict[str, Any]]) -> list[tuple[str, ...]]:
+def _tsv_records(resources: "list[RowJson]") -> list[tuple[str, ...]]:
     rows: list[tuple[str, ...]] = []
     for resource in resources:
         head = [str(resource.get(field)) for field in ("kind", "id", "state")]
         for name, cell in sorted((resource.get("nodes") or {}).items()):
-            paths = cell.get("paths") or {}
+            paths = cell.get("paths", {})
             numbers = ("" if paths.get(n) is None else str(paths[n]) for n in ("usable", "expected"))
-            codes = (",".join(map(str, cell.get(field) or ())) for field in ("reasons", "flags"))
+            codes = (",".join(map(str, listed or ())) for listed in (cell.get("reasons"), cell.get("flags")))
             rows.append((*head, name, str(cell.get("state")), str(cell.get("redundancy") or ""), *numbers, *codes))
     return rows

@@ -2,8 +2,7 @@
 
 import contextlib
 import time
-from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -27,19 +26,33 @@ from store.errors import PathmeshError, abbreviate_list
 from store.section_config import format_document, free_text_start, parse, to_display_text, to_document
 from store.shell import shell_command
 
+if TYPE_CHECKING:
+    from agent.responses.recovery import (
+        AddressJson,
+        EvictedNodeJson,
+        EvictionJson,
+        KeysJson,
+        PromotionJson,
+        RevokedEditJson,
+        RevokedJson,
+        SplitJson,
+        VoteJson,
+    )
+    from agent.responses.writes import RecordedJson
+
 REVOKED_EDITS_ROUTE = "/v1/cluster/fallen"
 FIND_TIMEOUT_SECONDS = 30
 KEY_SWITCH_TIMEOUT_SECONDS = 60
 
 
-def print_revocations(console: Console, answer: Mapping[str, Any]) -> None:
+def print_revocations(console: Console, answer: "EvictionJson") -> None:
     """Print what an eviction revokes and what it leaves in effect."""
-    revoked, retained = answer.get("falls") or {}, answer.get("stays") or {}
+    revoked, retained = answer.get("falls", {}), answer.get("stays", {})
     for edit in revoked.get("edits") or ():
         console.info(f"revoked: change {format_edit(edit['edit'])} by {edit['author']}: {abbreviate_list(edit['keys'], 5)}")
-    for field, label in (("luns", "LUNs"), ("members", "nodes")):
-        if revoked.get(field):
-            console.info(f"revoked: changes to the {label} {abbreviate_list(revoked[field], 20)}")
+    for names, label in ((revoked.get("luns"), "LUNs"), (revoked.get("members"), "nodes")):
+        if names:
+            console.info(f"revoked: changes to the {label} {abbreviate_list(names, 20)}")
     if not revoked.get("edits"):
         console.info("revoked: none of the changes that this node has received")
     if retained.get("sections"):
@@ -68,7 +81,7 @@ def evict(console: Console, name: str, write: WriteOptions) -> None:
     """
     client, path = checked_client(console, write), f"/v1/members/{percent_encode(name)}"
     with succeed_if_exists(console, lambda: {"retired": name, "dry_run": write.dry_run}):
-        answer = client.request("DELETE", path, query={"evict": "true", "dry_run": "true"}).json()
+        answer: EvictedNodeJson = client.request("DELETE", path, query={"evict": "true", "dry_run": "true"}).json()
     if console.output != "json":
         print_revocations(console, answer)
     if not write.dry_run:
@@ -104,7 +117,7 @@ def list_revoked(console: Console, confirm: bool, write: WriteOptions) -> None:
 
     The former name of this command, `pathmesh member fallen`, still works.
     """
-    body = console.get(REVOKED_EDITS_ROUTE)
+    body: RevokedJson = console.get(REVOKED_EDITS_ROUTE)
     if console.output != "json":
         console.table(
             (FormattedValue("CHANGE", "edit"), "SIGNED BY", FormattedValue("SECTIONS", "keys"), "REASON"),
@@ -117,16 +130,17 @@ def list_revoked(console: Console, confirm: bool, write: WriteOptions) -> None:
             options = ", ".join(f"{name}={value[:60]}" for name, value in (pending["then"] or {}).items())
             outcome = "is removed" if pending["then"] is None else f"has {options or 'no options'}"
             console.info(f"once confirmed, {pending['key']} {outcome}")
+    confirmation: RecordedJson | None = None
     if confirm:
-        body |= write.send(console.client(), "POST", REVOKED_EDITS_ROUTE, digest=resolve_digest(write, lambda: str(body["digest"])))
+        confirmation = write.send(console.client(), "POST", REVOKED_EDITS_ROUTE, digest=resolve_digest(write, lambda: str(body["digest"])))
     if console.output == "json":
-        console.json(body)
-    elif confirm:
+        console.json({**body, **(confirmation or {})})
+    elif confirmation is not None:
         console.info(
             "dry run: nothing was written"
             if write.dry_run
             else "confirmed: the hosts now apply the configuration without the revoked changes"
-            if body["edit"]
+            if confirmation["edit"]
             else "nothing to confirm"
         )
     elif body["held"]:
@@ -134,7 +148,7 @@ def list_revoked(console: Console, confirm: bool, write: WriteOptions) -> None:
         console.info(f"To confirm, run on an admin node: {command}")
 
 
-def _revoked_row(edit: Mapping[str, Any]) -> list[str]:
+def _revoked_row(edit: "RevokedEditJson") -> list[str]:
     keys = FormattedValue(abbreviate_list(edit["keys"], 5), ",".join(edit["keys"]))
     return [FormattedValue(format_edit(edit["edit"]), edit["edit"]), edit["author"], keys, edit["reason"]]
 
@@ -148,7 +162,7 @@ def vote(console: Console, name: str) -> None:
     Use this command if no admin node is reachable. Run it as root. It prints this node's vote for the node NAME. Pass the vote to `pathmesh
     node promote` on that node.
     """
-    answer = console.client().request("POST", f"/v1/members/{percent_encode(name)}/vote").json()
+    answer: VoteJson = console.client().request("POST", f"/v1/members/{percent_encode(name)}/vote").json()
     if console.output == "json":
         console.json(answer)
     else:
@@ -172,7 +186,7 @@ def promote(console: Console, source: str, write: WriteOptions) -> None:
       ssh root@n3 pathmesh node vote n2 | pathmesh node promote -
     """
     text = read_document(source, free_text_start)
-    answer = write.send(checked_client(console, write), "POST", "/v1/cluster/admin", text=text)
+    answer: PromotionJson = write.send(checked_client(console, write), "POST", "/v1/cluster/admin", text=text)
     if not write.dry_run:
         wait_for_new_keys(console)
     if console.output == "json":
@@ -191,12 +205,12 @@ def warn_backups_obsolete(console: Console, name: str) -> None:
     console.info(f"Older backups of {name} are obsolete, because they contain the replaced keys. Run `{command}` on {name}.")
 
 
-def wait_for_new_keys(console: Console) -> dict[str, Any]:
+def wait_for_new_keys(console: Console) -> "KeysJson":
     """Wait until the agent has switched to its new keys, and return their status."""
     deadline = time.monotonic() + (console.timeout or KEY_SWITCH_TIMEOUT_SECONDS)
     while time.monotonic() < deadline:
         with contextlib.suppress(PathmeshError):
-            keys: dict[str, Any] = console.get("/v1/keys")
+            keys: KeysJson = console.get("/v1/keys")
             if keys["state"] != "changing":
                 return keys
         time.sleep(0.1)
@@ -225,6 +239,7 @@ def find(console: Console, name: str, address: str) -> None:
     deadline = time.monotonic() + seconds
     console.info(f"looking for {name} at {endpoint}")
     path = f"/v1/members/{percent_encode(name)}/address"
+    answer: AddressJson
     while not (answer := console.client().request("PUT", path, body={"endpoint": endpoint}).json())["connected"]:
         if time.monotonic() > deadline:
             hint = (
@@ -255,7 +270,7 @@ def split(console: Console, source: str | None) -> None:
     Example:
       ssh root@n1 pathmesh config export | pathmesh node split - > both.cfg
     """
-    body = console.get("/v1/cluster/split")
+    body: SplitJson = console.get("/v1/cluster/split")
     if not body["sides"]:
         raise PathmeshError(
             "this node has not detected a cluster split in which the other side retired it",

@@ -1,7 +1,6 @@
 """The `pathmesh member`, `token`, `leave` and `cluster` commands, which manage membership, join tokens and the feature level."""
 
-from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -13,6 +12,19 @@ from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age
 from agent.cli.writes import Duration, WriteOptions, checked_client, succeed_if_exists, write_options
 from store.errors import PathmeshError, format_author
 from store.shell import shell_command
+
+if TYPE_CHECKING:
+    from agent.responses.members import (
+        LeaveJson,
+        LevelJson,
+        MaintenanceChangeJson,
+        MembersJson,
+        NewTokenJson,
+        RaisedLevelJson,
+        ReachJson,
+        SettingChangeJson,
+        TokensJson,
+    )
 
 TOKENS_ROUTE = "/v1/members/tokens"
 LEVEL_ROUTE = "/v1/cluster/level"
@@ -42,15 +54,15 @@ def list_members(console: Console) -> None:
 
     The output includes each node's membership state, and whether the node is online as seen from this node.
     """
-    body = console.get("/v1/members")
+    body: MembersJson = console.get("/v1/members")
     if console.output == "json":
         console.json(body)
         return
     rows: list[list[TableCell]] = []
     for entry in body["members"]:
         state, liveness = str(entry.get("state", "unknown")), format_value(entry.get("liveness"))
-        window = entry.get("maintenance") or {}
-        by = f" by {format_author(window['author'], window.get('person'))}" if window.get("author") else ""
+        window = entry.get("maintenance")
+        by = f" by {format_author(author, window.get('person'))}" if window and (author := window.get("author")) else ""
         label = FormattedValue(f"{state} (maintenance{by})", state) if window else state
         actor, age = str(entry.get("actor") or ""), entry.get("age_seconds")
         rows.append(
@@ -84,7 +96,8 @@ def retire(console: Console, name: str, write: WriteOptions) -> None:
     """
     client = checked_client(console, write)
     if write.dry_run:  # look the member up here, so that no removal request is sent at all
-        target = next((entry for entry in client.get("/v1/members")["members"] if entry["name"] == name), None)
+        listing: MembersJson = client.get("/v1/members")
+        target = next((entry for entry in listing["members"] if entry["name"] == name), None)
         if target is None:
             raise PathmeshError(f"no node named {name!r}", code="not-found", hint="Run `pathmesh member ls` to list the nodes")
         if console.output == "json":
@@ -118,7 +131,7 @@ def maintenance(console: Console, name: str, state: str, expires: int | None, wr
     if state == "off" and expires is not None:
         raise CliUsageError("--expires can be used only with `on`")
     path = f"/v1/members/{percent_encode(name)}/maintenance"
-    answer = write.send(checked_client(console, write), "PUT", path, on=state == "on", expires_seconds=expires)
+    answer: MaintenanceChangeJson = write.send(checked_client(console, write), "PUT", path, on=state == "on", expires_seconds=expires)
     if console.output == "json":
         console.json(answer)
     elif write.dry_run:
@@ -126,7 +139,7 @@ def maintenance(console: Console, name: str, state: str, expires: int | None, wr
     elif answer.get("edit") is None:
         console.info(f"{name} is {'already in maintenance' if state == 'on' else 'not in maintenance'}: nothing to change")
     else:
-        until = (answer.get("maintenance") or {}).get("expires")
+        until = window["expires"] if (window := answer.get("maintenance")) else None
         console.info(f"maintenance of {name} is {state}{f' until {until}' if until else ''}")
 
 
@@ -143,7 +156,7 @@ def reach(console: Console) -> None:
 
     Nodes report only connection problems, and only after they have detected a problem twice.
     """
-    body = console.get("/v1/members/reach")
+    body: ReachJson = console.get("/v1/members/reach")
     if console.output == "json":
         console.json(body)
         return
@@ -189,7 +202,7 @@ def leave(console: Console, purge: bool, write: WriteOptions) -> None:
     wait = max(1, int(console.timeout or LEAVE_WAIT_SECONDS))
     client = checked_client(console, write)
     client.timeout = wait + (PURGE_MARGIN_SECONDS if purge else RESPONSE_MARGIN_SECONDS)
-    answer = write.send(client, "POST", "/v1/leave", purge=purge, wait_seconds=min(wait, 600))
+    answer: LeaveJson = write.send(client, "POST", "/v1/leave", purge=purge, wait_seconds=min(wait, 600))
     if console.output == "json":
         console.json(answer)
         return
@@ -198,7 +211,8 @@ def leave(console: Console, purge: bool, write: WriteOptions) -> None:
     if write.dry_run:
         console.info(f"dry run: {answer['left']} would leave, nothing was written")
         return
-    for error in (answer.get("purged") or {}).get("errors") or ():
+    purged = answer.get("purged")
+    for error in purged["errors"] if purged else ():
         console.problem({"severity": "warning", **error})
     known_by = answer.get("known_by") or []
     console.info(
@@ -226,18 +240,19 @@ def level(console: Console, wanted: int | None, write: WriteOptions) -> None:
     With --raise, the command first lists the LUNs whose options would change, with their old and new values.
     """
     if wanted is None:
-        body = console.get(LEVEL_ROUTE)
+        body: LevelJson = console.get(LEVEL_ROUTE)
     else:
         client = checked_client(console, write)
         with succeed_if_exists(console, lambda: {**client.get(LEVEL_ROUTE), "dry_run": write.dry_run}):
             if not write.dry_run and console.output != "json":
                 _print_level_changes(console, write.as_dry_run().send(client, "PUT", LEVEL_ROUTE, level=wanted))
-            body = write.send(client, "PUT", LEVEL_ROUTE, level=wanted)
+            raised: RaisedLevelJson = write.send(client, "PUT", LEVEL_ROUTE, level=wanted)
+        if write.dry_run and console.output != "json":
+            _print_level_changes(console, raised)
+        body = raised
     if console.output == "json":
         console.json(body)
         return
-    if write.dry_run:
-        _print_level_changes(console, body)
     console.table(
         (_NODE_COLUMN, FormattedValue("HIGHEST LEVEL", "speaks")),
         [[str(entry["name"]), format_value(entry.get("level"))] for entry in body["members"]],
@@ -253,9 +268,9 @@ def level(console: Console, wanted: int | None, write: WriteOptions) -> None:
             console.info(f"To preview the effects of raising the level, run: {command}")
 
 
-def _print_level_changes(console: Console, body: Mapping[str, Any]) -> None:
+def _print_level_changes(console: Console, body: "RaisedLevelJson") -> None:
     """Print the changes that a feature level causes, one line per LUN."""
-    changes = body.get("changes") or {}
+    changes = body.get("changes", {})
     for lun in changes.get("luns") or ():
         console.info(f"{lun.get('alias') or lun['wwid']}: {', '.join(map(_describe_change, lun['settings']))}")
     if changes.get("more_luns"):
@@ -266,7 +281,7 @@ def _print_level_changes(console: Console, body: Mapping[str, Any]) -> None:
         console.problem(problem)
 
 
-def _describe_change(setting: Mapping[str, Any]) -> str:
+def _describe_change(setting: "SettingChangeJson") -> str:
     now = setting.get("now")
     return f"{setting['option']} {setting['then']}" + ("" if now is None else f" instead of {now or 'none'}")
 
@@ -298,7 +313,7 @@ def create(console: Console, ttl: int, uses: int, role: str) -> None:
     Example:
       pathmesh token create | ssh root@n2 pathmesh join -
     """
-    answer = console.client().request("POST", TOKENS_ROUTE, body={"ttl_seconds": ttl, "uses": uses, "role": role}).json()
+    answer: NewTokenJson = console.client().request("POST", TOKENS_ROUTE, body={"ttl_seconds": ttl, "uses": uses, "role": role}).json()
     if console.output == "json":
         console.json(answer)
     elif console.output == "tsv":
@@ -316,7 +331,7 @@ def list_tokens(console: Console) -> None:
 
     The secret part of each token is not shown.
     """
-    body = console.get(TOKENS_ROUTE)
+    body: TokensJson = console.get(TOKENS_ROUTE)
     if console.output == "json":
         console.json(body)
         return

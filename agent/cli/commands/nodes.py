@@ -1,7 +1,7 @@
 """The `pathmesh node` commands, which list the nodes and show their maps."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 import click
 
@@ -13,6 +13,10 @@ from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age
 from agent.cli.screens.filters import NODE_STATES, StatusFilter
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.watch import show_list, watch_options
+
+if TYPE_CHECKING:
+    from agent.responses.cells import MapListJson
+    from agent.responses.status import NodesJson
 
 
 class _NodeGroup(CommandGroup):
@@ -55,30 +59,33 @@ def list_nodes(console: Console, state: str | None, node: str | None, watch: boo
     """
     selection = StatusFilter(state, node)
 
-    def fetch() -> dict[str, Any]:
-        body = console.get("/v1/nodes")
+    def fetch() -> "NodesJson":
+        body: NodesJson = console.get("/v1/nodes")
         selection.require_known_node(body["nodes"])
         return {**body, "nodes": list(filter(selection.matches_node, body["nodes"]))}
 
     header = ("NODE", "STATE", "ROLE", "APPLY", "MULTIPATHD", "TOOLS", "AGE")
     empty = "no node matches the filter" if selection.is_active else "the cluster has no nodes"
 
-    def screen(body: Mapping[str, Any]) -> list[str]:
+    def screen(body: "NodesJson") -> list[str]:
         return console.table_lines((*header[:-1], "LAST REPORT"), _list_rows(body)) if body["nodes"] else []
 
     show_list(console, interval if watch else None, fetch, header, _list_rows, empty=empty, screen=screen)
 
 
-def _list_rows(body: Mapping[str, Any]) -> list[list[TableCell]]:
+def _list_rows(body: "NodesJson") -> list[list[TableCell]]:
     rows: list[list[TableCell]] = []
     for entry in body["nodes"]:
-        state, apply = str(entry.get("state", "unknown")), format_value((entry.get("apply") or {}).get("state"))
+        state = str(entry.get("state", "unknown"))
+        apply = None
+        if entry.get("apply"):
+            apply = entry["apply"]["state"]
         rows.append(
             [
                 str(entry["node"]),
                 ColouredCell(FormattedValue(f"{state} (maintenance)", state) if entry.get("maintenance") else state, state),
                 format_value(entry.get("role")),
-                state_cell(apply),
+                state_cell(format_value(apply)),
                 format_value(entry.get("daemon")),
                 format_value(entry.get("tools_version")),
                 format_age(entry.get("age_seconds")),
@@ -108,19 +115,20 @@ def maps(console: Console, name: str | None) -> None:
             console.info(f"{node_name} reports no maps")
 
 
-def _fetch_maps(console: Console, node_name: str) -> Any:
+def _fetch_maps(console: Console, node_name: str) -> "MapListJson":
     """Request a node's maps. The table also shows priorities, unless the agent is older and rejects that parameter."""
     route = f"/v1/nodes/{percent_encode(node_name)}/maps"
-    if console.output == "table":
-        try:
-            return console.get(route, {"priorities": "true"})
-        except ApiError as error:
-            if error.code != "malformed":
-                raise
-    return console.get(route)
+    with_priorities = console.output == "table"
+    try:
+        body: MapListJson = console.get(route, {"priorities": "true"} if with_priorities else None)
+    except ApiError as error:
+        if not with_priorities or error.code != "malformed":
+            raise
+        body = console.get(route)
+    return body
 
 
-def _tsv_records(body: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
+def _tsv_records(body: "MapListJson") -> Iterator[tuple[str, ...]]:
     for entry in body["maps"]:
         head = (str(body["node"]), str(entry["wwid"]), str(entry.get("alias") or ""), str(entry.get("state", "unknown")))
         for group in entry.get("path_groups") or ():

@@ -1,7 +1,7 @@
 """The `pathmesh overrides` commands, which manage the free-form part of multipath.conf. That document has its own digest."""
 
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -22,6 +22,9 @@ from agent.cli.writes import (
 )
 from apply.syntax.lexer import conf_comment_start
 from store.errors import ConflictError
+
+if TYPE_CHECKING:
+    from agent.responses.config import OverridesCheckJson
 
 _DIGEST_HELP = (
     "Proceed only if the overrides version is still D. Use `digest` from `overrides show -o json`, or its first 8 or more digits. "
@@ -86,7 +89,7 @@ def check(console: Console, source: str) -> None:
     """
     text = read_document(source, conf_comment_start)
     with errors_with_filename(source):
-        body = console.client().request("POST", f"{OVERRIDES_ROUTE}/check", body=text).json()
+        body: OverridesCheckJson = console.client().request("POST", f"{OVERRIDES_ROUTE}/check", body=text).json()
     problems = body.get("problems") or []
     if console.output == "json":
         console.json(body)

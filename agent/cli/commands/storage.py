@@ -3,8 +3,7 @@
 The storages determine which nodes are expected to see a LUN.
 """
 
-from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -33,6 +32,20 @@ from agent.cli.writes import (
 )
 from store.errors import UsageError, abbreviate_list
 
+if TYPE_CHECKING:
+    from agent.responses.config import StorageConfigsJson
+    from agent.responses.storages import (
+        ActivatedGroupJson,
+        ActivatedMapsJson,
+        AllowedPortalsJson,
+        CreatedGroupJson,
+        LogicalVolumesJson,
+        StorageJson,
+        StoragesJson,
+        StorageStatusJson,
+        VolumesJson,
+    )
+
 ACTION_TIMEOUT_SECONDS = 300.0
 _MAX_LISTED = 8
 
@@ -52,17 +65,18 @@ def list_storages(console: Console) -> None:
 
     The list contains the configured storages and the Proxmox VE storages that use LUNs.
     """
-    body = console.get(STORAGES_ROUTE)
-    proxmox = [entry for entry in console.get("/v1/storages")["storages"] if entry.get("owner") == "proxmox"]
+    body: StorageConfigsJson = console.get(STORAGES_ROUTE)
+    reported: StoragesJson = console.get("/v1/storages")
+    proxmox = [entry for entry in reported["storages"] if entry.get("owner") == "proxmox"]
     if console.output == "json":
-        console.json(body | {"proxmox": proxmox})
+        console.json({**body, "proxmox": proxmox})
         return
     rows: list[list[TableCell]] = []
-    for entry in body["storages"]:
-        options = dict(entry["options"])
+    for section in body["storages"]:
+        options = dict(section["options"])
         nodes, base = options.pop("nodes", "all"), options.pop("base", MISSING)
         options.pop("type", None)
-        rows.append([entry["id"], entry["type"], nodes, base, " ".join(f"{k}={v}" for k, v in sorted(options.items()))])
+        rows.append([section["id"], section["type"], nodes, base, " ".join(f"{k}={v}" for k, v in sorted(options.items()))])
     for entry in proxmox:
         luns = format_value([str(lun["wwid"]) for lun in entry["luns"]])
         owner = FormattedValue(f"managed by Proxmox VE, on {luns}", "owner=proxmox" + (f" wwids={luns}" if entry["luns"] else ""))
@@ -148,7 +162,9 @@ def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str,
       pathmesh storage allow 10.0.1.10 10.0.2.10:3260
     """
     body = {"portals": [portal for word in portals for portal in word.split(",")], "revoke": revoke, "reason": reason}
-    answer = console.client().request("POST", "/v1/portals/allow", query={"dry_run": "true" if dry_run else None}, body=body).json()
+    answer: AllowedPortalsJson = (
+        console.client().request("POST", "/v1/portals/allow", query={"dry_run": "true" if dry_run else None}, body=body).json()
+    )
     if console.output == "json":
         console.json(answer)
     elif not dry_run and answer["edit"] is None:
@@ -166,7 +182,7 @@ def status(console: Console, storage_id: str | None) -> None:
 
     If you specify ID, the command shows the state of that storage on each of its nodes.
     """
-    body = console.get("/v1/storages")
+    body: StoragesJson = console.get("/v1/storages")
     entries = [entry for entry in body["storages"] if storage_id in (None, entry["id"])]
     if storage_id is not None and not entries:
         raise UsageError(f"no storage named {storage_id!r}", code="not-found", hint="Run `pathmesh storage ls` to list the storages")
@@ -190,7 +206,7 @@ def status(console: Console, storage_id: str | None) -> None:
         )
         console.table(header, [row[: len(header)] for row in rows], empty=f"{storage_id} is not used on any node")
         for name, node_status in sorted(nodes.items()):
-            if active := (node_status.get("vg") or {}).get("active_names"):
+            if active := node_status.get("vg", {}).get("active_names"):
                 console.info(f"active on {name}: {format_value(active)}")
     for entry in entries:
         for problem in entry.get("problems") or ():
@@ -199,7 +215,7 @@ def status(console: Console, storage_id: str | None) -> None:
             console.problem({**finding, "message": f"{format_value(finding['nodes'])}: {finding['message']}"})
 
 
-def _summary_row(entry: Mapping[str, Any]) -> list[TableCell]:
+def _summary_row(entry: "StorageJson") -> list[TableCell]:
     states = [str(lun.get("state")) for lun in entry.get("luns") or ()]
     state = format_value(entry.get("state"))
     return [
@@ -212,8 +228,8 @@ def _summary_row(entry: Mapping[str, Any]) -> list[TableCell]:
     ]
 
 
-def _node_row(name: str, node_status: Mapping[str, Any]) -> list[TableCell]:
-    group, sessions = node_status.get("vg") or {}, node_status.get("sessions") or {}
+def _node_row(name: str, node_status: "StorageStatusJson") -> list[TableCell]:
+    group, sessions = node_status.get("vg", {}), node_status.get("sessions", {})
     reasons, portals = [str(reason) for reason in node_status.get("reasons") or ()], sessions.get("missing") or ()
     explanation = FormattedValue(
         format_value(reasons + [f"no session at {p}" for p in portals]), ",".join(reasons + [f"no-session={p}" for p in portals])
@@ -235,7 +251,7 @@ def volumes(console: Console, storage_id: str, node: str | None) -> None:
 
     These are the LUNs that the storage offers as volumes.
     """
-    body = console.client().get(f"/v1/storages/{percent_encode(storage_id)}/volumes", {"node": node})
+    body: VolumesJson = console.client().get(f"/v1/storages/{percent_encode(storage_id)}/volumes", {"node": node})
     if console.output == "json":
         console.json(body)
         return
@@ -279,7 +295,9 @@ def activate(console: Console, storage_id: str, volumes: tuple[str, ...], everyt
     """
     if console.output != "json":
         _print_active_elsewhere(console, storage_id, volumes)
-    body = _run_action(console, storage_id, "activate", {"volumes": volumes, "all": everything}, dry_run=dry_run)
+    body: ActivatedMapsJson | ActivatedGroupJson = _run_action(
+        console, storage_id, "activate", {"volumes": volumes, "all": everything}, dry_run=dry_run
+    )
     if console.output == "json":
         console.json(body)
         return
@@ -291,11 +309,11 @@ def activate(console: Console, storage_id: str, volumes: tuple[str, ...], everyt
 
 def _print_active_elsewhere(console: Console, storage_id: str, volumes: tuple[str, ...]) -> None:
     """Print the other nodes on which these logical volumes are active. Without `volumes`, all logical volumes count."""
-    body = console.get("/v1/storages")
+    body: StoragesJson = console.get("/v1/storages")
     wanted = {name.rpartition("/")[2].removeprefix(f"{storage_id}:") for name in volumes}
     status = next((entry.get("status") or {} for entry in body["storages"] if entry["id"] == storage_id), {})
     for node, node_status in sorted(status.items()):
-        active = [name for name in (node_status.get("vg") or {}).get("active_names") or () if not wanted or name in wanted]
+        active = [name for name in node_status.get("vg", {}).get("active_names") or () if not wanted or name in wanted]
         if active and node != body.get("node"):
             when = f" at its last report ({node_status['state']})" if node_status["state"] == "unknown" else ""
             console.info(f"active on {node}{when}: {abbreviate_list(active, _MAX_LISTED)}")
@@ -310,14 +328,14 @@ def deactivate(console: Console, storage_id: str, volumes: tuple[str, ...]) -> N
 
     ID must be an lvm storage. Without VOLUME, all of its logical volumes are deactivated. Volumes that are open stay active.
     """
-    body = _run_action(console, storage_id, "deactivate", {"volumes": volumes})
+    body: LogicalVolumesJson = _run_action(console, storage_id, "deactivate", {"volumes": volumes})
     if console.output == "json":
         console.json(body)
     else:
         console.info(f"{_volumes_phrase(body)} not active on {body['node']}")
 
 
-def _volumes_phrase(body: Mapping[str, Any]) -> str:
+def _volumes_phrase(body: "LogicalVolumesJson") -> str:
     """Return the subject and verb of a sentence about the logical volumes in a response."""
     group, volumes = body["vg"], [str(name) for name in body.get("volumes") or ()]
     if not volumes:
@@ -352,7 +370,7 @@ def create_vg(console: Console, storage_id: str, dry_run: bool, ignored: tuple[s
       pathmesh storage create-vg san-lvm --ignore-node n3 --reason "n3 is switched off"
     """
     body = {"ignore_nodes": ignored, "reason": reason}
-    answer = _run_action(console, storage_id, "create-vg", body, dry_run=dry_run)
+    answer: CreatedGroupJson = _run_action(console, storage_id, "create-vg", body, dry_run=dry_run)
     if console.output == "json":
         console.json(answer)
     else:

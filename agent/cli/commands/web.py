@@ -1,5 +1,7 @@
 """The `pathmesh web-login` and `web-sessions` commands, which create one-time links to the web page and manage its sessions."""
 
+from typing import TYPE_CHECKING
+
 import click
 
 from agent.cli.base import CliUsageError, Command
@@ -7,6 +9,9 @@ from agent.cli.client import percent_encode
 from agent.cli.console import Console
 from agent.cli.output import FormattedValue, format_value
 from store.shell import shell_command
+
+if TYPE_CHECKING:
+    from agent.responses.service import EndedSessionsJson, WebLinkJson, WebSessionsJson
 
 WEB_SESSIONS_ROUTE = "/v1/web/sessions"
 FIRST_UNPRIVILEGED_PORT = 1024
@@ -25,7 +30,7 @@ def web_login(console: Console, local: bool) -> None:
     If web.public_url is set, the link uses that address. Otherwise, use an SSH tunnel to open the page from another machine. The link
     works unchanged if the tunnel uses the same local port. If not, change the port in the link.
     """
-    body = console.client().request("POST", "/v1/web/links").json()
+    body: WebLinkJson = console.client().request("POST", "/v1/web/links").json()
     if local:
         body["url"] = body.get("local_url", body["url"])  # an older agent has only the local link
     if console.output == "json":
@@ -65,7 +70,7 @@ def web_sessions(console: Console, label: str | None, end_all: bool) -> None:
         raise CliUsageError("--end and --end-all cannot be combined")
     client = console.client()
     if end_all:
-        body = client.request("DELETE", WEB_SESSIONS_ROUTE).json()
+        body: WebSessionsJson | EndedSessionsJson = client.request("DELETE", WEB_SESSIONS_ROUTE).json()
     elif label is not None:
         body = client.request("DELETE", f"{WEB_SESSIONS_ROUTE}/{percent_encode(label)}").json()
     else:

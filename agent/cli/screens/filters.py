@@ -1,10 +1,16 @@
 """The `--state` and `--node` filters, which select LUNs and nodes from the status document."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from agent.cli.output import CELL_SEVERITY, LUN_SEVERITY
 from store.errors import UsageError
+
+if TYPE_CHECKING:
+    from agent.responses.cells import RowJson
+    from agent.responses.status import LunJson, NamespaceJson, SubsystemJson
+
+    _Row = TypeVar("_Row", LunJson, SubsystemJson, NamespaceJson, RowJson)
 
 LUN_STATES = tuple(dict.fromkeys((*LUN_SEVERITY, *CELL_SEVERITY)))
 NODE_STATES = (
@@ -84,9 +90,9 @@ class StatusFilter(NamedTuple):
                 selected.append({**self.filter_cells(subsystem), "namespaces": namespaces})
         return selected
 
-    def filter_cells(self, row: Mapping[str, Any]) -> dict[str, Any]:
+    def filter_cells(self, row: "_Row") -> "_Row":
         """Return a LUN or a matrix row without the cells of other nodes."""
-        return {**row, "nodes": {name: cell for name, cell in (row.get("nodes") or {}).items() if self.node in (None, name)}}
+        return {**row, "nodes": {name: cell for name, cell in row.get("nodes", {}).items() if self.node in (None, name)}}
 
 
 NO_FILTER = StatusFilter()

@@ -1,7 +1,7 @@
 """The output of `pathmesh lun show`: the options of one LUN, and its health on every node."""
 
 from collections.abc import Collection, Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
 from agent.cli.console import Console
 from agent.cli.output import (
@@ -21,6 +21,11 @@ from agent.cli.screens.status_luns import format_cell_state, format_paths
 from agent.diagnosis.impact.text import describe_guests, describe_impact, guest_label
 from store.codes.table import describe_code, worst_first
 
+if TYPE_CHECKING:
+    from agent.responses.cells import CellJson
+    from agent.responses.config import LunConfigJson
+    from agent.responses.status import LunDetailsJson
+
 _ALL = 100
 """A limit for the lists of guests that exceeds what the agent returns."""
 _EXPECTED_SOURCES = {
@@ -35,37 +40,39 @@ _EXPECTED_SOURCES = {
 """Why a LUN is expected on its nodes, by the `expected_source` of the API."""
 
 
-def show_lun(console: Console, wwid: str, section: Mapping[str, Any] | None, health: Mapping[str, Any] | None) -> None:
+def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", health: "LunDetailsJson | None") -> None:
     """Print a LUN in the selected output format. `section` is None if it is not configured, and `health` if its state is unknown."""
     if console.output == "json":
         console.json({**(section or {"wwid": wwid, "options": None}), "health": health})
         return
-    options = (section or {}).get("options") or {}
+    options = section["options"] if section is not None else {}
     rows = sorted(options.items())
     if console.output == "tsv":
-        console.table(("kind", "node", "name", "value"), list(_tsv_records(options, health or {})))
+        console.table(("kind", "node", "name", "value"), list(_tsv_records(options, health)))
         return
     configured = "configured" if section is not None else "not configured"
-    state = str((health or {}).get("state", "unknown"))
-    alias = printable_line(str(options.get("alias") or (health or {}).get("alias") or ""))
+    state = health["state"] if health is not None else "unknown"
+    alias = printable_line(str(options.get("alias") or (health and health.get("alias")) or ""))
     console.lines([f"{console.paint(f'{alias} ({wwid})' if alias else wwid, 'bold')}  {console.paint(state, state)}, {configured}"])
     if health is not None:
         console.lines(_fact_lines(health))
     if rows:
         console.lines(["", *console.table_lines(("OPTION", "VALUE"), rows)])
-    findings = (health or {}).get("findings") or ()
-    if health is not None and health.get("nodes"):
+    if health is None:
+        return
+    findings = health.get("findings") or ()
+    if health.get("nodes"):
         reported_codes = {str(finding.get("code")) for finding in findings}
         console.lines(["", *_node_table(console, health["nodes"]), *_path_lines(health["nodes"])])
         console.lines(wrap_lines(console, _guest_lines(health["nodes"])))
         console.lines(wrap_lines(console, _flag_lines(health["nodes"], reported_codes)))
     if findings:
         console.lines(["", *wrap_lines(console, console.finding_lines(findings))])
-    if impact := describe_impact((health or {}).get("affects") or (), _ALL):
+    if impact := describe_impact(health.get("affects") or (), _ALL):
         console.lines(wrap_lines(console, [printable_line(impact)]))
 
 
-def _tsv_records(options: Mapping[str, str], health: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]:
+def _tsv_records(options: Mapping[str, str], health: "LunDetailsJson | None") -> Iterator[tuple[str, str, str, str]]:
     """Yield the TSV records: one per option, per fact about the LUN, and per fact about the LUN on a node."""
     for name, value in sorted(options.items()):
         yield "option", "", name, value
@@ -77,23 +84,24 @@ def _tsv_records(options: Mapping[str, str], health: Mapping[str, Any]) -> Itera
     for consumer in health.get("consumers") or ():
         yield "lun", "", "used_by", str(consumer.get("storage"))
     for node, cell in sorted((health.get("nodes") or {}).items()):
-        paths = cell.get("paths") or {}
+        paths = cell.get("paths", {})
         yield "node", node, "state", format_value(cell.get("state"))
         yield "node", node, "redundancy", format_value(cell.get("redundancy"))
         for name in ("usable", "expected"):
             yield "node", node, f"{name}_paths", format_value(paths.get(name))
         for name in ("queueing", "age_seconds", "reasons"):
             yield "node", node, name, format_value(cell.get(name))
-        for name in ("flag", "missing_path", "failed_path", "flapping_path", "slow_path", "erring_path"):
-            for item in cell.get(f"{name}s") or ():
-                yield "node", node, name, str(item)
+        for flag in cell.get("flags") or ():
+            yield "node", node, "flag", flag
+        for kind, path in _bad_paths(cell):
+            yield "node", node, f"{kind}_path", path
         if guests := cell.get("guests"):
             yield from (("node", node, "guest", guest_label(guest)) for guest in guests["running"])
             yield "node", node, "guests_omitted", str(guests["omitted"])
             yield "node", node, "guests_complete", format_value(guests["complete"])
 
 
-def _fact_lines(health: Mapping[str, Any]) -> list[str]:
+def _fact_lines(health: "LunDetailsJson") -> list[str]:
     source = format_value(health.get("expected_source"))
     used = ", ".join(f"{c.get('storage')} ({c.get('type')})" for c in health.get("consumers") or ())
     rows: list[list[TableCell]] = [
@@ -108,21 +116,30 @@ def _fact_lines(health: Mapping[str, Any]) -> list[str]:
     return format_table(("", ""), rows, color=False, indent="  ")
 
 
-_PATH_LISTS = (("lost", "missing_paths"), *((kind, f"{kind}_paths") for kind in ("failed", "flapping", "slow", "erring")))
+def _bad_paths(cell: "CellJson") -> Iterator[tuple[str, str]]:
+    """Yield the kind of problem and the identity of each path that has one."""
+    paths_by_kind = {
+        "missing": cell.get("missing_paths"),
+        "failed": cell.get("failed_paths"),
+        "flapping": cell.get("flapping_paths"),
+        "slow": cell.get("slow_paths"),
+        "erring": cell.get("erring_paths"),
+    }
+    for kind, paths in paths_by_kind.items():
+        yield from ((kind, path) for path in paths or ())
 
 
-def _path_lines(cells: Mapping[str, Any]) -> list[str]:
+def _path_lines(cells: "Mapping[str, CellJson]") -> list[str]:
     """Return a line per lost, failed, flapping, slow or erring path."""
     lines = [
-        printable_line(f"{kind} path on {node}: {path}")
+        printable_line(f"{'lost' if kind == 'missing' else kind} path on {node}: {path}")
         for node, cell in sorted(cells.items())
-        for kind, field in _PATH_LISTS
-        for path in cell.get(field) or ()
+        for kind, path in _bad_paths(cell)
     ]
     return ["", *lines] if lines else []
 
 
-def _guest_lines(cells: Mapping[str, Any]) -> list[str]:
+def _guest_lines(cells: "Mapping[str, CellJson]") -> list[str]:
     """Return the running guests of each node, or no lines if no node reports on its guests."""
     if not any(cell.get("guests") for cell in cells.values()):
         return []
@@ -132,7 +149,7 @@ def _guest_lines(cells: Mapping[str, Any]) -> list[str]:
     return ["", *(printable_line(f"running guests on {', '.join(nodes)}: {text}") for text, nodes in nodes_by_text.items())]
 
 
-def _flag_lines(cells: Mapping[str, Any], reported_codes: Collection[str]) -> list[str]:
+def _flag_lines(cells: "Mapping[str, CellJson]", reported_codes: Collection[str]) -> list[str]:
     """Return a line per flag with the nodes that report it. Flags in `reported_codes` are already shown as findings and are omitted."""
     nodes_by_flag: dict[str, list[str]] = {}
     for name, cell in sorted(cells.items()):
@@ -145,7 +162,7 @@ def _flag_lines(cells: Mapping[str, Any], reported_codes: Collection[str]) -> li
     return ["", *lines] if lines else []
 
 
-def _node_table(console: Console, cells: Mapping[str, Any]) -> list[str]:
+def _node_table(console: Console, cells: "Mapping[str, CellJson]") -> list[str]:
     rows: list[list[TableCell]] = []
     for name, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
         state, redundancy = str(cell.get("state", "unknown")), format_value(cell.get("redundancy"))

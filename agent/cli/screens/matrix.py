@@ -5,7 +5,7 @@ import textwrap
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from itertools import accumulate
-from typing import Any
+from typing import TYPE_CHECKING
 
 from agent.cli.console import Console
 from agent.cli.output import (
@@ -25,7 +25,9 @@ from agent.diagnosis.rank import LAST_PATH_LABEL
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, SIZES_DIFFER
 from store.codes.table import describe_code, worst_first
 
-_RowJson = Mapping[str, Any]
+if TYPE_CHECKING:
+    from agent.responses.cells import ResourceCellJson, RowJson
+
 
 NO_RESOURCES_MESSAGE = "no resource matches the filter"
 NAME_WIDTH = 33
@@ -38,7 +40,7 @@ _OK_STATES = ("unexpected", "healthy", "absent")
 _TITLES = {"multipath.map": "", "nvme.subsystem": "", "multipath.apply": "apply "}
 
 
-def matrix_screen(console: Console, rows: Sequence[_RowJson], aliases: Mapping[str, str], max_lines: int | None = None) -> list[str]:
+def matrix_screen(console: Console, rows: "Sequence[RowJson]", aliases: Mapping[str, str], max_lines: int | None = None) -> list[str]:
     """Return the lines of the matrix. To fit into `max_lines`, the notes are dropped first, then the last rows."""
     if not rows:
         return [NO_RESOURCES_MESSAGE]
@@ -55,7 +57,7 @@ def matrix_screen(console: Console, rows: Sequence[_RowJson], aliases: Mapping[s
     return [*header, *(line for lines in body for line in lines), *footer, *notes]
 
 
-def _full_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[str, str]) -> list[list[str]]:
+def _full_table(console: Console, rows: "Sequence[RowJson]", aliases: Mapping[str, str]) -> list[list[str]]:
     nodes = list(_rank_nodes(rows))
     table: list[list[TableCell]] = [
         [
@@ -70,7 +72,7 @@ def _full_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[str
     return [[line] for line in console.table_lines(("KIND", "RESOURCE", "ALIAS", "STATE", *map(printable, nodes)), table)]
 
 
-def _fitted_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[str, str], width: int) -> tuple[list[list[str]], list[str]]:
+def _fitted_table(console: Console, rows: "Sequence[RowJson]", aliases: Mapping[str, str], width: int) -> tuple[list[list[str]], list[str]]:
     """Return the lines of the header and of each row, and the footer. At least one node is shown, whatever the width."""
     names = [printable(_name(row, aliases)) for row in rows]
     longest = min(NAME_WIDTH, width // 2)
@@ -93,7 +95,7 @@ def _fitted_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[s
     body = [[line] if len(name) <= longest else [*textwrap.wrap(name, width), line] for name, line in zip(names, lines, strict=True)]
     hidden = list(has_problems.values())[len(columns) - 2 :]
     footer = [f"{more_nodes_line(len(hidden), sum(hidden))}: use -v to show all, or --node NODE"] if hidden else []
-    states = {row["nodes"].get(node, {}).get("state") for node in list(has_problems)[: len(columns) - 2] for row in rows}
+    states = {row["nodes"][node].get("state") for node in list(has_problems)[: len(columns) - 2] for row in rows if node in row["nodes"]}
     legend = [f"{abbreviation}={state}" for state, abbreviation in _ABBREVIATIONS.items() if state in states]
     legend += [meaning for sign, meaning in _LEGEND.items() if any(sign in cell.text for column in columns[2:] for cell in column)]
     if legend:
@@ -101,7 +103,7 @@ def _fitted_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[s
     return [[first], *body], footer
 
 
-def _rank_nodes(rows: Sequence[_RowJson]) -> dict[str, bool]:
+def _rank_nodes(rows: "Sequence[RowJson]") -> dict[str, bool]:
     """Return for each node, in display order, whether it has problems.
 
     Nodes are sorted by fewest paths, then by most cells in the worst state, then by most marked cells.
@@ -127,7 +129,7 @@ def _natural_key(name: str) -> str:
     return re.sub(r"\d+$", lambda number: number[0].zfill(8), name)
 
 
-def _name(row: _RowJson, aliases: Mapping[str, str]) -> str:
+def _name(row: "RowJson", aliases: Mapping[str, str]) -> str:
     kind, name = str(row.get("kind")), str(row["id"])
     title = _TITLES.get(kind, f"{kind} ")
     return title + name if title else aliases.get(name, name)
@@ -143,9 +145,9 @@ def _wrapped(lines: Sequence[str], width: int) -> list[str]:
     ]
 
 
-def _short_cell(cell: Mapping[str, Any] | None) -> ColouredCell:
+def _short_cell(cell: "ResourceCellJson | None") -> ColouredCell:
     """Return the compact form of a cell. A healthy cell shows only its paths. Any other state is named, since colours may be off."""
-    state = str((cell or {}).get("state", "absent"))
+    state = "absent" if cell is None else cell.get("state", "absent")
     if cell is None or state == "absent":
         return ColouredCell("-", "dim")
     text = (format_paths(cell) or "ok") if state == "healthy" else f"{_ABBREVIATIONS.get(state, state)} {format_paths(cell)}".rstrip()
@@ -157,8 +159,8 @@ def _short_cell(cell: Mapping[str, Any] | None) -> ColouredCell:
     return ColouredCell(text + ("!" if _marks(cell) else ""), "single" if on_last_path(cell) else state)
 
 
-def _full_cell(cell: Mapping[str, Any] | None) -> TableCell:
-    state = str((cell or {}).get("state", "absent"))
+def _full_cell(cell: "ResourceCellJson | None") -> TableCell:
+    state = "absent" if cell is None else cell.get("state", "absent")
     if cell is None or state == "absent":
         return ColouredCell("-", "dim")
     words = [state, format_paths(cell)]
@@ -171,16 +173,16 @@ def _full_cell(cell: Mapping[str, Any] | None) -> TableCell:
     return ColouredCell(" ".join(word for word in words if word), state)
 
 
-def _flags(cell: Mapping[str, Any]) -> list[str]:
+def _flags(cell: "ResourceCellJson") -> list[str]:
     return [str(flag) for flag in cell.get("flags") or ()]
 
 
-def _marks(cell: Mapping[str, Any]) -> list[str]:
+def _marks(cell: "ResourceCellJson") -> list[str]:
     """Return the codes that a `!` stands for: the cell's flags, and problems with the disk that its path counts do not show."""
     return list(dict.fromkeys([*(str(reason) for reason in cell.get("reasons") or () if reason in _DISK_CODES), *_flags(cell)]))
 
 
-def _notes(rows: Sequence[_RowJson], aliases: Mapping[str, str]) -> list[str]:
+def _notes(rows: "Sequence[RowJson]", aliases: Mapping[str, str]) -> list[str]:
     """Return the notes below the table, which explain each mark and list the resources and nodes that have it."""
     by_flag: dict[str, dict[str, list[str]]] = {}
     for row in rows:

@@ -1,11 +1,14 @@
 """The output of `pathmesh node maps`: the maps of one node, each with a table of its path groups and paths."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from agent.cli.console import Console
 from agent.cli.output import ColouredCell, TableCell, format_age, format_array, format_size, format_value, printable
 from agent.cli.screens.status_luns import format_cell_state
+
+if TYPE_CHECKING:
+    from agent.responses.cells import MapListJson, NodeMapJson, PathIoJson, PathJson
 
 _PATH_ROLES = {
     "active": "healthy",
@@ -19,7 +22,7 @@ _HEADER = ("GROUP", "PRIO", "DEVICE", "STATE", "CHECKER", "DM")
 _IO_HEADER = ("IO/S", "LATENCY", "ERRORS", "TIMEOUTS")
 
 
-def maps_screen(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
+def maps_screen(console: Console, body: "MapListJson") -> Iterator[str]:
     """Yield the lines for a node's maps. A node that runs an older version does not report the active group."""
     if body["maps"]:
         age = "" if body.get("age_seconds") is None else f", reported {format_age(body['age_seconds'])} ago"
@@ -31,13 +34,13 @@ def maps_screen(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
             io_header = _IO_HEADER if _has_io(entry) else ()
             header = (*_HEADER, *io_header, "PATH", "DISK" if any(row[-1] for row in rows) else "")
             yield from console.table_lines(header, rows, indent="  ")
-        for label, field in (("slow path", "slow_paths"), ("erring path", "erring_paths")):
-            yield from (f"  {console.paint(label, 'degraded')} {printable(str(path))}" for path in entry.get(field) or ())
+        for label, paths in (("slow path", entry.get("slow_paths")), ("erring path", entry.get("erring_paths"))):
+            yield from (f"  {console.paint(label, 'degraded')} {printable(str(path))}" for path in paths or ())
         for path in entry.get("missing_paths") or ():
             yield f"  {console.paint('lost path', 'failed')} {printable(str(path))}"
 
 
-def _title(console: Console, entry: Mapping[str, Any]) -> str:
+def _title(console: Console, entry: "NodeMapJson") -> str:
     array = format_array(entry)
     words = [
         console.paint(printable(str(entry.get("alias") or entry["wwid"])), "bold"),
@@ -49,7 +52,7 @@ def _title(console: Console, entry: Mapping[str, Any]) -> str:
     return "  ".join(words)
 
 
-def _path_rows(entry: Mapping[str, Any]) -> Iterator[list[TableCell]]:
+def _path_rows(entry: "NodeMapJson") -> Iterator[list[TableCell]]:
     has_io = _has_io(entry)
     for group in entry.get("path_groups") or ():
         for path in group.get("paths") or ():
@@ -60,29 +63,31 @@ def _path_rows(entry: Mapping[str, Any]) -> Iterator[list[TableCell]]:
                 ColouredCell(format_value(path.get("class")), _PATH_ROLES.get(str(path.get("class")), "unknown")),
                 format_value(path.get("chk")),
                 format_value(path.get("dm")),
-                *(_io_cells(path.get("io") or {}) if has_io else ()),
+                *(_io_cells(path.get("io")) if has_io else ()),
                 format_value(path.get("id")),
                 _describe_disk(path),
             ]
 
 
-def _has_io(entry: Mapping[str, Any]) -> bool:
+def _has_io(entry: "NodeMapJson") -> bool:
     """Return whether a map has I/O figures and is not idle. Only the agent's own node has figures."""
     paths = (path for group in entry.get("path_groups") or () for path in group.get("paths") or ())
-    return any((path.get("io") or {}).get("requests_per_second") for path in paths)
+    return any(path["io"]["requests_per_second"] for path in paths if "io" in path)
 
 
-def _io_cells(io: Mapping[str, Any]) -> list[str]:
-    rate, latency = io.get("requests_per_second"), io.get("latency_seconds")
+def _io_cells(io: "PathIoJson | None") -> list[str]:
+    if io is None:
+        return ["-"] * len(_IO_HEADER)
+    latency = io["latency_seconds"]
     return [
-        "-" if rate is None else f"{rate:.1f}",
+        f"{io['requests_per_second']:.1f}",
         "-" if latency is None else f"{latency * 1000:.1f} ms",
         format_value(io.get("errors")),
         format_value(io.get("timeouts")),
     ]
 
 
-def _describe_disk(path: Mapping[str, Any]) -> str:
+def _describe_disk(path: "PathJson") -> str:
     """Describe the disk behind a path. The agent reports these fields only if the paths of a map disagree."""
     number, size = path.get("lun_number"), path.get("size_bytes")
     words = [f"LUN {number}" if number is not None else "", f"serial number {path['serial']}" if path.get("serial") else ""]

@@ -1,8 +1,8 @@
 """Native NVMe subsystems and their namespaces in the output of `status`, `lun ls` and `lun show`."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from agent.cli.console import Console
 from agent.cli.output import (
@@ -22,14 +22,15 @@ from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.sort_order import cell_rank, lun_rank
 from store.errors import abbreviate_list
 
+if TYPE_CHECKING:
+    from agent.responses.status import NamespaceCellJson, NamespaceJson, SubsystemCellJson, SubsystemDetailsJson, SubsystemJson
+
 SUBSYSTEMS_SHOWN = 8
 NAMESPACES_SHOWN = 8
 """How many subsystems, and namespaces per subsystem, fit the status screen. With --verbose, all are shown."""
 
-SubsystemJson = Mapping[str, Any]
 
-
-def nvme_status_lines(console: Console, subsystems: Sequence[SubsystemJson]) -> Iterator[str]:
+def nvme_status_lines(console: Console, subsystems: "Sequence[SubsystemJson]") -> Iterator[str]:
     """Yield the NVMe section of the status screen, worst first. A cluster without subsystems has no such section."""
     if not subsystems:
         return
@@ -62,7 +63,7 @@ def nvme_status_lines(console: Console, subsystems: Sequence[SubsystemJson]) -> 
         yield f"  and {len(subsystems) - len(shown)} more: run `pathmesh status -v` to list all"
 
 
-def nvme_status_records(subsystems: Sequence[SubsystemJson]) -> Iterator[tuple[str, str, str, str]]:
+def nvme_status_records(subsystems: "Sequence[SubsystemJson]") -> Iterator[tuple[str, str, str, str]]:
     """Yield the TSV records of the status: kind, name, state, and the nodes on which it is not healthy."""
     for subsystem in subsystems:
         yield "subsystem", subsystem["nqn"], subsystem["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(subsystem))
@@ -70,7 +71,7 @@ def nvme_status_records(subsystems: Sequence[SubsystemJson]) -> Iterator[tuple[s
             yield "namespace", namespace["wwid"], namespace["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(namespace))
 
 
-def nvme_list_lines(console: Console, subsystems: Sequence[SubsystemJson]) -> list[str]:
+def nvme_list_lines(console: Console, subsystems: "Sequence[SubsystemJson]") -> list[str]:
     """Return the table that `lun ls` prints below the LUNs: each subsystem, followed by its namespaces."""
     rows: list[list[TableCell]] = []
     for subsystem in _worst_first(subsystems):
@@ -83,7 +84,7 @@ def nvme_list_lines(console: Console, subsystems: Sequence[SubsystemJson]) -> li
     return fitted_table(console, header, rows, optional=("NSID", "SIZE", "NODES", "ARRAY")) if rows else []
 
 
-def show_subsystem(console: Console, subsystem: SubsystemJson) -> None:
+def show_subsystem(console: Console, subsystem: "SubsystemDetailsJson") -> None:
     """Print one subsystem for `lun show`, with its controllers and namespaces on every node."""
     if console.output == "json":
         console.json({"wwid": subsystem["wwid"], "options": None, "health": subsystem})
@@ -93,7 +94,7 @@ def show_subsystem(console: Console, subsystem: SubsystemJson) -> None:
         console.lines(_show_lines(console, subsystem))
 
 
-def _show_lines(console: Console, subsystem: SubsystemJson) -> Iterator[str]:
+def _show_lines(console: Console, subsystem: "SubsystemDetailsJson") -> Iterator[str]:
     state = subsystem["state"]
     yield f"{console.paint(printable_line(subsystem['nqn']), 'bold')}  {console.paint(state, state)}, native NVMe subsystem"
     facts = [["array", format_value(subsystem["product"])], ["serial", format_value(subsystem["serial"])]]
@@ -133,48 +134,48 @@ def _show_lines(console: Console, subsystem: SubsystemJson) -> Iterator[str]:
         yield from ("", *wrap_lines(console, console.finding_lines(subsystem["findings"])))
 
 
-def _show_records(subsystem: SubsystemJson) -> Iterator[tuple[str, str, str, str]]:
+def _show_records(subsystem: "SubsystemJson") -> Iterator[tuple[str, str, str, str]]:
     for member in ("nqn", "state", "product", "serial"):
-        yield "subsystem", "", member, format_value(subsystem[member])
+        yield "subsystem", "", member, format_value(subsystem.get(member))
     for name, cell in sorted(subsystem["nodes"].items()):
         for member in ("state", "redundancy", "queueing", "age_seconds", "reasons"):
-            yield "node", name, member, format_value(cell[member])
+            yield "node", name, member, format_value(cell.get(member))
         for identity, state in _controllers(cell):
             yield "controller", name, identity, state
     for namespace in subsystem["namespaces"]:
-        for name, cell in namespace["nodes"].items():
-            yield "namespace", name, namespace["wwid"], cell["state"]
+        for name, status in namespace["nodes"].items():
+            yield "namespace", name, namespace["wwid"], status["state"]
 
 
-def _worst_first(subsystems: Sequence[SubsystemJson]) -> list[SubsystemJson]:
+def _worst_first(subsystems: "Sequence[SubsystemJson]") -> "list[SubsystemJson]":
     return sorted(subsystems, key=lambda subsystem: (lun_rank(subsystem), subsystem["nqn"]))
 
 
-def _sorted_cells(subsystem: SubsystemJson) -> list[tuple[str, Mapping[str, Any]]]:
+def _sorted_cells(subsystem: "SubsystemJson") -> "list[tuple[str, SubsystemCellJson]]":
     return sorted(subsystem["nodes"].items(), key=lambda item: (cell_rank(item[1]), item[0]))
 
 
-def _controllers(cell: Mapping[str, Any]) -> list[tuple[str, str]]:
+def _controllers(cell: "SubsystemCellJson") -> list[tuple[str, str]]:
     controllers = [(entry["id"], entry["state"]) for entry in cell["controllers"]] + [(entry, "missing") for entry in cell["missing_paths"]]
     return [(identity, f"unknown (was {state})" if cell["state"] == "unknown" else state) for identity, state in controllers]
 
 
-def _live_controllers(cell: Mapping[str, Any]) -> str:
+def _live_controllers(cell: "SubsystemCellJson") -> str:
     live = "?" if cell["state"] == "unknown" else sum(controller["state"] == "live" for controller in cell["controllers"])
     return f"{live}/{len(_controllers(cell))}"
 
 
-def _path_states(cell: Mapping[str, Any]) -> str:
+def _path_states(cell: "NamespaceCellJson") -> str:
     """Count a namespace's paths by state. A path of a subsystem without ANA has the state `none`, and is shown as `live`."""
     counts = Counter("live" if state == "none" else state for state in cell["paths"].values() if cell["state"] != "unknown")
     return ", ".join(f"{count} {state}" for state, count in sorted(counts.items())) or MISSING
 
 
-def _unhealthy(entry: Mapping[str, Any]) -> list[tuple[str, str]]:
+def _unhealthy(entry: "SubsystemJson | NamespaceJson") -> list[tuple[str, str]]:
     return sorted((name, cell["state"]) for name, cell in entry["nodes"].items() if cell["state"] != "healthy")
 
 
-def _unhealthy_summary(namespace: Mapping[str, Any]) -> str:
+def _unhealthy_summary(namespace: "NamespaceJson") -> str:
     nodes: dict[str, list[str]] = {}
     for name, state in _unhealthy(namespace):
         nodes.setdefault(state, []).append(name)

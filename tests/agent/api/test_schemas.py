@@ -54,6 +54,7 @@ def busy(settings: Any, plant_edits: Any, live_node: Any) -> Iterator[Any]:
     config = {
         f"wwid/{A}": {"alias": "vm-a"},
         "storage/san": {"type": "multipath"},
+        "san/confirmed/labels-0": {"message": "the labels are correct", "reason": "checked"},
         "storage/lvm": {"type": "lvm", "base": f"san:{A}", "vgname": "vg"},
         "storage/nas": {"type": "iscsi", "portal": "127.0.0.1", "target": "iqn.2001-05.com.example:a"},
     }

@@ -230,6 +230,7 @@ def test_a_closed_stream_behaves_like_dev_null(fake_agent: Any, tmp_path: Path, 
 
 HEAVY = ("click", "rich", "sqlalchemy", "zmq", "starlette", "cryptography", "nacl", "asyncio", "msgspec", "email", "http.client", "pathlib")
 HEAVY += ("dataclasses", "inspect")  # Together they would add a fifth to the run time.
+HEAVY += ("agent.responses",)
 
 
 def test_status_imports_nothing_heavy(fake_agent: Any) -> None:

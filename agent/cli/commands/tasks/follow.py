@@ -4,15 +4,18 @@ import os
 import sys
 import time
 from collections.abc import Callable
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 import click
 
-from agent.cli.commands.tasks.screens import Json, node_detail, progress_lines
+from agent.cli.commands.tasks.screens import node_detail, progress_lines
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
 from agent.cli.output import clip_line
 from store.shell import shell_command
+
+if TYPE_CHECKING:
+    from agent.responses.tasks import TaskJson
 
 POLL_SECONDS = 0.25
 GRACE_SECONDS = 10.0
@@ -28,7 +31,7 @@ _STUCK = frozenset({"unknown", "manual", "failed", "skipped"})
 class Display(Protocol):
     """A display of a task's progress."""
 
-    def update(self, task: Json) -> None:
+    def update(self, task: "TaskJson") -> None:
         """Show the latest report."""
 
     def close(self) -> None:
@@ -42,7 +45,7 @@ class _ChangeLog:
         self._console = console
         self._shown: dict[str, str] = {}
 
-    def update(self, task: Json) -> None:
+    def update(self, task: "TaskJson") -> None:
         for node in task["nodes"]:
             line = ": ".join(filter(None, (node["node"], node["state"], node_detail(node))))
             if self._shown.get(node["node"]) != line and (node["state"] != "pending" or node["code"]):
@@ -60,11 +63,11 @@ class _LiveTable:
         self._console = console
         self._lines: list[str] = []
 
-    def update(self, task: Json) -> None:
+    def update(self, task: "TaskJson") -> None:
         width, height = self._console.size
         working_first = sorted(task["nodes"], key=lambda node: node["state"] == "done")
         room = max(height - 4, 1)
-        lines = progress_lines(self._console, task if len(working_first) <= room else {"nodes": working_first[:room]})
+        lines = progress_lines(self._console, task["nodes"] if len(working_first) <= room else working_first[:room])
         lines += [f"and {len(working_first) - room} more nodes"] if len(working_first) > room else []
         self._draw([clip_line(line, max(width - 1, 2)) for line in (*lines, "Press Ctrl-C to stop waiting. The task continues.")])
 
@@ -84,7 +87,7 @@ def display_for(console: Console) -> Display:
     return _LiveTable(console) if in_place else _ChangeLog(console)
 
 
-def succeeded(task: Json) -> bool:
+def succeeded(task: "TaskJson") -> bool:
     """Return whether every node that the command waits for is done, and the task has reached its goal.
 
     A finished resize or retirement has a hint only if it has not, for example because the LUN was added again and must not be unmapped.
@@ -96,13 +99,13 @@ def succeeded(task: Json) -> bool:
 
 
 def follow(
-    task: Json,
-    fetch: Callable[[], Json],
+    task: "TaskJson",
+    fetch: "Callable[[], TaskJson]",
     display: Display,
     max_seconds: float,
     clock: Callable[[], float] = time.monotonic,
     sleep: Callable[[float], None] = time.sleep,
-) -> Json:
+) -> "TaskJson":
     """Poll the task until waiting longer is useless or `max_seconds` have passed, and return its last report."""
     started = progressing = answered = clock()
     while True:

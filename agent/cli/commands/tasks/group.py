@@ -1,17 +1,20 @@
 """The `pathmesh task` commands, which list, show and cancel tasks."""
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import TASKS_ROUTE, section_path
-from agent.cli.commands.tasks.screens import Json, show_task, state_cell
+from agent.cli.commands.tasks.screens import show_task, state_cell
 from agent.cli.console import Console
 from agent.cli.output import FormattedValue, TableCell, format_value
 from agent.cli.screens.layout import fitted_table
 from agent.cli.screens.watch import show_list, watch_options
 from agent.cli.writes import WriteOptions
+
+if TYPE_CHECKING:
+    from agent.responses.tasks import TaskCancellationJson, TaskJson, TasksJson
 
 _HEADER = ("ID", "OPERATION", "LUN", "STATE", "NODES DONE", "CREATED", "BY", "REASON")
 
@@ -40,7 +43,7 @@ def list_tasks(console: Console, watch: bool, interval: float) -> None:
     )
 
 
-def _rows(body: Json) -> list[list[TableCell]]:
+def _rows(body: "TasksJson") -> list[list[TableCell]]:
     return [
         [
             entry["id"],
@@ -64,7 +67,7 @@ def show(console: Console, task_id: str) -> None:
 
     You can abbreviate the ID to a unique prefix.
     """
-    report = console.get(_task_path(task_id))
+    report: TaskJson = console.get(_task_path(task_id))
     if console.output == "json":
         console.json(report)
     else:
@@ -82,11 +85,12 @@ def cancel(console: Console, task_id: str, reason: str | None, dry_run: bool) ->
     Completed steps are not undone. A retired LUN stays removed from the configuration until you add it again with `pathmesh lun add`.
     Only an admin node can cancel a retirement.
     """
-    answer: dict[str, Any] = WriteOptions(None, reason, dry_run).send(console.client(), "POST", f"{_task_path(task_id)}/cancel")
+    answer: TaskCancellationJson = WriteOptions(None, reason, dry_run).send(console.client(), "POST", f"{_task_path(task_id)}/cancel")
     if console.output == "json":
         console.json(answer)
     elif not answer["changed"]:
-        console.info(f"nothing to change: task {answer['id']} is already {answer['task']['state']}")
+        state = answer["task"]["state"] if answer["task"] is not None else "deleted"
+        console.info(f"nothing to change: task {answer['id']} is already {state}")
     elif dry_run:
         console.info(f"dry run: task {answer['id']} would be cancelled, nothing was written")
     elif answer["task"] is None:

@@ -2,20 +2,23 @@
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
 
 from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import TASKS_ROUTE, section_path
 from agent.cli.commands.tasks.follow import display_for, follow, succeeded
-from agent.cli.commands.tasks.screens import Json, lun_title, plan_lines, show_task
+from agent.cli.commands.tasks.screens import lun_title, plan_lines, show_task
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
 from agent.cli.output import printable_line
 from agent.cli.writes import Duration, WriteOptions, is_interactive
 from store.errors import UsageError, abbreviate_list, amount
 from store.shell import shell_command
+
+if TYPE_CHECKING:
+    from agent.responses.tasks import PlanJson, TaskCreationJson, TaskJson
 
 _Callback = TypeVar("_Callback", bound=Callable[..., Any])
 
@@ -136,7 +139,7 @@ def retire(
     _finish(console, title, _send(console, options.write, "retire", **request, **confirmed), options, warned=True)
 
 
-def _confirm(plan: Json, *, yes: bool, with_volumes: bool, lose_queued_writes: bool) -> None:
+def _confirm(plan: "PlanJson", *, yes: bool, with_volumes: bool, lose_queued_writes: bool) -> None:
     """Return if the admin has confirmed everything that the plan requires. Raises `UsageError` or `click.Abort` otherwise."""
     if plan["needs_override"] and not lose_queued_writes:
         raise UsageError(
@@ -161,19 +164,19 @@ def _confirm(plan: Json, *, yes: bool, with_volumes: bool, lose_queued_writes: b
         raise UsageError(message, code="confirmation-required", hint="Add --yes")
 
 
-def _send(console: Console, write: WriteOptions, operation: str, **content: Any) -> Json:
-    answer: Json = write.send(console.client(REQUEST_TIMEOUT_SECONDS), "POST", f"{TASKS_ROUTE}/{operation}", **content)
+def _send(console: Console, write: WriteOptions, operation: str, **content: Any) -> "TaskCreationJson":
+    answer: TaskCreationJson = write.send(console.client(REQUEST_TIMEOUT_SECONDS), "POST", f"{TASKS_ROUTE}/{operation}", **content)
     return answer
 
 
-def _finish(console: Console, title: str, answer: Json, options: TaskOptions, *, warned: bool = False) -> None:
+def _finish(console: Console, title: str, answer: "TaskCreationJson", options: TaskOptions, *, warned: bool = False) -> None:
     """Show the plan of a dry run, or wait for the new task and show its result."""
-    if answer["dry_run"]:
+    task = answer["task"]
+    if task is None:  # a dry run
         _show_plan(console, title, answer)
         return
     for warning in () if warned else answer["plan"]["warnings"]:
         console.warn(warning)
-    task = answer["task"]
     if options.wait_seconds is None:
         console.info(f"Created task {task['id']}. Run `{shell_command('pathmesh', 'task', 'show', task['id'])}` to see its progress.")
     else:
@@ -189,7 +192,7 @@ def _finish(console: Console, title: str, answer: Json, options: TaskOptions, *,
         exit_with(EXIT_FAILED)
 
 
-def _show_plan(console: Console, title: str, answer: Json) -> None:
+def _show_plan(console: Console, title: str, answer: "TaskCreationJson") -> None:
     plan = answer["plan"]
     if console.output == "json":
         console.json(answer)
@@ -201,7 +204,7 @@ def _show_plan(console: Console, title: str, answer: Json) -> None:
     console.info("dry run: no task was created, nothing was changed")
 
 
-def _wait(console: Console, task: Json, seconds: int) -> Json:
+def _wait(console: Console, task: "TaskJson", seconds: int) -> "TaskJson":
     display, task_id = display_for(console), task["id"]
     try:
         try:

@@ -1,14 +1,16 @@
 """The text of a task's plan, progress and result."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from agent.cli.console import Console
 from agent.cli.output import ColouredCell, TableCell, format_array, format_reason, format_size, format_value, printable, printable_line
 from agent.cli.screens.layout import wrap_lines
 from store.errors import abbreviate_list
 
-Json = Mapping[str, Any]
+if TYPE_CHECKING:
+    from agent.responses.tasks import FoundLunJson, PlanJson, TaskJson, TaskNodeJson
+
 
 _ROLES = {
     "done": "healthy",
@@ -25,24 +27,24 @@ def state_cell(state: str) -> ColouredCell:
     return ColouredCell(state, _ROLES.get(state, ""))
 
 
-def lun_title(subject: Json) -> str:
+def lun_title(subject: "TaskJson | PlanJson") -> str:
     """Return the name and the WWID of the LUN of a task or a plan."""
     name, wwid = subject.get("name"), subject.get("wwid") or ""
     return printable(f"{name} ({wwid})" if name and name != wwid else wwid)
 
 
-def node_detail(node: Json) -> str:
+def node_detail(node: "TaskNodeJson") -> str:
     """Return what a node is doing, or its result."""
     return printable_line(node["message"] or node["step"])
 
 
-def progress_lines(console: Console, task: Json) -> list[str]:
+def progress_lines(console: Console, nodes: "Sequence[TaskNodeJson]") -> list[str]:
     """Return a table with one line per node."""
-    rows: list[list[TableCell]] = [[node["node"], state_cell(node["state"]), node_detail(node)] for node in task["nodes"]]
+    rows: list[list[TableCell]] = [[node["node"], state_cell(node["state"]), node_detail(node)] for node in nodes]
     return console.table_lines(("NODE", "STATE", "DETAIL"), rows) if rows else []
 
 
-def show_task(console: Console, task: Json, *, heading: bool) -> None:
+def show_task(console: Console, task: "TaskJson", *, heading: bool) -> None:
     """Print each node's part, what is left to do, and the result, as a screen or as TSV."""
     if console.output == "tsv":
         console.records(_NODE_FIELDS, task["nodes"])
@@ -51,7 +53,7 @@ def show_task(console: Console, task: Json, *, heading: bool) -> None:
     summary = [printable_line(task["message"]), *([f"  hint: {printable_line(task['hint'])}"] if task["hint"] else [])]
     blocks = [
         _heading(console, task) if heading else [],
-        progress_lines(console, task),
+        progress_lines(console, task["nodes"]),
         details,
         _found_luns(console, task["luns"]),
         list(wrap_lines(console, summary)),
@@ -59,7 +61,7 @@ def show_task(console: Console, task: Json, *, heading: bool) -> None:
     console.lines([line for block in blocks if block for line in ("", *block)][1:])
 
 
-def _heading(console: Console, task: Json) -> list[str]:
+def _heading(console: Console, task: "TaskJson") -> list[str]:
     title = f"task {task['id']}  {task['operation'] or ''} {lun_title(task)}".rstrip()
     return [
         f"{title}  {console.paint(*state_cell(task['state']))}",
@@ -67,7 +69,7 @@ def _heading(console: Console, task: Json) -> list[str]:
     ]
 
 
-def _node_notes(console: Console, node: Json) -> Iterator[str]:
+def _node_notes(console: Console, node: "TaskNodeJson") -> Iterator[str]:
     name = printable(node["node"])
     yield from wrap_lines(console, (f"{name}: {printable_line(note)}" for note in node["notes"]))
     if node["hint"]:
@@ -77,7 +79,7 @@ def _node_notes(console: Console, node: Json) -> Iterator[str]:
         yield from (f"  {printable(command)}" for command in node["commands"])  # not wrapped, so that they can be pasted
 
 
-def _found_luns(console: Console, luns: Sequence[Json]) -> list[str]:
+def _found_luns(console: Console, luns: "Sequence[FoundLunJson]") -> list[str]:
     rows: list[list[TableCell]] = [
         [
             lun["wwid"],
@@ -97,7 +99,7 @@ def _found_luns(console: Console, luns: Sequence[Json]) -> list[str]:
     return [*console.table_lines(("WWID", "ARRAY", "SIZE", "PATHS PER NODE", "NOTE"), rows), *warnings] if rows else []
 
 
-def plan_lines(title: str, plan: Json) -> Iterator[str]:
+def plan_lines(title: str, plan: "PlanJson") -> Iterator[str]:
     """Yield the steps of each node, followed by the losses that the admin must confirm. Nodes with the same steps share an entry."""
     yield f"{title} {lun_title(plan)}".rstrip() + ":"
     nodes_by_actions: dict[tuple[str, ...], list[str]] = {}
