@@ -70,9 +70,12 @@ class ProblemCollector:
         problems += [problem for _, row_problems in self._row_cache.values() for problem in row_problems if problem.key not in general_keys]
         problems += [problem for problem in self._agent_problems(epochs) if problem.key not in general_keys]
         problems += _san_problems(evidence)
+        problems = self._with_direct_uses(problems)
+        if evidence.setups.ids:
+            problems = [problem._replace(finding=item) for problem in problems for item in evidence.setups.findings([problem.finding])]
         outages = view.outages()
         state = diagnose_current(evidence).state if outages.maintenance else diagnosis.state
-        return ProblemScan([*_with_outages(self._with_direct_uses(problems), outages)], epochs, state in _HEALTHY_STATES)
+        return ProblemScan([*_with_outages(problems, outages)], epochs, state in _HEALTHY_STATES)
 
     def _with_direct_uses(self, problems: list[AlertProblem]) -> list[AlertProblem]:
         """Add the LUNs that are used through one path device. They need not have a row."""

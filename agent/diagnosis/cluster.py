@@ -6,6 +6,7 @@ Each row of the health matrix is diagnosed when it changes, so this step only ag
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from agent.diagnosis.accepted_setups import NO_SETUPS, Setups
 from agent.diagnosis.direct_use import DirectUses, direct_use_findings, with_direct_use
 from agent.diagnosis.distributions import with_host_commands
 from agent.diagnosis.grouping import group_findings
@@ -69,6 +70,8 @@ class Evidence:
     dead_luns: Sequence[Finding] = ()
     """The reasons why `lun retire --dead` is waiting, each for one LUN on one node."""
     san_errors: Sequence[SanError] = ()
+    setups: Setups = NO_SETUPS
+    """The warnings that an admin can accept. `rows` already lack the accepted ones."""
 
 
 @dataclass(frozen=True)
@@ -107,7 +110,7 @@ def _resource_findings(evidence: Evidence) -> Iterator[Finding]:
             advised = item._replace(hint=_BEING_RETIRED) if dead and item.wwid in dead else item
             for problem in with_direct_use(advised, evidence.direct):
                 yield from evidence.outages.with_causes(problem)
-    yield from direct_use_findings(evidence.direct, evidence.rows)
+    yield from evidence.setups.findings(direct_use_findings(evidence.direct, evidence.rows))
 
 
 def _row_findings(evidence: Evidence, kind: str) -> Iterator[Finding]:

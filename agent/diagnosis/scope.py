@@ -86,6 +86,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         direct=direct,
         dead_luns=[item for item in evidence.dead_luns if item.wwid in ids.get(MULTIPATH_MAP, ())],
         san_errors=list(errors_of(evidence.san_errors, [name for kind in KINDS_WITH_PATHS for name in ids.get(kind, ())])),
+        setups=evidence.setups,
         outages=evidence.outages,
         distributions=evidence.distributions,
     )

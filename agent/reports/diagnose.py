@@ -10,7 +10,7 @@ from agent.diagnosis.direct_use import DirectUses, single_path_uses
 from agent.diagnosis.impact.collect import StoragesOn
 from agent.node import Node
 from agent.reports.node_findings import persistent_findings, recent_alarms
-from agent.reports.san_audit import audit_findings
+from agent.reports.san_audit import audit_findings, current_setups
 from agent.reports.san_errors import san_errors
 from agent.tasks.findings import dead_lun_findings
 from agent.view.cluster_view import ClusterView
@@ -47,8 +47,11 @@ def collect_evidence(node: Node, *, include_self: bool = False) -> Evidence:
         name: freshness for name, freshness in view.freshness_by_node().items() if name not in excluded and freshness is not Freshness.LEFT
     }
     fresh = [name for name, freshness in reporters.items() if freshness is Freshness.FRESH]
+    rows = view.matrix.rows_including(node.identity.name) if forced else {kind: view.matrix.rows(kind) for kind in ROW_KINDS}
+    direct = direct_uses(node, fresh)
+    setups = current_setups(view, rows, direct)
     return Evidence(
-        rows=view.matrix.rows_including(node.identity.name) if forced else {kind: view.matrix.rows(kind) for kind in ROW_KINDS},
+        rows={kind: setups.rows(by_id) for kind, by_id in rows.items()},
         reporters=reporters,
         notes={name: _notes(node, name) for name in fresh},
         problems=(
@@ -63,7 +66,8 @@ def collect_evidence(node: Node, *, include_self: bool = False) -> Evidence:
         recent=recent_alarms(node, {item.code for item in own}),
         name_of=display_names(view).short,
         aliases=config.command_aliases,
-        direct=direct_uses(node, fresh),
+        direct=direct,
+        setups=setups,
         outages=view.outages(),
         single_points=tuple(audit_findings(view, fresh)),
         san_errors=san_errors(view, fresh),

@@ -8,11 +8,12 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from agent.diagnosis.cluster import diagnose_cluster
 from agent.diagnosis.impact.collect import impact_json
 from agent.diagnosis.outages import with_cause_findings
 from agent.node import Node
 from agent.reports.causes import causes_json
-from agent.reports.diagnose import current_diagnosis, storages_on
+from agent.reports.diagnose import collect_evidence, storages_on
 from agent.reports.drift import map_details, map_differences, status_drift
 from agent.reports.nvme import subsystem_json
 from agent.view.matrix.cell_json import cell_json, reported_map_name
@@ -89,7 +90,8 @@ def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
     view = node.view
     config = view.config
     rows = view.matrix.rows(MULTIPATH_MAP)
-    diagnosis = current_diagnosis(node)
+    evidence = collect_evidence(node)
+    diagnosis = diagnose_cluster(evidence)
     return {
         "schema": STATUS_SCHEMA,
         "generated": format_timestamp(time.time()),
@@ -106,7 +108,7 @@ def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
         "findings": [finding.json() for finding in with_cause_findings(diagnosis.findings, view.outages().causes)],
         "causes": causes_json(view),
         "drift": status_drift(view),
-        "affects": impact_json(rows.values(), storages_on(view)),
+        "affects": impact_json(evidence.rows[MULTIPATH_MAP].values(), storages_on(view)),
         "counts": count_states(rows.values()),
         "luns": luns,
         "subsystems": [subsystem_json(view, row) for row in view.matrix.rows(NVME_SUBSYSTEM).values()],

@@ -57,7 +57,7 @@ from scripts.golden.health_rows import health_row_files
 from scripts.golden.host.attachments import attachment_files
 from scripts.golden.host.direct_disks import direct_disk_files
 from scripts.golden.host.disks import disk_files
-from scripts.golden.host.link_ages import link_age_files, restart_files
+from scripts.golden.host.link_ages import acceptance_files, link_age_files, restart_files
 from scripts.golden.host.namespaces import namespace_files
 from scripts.golden.host.ownership_file import ownership_files
 from scripts.golden.host.ports import port_files
@@ -139,7 +139,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["disks"] | ["disks", _]:
             create_files(directory, {"disks-1": disk_files})
         case ["links"] | ["links", _]:
-            create_files(directory, {"links-1": link_age_files, "restarts-1": restart_files})
+            create_files(directory, {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files})
         case ["direct"] | ["direct", _]:
             create_files(directory, {"direct-1": direct_disk_files})
         case ["ports"] | ["ports", _]:

@@ -12,6 +12,7 @@ from agent.diagnosis.grouping import group_findings
 from agent.edits.host_facts import parse_tools_version, reported_backports
 from agent.node import Node
 from agent.reports.diagnose import direct_uses
+from agent.reports.san_audit import current_setups
 from agent.reports.san_errors import san_error_findings
 from agent.reports.status import apply_json, node_json, status_body
 from agent.responses.cells import MapListJson
@@ -39,13 +40,11 @@ async def get_status(node: Node, _: Request) -> JsonResponse[StatusJson]:
 
 async def get_nodes(node: Node, _: Request) -> JsonResponse[NodesJson]:
     view, uses = node.view, direct_uses(node)
-    problems = (
-        group_findings(
-            findings_with_direct_use(uses, view.matrix.rows_by_kind()), view.config.model.alias_or_wwid, view.config.command_aliases
-        )
-        if uses
-        else []
-    )
+    problems = []
+    if uses:
+        rows = view.matrix.rows_by_kind()
+        unaccepted = current_setups(view, rows, uses).findings(findings_with_direct_use(uses, rows))
+        problems = group_findings(unaccepted, view.config.model.alias_or_wwid, view.config.command_aliases)
     errors = [problem.json() for problem in san_error_findings(view)]
     nodes = [node_json(node, name) for name in view.node_names()]
     return untyped_response({"nodes": nodes, "direct_use": [problem.json() for problem in problems], "san_errors": errors})

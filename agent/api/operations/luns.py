@@ -21,6 +21,7 @@ from agent.node import Node
 from agent.reports.diagnose import direct_uses, other_distributions
 from agent.reports.drift import lun_drift
 from agent.reports.nvme import find_namespace, subsystem_json
+from agent.reports.san_audit import current_setups
 from agent.reports.san_errors import san_error_findings
 from agent.reports.status import lun_json
 from agent.responses.cells import LunPathsJson
@@ -124,19 +125,24 @@ def _resolve_lun(node: Node, request: Request, nodes: list[str] | None = None, *
 
 async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson | SubsystemDetailsJson]:
     wwid, _ = _resolve_lun(node, request)
+    uses = {key: disks for key, disks in direct_uses(node).items() if key[0] == wwid}
+    setups = current_setups(node.view, node.view.matrix.rows_by_kind(), uses)
     if (subsystem := node.view.matrix.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
-        problems = [finding.json() for finding in group_findings(subsystem.findings, str)]
+        findings = [*san_error_findings(node.view, wwid), *group_findings(setups.findings(subsystem.findings), str)]
+        problems = [finding.json() for finding in findings]
         return untyped_response({"wwid": wwid, **subsystem_json(node.view, subsystem), "findings": problems})
     row = node.view.matrix.rows(MULTIPATH_MAP).get(wwid)
-    uses = {key: disks for key, disks in direct_uses(node).items() if key[0] == wwid}
     if row is None and uses:  # no node has a map of this LUN
         row = Row(MULTIPATH_MAP, wwid, RollUp.DEGRADED, {})
     if row is None:
         raise lun_names(node.view).not_found_error(request.path_params["wwid"])
+    row = setups.rows({wwid: row})[wwid]
     of_row = with_host_commands(row.findings, other_distributions(node.view))
     explained = [item for problem in of_row for item in with_direct_use(problem, uses)]
     findings = group_findings(
-        [*explained, *direct_use_findings(uses, node.view.matrix.rows_by_kind())], lambda _: "", node.view.config.command_aliases
+        [*explained, *setups.findings(direct_use_findings(uses, node.view.matrix.rows_by_kind()))],
+        lambda _: "",
+        node.view.config.command_aliases,
     )
     findings = [*san_error_findings(node.view, wwid), *findings, *lun_drift(node.view, row)]
     return untyped_response({**lun_json(node, row), "findings": [finding.json() for finding in findings]})

@@ -113,7 +113,7 @@ async def accept_paths(
                 )
             left_out[name] = "cell-unknown"
             continue
-        node_paths = _node_paths(name, lun, cell)
+        node_paths = paths_to_accept(name, lun, cell)
         if node_paths.kept or nodes is not None or MAP_VANISHED in cell.reasons:
             accepted[name] = node_paths
             problems[name] = {*cell.reasons, *cell.read(MapDetail).flags}
@@ -149,7 +149,7 @@ def expiry_fields(seconds: int | None) -> dict[str, str]:
     return {"expires": ""} if seconds is None else {"since": str(now), "expires": str(now + seconds)}
 
 
-def _node_paths(node: str, lun: str, cell: CellView) -> NodePaths:
+def paths_to_accept(node: str, lun: str, cell: CellView) -> NodePaths:
     """Return the paths to keep and to stop expecting on one node. Raises UsageError `nothing-usable` if no visible path is usable."""
     detail = cell.read(MapDetail)
     classes = {path.id: path.cls for path in detail.path_list if path.id}

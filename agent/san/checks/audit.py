@@ -9,12 +9,14 @@ from agent.san.checks.dependence import medium
 from agent.san.graph import San
 from agent.san.parts import KIND_ORDER, Link, Part, PartKind
 from agent.san.paths import UP_STATES, Attachment, Group, SanNode
-from store.document import SAN_PREFIX
+from store.codes.entry import MaybeCode
+from store.document import SAN_PREFIX, Options
 from store.errors import abbreviate_list, amount
 
 ACCEPTED_PREFIX = f"{SAN_PREFIX}accepted/"
 """The prefix of the keys that store the acceptances, by the ID of the weakness."""
 _AUDITED_KINDS = (PartKind.HOST_PORT, PartKind.ARRAY_PORT, PartKind.ADAPTER, PartKind.CONTROLLER, PartKind.FABRIC)
+_MAX_STORED_MESSAGE_CHARS = 400
 _WIDE_KINDS = (PartKind.CONTROLLER, PartKind.FABRIC)
 
 
@@ -32,6 +34,34 @@ class Weakness(NamedTuple):
     is_warning: bool
     unlike_peers: tuple[str, ...]
     message: str
+    code: MaybeCode = ""
+    """The warning of the LUNs that this entry stands for, if any (`agent.san.checks.setups`)."""
+    remedy: str = ""
+    former_id: str = ""
+    """The ID under which earlier versions stored an acceptance, if it differs."""
+
+    @property
+    def keys(self) -> list[str]:
+        """The keys that may store an acceptance."""
+        return [ACCEPTED_PREFIX + name for name in (self.id, self.former_id) if name]
+
+    def acceptance(self, reason: str) -> dict[str, str]:
+        """Return the value that accepts this weakness as it is now."""
+        return {"reason": reason, "message": self.message[:_MAX_STORED_MESSAGE_CHARS], "covers": " ".join(sorted(self._extent()))}
+
+    def accepted_reason(self, stored: Mapping[str, Options]) -> str | None:
+        """Return the reason of the acceptance, or None if there is none or the weakness has grown since."""
+        for key in self.keys:
+            value = stored.get(key)
+            # An acceptance by an earlier version does not say what it covers.
+            if value is not None and ("covers" not in value or self._extent() <= set(value["covers"].split())):
+                return value.get("reason", "")
+        return None
+
+    def _extent(self) -> set[str]:
+        """Return what can get worse under the same ID: the kinds of part, and whether other nodes are better off."""
+        kinds = {part.kind.value for part in self.parts if part.kind is not PartKind.ADAPTER}
+        return kinds | {"unlike-peers"} if self.unlike_peers else kinds
 
 
 class Audit(NamedTuple):
@@ -144,7 +174,17 @@ def _weakness(parts: list[Part], dependents: Sequence[_Use], peers: Mapping[Part
     if all(use.group.pattern.attachment is Attachment.DIRECT for use in dependents):
         message += " (used without a multipath map)"
         is_warning = True
-    return Weakness(_identify(parts[-1].id, nodes), tuple(parts), nodes, luns, is_warning, unlike_peers, message)
+    weakness = Weakness(identify(parts[-1].id, nodes), tuple(parts), nodes, luns, is_warning, unlike_peers, message)
+    former = _former_subject(parts)
+    return weakness._replace(former_id=identify(former, nodes)) if former else weakness
+
+
+def _former_subject(parts: Sequence[Part]) -> str:
+    """Return the widest part's ID in the versions that knew no SAS adapters and did not tell arrays apart, or "" if it was the same."""
+    widest = parts[-1]
+    if widest.kind is PartKind.ADAPTER and len(parts) > 1 and {*map(medium, widest.links)} == {"sas"}:
+        return parts[-2].id
+    return widest.id.rpartition("@")[0] if widest.kind is PartKind.CONTROLLER else ""
 
 
 def _is_minor(part: Part) -> bool:
@@ -169,7 +209,7 @@ def _single_priorities(san: San, uses: Sequence[_Use]) -> Iterator[Weakness]:
             f"{name} probably depends on one controller for {amount(len(luns), 'LUN')}: "
             "all its paths have one ALUA priority, while those of other nodes have two"
         )
-        yield Weakness(_identify("priority", [name]), (), (name,), frozenset(luns), True, (name,), message)
+        yield Weakness(identify("priority", [name]), (), (name,), frozenset(luns), True, (name,), message)
 
 
 def _uniform_unlike_peers(candidates: Sequence[_Use], uses: Sequence[_Use], values: Callable[[_Use], Set[int]]) -> dict[str, set[str]]:
@@ -199,8 +239,9 @@ def _priorities(use: _Use) -> set[int]:
     return {path.priority for path in paths} if all(path.state in UP_STATES and path.priority for path in paths) else set()
 
 
-def _identify(subject: str, nodes: Iterable[str]) -> str:
-    return hashlib.sha256("\n".join([subject, *nodes]).encode()).hexdigest()[:8]
+def identify(subject: str, details: Iterable[str]) -> str:
+    """Return the ID of an entry. Acceptances are stored under it, so the result must never change."""
+    return hashlib.sha256("\n".join([subject, *details]).encode()).hexdigest()[:8]
 
 
 def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""The watch over the parts in maintenance. `agent.san.checks.restarts` has its states.
+"""The watch over the parts in maintenance. `agent.san.checks.maintenance_progress` has its states.
 
 The states are stored, so that they survive a restart of the agent. Each node also reports the returns that it has seen, for the agents
 that were not running at that time.
@@ -14,7 +14,7 @@ import structlog
 from agent.debounce import Debouncer
 from agent.san.checks.exposure import Exposures
 from agent.san.checks.last_paths import with_certain_links
-from agent.san.checks.restarts import Phase, Restart, Window, advance
+from agent.san.checks.maintenance_progress import Phase, Restart, Window, advance
 from agent.san.graph import San
 from agent.san.parts import Part
 from agent.view.config_view import ConfigView

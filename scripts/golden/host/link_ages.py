@@ -5,9 +5,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.san.checks.audit import ACCEPTED_PREFIX
-from agent.san.checks.restarts import Phase, Restart, Window
-from agent.san.parts import Link
+from agent.san.checks.audit import ACCEPTED_PREFIX, Weakness, identify
+from agent.san.checks.maintenance_progress import Phase, Restart, Window
+from agent.san.parts import Link, Part, PartKind
 from agent.view.san.watch import encode_restarts
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAge, LinkAges
 from store.health.cells import Cell
@@ -27,3 +27,10 @@ def restart_files() -> Iterator[tuple[str, bytes]]:
     window, link = Window("controller:CT0", 1_800_000_000), Link("n1", "fc:2100000e1e000101", "fc:524a937000bb0201")
     yield "restarts.json", encode_restarts({window: Restart(Phase.RETURNED, (link,))})
     yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), LinkAges(returned=dict([window])).to_plain()))
+
+
+def acceptance_files() -> Iterator[tuple[str, bytes]]:
+    """Yield an acceptance that says what it covers."""
+    part = Part("controller:C0", PartKind.CONTROLLER, "C0", frozenset(), "controller C0")
+    weakness = Weakness(identify(part.id, ["n3"]), (part,), ("n3",), frozenset(), True, ("n3",), "n3 depends on controller C0")
+    yield "accepted.json", json.dumps({weakness.keys[0]: weakness.acceptance("test node")}).encode()

@@ -9,19 +9,18 @@ from starlette.responses import Response
 
 from agent.api.requests import ReasonText, body_as, json_response, query_flag, query_int
 from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
+from agent.edits.accept.audit import accept_weaknesses
 from agent.node import Node
 from agent.reports.ok_to_stop import StopRequest, ok_to_stop_json
-from agent.reports.san_audit import audit_json, current_audit
-from agent.san.checks.audit import ACCEPTED_PREFIX
+from agent.reports.san_audit import all_weaknesses, audit_json
 from agent.san.checks.question import DEFAULT_SETTLE_SECONDS
 from agent.san.checks.restart import RestartClaim
-from store.errors import UsageError, quote_for_message
+from store.errors import UsageError
 
 MAX_PARTS = 64
 _MAX_MIN_PATHS = 64
 _MAX_SETTLE_SECONDS = 86_400
 _MAX_SINCE_SECONDS = 365 * 86_400
-_MAX_STORED_MESSAGE_CHARS = 400
 
 
 class AuditAcceptBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -63,19 +62,10 @@ async def post_accept(node: Node, request: Request) -> Response:
     body, dry_run = await body_as(request, AuditAcceptBody), query_flag(request, "dry_run")
     if not body.revoke and not body.reason.strip():
         raise UsageError("a reason is required to accept a single point of failure", code="malformed", hint="Add --reason TEXT")
-    await node.view.prepare_san()
-    stored, messages = node.view.config.san, {weakness.id: weakness.message for weakness in current_audit(node.view).weaknesses}
-    changes: dict[str, dict[str, str] | None] = {}
-    for name in body.ids:
-        key = ACCEPTED_PREFIX + name
-        if name not in messages and not (body.revoke and key in stored):
-            message = f"no single point of failure has the ID {quote_for_message(name)}"
-            raise UsageError(message, code="not-found", hint="Run `pathmesh san audit` to list the IDs")
-        value = None if body.revoke else {"reason": body.reason, "message": messages[name][:_MAX_STORED_MESSAGE_CHARS]}
-        if value != stored.get(key):
-            changes[key] = value
-    edit = await node.writer.record(changes, reason=body.reason, dry_run=dry_run) if changes else None
-    changed = [key.removeprefix(ACCEPTED_PREFIX) for key in changes]
+    weaknesses = await all_weaknesses(node.view)
+    changed, edit = await accept_weaknesses(
+        node.view, node.writer, weaknesses, body.ids, reason=body.reason, revoke=body.revoke, dry_run=dry_run
+    )
     return json_response({"ids": changed, "accepted": not body.revoke, "edit": str(edit) if edit else None, "dry_run": dry_run})
 
 

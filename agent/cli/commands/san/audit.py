@@ -17,7 +17,7 @@ def audit(console: Console) -> None:
     """List the single points of failure.
 
     These are the ports, adapters, controllers and fabrics that carry all expected paths of a LUN on a node. A weakness that all nodes
-    share is information only. The command also lists what it could not check.
+    share is information only. The command also lists the other warnings about the setup, and what it could not check.
     """
     body = console.get(AUDIT_ROUTE)
     if console.output == "json":
@@ -40,7 +40,7 @@ def audit(console: Console) -> None:
     lines: list[str] = []
     for item in body["findings"]:
         command = shell_command("pathmesh", "san", "accept", item["id"], "--reason", "TEXT")
-        hint = f"Add paths that avoid it. If this is intended, run `{command}`"
+        hint = item.get("hint") or f"Add paths that avoid it. If this is intended, run `{command}`"  # older agents send no hint
         text = f": {item['id']}: {printable_line(item['message'])}"
         lines += console.problem_lines({**item, "hint": hint if item["severity"] == "warning" else ""}, text)
         lines += [f"  accepted: {printable_line(item['accepted']['reason'])}"] if item["accepted"] else []
@@ -57,10 +57,11 @@ def audit(console: Console) -> None:
 @write_options
 @click.pass_obj
 def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOptions) -> None:
-    """Accept a single point of failure.
+    """Accept a warning of the audit.
 
     ID is shown by `pathmesh san audit`. The option --reason is required. The warning is removed from the status, but
-    `pathmesh san ok-to-stop` gives the same answers as before.
+    `pathmesh san ok-to-stop` gives the same answers as before. A warning about the number of paths is accepted as with
+    `pathmesh lun accept`, and --revoke does not undo that.
 
     \b
     Example:

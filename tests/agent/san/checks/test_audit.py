@@ -1,5 +1,7 @@
 """The audit on the pure model: which parts are single points of failure, and which of them set a node apart from its peers."""
 
+import json
+import pathlib
 from copy import deepcopy
 
 from hypothesis import given
@@ -80,6 +82,16 @@ def test_one_priority_while_the_peers_have_two() -> None:
     assert unlike((1, 50), (3, 10)) == []
     assert unlike((1, 50), (2, 50)) == []  # the peers' ports, seen during a failover
     assert unlike((1, 50), (3, 0), state=PathState.FAILED) == []
+
+
+def test_a_stored_acceptance_applies_until_the_weakness_grows() -> None:
+    stored = json.loads((pathlib.Path(__file__).parents[3] / "data/golden/audit-1/accepted.json").read_text())
+    site = scenario(cabling=[(host, target) for host in ("h1", "h2") for target in ("a0", "b0", *C1)], fabrics=False)
+    before, after = (
+        next(item for item in audit(site.remove(node="n3", target=ports).san()).weaknesses if item.unlike_peers) for ports in (C1, "b0")
+    )
+    assert before.id == after.id and (before.accepted_reason(stored), after.accepted_reason(stored)) == ("test node", None)
+    assert after.accepted_reason({key: {"reason": "earlier version"} for key in stored}) == "earlier version"
 
 
 @given(scenarios())

@@ -1,7 +1,7 @@
 """The states of a part in maintenance, and the LUNs whose last paths lead through such parts."""
 
 from agent.san.checks.last_paths import find_last_paths
-from agent.san.checks.restarts import Phase, Restart, Window, advance
+from agent.san.checks.maintenance_progress import Phase, Restart, Window, advance
 from agent.san.graph import San
 from agent.san.paths import InUse, PathState
 from tests.agent.san.scenarios import Scenario, scenario
