@@ -3,6 +3,7 @@
 import hashlib
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from functools import partial
 from typing import NamedTuple
 
 from agent.san.checks.dependence import medium
@@ -23,7 +24,7 @@ _WIDE_KINDS = (PartKind.CONTROLLER, PartKind.FABRIC)
 class Weakness(NamedTuple):
     """Parts whose loss would cost the same nodes the same LUNs, from narrow to wide.
 
-    `parts` is empty if the evidence is a single ALUA priority. `unlike_peers` are the nodes that depend on one controller or fabric
+    `parts` is empty if the evidence names no part. `unlike_peers` are the nodes that depend on one controller or fabric
     while another node does not. The `id` changes with the nodes, but not with the LUNs, so an acceptance survives a new LUN.
     """
 
@@ -132,7 +133,8 @@ def audit(san: San) -> Audit:
     kinds = {san.by_id[part_id].kind for part_id in dependents}
     peers = {kind: _Peers(san, kind, uses) for kind in kinds}
     weaknesses = [_weakness(parts, [uses[index] for index in indices], peers) for indices, parts in parts_by_cost.items()]
-    weaknesses += _single_priorities(san, uses)
+    weaknesses += _single_controllers(san, uses)
+    weaknesses += _contradictions(san)
     weaknesses.sort(key=lambda item: (not item.unlike_peers, not item.is_warning, item.nodes, item.id))
     return Audit(tuple(weaknesses), tuple(_not_checked(san, uses)))
 
@@ -197,22 +199,48 @@ def _is_comparable(use: _Use) -> bool:
     return use.group.pattern.known and use.group.pattern.attachment is not Attachment.DIRECT
 
 
-def _single_priorities(san: San, uses: Sequence[_Use]) -> Iterator[Weakness]:
-    """Yield the nodes whose paths have one priority while a peer's have two, as far as the controllers do not settle the question."""
-    unsettled = []
+def _contradictions(san: San) -> Iterator[Weakness]:
+    for contradiction in san.contradictions:
+        ports = [san.by_id[port] for port in contradiction.ports if port in san.by_id]
+        nodes = tuple(sorted({link.node for port in ports for link in port.links}))
+        luns = frozenset().union(*map(san.luns_of, ports))
+        yield Weakness(
+            identify("labels", [contradiction.id]), (), nodes, luns, True, (), contradiction.message, remedy=contradiction.remedy
+        )
+
+
+def _single_controllers(san: San, uses: Sequence[_Use]) -> Iterator[Weakness]:
+    """Yield the nodes whose own reports show one controller while a peer's show two, where the controllers are unknown or in doubt."""
+    doubted_ports = frozenset().union(*(contradiction.ports for contradiction in san.contradictions))
+    doubted, unknown = [], []
     for use in uses:
         controllers = {san.controller_of(link.array_port)[0] for link in use.links}
-        if "" in controllers and len(controllers) <= 2:
-            unsettled.append(use)
-    for name, luns in _uniform_unlike_peers(unsettled, uses, _priorities).items():
+        if any(link.array_port in doubted_ports for link in use.links):
+            doubted.append(use)
+        elif "" in controllers and len(controllers) <= 2:
+            unknown.append(use)
+    by_priority = _uniform_unlike_peers([*unknown, *doubted], uses, _priorities)
+    by_ports = _uniform_unlike_peers(doubted, uses, partial(_apparent_controllers, san))
+    for name in sorted({*by_priority, *by_ports}):
+        luns = frozenset({*by_priority.get(name, ()), *by_ports.get(name, ())})
+        evidence = "one ALUA priority" if name in by_priority else "one port group or one controller's port names"
         message = (
             f"{name} probably depends on one controller for {amount(len(luns), 'LUN')}: "
-            "all its paths have one ALUA priority, while those of other nodes have two"
+            f"all its paths have {evidence}, while those of other nodes have two"
         )
-        yield Weakness(identify("priority", [name]), (), (name,), frozenset(luns), True, (name,), message)
+        yield Weakness(identify("priority", [name]), (), (name,), luns, True, (name,), message)
 
 
-def _uniform_unlike_peers(candidates: Sequence[_Use], uses: Sequence[_Use], values: Callable[[_Use], Set[int]]) -> dict[str, set[str]]:
+def _apparent_controllers(san: San, use: _Use) -> Set[object]:
+    """Return the controllers by the names of the ports, or else their port groups, or none if one is unknown. Labels are ignored."""
+    profiles = [san.arrays.profile(link.array_port) for link in use.links]
+    if all(profile.origin is not None and profile.origin.controller for profile in profiles):
+        return {profile.origin for profile in profiles}
+    groups = {profile.port_group for profile in profiles}
+    return set() if None in groups else groups
+
+
+def _uniform_unlike_peers(candidates: Sequence[_Use], uses: Sequence[_Use], values: Callable[[_Use], Set[object]]) -> dict[str, set[str]]:
     """Return, by node, the LUNs whose paths have one of the `values` in the candidates, and several on another node."""
     uniform = [use for use in candidates if _is_comparable(use) and not use.group.pattern.truncated and len(values(use)) == 1]
     if not uniform:

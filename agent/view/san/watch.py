@@ -70,7 +70,10 @@ class MaintenanceWatch:
         """Return the parts in maintenance that are not known to have gone down and returned."""
         pending = []
         for window, part in self._update().items():
-            if part is not None and self._restarts[window].phase is not Phase.RETURNED:
+            if part is None:
+                continue
+            # The partner may serve the ports of such a controller, so only the end of its maintenance says that it is back.
+            if self._restarts[window].phase is not Phase.RETURNED or self._view.san().ports_move(part):
                 pending.append(part)
         return pending
 

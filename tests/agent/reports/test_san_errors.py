@@ -15,8 +15,9 @@ from agent.view.san.watch import RESTART_RECORD, RESTART_RECORD_KIND, Maintenanc
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.guests import Guest, Guests
 from apply.cells.link_ages import LinkAges
+from apply.cells.ports import ArrayPort, PortFacts
 from scripts.memory_records import MemoryRecords
-from store.health.cells import Cell
+from store.health.cells import SAN_PORTS, Cell
 from tests.agent.reports.test_causes import A0, A1, B0, B1, LUNS, San, path, ports
 
 pytestmark = pytest.mark.anyio
@@ -56,6 +57,22 @@ async def test_a_restart_of_one_side_after_the_other_raises_no_alert(san: San) -
         for is_down in (ports(), ports(*down), ports()):
             await san.report(is_down)
             assert await san.alerts(100) == [] and await status_of(san) == "OK"
+
+
+@pytest.mark.parametrize(("vendor", "product", "status"), [("ACME", "DISK", "OK"), ("IBM", "2145", "CRITICAL")])
+async def test_paths_prove_no_return_if_ports_move(san: San, vendor: str, product: str, status: str) -> None:
+    facts = PortFacts((), [ArrayPort(f"fc:{port}", vendor, product) for port in (A0, A1, B0, B1)])
+    san.extra["n1"] = [Cell(SAN_PORTS, "node", "healthy", (), facts.to_plain())]
+    await san.maintain(A0, on=False)  # this raises the feature level
+    await san.n1.writer.record({f"san/label/{port.id}": {"controller": f"C{port.id[-1]}"} for port in facts.array_ports})
+    await san.maintain("C0")
+    for is_down in (ports(A0, B0), ports()):
+        await san.report(is_down)
+        assert await status_of(san) == "OK"
+    await san.maintain("C1")
+    assert await status_of(san) == status
+    await san.maintain("C0", on=False)
+    assert await status_of(san) == "OK"
 
 
 async def test_a_return_is_known_after_a_restart_and_from_a_peer(san: San, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:

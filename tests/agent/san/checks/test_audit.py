@@ -5,11 +5,13 @@ import pathlib
 from copy import deepcopy
 
 from hypothesis import given
+from msgspec.structs import replace
 
 from agent.san.checks.audit import audit
 from agent.san.graph import San
 from agent.san.parts import NAMED_KINDS, PartKind
 from agent.san.paths import Group, PathState, Pattern, SanNode, SanPath
+from apply.cells.ports import ArrayPort, HostPort, PortFacts
 from tests.agent.san.scenarios import Path, Scenario, scenario, scenarios
 
 C1 = ("a1", "b1")
@@ -92,6 +94,24 @@ def test_a_stored_acceptance_applies_until_the_weakness_grows() -> None:
     )
     assert before.id == after.id and (before.accepted_reason(stored), after.accepted_reason(stored)) == ("test node", None)
     assert after.accepted_reason({key: {"reason": "earlier version"} for key in stored}) == "earlier version"
+
+
+def test_labels_that_contradict_the_port_groups_hide_no_weakness() -> None:
+    site = scenario().remove(node="n2", target=C1).label("b0", controller="typo")
+    facts = PortFacts((), [ArrayPort(site.target_id(name), "ACME", "DISK", "", [int(name[1])]) for name in ("a0", "b0", *C1)])
+    nodes = [replace(node, ports=facts) for node in site.san().nodes.values()]
+    san = San(nodes, site.labels)
+    dependence, labels = audit(san).weaknesses
+    assert dependence.unlike_peers == ("n2",) and "depends on one controller" in dependence.message
+    assert labels.is_warning and "san confirm labels" in labels.remedy
+    assert audit(San(nodes, site.labels, confirmed=[san.contradictions[0].id])).weaknesses == ()
+
+
+def test_an_acceptance_survives_the_discovery_of_a_sas_adapter() -> None:
+    group = Group(Pattern(tuple(SanPath("sas:h", f"sas:{port}", PathState.WORKING) for port in "ab")), frozenset({"lun"}))
+    [before] = audit(San([SanNode("n1", (group,))])).weaknesses
+    [after] = audit(San([SanNode("n1", (group,), ports=PortFacts([HostPort("sas:h", adapter="0000:02:00")]))])).weaknesses
+    assert after.accepted_reason({before.keys[0]: {"reason": "one card"}}) == "one card"
 
 
 @given(scenarios())
