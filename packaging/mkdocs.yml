@@ -95,6 +95,7 @@ nav:
       - internals/README.md
       - internals/architecture.md
       - internals/protocol.md
+      - internals/health.md
       - internals/glossary.md
       - internals/limits.md
       - internals/benchmarks.md

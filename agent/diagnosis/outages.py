@@ -4,13 +4,16 @@ A finding is explained only if it follows from the loss of some paths, all of th
 the LUN still works there. Errors are never explained.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
+from functools import cached_property
 from typing import NamedTuple
 
 import msgspec
 
+from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import SessionsDetail
 from apply.health.classify import USABLE
 from apply.health.identify_paths import single_failure_domain
@@ -32,9 +35,8 @@ from store.codes.maps import (
     SINGLE_PATH,
 )
 from store.codes.storages import LOGIN_FAILED, PORTAL_UNREACHABLE, SESSION_MISSING
-from store.health.cells import STORAGE, CellView, PackedCell
-from store.health.detail import Detail
-from store.health.matrix import CellState, EffectiveCell, RollUp, Row
+from store.health.cells import STORAGE, CellView
+from store.health.matrix import CellState, RollUp, Row
 
 SYMPTOM_CODES = frozenset(
     {PATH_FAILED, PATH_LOST, PATH_SUSPECT, CONTROLLER_LOST, SINGLE_PATH, BELOW_MIN_PATHS, BELOW_EXPECTED, NO_OPTIMIZED}
@@ -113,6 +115,15 @@ class Outages:
     maintenance: Sequence[str] = ()
     """The names of the parts in maintenance."""
 
+    @cached_property
+    def locations(self) -> Mapping[str, set[Location]]:
+        """The resources that each cause explains, by the ID of the cause."""
+        locations = defaultdict(set)
+        for location, explanation in self.explained.items():
+            for cause in explanation.causes.values():
+                locations[cause].add(location)
+        return dict(locations)
+
     def explanation(self, problem: Finding, node: str) -> Explanation | None:
         """Return what explains an ungrouped finding on one node, or None."""
         if problem.severity is not Severity.WARNING or not problem.ids:
@@ -163,23 +174,6 @@ class Outages:
 NO_OUTAGES = Outages()
 
 
-class _PathClass(Detail, frozen=True):
-    id: str = ""
-    cls: str = msgspec.field(name="class", default="")
-
-
-class _Counts(Detail, frozen=True):
-    expected: int | None = None
-
-
-class _PathsDetail(Detail, frozen=True):
-    paths: _Counts = _Counts()
-    path_list: tuple[_PathClass, ...] = ()
-    missing_paths: tuple[str, ...] = ()
-    slow_paths: tuple[str, ...] = ()
-    erring_paths: tuple[str, ...] = ()
-
-
 class _Paths(NamedTuple):
     """The paths of a resource on one node. `too_few` means that it would have fewer than expected even if all of them worked."""
 
@@ -194,27 +188,34 @@ def explain_rows(
 ) -> dict[Location, Explanation]:
     """Return the explanation of each degraded resource on each node that has one. The functions take a node and a path or a portal."""
     explained: dict[Location, Explanation] = {}
-    cache: dict[tuple[str, _Paths, bool], Explanation | None] = {}
-    for kind, by_id in rows.items():
-        read, blame = (_portals, blame_portal) if kind == STORAGE else (_paths, blame_path)
-        for row in by_id.values():
-            for node in {node for problem in row.findings if problem.code in _EXPLAINABLE_CODES for node in problem.nodes}:
-                cell = row.nodes.get(node)
-                if cell is None or cell.state is not CellState.DEGRADED or (paths := read(cell)) is None:
-                    continue
-                key = (node, paths, RECOVERING in cell.reasons)
-                if key not in cache:
-                    cache[key] = _explain(*key, blame)
-                if (explanation := cache[key]) is not None:
-                    explained[node, row.id] = explanation
+    shared: dict[tuple[str, Situation], Explanation | None] = {}
+    for row, node, cell in _degraded_cells(rows):
+        if row.kind == STORAGE:
+            explanation = _explain(node, _Paths((), tuple(cell.read(SessionsDetail).missing)), RECOVERING in cell.reasons, blame_portal)
+        else:
+            lun = split_cell(cell)
+            key = (node, lun.situation)
+            if key not in shared:
+                paths = _paths(lun.situation.detail)
+                shared[key] = _explain(node, paths, RECOVERING in cell.reasons, blame_path) if paths.working else None
+            explanation = shared[key]
+            if explanation is not None and lun.inventory.target:
+                causes = {lun.real_path(path): cause for path, cause in explanation.causes.items()}
+                explanation = Explanation(causes, explanation.planned, explanation.codes)
+        if explanation is not None:
+            explained[node, row.id] = explanation
     return explained
 
 
-def decode_paths(row: Row) -> None:
-    """Decode and cache the paths in a LUN's degraded cells, ahead of `explain_rows`."""
-    for effective in row.nodes.values():
-        if effective.state is CellState.DEGRADED and isinstance(effective.cell, PackedCell):
-            _read_cached(effective.cell)
+def _degraded_cells(rows: Rows) -> Iterator[tuple[Row, str, CellView]]:
+    """Yield the row, the node and the report of each degraded cell that has a finding which an outage could explain."""
+    degraded = CellState.DEGRADED
+    for by_id in rows.values():
+        for row in by_id.values():
+            for node in set().union(*[problem.nodes for problem in row.findings if problem.code in _EXPLAINABLE_CODES]):
+                effective = row.nodes.get(node)
+                if effective is not None and effective.cell is not None and effective.state is degraded:
+                    yield row, node, effective.cell
 
 
 def _explain(node: str, paths: _Paths, recovering: bool, blame: Callable[[str, str], Blame]) -> Explanation | None:
@@ -233,30 +234,11 @@ def _explain(node: str, paths: _Paths, recovering: bool, blame: Callable[[str, s
     return Explanation(causes, planned, codes) if causes or planned else None
 
 
-def _portals(effective: EffectiveCell) -> _Paths | None:
-    return _Paths((), tuple(effective.cell.read(SessionsDetail).missing)) if effective.cell is not None else None
-
-
-def _paths(effective: EffectiveCell) -> _Paths | None:
-    """Return the paths of a LUN that still works, or None."""
-    cell = effective.cell
-    return None if cell is None else _read_cached(cell) if isinstance(cell, PackedCell) else _read_paths(cell)
-
-
-def _read_paths(cell: CellView) -> _Paths | None:
-    return _shared_paths(cell.read(_PathsDetail))
-
-
-_read_cached = lru_cache(maxsize=16_384)(_read_paths)
-"""A cache for packed cells, because the rows are explained again whenever one node reports."""
-
-
-@lru_cache(maxsize=1024)  # most LUNs of a node have the same paths
-def _shared_paths(detail: _PathsDetail) -> _Paths | None:
+def _paths(detail: MapDetail) -> _Paths:
     working = tuple(path.id for path in detail.path_list if path.cls in USABLE)
     down = (*(path.id for path in detail.path_list if path.cls not in USABLE), *detail.missing_paths)
-    too_few = len(working) + len(down) < (detail.paths.expected or 0)
-    return _Paths(working, down, too_few, (*detail.slow_paths, *detail.erring_paths)) if working else None
+    too_few = len(working) + len(down) < (detail.paths["expected"] or 0)
+    return _Paths(working, down, too_few, (*(detail.slow_paths or ()), *(detail.erring_paths or ())))
 
 
 def with_cause_findings(findings: Iterable[Finding], outages: Iterable[Outage]) -> list[Finding]:

@@ -7,9 +7,9 @@ from collections.abc import Collection, Mapping
 
 import msgspec
 
-from agent.diagnosis.map_detail import read_map_detail
 from agent.diagnosis.rank import paths_rank
 from apply.cells.multipath_map import PathCounts, no_paths
+from apply.cells.situations import split_cell
 from store.codes.entry import Severity
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
@@ -23,7 +23,7 @@ _WORKING = frozenset({CellState.HEALTHY, CellState.DEGRADED})
 
 def path_counts(effective: EffectiveCell) -> PathCounts:
     """Return the numbers of paths that the node last reported."""
-    return read_map_detail(effective.cell).paths if effective.cell is not None else no_paths()
+    return split_cell(effective.cell).situation.detail.paths if effective.cell is not None else no_paths()
 
 
 def usable_paths(effective: EffectiveCell) -> int | None:

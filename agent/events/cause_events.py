@@ -3,11 +3,19 @@
 A cause changes its name while it forms: first one node's link, then the array port. A cause that shares a link with an ongoing episode
 therefore continues it, and its beginning is logged once it has stopped changing. Two causes that exist at the same time can share a
 link too, such as a host port and an array port. Each of them has its own episode.
+
+| state of an episode | when | next state | event |
+|--|--|--|--|
+| none | a cause shares no link with an episode | forming | |
+| forming | the cause is unchanged for `SETTLE_SECONDS`, or ends | logged | `cause-began`, unless the part is flapping |
+| logged | the cause spreads to another part, or recovered links fail again | changing | |
+| changing | the cause is unchanged for `SETTLE_SECONDS`, or ends | logged | `cause-changed` |
+| logged | it has no cause, and one of its links is neither down nor unknown | ended | `cause-ended` |
+| ended | `RECOVERY_SECONDS` have passed | none | |
 """
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import lru_cache
 
 from agent.diagnosis.outages import SYMPTOM_CODES, Link, Location, Outage, Outages
 from agent.events.flap_damping import FlapDamper
@@ -75,7 +83,7 @@ class CauseEvents:
         for episode in self._episodes:
             if episode.ended_at is not None:
                 continue
-            episode.explained = {place for place, why in outages.explained.items() if not episode.ids.isdisjoint(why.causes.values())}
+            episode.explained = set().union(*[outages.locations.get(cause, ()) for cause in episode.ids])
             episode.locations |= episode.explained
             if episode.logged is not None:
                 episode.recovered.update([link for link in episode.links - down - episode.recovered if not is_unknown(link)])
@@ -121,24 +129,26 @@ class CauseEvents:
         episode.links |= outage.links
         episode.ids.add(outage.id)
 
-    def cause_of(self, node: str, name: str, before: str, after: str, reasons: tuple[str, ...] = ()) -> str:
-        """Return the ID of the cause that explains a resource's change of state, or "". An empty `node` stands for any node.
+    def group_by_cause(self, node: str, names: list[str], before: str, after: str, reasons: tuple[str, ...]) -> list[tuple[str, list[str]]]:
+        """Group resources with the same change of state by the ID of the cause that explains it, which is "" if none does.
 
-        The loss of a LUN's last path, and its return, are never explained.
+        An empty `node` stands for any node. The loss of a LUN's last path, and its return, are never explained.
         """
-        if not self._episodes or not _is_explainable(before, after, reasons):
-            return ""
+        groups = []
         recovers = after in _GOOD_STATES or RECOVERING in reasons
-        for episode in reversed(self._episodes):
-            places = [(node, name)] if node else [(each, name) for each in episode.outage.nodes]
-            if episode.locations.isdisjoint(places) or (episode.logged is None and not self._is_unlogged(episode)):
+        for episode in reversed(self._episodes) if _is_explainable(before, after, reasons) else ():
+            if episode.logged is None and not self._is_unlogged(episode):
                 continue
-            if recovers or not episode.explained.isdisjoint(places):
-                return episode.outage.id
-        return ""
+            places, rest = episode.locations if recovers else episode.explained, names
+            for each in [node] if node else episode.outage.nodes:
+                rest = [name for name in rest if (each, name) not in places]
+            if len(rest) < len(names):
+                unexplained = set(rest)
+                groups.append((episode.outage.id, [name for name in names if name not in unexplained]))
+                names = rest
+        return [*groups, ("", names)] if names else groups
 
 
-@lru_cache(maxsize=256)
 def _is_explainable(before: str, after: str, reasons: tuple[str, ...]) -> bool:
     """Return whether the loss or the return of some paths can produce this change."""
     return {before, after} <= _WORKING_STATES and not any(code not in SYMPTOM_CODES and needs_action(code) for code in reasons)

@@ -3,10 +3,12 @@
 Flapping is reported once when it starts and once when it ends. In between, only changes to a more severe state are reported.
 """
 
-from collections import OrderedDict
-from collections.abc import Iterable
-from itertools import takewhile
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from math import inf
 from typing import NamedTuple
+
+import msgspec
 
 FLAP_CHANGES = 8
 FLAP_WINDOW_SECONDS = 600.0
@@ -23,54 +25,78 @@ class FlapDecision(NamedTuple):
     starts_flapping: bool = False
 
 
-_REPORT = FlapDecision(True)
+class _History(msgspec.Struct, frozen=True, eq=False):
+    """The time and severity of recent changes. Resources that have changed together share one history."""
+
+    changes: tuple[tuple[float, int], ...] = ()
+    worst: int | None = None
+    """The highest severity since the flapping started, or None if the resource is not flapping."""
+
+    def after(self, severity: int, now: float) -> tuple["_History", FlapDecision]:
+        recent = [change for change in self.changes if now - change[0] < FLAP_WINDOW_SECONDS]
+        changes = (*recent, (now, severity))[-FLAP_CHANGES:]
+        if self.worst is not None:
+            return _History(changes, max(severity, self.worst)), FlapDecision(severity > self.worst)
+        if len(changes) < FLAP_CHANGES:
+            return _History(changes), FlapDecision(True)
+        before = max(earlier_severity for _, earlier_severity in recent)
+        return _History(changes, max(severity, before)), FlapDecision(severity > before, starts_flapping=True)
+
+
+_NO_HISTORY = _History()
 
 
 class FlapDamper:
-    """The recent state changes of each resource."""
+    """The recent state changes of each resource. Times are in monotonic seconds."""
 
     def __init__(self) -> None:
-        self._changes: OrderedDict[FlapKey, tuple[tuple[float, int], ...]] = OrderedDict()
-        """The time and severity of recent changes. The key that has been quiet longest comes first.
-
-        A fabric failure adds a key for every cell, and a deque would take five times the memory of a tuple.
-        """
-        self._worst: dict[FlapKey, int] = {}
-        """The highest severity that each flapping resource has reached."""
+        self._histories: dict[tuple[str, str], dict[str, _History]] = {}
+        """By kind and node, then by id."""
+        self._oldest = inf
+        """A lower bound for the last change of every resource, so that `pop_settled` rarely has to visit them."""
 
     def record(self, key: FlapKey, severity: int, now: float) -> FlapDecision:
-        """Record a change to a state of this severity. `now` is in monotonic seconds."""
-        if key not in self._changes:
-            self._changes[key] = ((now, severity),)
-            return _REPORT
-        recent = [change for change in self._changes.pop(key) if now - change[0] < FLAP_WINDOW_SECONDS]
-        changes = self._changes[key] = (*recent, (now, severity))[-FLAP_CHANGES:]
-        if key in self._worst:
-            worse = severity > self._worst[key]
-            self._worst[key] = max(severity, self._worst[key])
-            return FlapDecision(worse)
-        if len(changes) < FLAP_CHANGES:
-            return _REPORT
-        before = max(earlier_severity for _, earlier_severity in recent)
-        self._worst[key] = max(severity, before)
-        return FlapDecision(severity > before, starts_flapping=True)
+        """Record a change to a state of this severity."""
+        kind, name, node = key
+        return self.record_group(kind, [name], node, severity, now)
+
+    def group_by_history(self, kind: str, names: Iterable[str], node: str) -> Iterable[list[str]]:
+        """Return the resources in groups that have always changed together."""
+        histories, groups = self._histories.get((kind, node), {}), defaultdict(list)
+        for name in names:
+            groups[histories.get(name)].append(name)
+        return groups.values()
+
+    def record_group(self, kind: str, names: Sequence[str], node: str, severity: int, now: float) -> FlapDecision:
+        """Record the same change for resources from one group of `group_by_history`."""
+        histories = self._histories.setdefault((kind, node), {})
+        history, decision = histories.get(names[0], _NO_HISTORY).after(severity, now)
+        histories.update(dict.fromkeys(names, history))
+        self._oldest = min(self._oldest, now)
+        return decision
 
     def forget_node(self, node: str) -> None:
         """Discard the recent changes of a node's resources, except for those that are already flapping."""
-        for key in [key for key in self._changes if key[2] == node and key not in self._worst]:
-            del self._changes[key]
-
-    def starts_flapping_next(self, key: FlapKey) -> bool:
-        """Return whether one more change could make the resource start flapping."""
-        return key not in self._worst and len(self._changes.get(key, ())) >= FLAP_CHANGES - 1
+        for key, histories in self._histories.items():
+            if key[1] == node:
+                self._histories[key] = {name: history for name, history in histories.items() if history.worst is not None}
 
     def is_flapping(self, keys: Iterable[FlapKey]) -> bool:
         """Return whether any of these resources is flapping."""
-        return not self._worst.keys().isdisjoint(keys)
+        return any(self._histories.get((kind, node), {}).get(name, _NO_HISTORY).worst is not None for kind, name, node in keys)
 
     def pop_settled(self, now: float) -> list[FlapKey]:
         """Return the resources that have stopped flapping, each only once, and discard expired history."""
-        quiet = list(takewhile(lambda key: now - self._changes[key][-1][0] >= FLAP_WINDOW_SECONDS, self._changes))
-        for key in quiet:
-            del self._changes[key]
-        return sorted(key for key in quiet if self._worst.pop(key, None) is not None)
+        if now - self._oldest < FLAP_WINDOW_SECONDS:
+            return []
+        settled, before = [], self._histories
+        self._histories, self._oldest = {}, inf
+        for (kind, node), histories in before.items():
+            for name, history in histories.items():
+                changed_at = history.changes[-1][0]
+                if now - changed_at < FLAP_WINDOW_SECONDS:
+                    self._histories.setdefault((kind, node), {})[name] = history
+                    self._oldest = min(self._oldest, changed_at)
+                elif history.worst is not None:
+                    settled.append((kind, name, node))
+        return sorted(settled)

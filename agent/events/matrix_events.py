@@ -4,19 +4,21 @@ Flapping is reported only once (see `agent.events.flap_damping`). Otherwise one 
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import lru_cache, partial
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from heapq import nsmallest
 from typing import Any, NamedTuple
 
 from agent.diagnosis.outages import NO_OUTAGES, Location, Outages
-from agent.events.change_filter import differ_only_in_failed_paths, has_new_failed_path, same_event_fields
+from agent.events.cell_changes import RowPairs, group_cell_changes, same_event_fields
 from agent.events.flap_damping import FlapDamper, FlapDecision, FlapKey
 from agent.events.path_events import PathEvent, path_events
 from agent.view.cluster_view import ClusterView
 from apply.cells.apply_outcome import ApplyDetail
 from store.codes.maps import FLAPPING, RECOVERING, REPORTER_UNHEARD
 from store.errors import abbreviate_list
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, CellView
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP
 from store.health.matrix import ROLL_UP_SEVERITY, SEVERITY, CellState, EffectiveCell, RollUp, Row
 from store.limits import limit
 
@@ -36,24 +38,48 @@ Drafts = defaultdict[str, list[EventDraft]]
 """The events that have not been logged yet, by kind."""
 
 
-@lru_cache(maxsize=64)
-def _placeholder(cause: str) -> EventDraft:
-    """Return the one draft that stands for all events of a cause beyond the burst limit."""
-    return EventDraft("", {"cause": cause} if cause else {})
+GroupByCause = Callable[[str, list[str], str, str, tuple[str, ...]], list[tuple[str, list[str]]]]
+
+
+class _Batch(NamedTuple):
+    """The same event for several resources. `names` are sorted, and `build(name)` formats the event of one."""
+
+    cause: str
+    resource_kind: str
+    names: Sequence[str]
+    node: str
+    build: Callable[[str], EventDraft]
+    removed: bool = False
+    """Whether the node no longer has the resources. Such a node is listed after the others."""
+
+
+@dataclass
+class _Comparison:
+    """The inputs and the results so far of one comparison."""
+
+    changes: RowPairs
+    now: float
+    retiring: Collection[str]
+    planned_before: Collection[Location]
+    batches: defaultdict[str, list[_Batch]] = field(default_factory=lambda: defaultdict(list))
+    """By the kind of event."""
+    freshness: defaultdict[tuple[str, str], Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
+    """The new states of the cells that changed only with the freshness of their node, by node and reason."""
+    started_flapping: list[FlapKey] = field(default_factory=list)
+
+    def cells(self, kind: str, name: str, node: str) -> tuple[EffectiveCell | None, EffectiveCell | None]:
+        before, after = self.changes[kind, name]
+        return before.nodes.get(node) if before else None, after.nodes.get(node) if after else None
 
 
 class MatrixEvents:
     """Comparison of the matrix with its previous state."""
 
-    def __init__(self, view: ClusterView, cause_of: Callable[[str, str, str, str, tuple[str, ...]], str]) -> None:
-        """Create the comparison. `cause_of` is `CauseEvents.cause_of`."""
+    def __init__(self, view: ClusterView, group_by_cause: GroupByCause) -> None:
+        """Create the comparison. `group_by_cause` is the method of `CauseEvents`."""
         self._view = view
-        self._cause_of = cause_of
-        self._formatted: Counter[tuple[str, bool]] = Counter()
-        """The number of formatted events in this comparison, by kind and by whether a cause explains them."""
+        self._group_by_cause = group_by_cause
         self._damper = FlapDamper()
-        self._absorbed: dict[FlapKey, CellView] = {}
-        """The newest cells that `absorb_path_failure` has handled since the last comparison."""
         self._planned: set[Location] = set()
         """The resources that the maintenance of a part explained at the last comparison."""
 
@@ -61,109 +87,83 @@ class MatrixEvents:
         """Count a node's changes from zero, so that the changes that each restart of its agent causes do not add up to flapping."""
         self._damper.forget_node(node)
 
-    def absorb_path_failure(self, drafts: Drafts, node: str, now: float, old: CellView, new: CellView) -> bool:
-        """Handle a path failure that leaves a map's state and reasons unchanged, and add its events to `drafts`.
+    def collect(self, now: float, outages: Outages = NO_OUTAGES) -> tuple[Drafts, dict[str, int]]:
+        """Return the events for all changes since the last call, and the total number of each kind whose list may be truncated.
 
-        Returns False for any other change. Call this only while no comparison is outstanding, or events would be out of order.
-        Rebuilding rows for such failures would cost 30 % more CPU time while paths flap.
+        `now` is in monotonic seconds. Changes that the maintenance of a part or the removal of a LUN explains do not count as flapping.
         """
-        if not (new.state in SEVERITY and differ_only_in_failed_paths(old, new) and has_new_failed_path(old, new)):
-            return False
-        key = (new.kind, new.id, node)
-        if self._damper.starts_flapping_next(key):
-            return False  # the comparison reports all maps that start to flap in one event
-        if not self._damper.is_flapping([key]):
-            for event in path_events(old, new):
-                drafts[event.kind].append(self._path_event(new.id, node, event))
-        self._damper.record(key, SEVERITY[new.state], now)
-        self._absorbed[key] = new
-        return True
-
-    def collect(self, drafts: Drafts, now: float, outages: Outages = NO_OUTAGES) -> Iterator[None]:
-        """Add the events for all changes since the last call to `drafts`. `now` is in monotonic seconds.
-
-        The generator yields after each batch of rows, so that the caller can run other work. It must be exhausted before the next call.
-        Changes that the maintenance of a part or the removal of a LUN explains do not count as flapping.
-        """
-        before_planned, self._planned = self._planned, {place for place, why in outages.explained.items() if why.planned}
-        self._formatted.clear()
-        freshness_changes: dict[tuple[str, str], Counter[str]] = {}
-        started_flapping: list[FlapKey] = []
-        absorbed, self._absorbed = self._absorbed, {}
-        batch, retiring = self._view.matrix.rows_per_batch, self._retiring_luns()
-        for number, ((kind, name), (before, after)) in enumerate(self._view.matrix.pop_row_changes().items(), 1):
-            if number % batch == 0:
-                yield
-            for node, compared, new in _changed_cells(before, after):
-                old = _with_absorbed(compared, absorbed.get((kind, name, node)))
-                if kind == MULTIPATH_APPLY:
-                    drafts["apply"] += _apply_events(node, old, new)
-                elif _has_no_report(old) and new is None:
-                    continue  # the node never had the resource
-                elif _only_freshness_changed(old, new):
-                    freshness_changes.setdefault((node, _freshness_reason(new)), Counter())[_cell_state(new)] += 1
-                else:
-                    planned = (node, name) in (before_planned if _cell_state(new) == CellState.HEALTHY else self._planned)
-                    planned = planned or name in retiring or _is_removal(old, new)
-                    self._add_cell_events(drafts, started_flapping, (kind, name, node), old, new, now, planned=planned)
-            if kind == MULTIPATH_MAP and _row_state(before) != _row_state(after) and not _turned_out_unused(before, after):
-                decision = self._damper.record((kind, name, ""), ROLL_UP_SEVERITY[_row_state(after)], now)
-                if decision.report or not self._is_flapping(kind, name, before, after):
-                    states = _row_state(before), _row_state(after)
-                    self._add(drafts, "lun", self._cause_of("", name, *states, ()), partial(self._lun_event, name, *states))
-        drafts["cells"] = [_freshness_event(node, reason, states) for (node, reason), states in freshness_changes.items()]
-        drafts["flapping"] = [self._flapping_event(*group) for group in _group_keys(started_flapping)]
+        comparison = _Comparison(self._view.matrix.pop_row_changes(), now, self._retiring_luns(), self._planned)
+        self._planned = {place for place, why in outages.explained.items() if why.planned} if outages.maintenance else set()
+        drafts: Drafts = defaultdict(list)
+        for kind, node, names in group_cell_changes(comparison.changes):
+            old, new = comparison.cells(kind, names[0], node)
+            if kind == MULTIPATH_APPLY:
+                drafts["apply"] += _apply_events(node, old, new)
+            elif _has_no_report(old) and new is None:
+                continue  # the node never had the resource
+            elif _only_freshness_changed(old, new):
+                comparison.freshness[node, _freshness_reason(new)][_cell_state(new)] += len(names)
+            else:
+                self._compare_cells(comparison, kind, node, names)
+        self._compare_roll_ups(comparison)
+        drafts.update({kind: _first_drafts(batches) for kind, batches in comparison.batches.items()})
+        drafts["cells"] = [_freshness_event(node, reason, states) for (node, reason), states in comparison.freshness.items()]
+        drafts["flapping"] = [self._flapping_event(*group) for group in _group_keys(comparison.started_flapping)]
         drafts["settled"] = [self._settled_event(*group) for group in _group_keys(key for key in self._damper.pop_settled(now) if key[2])]
+        return drafts, {kind: sum(len(batch.names) for batch in batches) for kind, batches in comparison.batches.items()}
 
     def _retiring_luns(self) -> set[str]:
         """Return the WWIDs of the LUNs that a task retires or has retired, unless they were added again."""
         entries = self._view.config.tasks.values()
         return {entry.task.wwid for entry in entries if entry.task and entry.task.operation.retires and not entry.lun_added_again}
 
-    def _add_cell_events(
-        self,
-        drafts: Drafts,
-        started_flapping: list[FlapKey],
-        key: FlapKey,
-        old: EffectiveCell | None,
-        new: EffectiveCell | None,
-        now: float,
-        *,
-        planned: bool,
-    ) -> None:
-        """Add the events for one possibly changed cell and its paths."""
-        kind, name, node = key
+    def _compare_cells(self, comparison: _Comparison, kind: str, node: str, names: list[str]) -> None:
+        """Add the events for resources whose cells on one node have changed in the same way."""
+        old, new = comparison.cells(kind, names[0], node)
         before, after, reasons = _cell_state(old), _cell_state(new), _reasons(new)
-        damped = self._damper.is_flapping([key])
-        cause = self._cause_of(node, name, before, after, reasons)
-        path_changes = path_events(old.cell if old else None, new.cell if new else None) if kind == MULTIPATH_MAP else []
-        if before != after or _reasons(old) != reasons:
-            only_transient = before == after and _stable_reasons(old) == _stable_reasons(new)
-            decision = FlapDecision(not damped) if only_transient or planned else self._damper.record(key, SEVERITY[after], now)
-            if decision.starts_flapping:
-                started_flapping.append(key)
-            if decision.report:
-                self._add(drafts, "cell", cause, partial(self._cell_event, kind, name, node, old, new))
+        path_kinds = list(_path_events(old, new)) if kind == MULTIPATH_MAP else []
+        changed = before != after or _reasons(old) != reasons
+        only_transient = before == after and _stable_reasons(old) == _stable_reasons(new)
         # A path can flap next to a dead one without changing the cell's reasons. That must not fill the log either.
-        elif (
-            not planned
-            and any(event.kind == "path-failed" for event in path_changes)
-            and self._damper.record(key, SEVERITY[after], now).starts_flapping
-        ):
-            started_flapping.append(key)
-        if not damped:
-            for event in path_changes:
-                self._add(drafts, event.kind, cause, partial(self._path_event, name, node, event))
+        may_flap = not _is_removal(old, new) and (not only_transient if changed else "path-failed" in path_kinds)
+        for planned, group in self._flap_groups(comparison, kind, node, names, after):
+            damped = self._damper.is_flapping([(kind, group[0], node)])
+            decision = FlapDecision(not damped)
+            if may_flap and not planned:
+                decision = self._damper.record_group(kind, group, node, SEVERITY[after], comparison.now)
+            if decision.starts_flapping:
+                comparison.started_flapping += [(kind, name, node) for name in group]
+            builders = {} if damped else {event: partial(self._path_event, comparison, event, node) for event in path_kinds}
+            if changed and decision.report:
+                builders["cell"] = partial(self._cell_event, kind, node, old, new)
+            for cause, explained in self._group_by_cause(node, group, before, after, reasons):
+                for event, build in builders.items():
+                    comparison.batches[event].append(_Batch(cause, kind, explained, node, build, removed=new is None))
 
-    def _add(self, drafts: Drafts, kind: str, cause: str, build: Callable[[], EventDraft]) -> None:
-        """Add an event with its cause, if it has one. Events beyond the burst limit are only counted, so they are not formatted."""
-        group = (kind, bool(cause))
-        if self._formatted[group] >= limit("events_at_once"):
-            drafts[kind].append(_placeholder(cause))
-            return
-        self._formatted[group] += 1
-        draft = build()
-        drafts[kind].append(EventDraft(draft.message, draft.fields | {"cause": cause}) if cause else draft)
+    def _flap_groups(self, comparison: _Comparison, kind: str, node: str, names: list[str], after: str) -> Iterator[tuple[bool, list[str]]]:
+        """Yield the groups of resources that flap damping treats alike, each with whether its change is planned."""
+        in_maintenance = comparison.planned_before if after == CellState.HEALTHY else self._planned
+        by_plan = defaultdict(list)
+        for name in names:
+            by_plan[name in comparison.retiring or (node, name) in in_maintenance].append(name)
+        for planned, members in by_plan.items():
+            for group in self._damper.group_by_history(kind, members, node):
+                yield planned, group
+
+    def _compare_roll_ups(self, comparison: _Comparison) -> None:
+        """Add the events for the LUNs whose overall state has changed."""
+        changed = defaultdict(list)
+        for (kind, wwid), (old, new) in comparison.changes.items():
+            before, after = _row_state(old), _row_state(new)
+            if kind == MULTIPATH_MAP and before != after and not _turned_out_unused(old, new):
+                changed[before, after].append(wwid)
+        kind = MULTIPATH_MAP
+        for (before, after), wwids in changed.items():
+            for group in self._damper.group_by_history(kind, wwids, ""):
+                report = self._damper.record_group(kind, group, "", ROLL_UP_SEVERITY[after], comparison.now).report
+                reported = [wwid for wwid in group if report or not self._is_flapping(kind, wwid, *comparison.changes[kind, wwid])]
+                for cause, explained in self._group_by_cause("", reported, before, after, ()):
+                    comparison.batches["lun"].append(_Batch(cause, kind, explained, "", partial(self._lun_event, before, after)))
 
     def _is_flapping(self, kind: str, name: str, before: Row | None, after: Row | None) -> bool:
         """Return whether a LUN is flapping on any node. That has been reported already, and explains changes of its roll-up state."""
@@ -189,15 +189,16 @@ class MatrixEvents:
         noun = "LUNs" if kind == MULTIPATH_MAP else f"{kind}s"
         return f"{len(names)} {noun} ({abbreviate_list([self._lun_name(name) for name in names], 3)})"
 
-    def _lun_event(self, wwid: str, before: str, after: str) -> EventDraft:
+    def _lun_event(self, before: str, after: str, wwid: str) -> EventDraft:
         return EventDraft(f"LUN {self._lun_name(wwid)} is {after}, was {before}", {"wwid": wwid, "before": before, "after": after})
 
-    def _cell_event(self, kind: str, name: str, node: str, old: EffectiveCell | None, new: EffectiveCell | None) -> EventDraft:
+    def _cell_event(self, kind: str, node: str, old: EffectiveCell | None, new: EffectiveCell | None, name: str) -> EventDraft:
         before, after, reasons = _cell_state(old), _cell_state(new), _reasons(new)
         fields = {"node": node, "resource_kind": kind, "id": name, "before": before, "after": after, "reasons": list(reasons)}
         return EventDraft(f"{self._describe_resources(kind, [name])} on {node} {_describe_change(before, after, reasons)}", fields)
 
-    def _path_event(self, wwid: str, node: str, event: PathEvent) -> EventDraft:
+    def _path_event(self, comparison: _Comparison, kind: str, node: str, wwid: str) -> EventDraft:
+        event = _path_events(*comparison.cells(MULTIPATH_MAP, wwid, node))[kind]
         return EventDraft(f"LUN {self._lun_name(wwid)} on {node}: {event.text}", {"node": node, "wwid": wwid, **event.fields})
 
     def _lun_name(self, wwid: str) -> str:
@@ -217,23 +218,21 @@ def _group_keys(keys: Iterable[FlapKey]) -> Iterator[tuple[str, str, list[str]]]
         yield kind, node, sorted(names)
 
 
-def _changed_cells(before: Row | None, after: Row | None) -> Iterator[tuple[str, EffectiveCell | None, EffectiveCell | None]]:
-    """Yield the node, old cell and new cell for each cell of a row that changed."""
-    old = before.nodes if before is not None else {}
-    new = after.nodes if after is not None else {}
-    for node, new_cell in new.items():
-        if (old_cell := old.get(node)) != new_cell:
-            yield node, old_cell, new_cell
-    for node, old_cell in old.items():
-        if node not in new:
-            yield node, old_cell, None
+def _first_drafts(batches: Iterable[_Batch]) -> list[EventDraft]:
+    """Format the events up to the burst limit, and one more. Those without a cause come first, so that a burst hides no other fault."""
+    count = limit("events_at_once") + 1
+    events = []
+    for batch in batches:
+        events += [(bool(batch.cause), batch.resource_kind, name, batch.removed, batch.node, batch) for name in batch.names[:count]]
+    drafts = []
+    for _, _, name, _, _, batch in nsmallest(count, events):
+        message, fields = batch.build(name)
+        drafts.append(EventDraft(message, fields | {"cause": batch.cause} if batch.cause else fields))
+    return drafts
 
 
-def _with_absorbed(old: EffectiveCell | None, absorbed: CellView | None) -> EffectiveCell | None:
-    """Return the old cell with the absorbed path failures applied, so that they are not counted twice."""
-    if old is None or absorbed is None or _is_not_fresh(old) or not differ_only_in_failed_paths(old.cell, absorbed):
-        return old
-    return EffectiveCell(old.state, old.reasons, absorbed)
+def _path_events(old: EffectiveCell | None, new: EffectiveCell | None) -> dict[str, PathEvent]:
+    return {event.kind: event for event in path_events(old.cell if old else None, new.cell if new else None)}
 
 
 def _row_state(row: Row | None) -> str:
@@ -280,8 +279,8 @@ def _only_freshness_changed(old: EffectiveCell | None, new: EffectiveCell | None
         return False
     if _has_no_report(old) and new.state in (CellState.HEALTHY, CellState.UNEXPECTED):
         return True
-    # The cells need not be equal: a restart renews their timestamps, and a filtered change may not have been compared yet.
-    return (_is_not_fresh(old) or _is_not_fresh(new)) and (old.cell == new.cell or same_event_fields(old.cell, new.cell))
+    # The cells need not be equal: a restart renews their timestamps.
+    return (_is_not_fresh(old) or _is_not_fresh(new)) and same_event_fields(old.cell, new.cell)
 
 
 def _freshness_reason(cell: EffectiveCell | None) -> str:

@@ -1,26 +1,22 @@
 """The producer that turns the gossip engine's changes into events about edits, members, and LUN health per node and overall.
 
 Cheap events are logged immediately. Cell events require rebuilding and comparing rows. That comparison is delayed so that it covers
-many changes, and is rate-limited to a small share of the CPU. Changes that cannot produce an event trigger no comparison (see
-`agent.events.change_filter`).
+many changes, and is rate-limited to a small share of the CPU.
 """
 
 import asyncio
 import time
-from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial
-from itertools import chain, islice
+from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
 
 from agent import __version__
 from agent.debounce import Debouncer
 from agent.edits.history.edit_json import describe_winner, edit_line, explain_winner, is_late, short_edit_id, writer_of
 from agent.events.cause_events import SETTLE_SECONDS, CauseEvents
-from agent.events.change_filter import StreamEntries, is_uneventful
 from agent.events.direct_use_events import DirectUseEvents
 from agent.events.kinds import AGENT_STOPPED
 from agent.events.log import EventLog
-from agent.events.matrix_events import Drafts, EventDraft, MatrixEvents
+from agent.events.matrix_events import EventDraft, MatrixEvents
 from agent.events.task_events import TASK_KINDS, TaskEvents
 from agent.view.cluster_view import ClusterView
 from gossip.engine import Engine
@@ -28,9 +24,6 @@ from gossip.events import Publish
 from gossip.runner import boottime_ms
 from store.codes.finding import Finding
 from store.errors import format_author
-from store.health.cells import CellView
-from store.health.matrix import Freshness
-from store.health.streams import changed_entry_keys
 from store.limits import limit
 from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX, MemberState
@@ -43,13 +36,8 @@ COMPARE_PAUSE_FACTOR = 20
 """The pause after a comparison, as a multiple of its duration."""
 MIN_COMPARE_PAUSE_SECONDS = 0.25
 """The minimum pause after a comparison. A change that is undone within a pause may not be reported."""
-BURST_CELLS = 64
-BURST_QUIET_SECONDS = 1.0
-MAX_BURST_SECONDS = 5.0
-"""A report that changes `BURST_CELLS` cells usually has a cause that all nodes are about to report, and each report changes the same rows.
-
-The comparison therefore waits until no such report has arrived for the quiet time, but no longer than the maximum.
-"""
+MAX_COMPARE_PAUSE_SECONDS = 2.0
+"""The maximum pause, so that a slow comparison does not hold back the next events for long."""
 IDLE_COMPARE_SECONDS = 10.0
 """How often to check for things that come without a notification, such as a compaction or the end of flapping."""
 ALARM_REPEAT_SECONDS = 60.0
@@ -81,24 +69,11 @@ class EventProducer:
         self._last_counters = self._read_counters()
         self._recent_alarms: dict[tuple[str, str], float] = {}
         self._causes = CauseEvents()
-        self._matrix = MatrixEvents(view, self._causes.cause_of)
+        self._matrix = MatrixEvents(view, self._causes.group_by_cause)
         self._direct_use = DirectUseEvents(view, events)
         self._tasks = TaskEvents(view)
-        self._absorbable: set[str] = set()
-        """The nodes whose path failures may be logged without a comparison. It is empty while a comparison is in progress.
-
-        These are the nodes that were fresh at the last comparison, because the rows of other nodes do not reflect their cells.
-        """
-        self._absorbed_events: Counter[str] = Counter()
-        """How many events of each kind were logged that way since the last comparison."""
-        self._health: dict[str, StreamEntries] = {}
-        """Each node's cells at its last change."""
         self._epochs: dict[str, int] = {name: stream.head.epoch for name, stream in engine.health.streams.items()}
         """The boot counter of each node's agent at its last change."""
-        self._burst_ends = 0.0
-        """The monotonic time at which the current burst of large reports counts as over."""
-        self._comparison: Iterator[None] = iter(())
-        """The remaining steps of the comparison in progress. They are finished at shutdown."""
 
     def on_start(self) -> None:
         """Log the start of the agent. The current state becomes the reference and produces no events."""
@@ -125,11 +100,10 @@ class EventProducer:
                 self._log_members()
         if change.freshness:
             self._log_peer_status(change.freshness)
-        if change.keys or change.freshness:
+        if change.keys or change.freshness or change.health:
             self._debouncer.trigger()
         for name in change.health:
             self._check_restart(name)
-            self._check_health(name)
             self._direct_use.check(name)
         task_drafts = self._tasks.on_change(change)
         for kind in TASK_KINDS if task_drafts else ():
@@ -154,26 +128,17 @@ class EventProducer:
             if not await self._debouncer.wait(SETTLE_SECONDS if self._causes.pending else IDLE_COMPARE_SECONDS):
                 self._log_counters()
                 self._log_flapping(tuple(self._flapping))
-                await self._compare_in_batches()
+                await self._compare()
                 continue
-            self._absorbable.clear()
-            await self._wait_for_end_of_burst()
             await self._view.prepare_config()
             started = time.perf_counter()
-            await self._compare_in_batches()
-            self._debouncer.pause(max(MIN_COMPARE_PAUSE_SECONDS, COMPARE_PAUSE_FACTOR * (time.perf_counter() - started)))
+            await self._compare()
+            pause = COMPARE_PAUSE_FACTOR * (time.perf_counter() - started)
+            self._debouncer.pause(min(max(pause, MIN_COMPARE_PAUSE_SECONDS), MAX_COMPARE_PAUSE_SECONDS))
 
-    async def _wait_for_end_of_burst(self) -> None:
-        deadline = time.monotonic() + MAX_BURST_SECONDS
-        while (seconds := min(self._burst_ends, deadline) - time.monotonic()) > 0:  # noqa: ASYNC110  # each report moves the end
-            await asyncio.sleep(seconds)
-
-    async def _compare_in_batches(self) -> None:
-        self._absorbable.clear()
+    async def _compare(self) -> None:
         await self._view.prepare_diagnosis()
-        self._comparison = self._comparison_steps()
-        for _ in self._comparison:
-            await asyncio.sleep(0)
+        self._log_matrix_changes()
 
     # -- the configuration --------------------------------------------------------------------------------------------
 
@@ -258,28 +223,6 @@ class EventProducer:
             if stream.head.epoch != before:
                 self._matrix.record_restart(name)
 
-    def _check_health(self, name: str) -> None:
-        before, after = self._health.pop(name, {}), self._view.entries(name)
-        if after:
-            self._health[name] = after
-        if before and len(after) >= BURST_CELLS and len(changed_entry_keys(before, after)) >= BURST_CELLS:
-            self._burst_ends = time.monotonic() + BURST_QUIET_SECONDS
-        if self._debouncer.pending:
-            return
-        drafts: Drafts = defaultdict(list)
-        absorb = partial(self._absorb_path_failure, drafts, name) if name in self._absorbable else None
-        if self._engine.published_freshness(name) is not Freshness.FRESH or not is_uneventful(before, after, absorb):
-            self._debouncer.trigger()
-        if drafts:
-            self._log_by_kind(drafts)
-            self._absorbed_events.update({kind: len(events) for kind, events in drafts.items()})
-            if max(self._absorbed_events.values()) >= limit("events_at_once"):
-                self._absorbable.clear()  # leave the rest of this burst to a comparison, which summarizes it
-
-    def _absorb_path_failure(self, drafts: Drafts, name: str, old: CellView, new: CellView) -> bool:
-        """Handle a path failure without a comparison, unless a cause in the SAN may explain it."""
-        return not self._view.san_index.may_have_causes() and self._matrix.absorb_path_failure(drafts, name, time.monotonic(), old, new)
-
     def _log_peer_status(self, names: Iterable[str]) -> None:
         """Log changes of peer status. While a node is flapping, log only a status that is worse than the last one logged."""
         now = boottime_ms()
@@ -331,23 +274,13 @@ class EventProducer:
 
     def _log_matrix_changes(self) -> None:
         """Log the changes in the matrix since the last comparison, without yielding to the event loop."""
-        for _ in chain(self._comparison, self._comparison_steps()):
-            pass
-
-    def _comparison_steps(self) -> Iterator[None]:
-        drafts: Drafts = defaultdict(list)
         now, outages = time.monotonic(), self._view.outages()
         cause_events = self._causes.update(outages, self._view.san_outages.is_unknown, now)
-        yield from self._matrix.collect(drafts, now, outages)
-        self._log_by_kind(drafts)
+        drafts, totals = self._matrix.collect(now, outages)
+        for kind in _MATRIX_KINDS:
+            self._log_drafts(kind, drafts[kind], totals.get(kind))
         for kind, (message, fields) in cause_events[: limit("events_at_once")]:
             self._events.append(kind, message, **fields)
-        self._absorbable = {name for name in self._health if self._engine.published_freshness(name) is Freshness.FRESH}
-        self._absorbed_events.clear()
-
-    def _log_by_kind(self, drafts: Mapping[str, Sequence[EventDraft]]) -> None:
-        for kind in _MATRIX_KINDS:
-            self._log_drafts(kind, sorted(drafts[kind], key=lambda draft: "cause" in draft.fields))  # a burst must not hide other faults
 
     # -- logging ------------------------------------------------------------------------------------------------------
 

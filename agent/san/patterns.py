@@ -1,21 +1,18 @@
 """Conversion of a node's cells (health reports) to the patterns of its LUNs."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import lru_cache
-from typing import Annotated
 
 import msgspec
-from msgspec import UNSET, UnsetType
 
 from agent.san.paths import UP_STATES, Attachment, InUse, PathState, Pattern, SanPath
 from agent.san.ports import path_ends
 from apply.cells.direct_disks import DirectDisk
+from apply.cells.multipath_map import ListedPath, MapDetail
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
 from apply.cells.ports import ArrayPort, PortFacts
-from store.codes.entry import Code
+from apply.cells.situations import split_cell
 from store.codes.maps import DETACHING, NOT_VISIBLE, PATHS_NOT_LEARNED, PATHS_SETTLING, TRUNCATED
 from store.health.cells import CellView
-from store.health.detail import ALL_OR_NOTHING, Detail
 from store.limits import limit
 
 _MAX_PATHS = limit("paths_per_lun")
@@ -26,6 +23,7 @@ _STATES = {
     "failed": PathState.FAILED,
     "suspect": PathState.FAILED,  # blocked or shaky, so multipathd does not use it
 }
+_IN_USE = {None: InUse.UNKNOWN, True: InUse.YES, False: InUse.NO}
 _KNOWN_STATES = frozenset({"healthy", "degraded", "failed", "missing", "unexpected"})
 _EXACT_SOURCES = frozenset({"configured", "defaults", "proxmox", "accepted"})
 """The sources of an expected path count that may be below `min-paths` on purpose."""
@@ -33,39 +31,6 @@ _ANA_PRIORITIES = {"optimized": 50, "non-optimized": 10}
 """The priorities that multipathd gives to these ANA states."""
 NO_LIMIT = 64
 """The `min_paths` of a map that the configuration alone determines. It is the highest value of that option."""
-
-
-class _Path(Detail, frozen=True):
-    id: str = ""
-    cls: str = msgspec.field(name="class", default="")
-
-
-class _Counts(Detail, frozen=True):
-    visible: int = 0
-    expected: int | None = None
-    expected_source: str = ""
-
-
-class _Paths(Detail, frozen=True):
-    """The fields of `MapDetail` that a pattern depends on. Decoding only these is several times faster."""
-
-    allowed: bool = False
-    paths: _Counts = _Counts()
-    path_list: tuple[_Path, ...] = ()
-    missing_paths: tuple[str, ...] = ()
-    flapping_paths: tuple[str, ...] = ()
-    formerly_marginal_paths: tuple[str, ...] = ()
-    slow_paths: tuple[str, ...] = ()
-    erring_paths: tuple[str, ...] = ()
-
-
-class _Map(_Paths, frozen=True):
-    last: _Paths | None = None
-    used_by: Annotated[Sequence[str], ALL_OR_NOTHING] | UnsetType = UNSET
-
-
-class _Measures(Detail, frozen=True):
-    priorities: Mapping[str, int] = {}
 
 
 def may_have_down_paths(cell: CellView) -> bool:
@@ -80,32 +45,27 @@ def map_pattern(cell: CellView) -> Pattern:
 
     `min_paths` is only an upper limit, which the caller lowers to the configured value.
     """
-    current, measures = cell.read_with_measures(_Map, _Measures)
-    in_use = InUse.UNKNOWN if current.used_by is UNSET else InUse.YES if current.used_by else InUse.NO
-    without_users = msgspec.structs.replace(current, used_by=UNSET)  # they differ from LUN to LUN
-    return _shared_pattern(cell.state, cell.reasons, without_users, in_use, tuple(measures.priorities.items()))
-
-
-@lru_cache(maxsize=256)  # the LUNs of a node share a few patterns
-def _shared_pattern(
-    state: str, reasons: tuple[Code, ...], current: _Map, in_use: InUse, priorities: tuple[tuple[str, int], ...]
-) -> Pattern:
+    situation = split_cell(cell).situation
+    state, reasons, priorities = cell.state, cell.reasons, situation.fields.priorities
+    in_use = _IN_USE[situation.fields.in_use]
     known = state in _KNOWN_STATES or PATHS_SETTLING in reasons
-    detail: _Paths = current.last if not known and current.last is not None and not current.path_list else current
+    detail = situation.detail
+    if not known and not detail.path_list and situation.last is not None:
+        detail = situation.last
     missing = detail.missing_paths
     if state == "missing":
         in_use = InUse.YES if in_use is InUse.YES else InUse.NO  # there is no device that could be in use
         if NOT_VISIBLE not in reasons:  # the host has the paths and did not create the map, which is no fault of the SAN
             missing = ()
     counts = detail.paths
-    exact = counts.expected_source in _EXACT_SOURCES or not detail.allowed
-    paths = _map_paths(detail.path_list[:_MAX_PATHS], missing[:_MAX_PATHS], _impairments(detail), dict(priorities))
-    min_paths = max(1, min(counts.expected or 1, NO_LIMIT)) if exact else NO_LIMIT
-    truncated = TRUNCATED in reasons or max(counts.visible, len(detail.path_list), len(missing)) > _MAX_PATHS
+    exact = counts["expected_source"] in _EXACT_SOURCES or not detail.allowed
+    paths = _map_paths(detail.path_list[:_MAX_PATHS], missing[:_MAX_PATHS], _impairments(detail), priorities)
+    min_paths = max(1, min(counts["expected"] or 1, NO_LIMIT)) if exact else NO_LIMIT
+    truncated = TRUNCATED in reasons or max(counts["visible"], len(detail.path_list), len(missing)) > _MAX_PATHS
     return Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=DETACHING in reasons)
 
 
-def _impairments(detail: _Paths) -> dict[str, PathState]:
+def _impairments(detail: MapDetail) -> dict[str, PathState]:
     """Return the paths that are unreliable even if they are up. A later list takes precedence."""
     lists = (
         (detail.slow_paths, PathState.SICK),
@@ -113,11 +73,11 @@ def _impairments(detail: _Paths) -> dict[str, PathState]:
         (detail.formerly_marginal_paths, PathState.MARGINAL),
         (detail.flapping_paths, PathState.FLAPPING),
     )
-    return {identity: state for identities, state in lists for identity in identities[:_MAX_PATHS]}
+    return {identity: state for identities, state in lists for identity in (identities or ())[:_MAX_PATHS]}
 
 
 def _map_paths(
-    listed: Sequence[_Path], missing: Sequence[str], impaired: Mapping[str, PathState], priorities: Mapping[str, int]
+    listed: Sequence[ListedPath], missing: Sequence[str], impaired: Mapping[str, PathState], priorities: Mapping[str, int]
 ) -> tuple[SanPath, ...]:
     paths = [SanPath(*path_ends(identity), PathState.LOST) for identity in missing]
     for path in listed:

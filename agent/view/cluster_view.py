@@ -5,6 +5,7 @@ The view owns what is derived from both: `matrix` has the diagnosed rows, and `j
 
 import asyncio
 import time
+from collections import defaultdict
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 
@@ -25,6 +26,7 @@ from agent.view.san.index import SanIndex
 from agent.view.san.link_ages import LinkAgeArrivals
 from agent.view.san.outages import SanOutages
 from agent.view.san.watch import MaintenanceWatch
+from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
 from apply.config.model_cache import ModelCache
 from apply.multipathd.topology import DaemonSnapshot
 from gossip.engine import Engine
@@ -32,7 +34,7 @@ from gossip.events import Publish
 from gossip.runner import boottime_ms
 from store.document import Options
 from store.errors import UsageError
-from store.health.cells import NODE_FACTS, CellView
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, CellView
 from store.health.matrix import Freshness
 from store.health.streams import StoredEntry
 from store.replica.auth.members import MemberState
@@ -50,6 +52,7 @@ class ClusterView(ReportedCells):
         self._engine = engine
         self._clock_offsets = clock_offsets
         self._config: ConfigView | None = None
+        self._map_readers: defaultdict[str, MapReader] = defaultdict(MapReader)
         self.expiry_timers = ExpiryTimers(engine)
         """The local expiry times of maintenance windows and acceptances."""
         self.model_cache = ModelCache(lambda: engine.replica.registers.level)
@@ -88,6 +91,8 @@ class ClusterView(ReportedCells):
             self._config = None
         if change.health:
             streams = self._engine.health.streams
+            for node in change.health:
+                self.maps(node)  # on arrival, so that no reader has to decode the reports of all nodes at once
             self.link_age_arrivals.update(streams, change.health, boottime_ms() / 1000)
             if self._volume_groups.update(streams, change.health) | self.proxmox.update(streams, change.health):
                 self._config = None
@@ -156,9 +161,8 @@ class ClusterView(ReportedCells):
         return self.san_index.snapshot()
 
     async def prepare_san(self) -> San:
-        """Return the current snapshot like `san`, but yield to the event loop while many changed cells are decoded."""
+        """Return the current snapshot like `san`, but build a large configuration in a worker thread."""
         await self.prepare_config()
-        await self.san_index.refresh_in_batches()
         return self.san()
 
     def san_causes(self) -> list[Cause]:
@@ -170,14 +174,8 @@ class ClusterView(ReportedCells):
         return self.san_outages.current()
 
     async def prepare_diagnosis(self) -> None:
-        """Decode the changed cells and rebuild their rows in batches, so that reading the causes, the rows and the outages is fast.
-
-        A large backlog is decoded even if all paths are up. Otherwise the first question about the SAN would have to wait for it.
-        """
-        if self.san_index.has_down_paths() or self.san_index.has_large_backlog():
-            await self.prepare_san()
-        await self.matrix.refresh_in_batches()
-        await self.san_outages.refresh_in_batches()
+        """Build the configuration and the changed rows without blocking the event loop, so that reading them is fast."""
+        await self.prepare_config()
         await self.matrix.refresh_in_batches()
 
     # -- node reports -------------------------------------------------------------------------------------------------
@@ -205,6 +203,13 @@ class ClusterView(ReportedCells):
         stream = self._engine.health.streams.get(node)
         return stream.entries if stream is not None else {}
 
+    def maps(self, node: str) -> NodeMaps:
+        """Return the node's last reported maps. They remain the same object until one of them changes."""
+        if entries := self.entries(node):
+            return self._map_readers[node].read(entries)
+        self._map_readers.pop(node, None)
+        return NO_MAPS
+
     def age_seconds(self, node: str) -> float | None:
         """Return the age of the node's latest report, or None if the node was never reachable."""
         stream = self._engine.health.streams.get(node)
@@ -225,6 +230,8 @@ class ClusterView(ReportedCells):
 
     def seq(self, node: str, kind: str, name: str) -> int:
         """Return the stream position at which the cell last changed, or 0 if there is no such cell."""
+        if kind == MULTIPATH_MAP and (cell := self.maps(node).cells.get(name)) is not None:
+            return cell.seq
         stream = self._engine.health.streams.get(node)
         entry = stream.entries.get((kind, name)) if stream is not None else None
         return entry.seq if entry is not None else 0

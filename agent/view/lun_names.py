@@ -4,11 +4,12 @@ from collections.abc import Collection
 
 from agent.view.cluster_view import ClusterView
 from agent.view.reported_cells import ReportedCells
-from apply.cells.multipath_map import MapDetail, MapMeasures
+from apply.cells.multipath_map import MapMeasures
+from apply.cells.situations import MapCell
 from apply.config.lun_names import DeviceNamesByNode, LunNames
 from store.document import Document
 from store.errors import UsageError, abbreviate_list, quote_for_message
-from store.health.cells import MULTIPATH_MAP, CellView
+from store.health.cells import MULTIPATH_MAP
 from store.health.detail import read_detail
 
 _ABSENT_STATES = frozenset({"missing", "absent"})
@@ -34,10 +35,7 @@ def resolve_lun(view: ClusterView, text: str, nodes: Collection[str] | None = No
         return names.resolve_existing(text, writing=writing)
     name = text.removeprefix("/dev/mapper/")
     matches = [
-        (wwid, node)
-        for node in nodes or view.node_names()
-        for wwid, cell in view.cells_of(node, MULTIPATH_MAP).items()
-        if cell.read(MapDetail).alias == name
+        (wwid, node) for node in nodes or view.node_names() for wwid, cell in view.maps(node).cells.items() if cell.inventory.alias == name
     ]
     if len({wwid for wwid, _ in matches}) > 1:
         details = abbreviate_list([f"{wwid} on {node}" for wwid, node in matches], 8)
@@ -49,7 +47,11 @@ def resolve_lun(view: ClusterView, text: str, nodes: Collection[str] | None = No
 def visible_wwids(view: ReportedCells) -> frozenset[str]:
     """Return the WWIDs for which any node has a map or paths."""
     nodes = view.node_names()
-    maps = {wwid for node in nodes for wwid, cell in view.cells_of(node, MULTIPATH_MAP).items() if cell.state not in _ABSENT_STATES}
+    maps: set[str] = set()
+    for node in nodes:
+        for situation, wwids in view.maps(node).groups.items():
+            if situation.fields.state not in _ABSENT_STATES:
+                maps.update(wwids)
     return frozenset(maps.union(lun.wwid for node in nodes for lun in view.visible_luns(node)))
 
 
@@ -63,15 +65,12 @@ def _reported_device_names(view: ClusterView, node: str) -> dict[str, str]:
     names: dict[str, str] = {}
     for lun in view.visible_luns(node):
         names |= dict.fromkeys(lun.devs.split() if lun.devs else (), lun.wwid)
-    for wwid, cell in view.cells_of(node, MULTIPATH_MAP).items():
+    for wwid, cell in view.maps(node).cells.items():
         if cell.state not in _ABSENT_STATES and cell.state != "unknown":
             names |= dict.fromkeys(_map_device_names(cell, wwid), wwid)
     return names
 
 
-def _map_device_names(cell: CellView, wwid: str) -> list[str]:
-    cell = cell.decoded()
+def _map_device_names(cell: MapCell, wwid: str) -> list[str]:
     measures = read_detail(cell.measures, MapMeasures)
-    return [
-        name for name in (*measures.devs.values(), measures.sysfs, cell.read(MapDetail).alias or wwid) if name not in ("", "-", "undef")
-    ]
+    return [name for name in (*measures.devs.values(), measures.sysfs, cell.inventory.alias or wwid) if name not in ("", "-", "undef")]

@@ -5,9 +5,10 @@ from typing import Protocol
 
 from apply.cells.direct_disks import DirectDiskReport, read_direct_disks
 from apply.cells.node_facts import MoreLuns, NodeFacts, VisibleLun
+from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
 from apply.cells.ports import PortFacts
 from apply.multipathd.topology import DaemonSnapshot
-from store.health.cells import DIRECT_DISKS, NODE_FACTS, SAN_PORTS, VISIBLE_LUNS, CellView
+from store.health.cells import DIRECT_DISKS, MULTIPATH_MAP, NODE_FACTS, SAN_PORTS, VISIBLE_LUNS, CellView
 from store.health.streams import StoredEntry
 
 
@@ -23,13 +24,21 @@ class ReportedCells(Protocol):
     def entries(self, node: str) -> Mapping[tuple[str, str], StoredEntry]:
         """Return the node's stream entries as received, including those marked absent."""
 
+    def maps(self, node: str) -> NodeMaps:
+        """Return the node's last reported maps."""
+        return MapReader().read(self.entries(node))
+
     def cell(self, node: str, kind: str, name: str) -> CellView | None:
         """Return the node's last reported cell for one resource."""
+        if kind == MULTIPATH_MAP:
+            return self.maps(node).cells.get(name)
         entry = self.entries(node).get((kind, name))
         return entry.cell if entry is not None and entry.cell.state != "absent" else None
 
     def cells_of(self, node: str, kind: str) -> dict[str, CellView]:
         """Return the node's last reported cells of one kind, by id."""
+        if kind == MULTIPATH_MAP:
+            return dict(self.maps(node).cells)
         cells = (entry.cell for entry in self.entries(node).values())
         return {cell.id: cell for cell in cells if cell.kind == kind and cell.state != "absent"}
 
@@ -62,9 +71,13 @@ class CellsSnapshot(ReportedCells):
     def __init__(self, source: ReportedCells) -> None:
         self.multipathd = source.multipathd
         self._entries = {name: source.entries(name) for name in source.node_names()}
+        self._maps = {name: source.maps(name) for name in self._entries}
 
     def node_names(self) -> list[str]:
         return list(self._entries)
 
     def entries(self, node: str) -> Mapping[tuple[str, str], StoredEntry]:
         return self._entries.get(node, {})
+
+    def maps(self, node: str) -> NodeMaps:
+        return self._maps.get(node, NO_MAPS)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 import msgspec
 
 from store.codes.entry import Code
-from store.health.detail import Detail, DetailT, MeasuresT, read_detail, read_packed_body, read_packed_detail
+from store.health.detail import Detail, DetailT, read_detail, read_packed_detail
 
 MULTIPATH_MAP = "multipath.map"
 MULTIPATH_APPLY = "multipath.apply"
@@ -47,7 +47,7 @@ else:
 
 
 class CellView(Protocol):
-    """The read interface shared by `Cell` and `PackedCell`.
+    """The read interface of a cell, whether it is decoded, packed or split into shared parts.
 
     `detail` and `measures` may be decoded on every access. Read them once, and avoid them if the other fields are enough.
     """
@@ -71,10 +71,6 @@ class CellView(Protocol):
 
     def read(self, detail_type: type[DetailT]) -> DetailT:
         """Return the detail as the given type, without decoding anything else. Malformed parts are omitted."""
-        ...
-
-    def read_with_measures(self, detail_type: type[DetailT], measures_type: type[MeasuresT]) -> tuple[DetailT, MeasuresT]:
-        """Return the detail and the measures as the given types."""
         ...
 
     def decoded(self) -> "Cell":
@@ -105,10 +101,6 @@ class Cell(msgspec.Struct, Generic[Value], frozen=True, forbid_unknown_fields=Fa
     def read(self, detail_type: type[DetailT]) -> DetailT:
         """Return the detail as the given type."""
         return read_detail(self.detail, detail_type)
-
-    def read_with_measures(self, detail_type: type[DetailT], measures_type: type[MeasuresT]) -> tuple[DetailT, MeasuresT]:
-        """Return the detail and the measures as the given types."""
-        return read_detail(self.detail, detail_type), read_detail(self.measures, measures_type)
 
     def decoded(self) -> "Cell":
         """Return this cell, which is already decoded."""
@@ -181,10 +173,6 @@ class PackedCell(msgspec.Struct, frozen=True, gc=False):
     def read(self, detail_type: type[DetailT]) -> DetailT:
         """Decode the detail as the given type. The result is not cached."""
         return read_packed_detail(self._decompressed(), detail_type) if self.body else detail_type()
-
-    def read_with_measures(self, detail_type: type[DetailT], measures_type: type[MeasuresT]) -> tuple[DetailT, MeasuresT]:
-        """Decode the detail and the measures as the given types, in one pass."""
-        return read_packed_body(self._decompressed(), detail_type, measures_type) if self.body else (detail_type(), measures_type())
 
     def decoded(self) -> Cell:
         """Return the fully decoded cell."""

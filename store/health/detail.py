@@ -15,11 +15,7 @@ ALL_OR_NOTHING = "whole or not at all"
 
 
 class Detail(msgspec.Struct, frozen=True, gc=False):
-    """Base class for the detail of one kind of cell, or for a part of it. Every field must have a default.
-
-    A detail whose lists are declared as `tuple[X, ...]` is hashable. It can be the key of a cache, so that LUNs with the same paths
-    share one result.
-    """
+    """Base class for the detail of one kind of cell, or for a part of it. Every field must have a default."""
 
     def to_plain(self) -> dict[str, Any]:
         """Return the plain values to send, in field order. UNSET fields are omitted."""
@@ -28,7 +24,6 @@ class Detail(msgspec.Struct, frozen=True, gc=False):
 
 
 DetailT = TypeVar("DetailT", bound=Detail)
-MeasuresT = TypeVar("MeasuresT", bound=Detail)
 _INVALID = object()
 _SIMPLE = frozenset({str, int, bool})
 
@@ -48,21 +43,6 @@ def read_packed_detail(body: bytes, detail_type: type[DetailT]) -> DetailT:
         return detail
     except msgspec.ValidationError:
         return _salvage_detail(msgspec.msgpack.decode(body)[0], detail_type)
-
-
-def read_packed_body(body: bytes, detail_type: type[DetailT], measures_type: type[MeasuresT]) -> tuple[DetailT, MeasuresT]:
-    """Decode both elements of a two-element msgpack array as the given types."""
-    try:
-        both: tuple[DetailT, MeasuresT] = _body_decoder(detail_type, measures_type).decode(body)
-        return both
-    except msgspec.ValidationError:
-        detail, measures = msgspec.msgpack.decode(body)
-        return read_detail(detail, detail_type), read_detail(measures, measures_type)
-
-
-@lru_cache(maxsize=8)
-def _body_decoder(detail_type: type[Detail], measures_type: type[Detail]) -> "msgspec.msgpack.Decoder[Any]":
-    return msgspec.msgpack.Decoder(tuple[detail_type, measures_type])  # type: ignore[valid-type]
 
 
 @lru_cache(maxsize=64)

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum, IntEnum
 from itertools import compress
 from operator import is_not
-from typing import Annotated, Generic, NamedTuple
+from typing import Annotated, Generic, NamedTuple, TypeVar
 
 import msgspec
 from msgspec import Meta
@@ -48,11 +48,12 @@ UNKNOWN_AGE_MS = 2**40
 SMALL_STREAM_BYTES = 16 * 1024
 """The cells of a map up to this size are stored uncompressed. Compression would save little and slow down every change and read."""
 UNCOMPRESSED_STATES = frozenset({"degraded", "failed"})
-"""Cells in these states are stored uncompressed. They are rare, and the diagnosis, the events and the alerts all read them.
+"""Cells in these states are stored uncompressed. They are rare, and arrive in bursts.
 
-When a fabric fails under all LUNs, this saves about a fifth of the CPU time, for 0.9 kB more memory per cell with four paths.
+When a fabric fails under all LUNs, this saves compressing each cell, for 0.9 kB more memory per cell with four paths.
 """
 _Count = Annotated[int, Meta(ge=0, le=2**53)]
+_AnyKey = TypeVar("_AnyKey")
 
 
 TAG_BYTES = 8
@@ -189,9 +190,7 @@ def pack_entries(delta: HealthDelta) -> list[StoredEntry]:
     return [store_peer_entry(entry, compressed=delta.size > SMALL_STREAM_BYTES) for entry in delta.cells]
 
 
-def changed_entry_keys(
-    before: Mapping[tuple[str, str], StoredEntry], after: Mapping[tuple[str, str], StoredEntry]
-) -> list[tuple[str, str]]:
+def changed_entry_keys(before: Mapping[_AnyKey, object], after: Mapping[_AnyKey, object]) -> list[_AnyKey]:
     """Return the keys whose entries were added, removed or replaced. The usual case, equal key order, needs no dict lookups."""
     if list(before) == list(after):
         return list(compress(after, map(is_not, before.values(), after.values())))

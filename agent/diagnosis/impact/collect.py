@@ -1,26 +1,21 @@
 """The storages and running guests on affected LUNs, per node, in their JSON form. This module does no I/O."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import lru_cache
 from typing import Any
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET
 
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.guests import Guest, Guests
+from apply.cells.situations import split_cell
 from store.codes.entry import Severity
-from store.health.cells import MULTIPATH_MAP, CellView, PackedCell
-from store.health.detail import Detail
+from store.health.cells import MULTIPATH_MAP, CellView
 from store.health.matrix import CellState, EffectiveCell, Row
 from store.limits import limit
 
 StoragesOn = Callable[[str, str], Sequence[str]]
 """A function of a WWID and a node that returns the storages that use the LUN on that node."""
 _UNKNOWN_STATES = (CellState.UNKNOWN, CellState.PENDING)
-
-
-class _GuestsDetail(Detail, frozen=True):
-    guests: Guests | UnsetType = UNSET
 
 
 def no_storages(_wwid: str, _node: str) -> Sequence[str]:
@@ -33,20 +28,16 @@ def guests_json(cells: Iterable[EffectiveCell], disks: Iterable[DirectDisk] = ()
 
     The guests that different cells omit may be the same. `omitted` is then a lower bound, and the result is not `complete`.
     """
-    return _merged_json([*(_bounded(disk.guests) for disk in disks), *map(_current_guests, cells)])
+    reports = [*(disk.guests or None for disk in disks), *dict.fromkeys(map(_current_guests, cells))]
+    return _merged_json([_bounded(guests) for guests in reports])
 
 
 def cell_guests_json(cell: CellView | None, disks: Sequence[DirectDisk] = ()) -> dict[str, Any] | None:
-    """Return the guests in one current cell, like `guests_json`. Cells with equal guests share the result, which must not be modified."""
-    guests = _read_guests(cell) if cell is not None else None
-    if disks:
-        return _merged_json([*(_bounded(disk.guests) for disk in disks), *([guests] if cell is not None else [])])
-    return _shared_json(guests) if guests is not None else None
-
-
-@lru_cache(maxsize=256)
-def _shared_json(guests: Guests) -> dict[str, Any] | None:
-    return _merged_json([guests])
+    """Return the guests on these disks and in one current cell, like `guests_json`."""
+    reports = [disk.guests or None for disk in disks]
+    if cell is not None:
+        reports.append(split_cell(cell).inventory.guests)
+    return _merged_json([_bounded(guests) for guests in reports])
 
 
 def _merged_json(reports: Sequence[Guests | None]) -> dict[str, Any] | None:
@@ -93,16 +84,12 @@ def _current_guests(effective: EffectiveCell) -> Guests | None:
     cell = effective.cell
     if cell is None or effective.state in _UNKNOWN_STATES:
         return None
-    return _read_cached(cell) if isinstance(cell, PackedCell) else _read_guests(cell)
+    return split_cell(cell).inventory.guests
 
 
-def _read_guests(cell: CellView) -> Guests | None:
-    return _bounded(cell.read(_GuestsDetail).guests)
-
-
-def _bounded(guests: Guests | UnsetType) -> Guests | None:
+def _bounded(guests: Guests | None) -> Guests | None:
     """Return the guests that a peer reports, within this node's own limits."""
-    if guests is UNSET or guests.running is UNSET:
+    if guests is None or guests.running is UNSET:
         return None
     if not guests.running and not guests.omitted:
         return Guests((), 0, guests.complete)
@@ -111,7 +98,3 @@ def _bounded(guests: Guests | UnsetType) -> Guests | None:
         Guest(guest.type[:length], guest.id, guest.name and guest.name[:length]) for guest in guests.running[: limit("map_guests")]
     )
     return Guests(listed, min(max(guests.omitted, 0), 2**31) + len(guests.running) - len(listed), guests.complete)
-
-
-_read_cached = lru_cache(maxsize=4096)(_read_guests)
-"""A cache for packed cells, because each status request reads the cells of all affected LUNs."""

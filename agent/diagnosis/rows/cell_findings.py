@@ -104,10 +104,15 @@ def _needs_arguments(code: Code, hint: str) -> bool:
     return code == LUN_SHRUNK or bool(placeholders(hint) - {NODE, "LUN"})
 
 
+def lun_arguments(wwid: str, alias: str | None) -> dict[str, str]:
+    """Return the values for the placeholders that name a LUN."""
+    return {"DEVICE": device_path(wwid), "MAP": alias or wwid}
+
+
 def _hint_arguments(wwid: str, effective: EffectiveCell) -> dict[str, str]:
     """Return the values for the placeholders in a LUN's hints on one node."""
     detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
-    values = {"DEVICE": device_path(wwid), "MAP": detail.alias or wwid}
+    values = lun_arguments(wwid, detail.alias)
     if detail.better_group:
         values["GROUP"] = str(detail.better_group)
     if detail.left_out:

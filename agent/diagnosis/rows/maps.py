@@ -1,18 +1,21 @@
 """Diagnosis of a LUN from the reports of all nodes: whether they see the same disk and size, and whether the LUN is in use.
 
 The identity of the disk and the risks to its data are compared in `agent.diagnosis.disks`. This module does no I/O.
+
+LUNs share their diagnosis. A new rule that reads the inventory, counts nodes, or puts names into a message needs an exception in
+`agent.diagnosis.rows.map_classes`.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from operator import attrgetter
 
 from msgspec import UNSET
 
-from agent.diagnosis.disks import DATA_RISK_CODES, DiskReport, compare_reports, describe_disks, nodes_by_target
-from agent.diagnosis.map_detail import DiagnosedDetail, LastDisk, read_map_detail
+from agent.diagnosis.disks import DATA_RISK_CODES, DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
 from agent.diagnosis.redundancy import fewer_paths_than_peers, is_learning
 from agent.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, with_monitor_hints
-from apply.cells.multipath_map import MapDetail
+from apply.cells.multipath_map import LastMap, MapDetail
+from apply.cells.situations import Situation
 from apply.health.disk_identity import is_generic_wwid
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
@@ -66,23 +69,35 @@ _NAMED_PATHS = {
 """The problems of paths that may be up: the field that lists the paths, and their condition."""
 
 
-PER_NODE_FIELDS = frozenset({"used_by"})
-"""The fields of `DiagnosedDetail` in which the nodes of a healthy LUN may differ. Any other difference gets the full diagnosis."""
-_shared_fields = attrgetter(*(name for name in DiagnosedDetail.__struct_fields__ if name not in PER_NODE_FIELDS))
+class _LastDisk(DiskDetail, frozen=True):
+    reasons: Sequence[Code] = []
+
+
+class _ReportedDisk(DiskDetail, frozen=True):
+    last: _LastDisk | None = None
+
+
+def has_data_risk(situation: Situation) -> bool:
+    """Return whether the node has found a risk to the LUN's data, now or when it last saw the map."""
+    last = situation.detail.last or LastMap()
+    return not DATA_RISK_CODES.isdisjoint((*situation.fields.reasons, *situation.detail.flags, *last.reasons, *last.flags))
+
+
+def names_paths(situation: Situation) -> bool:
+    """Return whether a finding about this situation can contain the identities of paths."""
+    return any(listed(situation.detail) for listed, _ in _NAMED_PATHS.values())
 
 
 def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
     """Diagnose one LUN. Return its effective cells, its findings, and a lower bound for the severity of the row's state."""
     details = {
-        node: read_map_detail(cell.cell) for node, cell in reported.items() if cell.cell is not None and cell.state in _VISIBLE_STATES
+        node: cell.cell.read(MapDetail) for node, cell in reported.items() if cell.cell is not None and cell.state in _VISIBLE_STATES
     }
     min_state = RollUp.HEALTHY if any(map(_is_used, details.values())) else _state_if_use_unknown(reported, excluded)
     fewer = fewer_paths_than_peers(reported, expectation, excluded) if any(map(is_learning, reported.values())) else ()
-    if not fewer and _is_uniformly_healthy(reported, details):
-        return RowDiagnosis(reported, (), min_state)
     cells = {node: _adjust_for_use(cell, details[node]) if node in details else cell for node, cell in reported.items()}
     counted = {node: detail for node, detail in details.items() if node not in excluded}
-    reports = {} if _is_one_sound_disk(reported, details) else disk_reports(reported)
+    reports = disk_reports(reported)
     disks = compare_reports(reports, excluded)
     at_risk = {MERGED_LUNS: disks.merging | disks.apart, LUN_SHRUNK: disks.shrunk}
     unsafe = any(node not in excluded for nodes in at_risk.values() for node in nodes)
@@ -110,7 +125,7 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
         findings[PRODUCT_DIFFERS] = findings[PRODUCT_DIFFERS]._replace(message=message)
     if LUN_SHRUNK in findings and all(reports[node].disk.accepted_size for node in findings[LUN_SHRUNK].nodes):
         findings[LUN_SHRUNK] = _not_resized(findings[LUN_SHRUNK], reports)
-    elif LUN_SHRUNK in findings and (expectation.stray or {detail.allowed for detail in details.values()} == {False}):
+    elif LUN_SHRUNK in findings and (expectation.stray or _is_disabled([reported[node] for node in details])):
         findings[LUN_SHRUNK] = findings[LUN_SHRUNK]._replace(hint=_SHRUNK_AND_NOT_ENABLED)
     for code in findings.keys() & {SINGLE_PATH, BELOW_MIN_PATHS} if expectation.stray else ():
         findings[code] = findings[code]._replace(hint=_FEW_PATHS_AND_NOT_CONFIGURED)
@@ -134,11 +149,16 @@ def disk_reports(cells: Mapping[str, EffectiveCell]) -> dict[str, DiskReport]:
     for node, effective in cells.items():
         if effective.cell is None or REPORTER_LEFT in effective.reasons:
             continue
-        detail = read_map_detail(effective.cell)
-        last = detail.last or LastDisk()
+        detail = effective.cell.read(_ReportedDisk)
+        last = detail.last or _LastDisk()
         risks = DATA_RISK_CODES.intersection((*effective.cell.reasons, *detail.flags, *last.reasons, *last.flags))
         reports[node] = DiskReport(last if last.serials or last.product else detail, risks, effective.state in _VISIBLE_STATES)
     return reports
+
+
+def _is_disabled(cells: Collection[EffectiveCell]) -> bool:
+    """Return whether all of these nodes report that the LUN is not enabled. A truncated report does not say."""
+    return bool(cells) and all(cell.cell is not None and cell.cell.detail.get("allowed") is False for cell in cells)
 
 
 def _with_risk(cell: EffectiveCell, code: Code, *, current: bool) -> EffectiveCell:
@@ -160,7 +180,7 @@ def _is_up_but_flapping(cell: EffectiveCell) -> bool:
     return cell.state is CellState.HEALTHY and FLAPPING in cell.reasons
 
 
-def _with_path_names(findings: Iterable[Finding], details: Mapping[str, DiagnosedDetail]) -> Iterator[Finding]:
+def _with_path_names(findings: Iterable[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:
     """Split the findings about unstable paths by node, and name the paths. They may be up now, so no other output points to them."""
     for problem in findings:
         if problem.code not in _NAMED_PATHS:
@@ -169,7 +189,7 @@ def _with_path_names(findings: Iterable[Finding], details: Mapping[str, Diagnose
         listed, condition = _NAMED_PATHS[problem.code]
         nodes_by_message: dict[str, list[str]] = {}
         for node in problem.nodes:
-            paths = listed(details.get(node, DiagnosedDetail()))
+            paths = listed(details.get(node, MapDetail()))
             message = problem.message
             if paths:
                 subject = f"path {paths[0]} is" if len(paths) == 1 else f"paths {abbreviate_list(paths, 4)} are"
@@ -178,41 +198,17 @@ def _with_path_names(findings: Iterable[Finding], details: Mapping[str, Diagnose
         yield from (problem._replace(message=message, nodes=tuple(nodes)) for message, nodes in nodes_by_message.items())
 
 
-def _is_used(detail: DiagnosedDetail) -> bool:
+def _is_used(detail: MapDetail) -> bool:
     return detail.used_by is not UNSET and bool(detail.used_by)
 
 
 def _state_if_use_unknown(cells: Mapping[str, EffectiveCell], excluded: Collection[str]) -> RollUp:
     """Return the minimum state of a LUN with no known user: unknown if it was last in use on a node that cannot be checked now."""
     last_cells = (cell.cell for node, cell in cells.items() if cell.state is CellState.UNKNOWN and node not in excluded)
-    return RollUp.UNKNOWN if any(cell is not None and _is_used(read_map_detail(cell)) for cell in last_cells) else RollUp.UNUSED
+    return RollUp.UNKNOWN if any(cell is not None and _is_used(cell.read(MapDetail)) for cell in last_cells) else RollUp.UNUSED
 
 
-def _is_uniformly_healthy(cells: Mapping[str, EffectiveCell], details: Mapping[str, DiagnosedDetail]) -> bool:
-    """Return whether all nodes are healthy and report the same disk. This is true of most LUNs, which need no further checks."""
-    healthy = all(cell.state is CellState.HEALTHY and FLAPPING not in cell.reasons for cell in cells.values())
-    return healthy and _all_agree(cells, details)
-
-
-def _is_one_sound_disk(cells: Mapping[str, EffectiveCell], details: Mapping[str, DiagnosedDetail]) -> bool:
-    """Return whether comparing the nodes' disks cannot find anything. That is the usual case for a LUN with failed paths."""
-    if not _all_agree(cells, details):
-        return False
-    first = next(iter(details.values()))
-    at_risk = any(cell.cell is not None and not DATA_RISK_CODES.isdisjoint(cell.cell.reasons) for cell in cells.values())
-    return not (at_risk or first.last or first.accepted_size)
-
-
-def _all_agree(cells: Mapping[str, EffectiveCell], details: Mapping[str, DiagnosedDetail]) -> bool:
-    """Return whether all nodes see the map and report the same single disk, without flags."""
-    if not details or len(details) < len(cells):
-        return False
-    first, *others = details.values()
-    shared = _shared_fields(first)
-    return not first.flags and len(first.serials) < 2 and all(other is first or _shared_fields(other) == shared for other in others)
-
-
-def _adjust_for_use(cell: EffectiveCell, detail: DiagnosedDetail) -> EffectiveCell:
+def _adjust_for_use(cell: EffectiveCell, detail: MapDetail) -> EffectiveCell:
     """Return the cell of an unexpected map (not configured, or not for this node) with the state of its paths, if the map is in use.
 
     A failed map counts as failed unless it is known to be unused.
@@ -232,7 +228,7 @@ def _escalate(cell: EffectiveCell, state: CellState, reason: Code) -> EffectiveC
     return EffectiveCell(worst, tuple(dict.fromkeys((reason, *cell.reasons))), cell.cell)
 
 
-def _read_only_nodes(details: Mapping[str, DiagnosedDetail], cells: Mapping[str, EffectiveCell]) -> list[str]:
+def _read_only_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> list[str]:
     """Return the nodes that need the LUN and cannot write to it, if another node can. Older versions report neither."""
     if not any(detail.read_only is False for detail in details.values()):
         return []
@@ -240,7 +236,7 @@ def _read_only_nodes(details: Mapping[str, DiagnosedDetail], cells: Mapping[str,
     return [node for node in read_only if cells[node].state is not CellState.UNEXPECTED or _is_used(details[node])]
 
 
-def _undersized_nodes(details: Mapping[str, DiagnosedDetail], cells: Mapping[str, EffectiveCell]) -> dict[str, int]:
+def _undersized_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> dict[str, int]:
     """Return the nodes that see a smaller size than other nodes, with that size. Nodes that report a size problem themselves are
     omitted. A size that the other nodes are just adopting in a task is not compared.
     """
@@ -249,13 +245,9 @@ def _undersized_nodes(details: Mapping[str, DiagnosedDetail], cells: Mapping[str
     return {node: size for node, size in sizes.items() if size < largest and _LOCAL_SIZE_CODES.isdisjoint(cells[node].reasons)}
 
 
-def _nodes_of_grown_disk(details: Mapping[str, DiagnosedDetail], cells: Mapping[str, EffectiveCell]) -> Mapping[str, DiagnosedDetail]:
+def _nodes_of_grown_disk(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> Mapping[str, MapDetail]:
     """Return the details of nodes that see different sizes through one target, if there are any."""
-    paths = {}
-    for node in details:
-        if (cell := cells[node].cell) is not None:
-            detail = cell.read(MapDetail)
-            paths[node] = [*(path.id for path in detail.path_list), *detail.missing_paths]
+    paths = {node: [*(path.id for path in detail.path_list), *detail.missing_paths] for node, detail in details.items()}
     for nodes in nodes_by_target(paths):
         same_disk = {node: details[node] for node in nodes}
         if _undersized_nodes(same_disk, cells):
@@ -263,7 +255,7 @@ def _nodes_of_grown_disk(details: Mapping[str, DiagnosedDetail], cells: Mapping[
     return {}
 
 
-def _with_sizes(finding: Finding, details: Mapping[str, DiagnosedDetail], behind: Mapping[str, int]) -> Finding:
+def _with_sizes(finding: Finding, details: Mapping[str, MapDetail], behind: Mapping[str, int]) -> Finding:
     largest = max(detail.size_bytes or 0 for detail in details.values())
     ahead = sorted(node for node, detail in details.items() if detail.size_bytes == largest)
     smaller = [f"{format_precise_size(size)} on {node}" for node, size in sorted(behind.items())][:4]

@@ -11,10 +11,10 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, 
 
 from msgspec import UNSET
 
-from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from apply.cells.multipath_map import MapDetail
 from apply.cells.node_facts import NodeFacts
-from store.health.cells import NODE_FACTS, REMEMBERED_PATHS, Cell, CellView
+from apply.cells.node_maps import MapReader
+from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, REMEMBERED_PATHS, Cell, CellView
 from store.health.detail import Detail
 from store.health.streams import ABSENT_STATE, HealthStream, StoredEntry
 from store.kv import Records
@@ -129,11 +129,9 @@ def _is_asking(stream: HealthStream) -> bool | None:
 
 
 def _baselines(entries: _Entries) -> dict[str, tuple[str, ...]]:
-    return {
-        wwid: names
-        for (kind, wwid), entry in entries.items()
-        if kind in KINDS_WITH_PATHS and entry.cell.state != ABSENT_STATE and (names := baseline_of(entry.cell))
-    }
+    cells: list[CellView] = [*MapReader().read(entries).cells.values()]
+    cells += [entry.cell for (kind, _), entry in entries.items() if kind == NVME_SUBSYSTEM]
+    return {cell.id: names for cell in cells if (names := baseline_of(cell))}
 
 
 def baseline_of(cell: CellView) -> tuple[str, ...]:

@@ -253,7 +253,6 @@ class PollLoop:
     async def _poll(self) -> None:
         """Poll the host once and publish the result. If polling fails, maps become unknown instead of keeping their old state."""
         self._last_report = None
-        await self._peer_path_counts.prepare(self._engine.health.streams, self._peers())
         await self._view.prepare_config()
         started, wall, config = time.perf_counter(), time.time(), self._view.config
         if not self._recovery.done:
@@ -348,7 +347,7 @@ class PollLoop:
             outcome=self._state.outcome,
             acceptances=self._acceptances(config) if config.acks else {},
             allowed_since=self._allowed_since,
-            peer_sizes=self._peer_path_counts.update(self._engine.health.streams, self._peers(), config.expected),
+            peer_sizes=self._peer_path_counts.update({name: self._view.maps(name) for name in self._peers()}, config.expected),
             peer_priorities=self._peer_path_counts.priorities,
             learning=self._may_learn(config),
             flap_failures=self._state.settings.flap_failures,

@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from agent.diagnosis.map_detail import read_map_detail
 from agent.view.cluster_view import ClusterView
+from apply.cells.multipath_map import MapDetail
 from store.errors import format_precise_size
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, CellView
 
@@ -36,7 +36,7 @@ def _size_problem(cell: CellView | None, size: int, *, used_directly: bool) -> s
         return "it uses the LUN without a map"
     if cell is None or cell.state in ("missing", "pending"):
         return "it has no map of the LUN"
-    actual = read_map_detail(cell).size_bytes if cell.state in _EXISTING_MAP else None
+    actual = cell.read(MapDetail).size_bytes if cell.state in _EXISTING_MAP else None
     if not actual:
         return "the size of its map is unknown"
     return "" if actual == size else f"its map has {format_precise_size(actual)}"

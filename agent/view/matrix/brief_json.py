@@ -13,7 +13,7 @@ from typing import Any
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.view.config_view import ConfigView
 from agent.view.matrix.cell_json import last_known_state, reported_map_name
-from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import split_cell
 from store.codes.table import worst_first
 from store.health.cells import MULTIPATH_MAP, CellView
 from store.health.matrix import EffectiveCell, Row
@@ -32,7 +32,7 @@ def brief_cell(effective: EffectiveCell) -> list[Any]:
     flags: list[str] = []
     if cell is not None:
         if cell.kind in KINDS_WITH_PATHS:
-            detail = cell.read(MapDetail)
+            detail = split_cell(cell).situation.detail
             usable, expected = detail.paths["usable"], detail.paths["expected"]
             flags = sorted(detail.flags, key=worst_first)
         if (last_known := last_known_state(effective)) is not None:
@@ -80,9 +80,9 @@ def _reported_fields(cells: Iterable[CellView | None]) -> dict[str, Any]:
     fields: dict[str, Any] = dict.fromkeys(_RESOURCE_FIELDS)
     for cell in cells:
         if cell is not None:
-            detail = cell.read(MapDetail)
+            inventory = split_cell(cell).inventory
             for name in _RESOURCE_FIELDS:
-                fields[name] = fields[name] or getattr(detail, name) or None
+                fields[name] = fields[name] or getattr(inventory, name) or None
             if fields["vendor"] and fields["size_bytes"]:
                 break
     return fields

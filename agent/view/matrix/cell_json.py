@@ -13,6 +13,7 @@ from agent.diagnosis.impact.collect import guests_json
 from agent.view.time_format import format_timestamp
 from apply.cells.apply_outcome import APPLIED_CLOCK
 from apply.cells.multipath_map import MapDetail, MapMeasures, ReportedAcceptance, listed_paths, no_paths
+from apply.cells.situations import split_cell
 from apply.health.classify import PathClass
 from store.codes.maps import IO_HANGS, SUSPENDED
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView, LastKnown, last_known
@@ -36,7 +37,8 @@ def reported_map_name(row: Row) -> str | None:
     A name such as `mpatha` can differ between nodes. The name on the node with the worst state is the one that an admin needs.
     """
     cells = sorted(row.nodes.values(), key=lambda effective: -SEVERITY[effective.state])
-    return next((alias for effective in cells if effective.cell is not None and (alias := effective.cell.read(MapDetail).alias)), None)
+    aliases = (split_cell(effective.cell).inventory.alias for effective in cells if effective.cell is not None)
+    return next(filter(None, aliases), None)
 
 
 def failed_paths(detail: MapDetail) -> list[str]:

@@ -11,6 +11,7 @@ from agent.view.config_view import ConfigView
 from agent.view.reported_cells import ReportedCells
 from agent.view.reported_storages import ReportedProxmoxStorages
 from apply.cells.apply_outcome import ApplyDetail
+from apply.cells.node_maps import NO_MAPS, NodeMaps
 from apply.config.expected_nodes import ExpectedNodes, storage_nodes
 from apply.config.model import Lun
 from apply.memo import PerKeyCache
@@ -35,6 +36,7 @@ class DirtyRows:
             lambda lun: (lun.alias, lun.enabled and lun.configured)
         )
         self._entries: dict[str, Mapping[RowKey, StoredEntry]] = {}
+        self._maps: dict[str, NodeMaps] = {}
         self._applied: dict[str, str | None] = {}
         self._luns: tuple[Mapping[str, tuple[str | None, bool]], Mapping[str, ExpectedNodes]] = ({}, {})
         """All parts of the configuration that any form of a row shows."""
@@ -45,13 +47,15 @@ class DirtyRows:
     def update_cells(self, node: str) -> list[RowKey]:
         """Return the keys of the node's added, changed and removed cells. Entries are immutable, so identity implies equality."""
         before, now = self._entries.pop(node, {}), self._cells.entries(node)
+        maps_before, maps = self._maps.pop(node, NO_MAPS), self._cells.maps(node)
         if now:
-            self._entries[node] = now
+            self._entries[node], self._maps[node] = now, maps
         if before.get(_APPLY) is not now.get(_APPLY):
             self._applied.pop(node, None)
             if (cell := self._cells.cell(node, *_APPLY)) is not None:
                 self._applied[node] = cell.read(ApplyDetail).applied
-        return changed_entry_keys(before, now)
+        others = [key for key in changed_entry_keys(before, now) if key[0] != MULTIPATH_MAP]
+        return others + [(MULTIPATH_MAP, wwid) for wwid in maps.changed_since(maps_before)]
 
     def update_luns(self, config: ConfigView) -> list[RowKey]:
         """Return the keys of the LUNs whose configuration changed."""
@@ -81,7 +85,9 @@ class DirtyRows:
 
     def keys(self) -> set[RowKey]:
         """Return the keys of all rows that have a cell or an expectation."""
-        return {(kind, name) for kind, expectations in self.expectations.items() for name in expectations}.union(*self._entries.values())
+        keys = {(kind, name) for kind, expectations in self.expectations.items() for name in expectations}
+        wwids = set().union(*[maps.cells for maps in self._maps.values()])
+        return keys.union(*self._entries.values(), [(MULTIPATH_MAP, wwid) for wwid in wwids])
 
     def _storage_expectations(self, config: ConfigView) -> dict[str, Expectation]:
         """Return an expectation for each reported storage, limited to the nodes that report it and should have it."""

@@ -12,6 +12,7 @@ from itertools import islice
 from typing import Protocol
 
 from agent.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
+from agent.diagnosis.rows.map_classes import MapRowBuilder
 from agent.view.config_view import ConfigView
 from agent.view.matrix.change_tracking import DirtyRows, RowChanges, RowKey, RowVersions
 from agent.view.matrix.state_since import RowStateTimes, StateSince
@@ -62,7 +63,9 @@ class Matrix:
         self._all_dirty = True
         self._nodes_without_cell: dict[RowKey, list[str]] = {}
         """The nodes without a cell, by row. Only these rows depend on whether a node has applied the configuration."""
-        self._map_counts: Counter[tuple[str, CellState]] = Counter()
+        self._map_builder: MapRowBuilder | None = None
+        """The builder of the pass in progress, so that its batches share their classes. Any change discards it."""
+        self._map_counts: dict[str, Counter[CellState]] = {}
         self._newest_cache: dict[str, float] = {}
         self._needs_sort = False
         """Whether rows were added or removed since the last sort."""
@@ -99,14 +102,8 @@ class Matrix:
     def rows_including(self, node: str) -> Mapping[str, Mapping[str, Row]]:
         """Return all rows by kind, diagnosed as if `node` were not in maintenance. This shows an admin what is left to repair."""
         self._mark_dirty()
-        reporters, expectations = self._freshness, self._tracker.expectations
-        unsettled, excluded = self._tracker.unsettled, self._excluded - {node}
-        rows = {}
-        for kind in ROW_KINDS:
-            cells = {name: self._view.cells_of(name, kind) for name in reporters}
-            sources = RowInputs(cells, reporters, unsettled, excluded, self._unpolled)
-            rows[kind] = {row.id: row for row in diagnosed_rows(kind, sources, expectations.get(kind, {}))}
-        return rows
+        excluded = self._excluded - {node}
+        return self._build_rows(sorted(self._tracker.keys()), excluded, self._new_map_builder(excluded))
 
     def changes_since(self, version: int) -> RowChanges | None:
         """Return the rows that changed since `version`, or None if that is no longer known."""
@@ -137,8 +134,10 @@ class Matrix:
 
     def map_counts(self, node: str) -> dict[str, int]:
         """Return the number of the node's maps in each state, in order of increasing severity. Zero counts are omitted."""
-        self._refresh()
-        return {state.value: count for state in CellState if (count := self._map_counts[node, state])}
+        rows = self.rows(MULTIPATH_MAP).values()
+        if node not in self._map_counts:
+            self._map_counts[node] = Counter([row.nodes[node].state for row in rows if node in row.nodes])
+        return {state.value: count for state in CellState if (count := self._map_counts[node][state])}
 
     def observed_at(self, node: str) -> float:
         """Return the Unix time of the node's newest cell, or 0 if it has none."""
@@ -172,6 +171,7 @@ class Matrix:
         if self.version == self._marked_version:
             return
         config, tracker, reporters = self._view.config, self._tracker, self._published_freshness()
+        self._map_builder = None
         touched: set[RowKey] = set()
         for node in self._changed_nodes:
             touched.update(tracker.update_cells(node))
@@ -197,19 +197,35 @@ class Matrix:
         self._mark_dirty()
         if not self._dirty:
             return
-        tracker, dirty = self._tracker, sorted(islice(self._dirty, max_rows))
-        for kind in ROW_KINDS:
-            if ids := [name for k, name in dirty if k == kind]:
-                cells = {node: self._raw_cells(node, kind, ids) for node in self._freshness}
-                sources = RowInputs(cells, self._freshness, tracker.unsettled, self._excluded, self._unpolled)
-                rows = {row.id: row for row in diagnosed_rows(kind, sources, tracker.expectations.get(kind, {}), ids=ids)}
-                for name in ids:
-                    self._store_row((kind, name), rows.get(name))
+        dirty = sorted(islice(self._dirty, max_rows))
+        builder = self._map_builder or self._new_map_builder(self._excluded)
+        rows = self._build_rows(dirty, self._excluded, builder)
+        for kind, name in dirty:
+            self._store_row((kind, name), rows[kind].get(name))
         self._dirty.difference_update(dirty)
+        self._map_builder = builder if self._dirty else None
         if self._needs_sort and not self._dirty:  # readers always finish the remaining rows first
             self._rows = {kind: {name: rows[name] for name in sorted(rows)} for kind, rows in self._rows.items()}
             self._ordered = [(kind, name) for kind in ROW_KINDS for name in self._rows[kind]]
             self._needs_sort = False
+
+    def _build_rows(self, keys: list[RowKey], excluded: frozenset[str], map_builder: MapRowBuilder) -> dict[str, dict[str, Row]]:
+        """Diagnose the rows with these keys, and return those that exist by kind and id."""
+        by_kind = {}
+        for kind in ROW_KINDS:
+            ids, rows = [name for row_kind, name in keys if row_kind == kind], []
+            if kind == MULTIPATH_MAP:
+                rows = map_builder.rows(ids)
+            elif ids:
+                cells = {node: self._raw_cells(node, kind, ids) for node in self._freshness}
+                inputs = RowInputs(cells, self._freshness, self._tracker.unsettled, excluded, self._unpolled)
+                rows = diagnosed_rows(kind, inputs, self._tracker.expectations.get(kind, {}), ids=ids)
+            by_kind[kind] = {row.id: row for row in rows}
+        return by_kind
+
+    def _new_map_builder(self, excluded: frozenset[str]) -> MapRowBuilder:
+        standing = RowInputs({}, self._freshness, self._tracker.unsettled, excluded, self._unpolled)
+        return MapRowBuilder(standing, {node: self._view.maps(node) for node in self._freshness}, self._tracker.expectations[MULTIPATH_MAP])
 
     @property
     def _unpolled(self) -> tuple[str, ...]:
@@ -238,8 +254,7 @@ class Matrix:
         self._nodes_without_cell.pop(key, None)
         self._needs_sort |= before is None or row is None
         if kind == MULTIPATH_MAP:
-            self._map_counts.subtract(_node_states(before))
-            self._map_counts.update(_node_states(row))
+            self._map_counts.clear()
         if row is None:
             del self._rows[kind][name]
             self.state_times.remove(key)
@@ -257,7 +272,3 @@ class Matrix:
 
     def _raw_cells(self, node: str, kind: str, ids: list[str]) -> dict[str, CellView]:
         return {name: cell for name in ids if (cell := self._view.cell(node, kind, name)) is not None}
-
-
-def _node_states(row: Row | None) -> list[tuple[str, CellState]]:
-    return [(node, effective.state) for node, effective in row.nodes.items()] if row is not None else []

@@ -1,13 +1,12 @@
 """The causes in the SAN and the parts in maintenance, joined with the rows of the health matrix."""
 
-import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Protocol
 
 from agent.diagnosis.cluster import RESOURCE_KINDS
-from agent.diagnosis.outages import NO_OUTAGES, Blame, Outage, Outages, decode_paths, explain_rows
+from agent.diagnosis.outages import NO_OUTAGES, Blame, Outage, Outages, explain_rows
 from agent.san.causes import Cause, CauseKind
 from agent.san.checks.dependence import Dependence
 from agent.san.checks.exposure import Exposures
@@ -91,19 +90,6 @@ class SanOutages:
             outages = Outages([_outage(cause, blames) for cause in causes], explained, [part.title for part in parts])
             self._cached = (san, causes, parts, rows, outages)
         return self._cached[4]
-
-    async def refresh_in_batches(self) -> None:
-        """Explain the rows after a change in the SAN, yielding to the event loop while their paths are decoded."""
-        view = self._view
-        if not any(cause.parts for cause in view.san_causes()) or (self._cached is not None and self._cached[0] is view.san()):
-            return
-        for count, row in enumerate([row for row in view.matrix.rows(MULTIPATH_MAP).values() if row.findings], 1):
-            decode_paths(row)
-            if count % view.matrix.rows_per_batch == 0:
-                await asyncio.sleep(0)
-        await view.matrix.refresh_in_batches()
-        self.current()
-        await asyncio.sleep(0)
 
     def is_unknown(self, link: tuple[str, str, str]) -> bool:
         """Return whether a link is still expected, but no node reports its state."""

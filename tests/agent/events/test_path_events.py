@@ -1,11 +1,10 @@
 """Events about expected paths, derived from two successive cells."""
 
-from itertools import product
 from typing import Any
 
 import pytest
 
-from agent.events.path_events import _path_changes, path_events
+from agent.events.path_events import path_events
 from store.health.cells import MULTIPATH_MAP, Cell, pack
 
 A, B, C = "fc:a>x", "fc:b>y", "fc:c>z"
@@ -63,14 +62,6 @@ def test_a_failed_path_is_named_with_its_device_and_so_is_its_return() -> None:
     assert events_between(down, with_paths("failed", "failed")) == [("path-failed", f"path {A} (sda) failed")]
     assert events_between(down, up) == [("path-back", f"path {B} restored")]
     assert events_between(down, with_paths("active", "suspect")) == []
-
-
-def test_shared_path_changes_equal_fresh_ones() -> None:
-    cells = [cell([A]), cell([A, B]), cell([A, B], [B]), with_paths("active", "active"), with_paths("active", "failed")]
-    pairs = list(product(cells, repeat=2))
-    for (was, now), shared in zip(pairs, [events_between(*pair) for pair in pairs], strict=True):
-        _path_changes.cache_clear()
-        assert events_between(was, now) == shared
 
 
 def test_luns_that_share_a_change_name_their_own_devices() -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 import re
-import time
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
@@ -19,7 +18,7 @@ from agent.events.cause_events import CAUSE_KINDS
 from agent.events.flap_damping import FLAP_CHANGES
 from agent.events.kinds import AGENT_STOPPED, EVENT_KINDS
 from agent.events.log import EventLog
-from agent.events.producer import BURST_CELLS, EventProducer
+from agent.events.producer import EventProducer
 from agent.events.task_events import TASK_KINDS
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.tasks.entry import Operation, Task, creation_changes
@@ -453,14 +452,14 @@ async def test_the_loop_scans_after_a_change_and_is_idle_otherwise(
     node.runner.observe([cell()])
     recorder = EventRecorder(node)
     looks = 0
-    scan = recorder.producer._comparison_steps
+    scan = recorder.producer._log_matrix_changes
 
     def counted() -> Any:
         nonlocal looks
         looks += 1
         return scan()
 
-    monkeypatch.setattr(recorder.producer, "_comparison_steps", counted)
+    monkeypatch.setattr(recorder.producer, "_log_matrix_changes", counted)
     monkeypatch.setattr(recorder.producer._debouncer, "_delay", 0.01)
     monkeypatch.setattr("agent.events.producer.MIN_COMPARE_PAUSE_SECONDS", 0.01)
     running = asyncio.create_task(recorder.producer.run())
@@ -499,29 +498,6 @@ async def test_a_short_failure_among_irrelevant_updates_is_logged(
     assert "failed" in [event.get("after") for event in logged]
 
 
-async def test_only_health_that_can_be_an_event_wakes_the_loop(memory_cluster: Any) -> None:
-    node = memory_cluster("n1")["n1"]
-    recorder = EventRecorder(node)
-
-    def wakes(before: Cell, *after: Cell) -> bool:
-        for cells in ([before], after):
-            recorder.producer._debouncer.cancel()
-            node.runner.observe(cells)
-            recorder.new_events(scan=False)
-        return recorder.producer._debouncer.pending
-
-    first, replace = cell("degraded", A, "path-failed"), msgspec.structs.replace
-    other_path = replace(first, detail={"path_list": [{"id": "b"}]})
-    assert not wakes(first, other_path)
-    assert wakes(replace(first, detail={"path_list": [{"id": "b", "class": "failed"}]}), first)
-    for detail in ({"missing_paths": ["a"]}, {"baseline": ["a"]}, {"size_bytes": 1}, {"serials": ["x"]}, {"flags": ["io-hangs"]}):
-        assert wakes(first, replace(first, detail=detail)), detail
-    assert wakes(first, replace(first, state="failed")) and wakes(first, replace(first, reasons=()))
-    assert wakes(first) and wakes(first, other_path, cell(wwid="b"))
-    for change in ({"state": "unknown"}, {"kind": STORAGE}):
-        assert wakes(replace(first, **change), replace(other_path, **change))
-
-
 async def test_a_loss_after_an_unscanned_change_is_one_event(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell()])
@@ -549,11 +525,11 @@ async def flapping(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> tupl
     return recorder, now
 
 
-async def test_a_further_failure_postpones_the_end_of_flapping_without_a_comparison(flapping: Any) -> None:
+async def test_a_further_failure_postpones_the_end_of_flapping(flapping: Any) -> None:
     recorder, now = flapping
     now[0] += 500
     recorder.node.runner.observe([with_failed_path("a", flapping_paths=["a"])])
-    assert recorder.new_events(scan=False) == [] and not recorder.producer._debouncer.pending
+    assert recorder.new_events() == []
     for seconds, kinds in ((10, []), (589, []), (1, ["settled"])):
         now[0] += seconds
         assert [event["kind"] for event in recorder.new_events()] == kinds
@@ -574,28 +550,10 @@ async def test_a_failure_that_changes_no_reason_is_logged_exactly_once(
         recorder.new_events()
     recorder.producer._debouncer.cancel()
     node.runner.observe([with_failed_path("b")])
-    immediately = recorder.new_events(scan=False)
-    assert recorder.producer._debouncer.pending is was_stale and bool(immediately) is not was_stale
-    assert [event["paths"] for event in (*immediately, *recorder.new_events()) if event["kind"] == "path-failed"] == [["b"]]
+    assert [event["paths"] for event in recorder.new_events() if event["kind"] == "path-failed"] == [["b"]]
 
 
-async def test_a_burst_of_failures_is_left_to_a_comparison(memory_cluster: Any) -> None:
-    node = memory_cluster("n1")["n1"]
-    recorder = EventRecorder(node)
-    cells = [msgspec.structs.replace(with_failed_path("a"), id=f"36{number:031x}") for number in range(limit("events_at_once") + 1)]
-    node.runner.observe(cells)
-    recorder.new_events()
-    recorder.producer._debouncer.cancel()
-    logged = []
-    for index, old in enumerate(cells):
-        cells[index] = msgspec.structs.replace(with_failed_path("b"), id=old.id)
-        node.runner.observe(cells)
-        logged += recorder.new_events(scan=False)
-    assert len(logged) == limit("events_at_once") and recorder.producer._debouncer.pending
-    assert [event["wwid"] for event in recorder.of("path-failed")] == [cells[-1].id]
-
-
-async def test_flapping_starts_after_the_same_number_of_failures_without_comparisons(memory_cluster: Any) -> None:
+async def test_failures_that_change_no_reason_count_as_flapping(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     recorder, kinds = EventRecorder(node), []
     for number in range(2 * FLAP_CHANGES):
@@ -605,29 +563,6 @@ async def test_flapping_starts_after_the_same_number_of_failures_without_compari
             recorder.producer._debouncer.cancel()
             kinds += [event["kind"] for event in recorder.new_events()]
     assert (kinds.count("path-failed"), kinds.count("flapping"), kinds[-1]) == (FLAP_CHANGES - 1, 1, "flapping")
-
-
-@pytest.mark.parametrize(
-    "changed",
-    [
-        with_failed_path("a", size_bytes=1),
-        with_failed_path("a", serials=["x"]),
-        msgspec.structs.replace(with_failed_path("a"), state="failed"),
-    ],
-)
-async def test_any_other_change_of_a_flapping_map_wakes_the_loop(flapping: Any, changed: Cell) -> None:
-    recorder, _ = flapping
-    recorder.node.runner.observe([changed])
-    recorder.new_events(scan=False)
-    assert recorder.producer._debouncer.pending
-
-
-async def test_a_loss_after_an_absorbed_failure_is_one_event(flapping: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    recorder, _ = flapping
-    recorder.node.runner.observe([with_failed_path("a")])
-    recorder.new_events(scan=False)
-    monkeypatch.setattr(recorder.node.engine, "published_freshness", lambda _: Freshness.STALE)
-    assert [event["kind"] for event in recorder.of("cell", "cells")] == ["cells"]
 
 
 def test_the_listed_event_kinds_are_exactly_those_that_are_logged() -> None:
@@ -651,7 +586,7 @@ async def test_edits_that_are_logged_together_keep_their_order(memory_cluster: A
     assert [event["edit"] for event in recorder.of("edit")] == edits
 
 
-MANY_CELLS = 12 * BURST_CELLS
+MANY_CELLS = 768
 """Enough for a burst, and for several batches of rows."""
 
 
@@ -670,29 +605,12 @@ async def test_a_comparison_that_is_interrupted_is_finished_at_shutdown(memory_c
     node.runner.observe(many_cells("healthy"))
     recorder = EventRecorder(node)
     node.runner.observe(many_cells("degraded"))
-    recorder.producer._comparison = recorder.producer._comparison_steps()
-    next(recorder.producer._comparison)
+    comparison = asyncio.create_task(recorder.producer._compare())
+    await asyncio.sleep(0)
+    comparison.cancel()
     assert count_cell_events(recorder.new_events(scan=False)) == (0, 0)
     recorder.producer.on_stop()
     assert count_cell_events(recorder.new_events(scan=False)) == (limit("events_at_once"), MANY_CELLS - limit("events_at_once"))
-
-
-async def test_only_a_large_report_delays_the_comparison_and_only_for_a_bounded_time(
-    memory_cluster: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("agent.events.producer.BURST_QUIET_SECONDS", 3600.0)
-    monkeypatch.setattr("agent.events.producer.MAX_BURST_SECONDS", 0.05)
-    node = memory_cluster("n1")["n1"]
-    healthy, degraded = many_cells("healthy"), many_cells("degraded")
-    recorder = EventRecorder(node)
-    for cells in (healthy, [degraded[0], *healthy[1:]]):
-        node.runner.observe(cells)
-        recorder.new_events(scan=False)
-    assert recorder.producer._burst_ends < time.monotonic()
-    node.runner.observe(degraded)
-    recorder.new_events(scan=False)
-    assert recorder.producer._burst_ends > time.monotonic() + 1000
-    await asyncio.wait_for(recorder.producer._wait_for_end_of_burst(), 60)
 
 
 @pytest.mark.parametrize("restarts", [True, False])
@@ -745,3 +663,16 @@ async def test_the_first_poll_logs_only_the_luns_with_problems(memory_cluster: A
     logged = recorder.new_events()
     assert [event["id"] for event in logged if event["kind"] == "cell"] == [degraded]
     assert not any(unused in event["message"] for event in logged)
+
+
+async def test_the_pause_after_a_slow_comparison_is_capped(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    producer = EventRecorder(memory_cluster("n1")["n1"]).producer
+
+    def pause(seconds: float) -> None:
+        raise EOFError(seconds)
+
+    monkeypatch.setattr(event_sources, "COMPARE_PAUSE_FACTOR", 1e9)
+    monkeypatch.setattr(producer._debouncer, "pause", pause)
+    producer._debouncer.trigger()
+    with pytest.raises(EOFError, match=r"^2\.0$"):
+        await producer._compare_forever()

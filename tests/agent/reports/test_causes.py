@@ -16,13 +16,12 @@ from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.status import SCREEN_LINES, status_screen
 from agent.edits.san_maintenance import set_part_maintenance
 from agent.events.cause_events import SETTLE_SECONDS, CauseEvents
-from agent.events.matrix_events import Drafts, MatrixEvents
+from agent.events.matrix_events import MatrixEvents
 from agent.reports.check import check_document
 from agent.reports.doctor import doctor_findings
 from agent.reports.metrics import metrics_text
 from agent.reports.ok_to_stop import StopRequest, ok_to_stop_json
 from agent.view.connectivity import Connectivity
-from agent.view.san import index as san_index
 from apply.cells.multipath_map import no_paths
 from apply.health.path_history import PathHistory, record_poll
 from store.codes.maps import ALL_PATHS_FAILED, BELOW_EXPECTED, PATH_FAILED, PATH_SLOW, RECOVERING, SINGLE_PATH
@@ -253,12 +252,11 @@ async def test_failures_during_maintenance_are_not_flapping(san: San) -> None:
 
 async def test_a_cause_has_one_event_at_each_end_and_marks_the_events_of_its_luns(san: San) -> None:
     view, causes = san.n1.view, CauseEvents()
-    matrix = MatrixEvents(view, causes.cause_of)
+    matrix = MatrixEvents(view, causes.group_by_cause)
     view.matrix.track_row_changes()
 
     def events(now: float) -> tuple[list[tuple[str, int]], set[bool]]:
-        own, drafts = causes.update(view.outages(), view.san_outages.is_unknown, now), Drafts(list)
-        list(matrix.collect(drafts, now))
+        own, drafts = causes.update(view.outages(), view.san_outages.is_unknown, now), matrix.collect(now)[0]
         marks = {"cause" in draft.fields for listed in drafts.values() for draft in listed}
         return [(kind, draft.fields["paths"]) for kind, draft in own], marks
 
@@ -310,14 +308,6 @@ async def test_slow_paths_are_folded_under_their_port(san: San, monkeypatch: pyt
     (alert,) = await san.alerts(120)
     assert "slow or have errors" in alert["subject"]
     assert len(await san.metrics("cause_paths_sick")) == 1 and await san.metrics("cause_paths_left") == []
-
-
-async def test_a_large_backlog_is_decoded_before_the_first_question(san: San, monkeypatch: pytest.MonkeyPatch) -> None:
-    view = san.n1.view
-    monkeypatch.setattr(san_index, "VIEW_BATCH_SIZE", 8)
-    assert view.san_index.has_large_backlog()
-    await view.prepare_diagnosis()
-    assert not view.san_index.has_large_backlog()
 
 
 async def test_losses_are_sorted_by_node_and_name_and_list_their_guests(san: San) -> None:

@@ -277,4 +277,5 @@ async def test_each_row_change_is_returned_once_with_the_old_and_the_new_row(mem
     node.runner.observe([cell("degraded")])
     view.matrix.rows(MULTIPATH_MAP)
     node.runner.observe([cell("failed")])
-    assert view.matrix.pop_row_changes() == {}, "it is again what it was"
+    before, after = view.matrix.pop_row_changes()[MULTIPATH_MAP, A]
+    assert before.nodes["n1"].cell.situation is after.nodes["n1"].cell.situation, "only its position in the stream has changed"

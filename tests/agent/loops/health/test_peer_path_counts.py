@@ -1,16 +1,14 @@
-"""The path counts that peers expect, updated incrementally from their cells."""
+"""The path counts that peers expect, aggregated from their cells."""
 
-import asyncio
 from typing import Any
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.loops.health import peer_path_counts
-from agent.loops.health.peer_path_counts import PathCountAndPriority, PeerPathCounts
+from agent.loops.health.peer_path_counts import PeerPathCounts
+from apply.cells.node_maps import MapReader, NodeMaps
 from apply.config.expected_nodes import ExpectedNodes
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell, CellView
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from store.health.streams import HealthStream, MergeResult, OwnStream, new_stream
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -20,6 +18,10 @@ EVERYWHERE = dict.fromkeys((A, B), ExpectedNodes(frozenset({"n1", "n2", "n3"}), 
 
 def cell(wwid: str, baseline: Any) -> Cell:
     return Cell(MULTIPATH_MAP, wwid, "healthy", (), {"baseline": baseline})
+
+
+def maps_of(streams: dict[str, HealthStream], peers: set[str]) -> dict[str, NodeMaps]:
+    return {name: MapReader().read(stream.entries) for name, stream in streams.items() if name in peers}
 
 
 class Peer:
@@ -46,16 +48,16 @@ def test_every_peers_expectation_counts() -> None:
     n2, n3 = Peer("n2", cell(A, ["p1", "p2"]), cell(B, ["p1"])), Peer("n3", cell(A, ["p1"] * 4), Cell(NODE_FACTS, "node", "healthy"))
     own = Peer("n1", cell(A, ["p1"] * 9))
     streams = {name: peer.stream for name, peer in (("n1", own), ("n2", n2), ("n3", n3)) if peer.stream is not None}
-    assert sizes.update(streams, peers, EVERYWHERE) == {A: (2, 4), B: (1,)}
+    assert sizes.update(maps_of(streams, peers), EVERYWHERE) == {A: (2, 4), B: (1,)}
     n2.report(cell(A, ["p1", "p2", "p3"]))
-    assert sizes.update(streams, peers, EVERYWHERE) == {A: (3, 4)}
+    assert sizes.update(maps_of(streams, peers), EVERYWHERE) == {A: (3, 4)}
     n2.report(cell(A, []), cell(B, {"not": "a list"}))
-    assert sizes.update(streams, peers, EVERYWHERE) == {A: (4,)}
+    assert sizes.update(maps_of(streams, peers), EVERYWHERE) == {A: (4,)}
     del streams["n3"]
-    assert sizes.update(streams, peers, EVERYWHERE) == {}
+    assert sizes.update(maps_of(streams, peers), EVERYWHERE) == {}
     rebuilt = Peer("n2", cell(B, ["p1", "p2"])).stream
     assert rebuilt is not None
-    assert sizes.update({"n2": rebuilt}, peers, EVERYWHERE) == {B: (2,)}
+    assert sizes.update(maps_of({"n2": rebuilt}, peers), EVERYWHERE) == {B: (2,)}
 
 
 def test_only_nodes_on_which_a_lun_is_expected_count() -> None:
@@ -64,9 +66,9 @@ def test_only_nodes_on_which_a_lun_is_expected_count() -> None:
     streams = {name: stream for name, stream in found.items() if stream is not None}
     expected = {A: ExpectedNodes(frozenset({"n1", "n3"}), "explicit")}
     sizes = PeerPathCounts()
-    assert sizes.update(streams, {"n2", "n3", "n4"}, expected) == {A: (3,)}
-    assert sizes.update(streams, {"n2", "n3", "n4"}, {A: ExpectedNodes(frozenset({"n1", "n4"}), "explicit")}) == {A: (4,)}
-    assert sizes.update(streams, {"n2", "n4"}, EVERYWHERE) == {A: (2,), B: (1,)}
+    assert sizes.update(maps_of(streams, {"n2", "n3", "n4"}), expected) == {A: (3,)}
+    assert sizes.update(maps_of(streams, {"n2", "n3", "n4"}), {A: ExpectedNodes(frozenset({"n1", "n4"}), "explicit")}) == {A: (4,)}
+    assert sizes.update(maps_of(streams, {"n2", "n4"}), EVERYWHERE) == {A: (2,), B: (1,)}
 
 
 def test_the_best_priority_that_a_peer_knows() -> None:
@@ -74,28 +76,10 @@ def test_the_best_priority_that_a_peer_knows() -> None:
     reported = [Cell(MULTIPATH_MAP, A, "healthy", (), {"baseline": ["p1"], **more}) for more in ({"priority": 50}, {"priority": 10}, {})]
     found = {f"n{n}": Peer(f"n{n}", each).stream for n, each in enumerate(reported, 2)}
     streams = {name: stream for name, stream in found.items() if stream is not None}
-    sizes.update(streams, set(streams), EVERYWHERE)
+    sizes.update(maps_of(streams, set(streams)), EVERYWHERE)
     assert sizes.priorities == {A: 50}
-    sizes.update(streams, {"n4"}, {A: ExpectedNodes(frozenset(streams), "explicit")})
+    sizes.update(maps_of(streams, {"n4"}), {A: ExpectedNodes(frozenset(streams), "explicit")})
     assert sizes.priorities == {A: 0}
-
-
-def test_only_changed_cells_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
-    read = []
-
-    def learned(found: CellView) -> PathCountAndPriority:
-        read.append(found.id)
-        return len(found.detail["baseline"]), 0
-
-    monkeypatch.setattr(peer_path_counts, "_count_and_priority", learned)
-    sizes, peer = PeerPathCounts(), Peer("n2", cell(A, ["p1"]), cell(B, ["p1"]))
-    assert peer.stream is not None
-    for _ in range(2):
-        assert sizes.update({"n2": peer.stream}, {"n2"}, EVERYWHERE) == {A: (1,), B: (1,)}
-    assert sorted(read) == sorted([A, B])
-    peer.report(cell(A, ["p1"]), cell(B, ["p1", "p2"]))
-    assert sizes.update({"n2": peer.stream}, {"n2"}, EVERYWHERE) == {A: (1,), B: (2,)}
-    assert sorted(read) == sorted([A, B, B])
 
 
 @given(st.lists(st.tuples(st.integers(0, 2), st.sampled_from([10, 50]), st.booleans(), st.booleans()), max_size=6))
@@ -105,28 +89,13 @@ def test_an_incremental_update_equals_a_full_one(steps: list[tuple[int, int, boo
         stream = peer.report(
             Cell(MULTIPATH_MAP, A, "healthy", (), {"baseline": ["p"] * paths, "priority": priority, "n": peer.own.stream.head.seq})
         )
-        asked, rebuilt = ({"n2": stream}, ["n2"] if received else [], EVERYWHERE if expected else {}), PeerPathCounts()
+        asked, rebuilt = (maps_of({"n2": stream}, {"n2"} if received else set()), EVERYWHERE if expected else {}), PeerPathCounts()
         assert (sizes.update(*asked), sizes.priorities) == (rebuilt.update(*asked), rebuilt.priorities)
-
-
-def test_preparing_reads_one_peer_at_a_time_and_hides_no_later_change() -> None:
-    sizes, n2, n3 = PeerPathCounts(), Peer("n2", cell(A, [])), Peer("n3", cell(A, []))
-    streams = {"n2": n2.report(cell(A, ["p1"])), "n3": n3.report(cell(A, ["p1", "p2"]))}
-
-    async def prepare() -> None:
-        task = asyncio.create_task(sizes.prepare(streams, ["n2", "n3", "n4"]))
-        await asyncio.sleep(0)
-        assert list(sizes._cache) == ["n2"]
-        n2.report(cell(A, ["p1", "p2", "p3"]))
-        await task
-
-    asyncio.run(prepare())
-    assert sizes.update(streams, streams, EVERYWHERE) == PeerPathCounts().update(streams, streams, EVERYWHERE) == {A: (3, 2)}
 
 
 def test_a_peer_that_knows_a_priority_and_no_path_yet_is_not_compared_with() -> None:
     own = OwnStream("n2", bytes(16), 1, lambda _: b"s", 0)
     own.report([Cell(MULTIPATH_MAP, "361", "healthy", (), {"baseline": [], "priority": 50})], 0)
     sizes = PeerPathCounts()
-    assert sizes.update({"n2": own.stream}, {"n2"}, {"361": ExpectedNodes(frozenset({"n2"}), "explicit")}) == {}
+    assert sizes.update(maps_of({"n2": own.stream}, {"n2"}), {"361": ExpectedNodes(frozenset({"n2"}), "explicit")}) == {}
     assert sizes.priorities == {}

@@ -13,7 +13,7 @@ from agent.san.causes import find_causes
 from agent.san.graph import LinkState
 from agent.san.labels import PortLabel
 from agent.san.paths import Attachment, InUse, PathState, Pattern
-from agent.san.patterns import _shared_pattern, map_pattern
+from agent.san.patterns import map_pattern
 from agent.view.reported_cells import ReportedCells
 from agent.view.san import index as san_index
 from agent.view.san.index import SanIndex
@@ -208,7 +208,6 @@ def test_the_incremental_index_equals_a_fresh_one(steps: list[tuple[str, str, st
                 view.configure(1 + classes.count("active"), **{wwid: 3})
         fresh = SanIndex(view).snapshot()
         if read != "nothing":
-            assert index.may_have_causes() or not find_causes(fresh)
             assert index.causes() == find_causes(fresh)
         if read == "snapshot":
             assert (index.snapshot().nodes, index.snapshot().parts) == (fresh.nodes, fresh.parts)
@@ -226,19 +225,7 @@ def test_parts_are_rebuilt_only_if_the_topology_changes() -> None:
     assert "host:n2" in index.snapshot().by_id
 
 
-def test_a_known_cause_is_not_computed_again_to_show_that_there_may_be_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    view = FakeView().report("n1", map_cell("a", ONE_DOWN), map_cell("b", ONE_DOWN))
-    index = SanIndex(view)
-    assert index.causes()
-    view.report("n1", map_cell("a"))
-    with monkeypatch.context() as patch:
-        patch.setattr(san_index, "find_causes", lambda *_: pytest.fail("the causes were computed"))
-        assert index.may_have_causes()
-    assert index.causes() == [] and not index.may_have_causes()
-
-
-@pytest.mark.anyio
-async def test_only_changed_cells_are_decoded_and_none_while_all_is_healthy(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_patterns_are_computed_per_situation_and_not_while_all_is_healthy(monkeypatch: pytest.MonkeyPatch) -> None:
     decoded: list[str] = []
     monkeypatch.setattr(san_index, "map_pattern", lambda cell: decoded.append(cell.id) or map_pattern(cell))
     view = FakeView()
@@ -247,12 +234,10 @@ async def test_only_changed_cells_are_decoded_and_none_while_all_is_healthy(monk
     index = SanIndex(view)
     assert index.causes() == [] and not decoded
     view.report("n1", map_cell("lun0", ONE_DOWN))
-    assert index.may_have_causes() and not decoded, "a caller that cannot yield does not pay for the first snapshot"
-    await index.refresh_in_batches()
-    assert len(decoded) == 600 and not index.may_have_causes()
     san = index.snapshot()
+    assert len(decoded) == 4
     view.report("n2", map_cell("lun7", serials=["new"]))
-    assert index.snapshot() is san and decoded[600:] == ["lun7"]
+    assert index.snapshot() is san and len(decoded) == 5
     view.report("n2", map_cell("lun7", ONE_DOWN))
     changed = index.snapshot()
     assert changed.nodes["n1"].groups is san.nodes["n1"].groups
@@ -276,7 +261,7 @@ async def test_all_nodes_of_a_cluster_name_the_same_cause(memory_cluster: Any, e
     assert {group.pattern.min_paths for group in (await cluster["n2"].view.prepare_san()).nodes["n1"].groups} == {2, 3}
 
 
-def test_shared_patterns_equal_fresh_ones() -> None:
+def test_different_situations_have_different_patterns() -> None:
     plain = map_cell("a")
     cells = [
         plain,
@@ -289,12 +274,8 @@ def test_shared_patterns_equal_fresh_ones() -> None:
         with_state(map_cell("a", ("lost",) * 4), "missing"),
         with_state(map_cell("a", ("lost",) * 4), "missing", "not-visible"),
     ]
-    shared = [map_pattern(pack(cell)) for cell in cells]
-    assert len(set(shared)) == len(cells)
-    for cell, pattern in zip(cells, shared, strict=True):
-        _shared_pattern.cache_clear()
-        assert map_pattern(cell) == pattern
+    assert len({map_pattern(pack(cell)) for cell in cells}) == len(cells)
 
 
 def test_luns_with_different_users_share_a_pattern() -> None:
-    assert map_pattern(pack(map_cell("a", used_by=["lvm:a"]))) is map_pattern(pack(map_cell("b", used_by=["lvm:b"])))
+    assert map_pattern(pack(map_cell("a", used_by=["lvm:a"]))) == map_pattern(pack(map_cell("b", used_by=["lvm:b"])))

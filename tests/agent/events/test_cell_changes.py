@@ -1,19 +1,21 @@
-"""The event filter and the shortcut for healthy LUNs must not hide a change of any field of a map's detail."""
+"""The comparison of cells and the shared diagnosis must not hide a change of any field of a map's detail."""
 
 from typing import Any
 
 import pytest
 
-import agent.diagnosis.rows.maps
-from agent.diagnosis.map_detail import DiagnosedDetail
-from agent.diagnosis.rows.maps import PER_NODE_FIELDS, diagnose_map
-from agent.events.change_filter import IGNORED_FIELDS, same_event_fields
+from agent.diagnosis.rows.builder import diagnosed_rows
+from agent.diagnosis.rows.map_classes import MapRowBuilder
+from agent.diagnosis.rows.maps import diagnose_map
+from agent.events.cell_changes import IGNORED_FIELDS, same_event_fields
 from agent.events.path_events import path_events
 from apply.cells.multipath_map import MapDetail, no_paths
+from apply.cells.node_maps import NodeMaps
+from apply.cells.situations import INVENTORY_FIELDS, PORT_FIELDS, split_cell
 from store.codes.entry import Code
 from store.codes.maps import FLAPPING, LUN_SHRUNK, MERGED_LUNS, PATHS_NOT_LEARNED
 from store.health.cells import MULTIPATH_MAP, Cell, pack
-from store.health.matrix import CellState, EffectiveCell, Expectation
+from store.health.matrix import CellState, EffectiveCell, Expectation, Freshness, RowInputs
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 USUAL = {
@@ -61,9 +63,8 @@ def diagnose(*cells: Cell) -> object:
     return {node: (cell.state, cell.reasons) for node, cell in row.nodes.items()}, row.findings, row.min_state
 
 
-def test_the_exclusions_name_existing_fields_and_the_filter_ignores_no_input_of_the_diagnosis() -> None:
-    assert IGNORED_FIELDS.issubset(MapDetail.__struct_fields__)
-    assert PER_NODE_FIELDS <= set(DiagnosedDetail.__struct_fields__) <= set(MapDetail.__struct_fields__) - IGNORED_FIELDS
+def test_the_lists_of_fields_name_existing_fields() -> None:
+    assert (IGNORED_FIELDS | INVENTORY_FIELDS | PORT_FIELDS).issubset(MapDetail.__struct_fields__)
 
 
 @pytest.mark.parametrize("field", MapDetail.__struct_fields__)
@@ -81,9 +82,10 @@ def test_a_failed_path_is_not_filtered_out() -> None:
 
 @pytest.mark.parametrize("reasons", [(), (PATHS_NOT_LEARNED,), (FLAPPING,), (FLAPPING, LUN_SHRUNK), (FLAPPING, MERGED_LUNS)])
 @pytest.mark.parametrize("field", MapDetail.__struct_fields__)
-def test_the_shortcut_agrees_with_the_full_diagnosis(field: str, reasons: tuple[Code, ...], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_field_is_hidden_by_a_shared_diagnosis(field: str, reasons: tuple[Code, ...]) -> None:
     usual, other = map_cell(*reasons), varied(field, *reasons)
-    rows = [(usual, other), (other, usual), (other, other)]
-    with_shortcut = [diagnose(*row) for row in rows]
-    monkeypatch.setattr(agent.diagnosis.rows.maps, "_all_agree", lambda *_: False)
-    assert with_shortcut == [diagnose(*row) for row in rows]
+    columns = {"n1": (usual, usual, other, other), "n2": (usual, other, usual, other)}
+    cells = {node: {str(lun): split_cell(cell) for lun, cell in enumerate(column)} for node, column in columns.items()}
+    inputs = RowInputs(cells, dict.fromkeys(cells, Freshness.FRESH))
+    builder = MapRowBuilder(inputs, {node: NodeMaps(column) for node, column in cells.items()}, {})
+    assert builder.rows("0123") == diagnosed_rows(MULTIPATH_MAP, inputs, {})
