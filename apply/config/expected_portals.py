@@ -3,7 +3,7 @@
 The initiator address and the portal group tag of a missing path are unknown, so its identity has `*` for both.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
@@ -40,22 +40,44 @@ def is_enabled_on(storage: Storage, node: str) -> bool:
     return storage.enabled and (storage.nodes is None or node in storage.nodes)
 
 
-def expected_portals(
-    storages: Mapping[str, Storage], node: str, wwid: str, identities: Collection[str] = ()
-) -> Mapping[str, tuple[str, ...]]:
-    """Return the portals through which `node` should reach a LUN, by target name. A portal is repeated for each interface.
+class ExpectedPortals:
+    """The portals through which one node should reach each LUN.
 
     A LUN belongs to an iSCSI storage that lists it in `wwids`, or whose volume for the LUN is the base of another storage. It
-    belongs to a storage without `wwids` if one of its present or baseline paths (`identities`) leads to the storage's target.
+    belongs to a storage without `wwids` if one of its present or baseline paths leads to the storage's target.
     """
-    portals: dict[str, tuple[str, ...]] = {}
-    for storage in storages.values():
-        target = target_of(storage)
-        if target is None or not is_enabled_on(storage, node) or not storage.exposes(wwid):
-            continue
-        if storage.wwids is not None or _is_used_as_base(storages, storage, wwid) or _leads_to(target.name, identities):
-            portals[target.name] = tuple(portal for portal, _ in target.portal_interfaces)
-    return portals
+
+    def __init__(self, storages: Mapping[str, Storage], node: str) -> None:
+        self._storages: list[tuple[Storage, IscsiTarget]] = []
+        self._by_wwid: dict[str, list[int]] = defaultdict(list)
+        self._by_target: dict[str, list[int]] = defaultdict(list)
+        """The indexes into `_storages` by lower-case target name, for the storages without `wwids`."""
+        base_volumes = defaultdict(list)
+        for storage in storages.values():
+            if storage.enabled and storage.base is not None:
+                base_volumes[storage.base[0]].append(storage.base[1])
+        for storage in storages.values():
+            target = target_of(storage)
+            if target is None or not is_enabled_on(storage, node):
+                continue
+            index = len(self._storages)
+            self._storages.append((storage, target))
+            if storage.wwids is None:
+                self._by_target[target.name.lower()].append(index)
+            for wwid in storage.wwids or base_volumes[storage.id]:
+                self._by_wwid[wwid].append(index)
+
+    def of(self, wwid: str, identities: Iterable[str] = ()) -> Mapping[str, tuple[str, ...]]:
+        """Return the portals of a LUN with these paths, by target name. A portal is repeated for each interface."""
+        indexes = list(self._by_wwid.get(wwid, ()))
+        for name in targets_of(identities) if self._by_target else ():
+            indexes += self._by_target.get(name, ())
+        portals = {}
+        for index in sorted(indexes):
+            storage, target = self._storages[index]
+            if storage.exposes(wwid):
+                portals[target.name] = tuple(portal for portal, _ in target.portal_interfaces)
+        return portals
 
 
 def missing_portals(expected: Mapping[str, Iterable[str]], identities: Iterable[str]) -> tuple[str, ...]:
@@ -83,9 +105,6 @@ def leads_to_session(missing: Iterable[str], sessions: Collection[tuple[str, str
     return any(path.portal and path.count == 1 and (path.target.lower(), canonical_portal(path.portal)) in sessions for path in paths)
 
 
-def _is_used_as_base(storages: Mapping[str, Storage], storage: Storage, wwid: str) -> bool:
-    return any(other.enabled and other.base == (storage.id, wwid) for other in storages.values())
-
-
-def _leads_to(target: str, identities: Iterable[str]) -> bool:
-    return any(path.portal and path.target.lower() == target.lower() for path in map(parse_path_identity, identities))
+def targets_of(identities: Iterable[str]) -> set[str]:
+    """Return the lower-case names of the iSCSI targets that these paths reach through a known portal."""
+    return {path.target.lower() for path in map(parse_path_identity, set(identities)) if path.portal}

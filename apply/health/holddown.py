@@ -4,9 +4,6 @@ A worse state is reported immediately. A better state is reported only after two
 path does not make the state oscillate. `unknown` and `pending` are not bad states, so leaving them needs no second poll.
 """
 
-from collections.abc import Mapping
-from typing import Any
-
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -28,16 +25,13 @@ class HoldDownState(Struct, frozen=True):
     """The reported state of one map, and the history that it depends on.
 
     `better_polls` counts the consecutive polls that were better than the reported state. `history` is the recent history of the
-    map's paths. `last` is the report of the last poll that could see the map, and `last_detail` is the detail that it was built
-    from.
+    map's paths.
     """
 
     state: str
     reasons: tuple[Code, ...]
     better_polls: int = 0
     history: PathHistory = PathHistory()
-    last: Mapping[str, Any] = {}
-    last_detail: Mapping[str, Any] | None = None
 
 
 def next_holddown(before: HoldDownState | None, state: str, reasons: tuple[Code, ...]) -> HoldDownState:

@@ -1,8 +1,10 @@
 """Identification of a map's paths from daemon and kernel data. `apply.host.path_identity` defines the identity format."""
 
+import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
+from operator import attrgetter
 
 import msgspec
 
@@ -21,6 +23,12 @@ from apply.host.path_identity import (
 from apply.multipathd.topology import DaemonPath, sanitize
 
 _UNKNOWN = ("", "[undef]", UNREADABLE_PORT, "(null)", "-")
+PLAIN_IQN = re.compile(r"iqn\.[a-z0-9.:_-]+")
+"""A target name without any character that separates the parts of an identity, or that JSON escapes."""
+_ANY_TARGET = "iqn.\0"
+"""A placeholder that sorts like a target name. No identity contains a control character."""
+identifying_fields = attrgetter("dev", "host_wwpn", "target_wwpn", "target_wwnn", "host_adapter", "lun_hex")
+"""The fields of a `DaemonPath` that `identify_path` reads."""
 
 
 def identify_path(path: DaemonPath, facts: PathFacts, hcil: str = "") -> PathIdentity:
@@ -97,19 +105,31 @@ def _complete_identities(named: list[tuple[str, DaemonPath]], previous: Iterable
     not know the portal either. multipathd cannot name a Fibre Channel port that the kernel has removed.
     """
     # This saves parsing the identities of ordinary Fibre Channel paths at each poll.
-    candidates = (name for name, _ in named if name.startswith("iscsi:") or UNKNOWN_ENDPOINT in name)
-    partial = {name: parsed for name in candidates if (parsed := parse_path_identity(name)).is_partial}
-    if not partial:
+    if not any(name.startswith("iscsi:") or UNKNOWN_ENDPOINT in name for name, _ in named):
         return named
-    free = Counter(msgspec.structs.replace(parse_path_identity(name), count=1) for name in sorted(set(previous)))
-    free.subtract(parse_path_identity(name) for name, _ in named)
+    names, paths = zip(*sorted(named, key=lambda item: (len(item[1].dev), item[1].dev)), strict=True)
+    known, target = frozenset(previous), paths[0].target_wwnn
+    if not PLAIN_IQN.fullmatch(target) or not all(target in name for name in (*names, *known)):
+        return list(zip(_completed(names, known), paths, strict=True))
+    # Without the target's name, the cache also works for an array with one target for each LUN.
+    names = tuple(name.replace(target, _ANY_TARGET) for name in names)
+    known = frozenset(name.replace(target, _ANY_TARGET) for name in known)
+    return [(name.replace(_ANY_TARGET, target), path) for name, path in zip(_completed(names, known), paths, strict=True)]
+
+
+@lru_cache(maxsize=256)  # a broken session changes all its LUNs in the same way
+def _completed(names: tuple[str, ...], previous: frozenset[str]) -> tuple[str, ...]:
+    """Return the completed identities in the same order. An earlier path has the first choice."""
+    free = Counter(msgspec.structs.replace(parse_path_identity(name), count=1) for name in sorted(previous))
+    identities = [parse_path_identity(name) for name in names]
+    free.subtract(identities)
     result = []
-    for name, path in sorted(named, key=lambda item: (len(item[1].dev), item[1].dev)):
-        full = next((other for other in free if free[other] > 0 and partial[name].is_part_of(other)), None) if name in partial else None
+    for name, identity in zip(names, identities, strict=True):
+        full = next((other for other in free if free[other] > 0 and identity.is_part_of(other)), None) if identity.is_partial else None
         if full is not None:
             free[full] -= 1
-        result.append((full.text() if full is not None else name, path))
-    return result
+        result.append(full.text() if full is not None else name)
+    return tuple(result)
 
 
 def _location(path: DaemonPath, facts: PathFacts, hcil: str) -> str:

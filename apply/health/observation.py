@@ -10,8 +10,8 @@ from typing import NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from apply.health.classify import SERVING, SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, classify_path, debounce_class
-from apply.health.identify_paths import identify_map_paths
+from apply.health.classify import SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, classify_path, debounce_class
+from apply.health.identify_paths import identify_map_paths, identifying_fields
 from apply.host.path_facts import PathFacts
 from apply.multipathd.topology import DaemonPath, LunPaths, Map, Topology
 from store.codes.entry import MaybeCode
@@ -24,7 +24,7 @@ PathKey = tuple[str, str]
 """WWID and identity."""
 
 
-class PathView(Struct, frozen=True):
+class PathView(Struct, frozen=True, gc=False):
     """One path with its identity, class, reason code and path group."""
 
     id: str
@@ -34,7 +34,7 @@ class PathView(Struct, frozen=True):
     path: DaemonPath
 
 
-class MapView(Struct, frozen=True):
+class MapView(Struct, frozen=True, gc=False):
     """One map and its paths in the order of their identities."""
 
     map: Map
@@ -45,16 +45,6 @@ class MapView(Struct, frozen=True):
     def usable(self) -> frozenset[str]:
         """The identities of the paths that can serve I/O, now or after a failover."""
         return frozenset(view.id for view in self.paths if view.cls in USABLE)
-
-    @property
-    def best_priority(self) -> int:
-        """The highest priority of the paths that serve I/O; 0 if none has one."""
-        return max((view.path.pri for view in self.paths if view.cls in SERVING), default=0)
-
-    @property
-    def marginal(self) -> frozenset[str]:
-        """The identities of the paths that multipathd flags as marginal, whether or not they are usable."""
-        return frozenset(view.id for view in self.paths if view.path.marginal_st == "marginal")
 
     def count(self, *classes: PathClass) -> int:
         """Return the number of paths in any of `classes`."""
@@ -82,9 +72,9 @@ class MapObservations(Struct, frozen=True):
     steady: dict[str, Collection[str]]
     inputs: ObservationInputs
 
-    def outdated(self, current: ObservationInputs) -> set[str]:
-        """Return the WWIDs of the maps that must be observed again for the `current` inputs."""
-        changed = {name: changed_keys(old, new) for name, old, new in zip(current._fields, self.inputs, current, strict=True)}
+    def to_identify(self, current: ObservationInputs) -> set[str]:
+        """Return the WWIDs of the maps whose paths must be identified again, even if multipathd lists them as before."""
+        changed = {name: changed_keys(getattr(self.inputs, name), getattr(current, name)) for name in current._fields if name != "maps"}
         devices = changed.pop("tokens")  # all other inputs are keyed by WWID
         outdated = keys_not_in(self.maps, self.steady).union(*changed.values())
         if devices:
@@ -111,28 +101,56 @@ def observe_maps(
     identities by WWID.
     """
     inputs = ObservationInputs(topology.by_wwid, dict(luns), dict(expected or {}), dict(facts.cache_tokens()))
-    outdated = before.outdated(inputs)
+    to_identify = before.to_identify(inputs)
+    outdated = to_identify | changed_keys(before.inputs.maps, inputs.maps)
     if not outdated:
         return replace(before, inputs=inputs)
+    identified = {}
+    for wwid in (outdated - to_identify).intersection(inputs.maps, before.maps):
+        if (same := _with_same_identities(before.maps[wwid], inputs.maps[wwid])) is not None:
+            identified[wwid] = same
     maps, memory, steady = before.maps.copy(), before.paths.copy(), before.steady.copy()  # `dict` is slow after a `pop`
-    for wwid in outdated & maps.keys():
+    for wwid in outdated.difference(identified).intersection(maps):
         steady.pop(wwid, None)
         for view in (maps[wwid] if wwid in inputs.maps else maps.pop(wwid)).paths:  # remaining maps keep their order
             memory.pop((wwid, view.id), None)
+    for wwid, names in _known_identities(sorted(outdated.difference(identified).intersection(inputs.maps)), paths, inputs.expected).items():
+        identified[wwid] = _identified_paths(inputs.maps[wwid], facts, luns[wwid].hcil if wwid in luns else {}, names)
+        steady[wwid] = _watched_devices(inputs.maps[wwid], inputs.tokens)
     since: dict[str, float] = {}
-    for wwid, names in _known_identities(sorted(outdated & inputs.maps.keys()), paths, inputs.expected).items():
+    for wwid, named_paths in identified.items():
         mpath = inputs.maps[wwid]
         if mpath.dm_st == "suspend":
             since[wwid] = suspended.get(wwid, now)
+            del steady[wwid]
         views = []
-        for name, group, path in _identified_paths(mpath, facts, luns[wwid].hcil if wwid in luns else {}, names):
+        for name, group, path in named_paths:
             raw, reason = classify_path(path)
             cls, memory[wwid, name] = debounce_class(raw, paths.get((wwid, name)), now)
-            views.append(PathView(name, cls, PATH_SUSPECT if cls is PathClass.SUSPECT and not reason else reason, group, path))
+            if raw is PathClass.TRANSIENT:
+                steady.pop(wwid, None)
+                reason = PATH_SUSPECT if cls is PathClass.SUSPECT else reason
+            views.append(PathView(name, cls, reason, group, path))
         maps[wwid] = MapView(mpath, tuple(views), wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
-        if wwid not in since and all(memory[wwid, view.id].transient_since is None for view in views):
-            steady[wwid] = _watched_devices(mpath, inputs.tokens)
     return MapObservations(maps, memory, since, steady, inputs)
+
+
+def _with_same_identities(before: MapView, mpath: Map) -> list[tuple[str, int, DaemonPath]] | None:
+    """Return the result of `_identified_paths` if the map has the same devices and endpoints as `before`, or else None.
+
+    When only the states of paths change, this saves building each identity and asking the kernel about each device.
+    """
+    listed = list(mpath.paths())
+    by_device = {path.dev: (group, path) for group, path in listed}
+    if mpath.sysfs != before.map.sysfs or len(listed) != len(before.paths):
+        return None
+    identified = []
+    for view in before.paths:
+        entry = by_device.pop(view.path.dev, None)
+        if entry is None or identifying_fields(entry[1]) != identifying_fields(view.path):
+            return None
+        identified.append((view.id, *entry))
+    return identified
 
 
 def _watched_devices(mpath: Map, present: Collection[str]) -> tuple[str, ...]:
@@ -144,7 +162,7 @@ def _watched_devices(mpath: Map, present: Collection[str]) -> tuple[str, ...]:
 def _known_identities(wwids: Iterable[str], paths: Iterable[PathKey], expected: Mapping[str, Collection[str]]) -> dict[str, set[str]]:
     """Return the previous and expected path identities of each of these maps."""
     names = {wwid: set(expected.get(wwid, ())) for wwid in wwids}
-    for wwid, name in paths:
+    for wwid, name in paths if names else ():
         if wwid in names:
             names[wwid].add(name)
     return names

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from apply.host.path_facts import IscsiPortal
-from apply.host.sysfs import Sysfs, read_or_empty
+from apply.host.sysfs import Sysfs, read_attribute
 
 
 class SimulatedSysfs(Sysfs):
@@ -15,5 +15,5 @@ class SimulatedSysfs(Sysfs):
         self._portals = ports / "portals"
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
-        address, _, port = read_or_empty(self._portals / dev).rpartition(":")
+        address, _, port = read_attribute(f"{self._portals}/{dev}").rpartition(":")
         return IscsiPortal(address, int(port), 1) if port.isdecimal() else super().iscsi_portal(dev)

@@ -3,8 +3,8 @@
 A map is `unknown` if the daemon was unreachable or the map was lost from a damaged reply. Its last known detail is then reported
 under `last`. An expected map that is absent from a complete reply is `missing`.
 
-The derivation is incremental: an existing map is derived again only if its `MapInputs` or its remembered state have changed, or if
-one of its timers is due. This module reads no clock, and all state is passed in and returned.
+An existing map keeps its cell until its `MapInputs` or its remembered state change, or one of its timers is due. The paths of the other
+maps are derived per group (`apply.health.maps.groups`). This module reads no clock, and all state is passed in and returned.
 """
 
 from collections.abc import Mapping
@@ -17,22 +17,20 @@ from msgspec.structs import replace
 from apply.health.baseline import (
     Baseline,
     expire_acceptance,
-    forget_absent_paths,
-    learn_paths,
-    record_agreement,
-    record_priority,
     reset_candidates,
 )
 from apply.health.classify import PathMemory, is_daemon_idle
-from apply.health.holddown import HoldDownState, next_holddown, update_holddown, with_history, with_holddown
+from apply.health.holddown import HoldDownState, next_holddown, with_holddown
 from apply.health.maps.attachments import Watch, track_attachments
-from apply.health.maps.disk_risks import update_record
-from apply.health.maps.existing_map import existing_map_cell
+from apply.health.maps.expectation import path_expectation
+from apply.health.maps.groups import PathGroups, advance_holddown
 from apply.health.maps.inputs import HostRules, MapInputs, PollInputs, may_carry
+from apply.health.maps.lun_fields import DerivedDisk, derive_disk, lun_cell
 from apply.health.maps.missing_map import MAP_PENDING_SECONDS, missing_map_cell, unknown_map_cell, vanished_map_cell
-from apply.health.maps.same_disk import ObservedDisk, observe_disk
+from apply.health.maps.path_inputs import PathInputsBuilder
+from apply.health.maps.same_disk import DiskFaults, ObservedDisk
 from apply.health.observation import NOT_OBSERVED, MapObservations, PathKey, observe_maps
-from apply.health.path_history import recovery_time
+from store.codes.entry import Code
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED
 from store.codes.maps import MAP_NOT_RESIZED, PATH_LEFT_OUT, PATH_SIZES_DIFFER
 from store.document import keys_not_in
@@ -54,7 +52,7 @@ class MapMemory(Struct, frozen=True, gc=False):
 
 
 class CachedCell(Struct, frozen=True, gc=False):
-    """The result of deriving one existing map from `inputs`: its new `memory`, and its cell before (`raw`) and after hold-down.
+    """The result of deriving one existing map from `inputs`: its new `memory`, its cell, and its reasons before hold-down.
 
     Two timers end its validity. `expiry` is when the state changes even with the same inputs (monotonic seconds). `waiting_since` is
     since when a path has been waiting to be learned (unix seconds). Each is infinite if it does not apply.
@@ -62,7 +60,8 @@ class CachedCell(Struct, frozen=True, gc=False):
 
     inputs: MapInputs
     memory: MapMemory
-    raw: Cell
+    disk: DerivedDisk
+    raw_reasons: tuple[Code, ...]
     cell: Cell
     expiry: float
     waiting_since: float
@@ -77,7 +76,7 @@ class PollState(Struct, frozen=True):
     """The state that one poll passes to the next. It is empty at startup.
 
     `busy_since` is when the daemon stopped being idle (monotonic seconds), or None if it is idle. `observed`, `cell_cache` and `rules`
-    are caches: discarding them changes no result.
+    are caches: discarding them changes no result. `last_known` has the cell of the last poll in which each map's state was known.
     """
 
     paths: Mapping[PathKey, PathMemory] = {}
@@ -89,6 +88,7 @@ class PollState(Struct, frozen=True):
     cell_cache: Mapping[str, CachedCell] = {}
     rules: HostRules | None = None
     watches: Mapping[str, Watch] = {}
+    last_known: Mapping[str, Cell] = {}
 
 
 class DerivedCells(Struct, frozen=True):
@@ -121,7 +121,7 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
     reported = observed.maps if len(observed.maps) <= MAX_MAPS else dict(sorted(observed.maps.items())[:MAX_MAPS])
     busy = busy_since is not None and view.now - busy_since < MAP_PENDING_SECONDS
     tracked = track_attachments(view, reported, learned, memory.watches, daemon_busy=busy)
-    cache = {}
+    cache, builder, groups = {}, PathInputsBuilder(rules), PathGroups(view.now, view.wall)
     for wwid in sorted(reported):
         inputs = view.map_inputs(wwid, rules, reported[wwid], detaching=wwid in tracked.detaching)
         before = MapMemory(learned.get(wwid), memory.disks.get(wwid), memory.holds.get(wwid))
@@ -129,59 +129,56 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
         if cached is not None and inputs == cached.inputs and before == cached.memory and not cached.is_due(view.now, view.wall):
             cache[wwid] = replace(cached, inputs=inputs)  # the newest objects compare fastest in the next poll
             continue
-        cache[wwid] = derive_map(inputs, before, view.now, view.wall, cached)
-        if wwid in view.rescanning and cached is not None and _is_between_sizes(cached.raw, cache[wwid].raw):
+        cache[wwid] = _derive_map(inputs, before, cached, builder, groups)
+        if wwid in view.rescanning and cached is not None and _is_between_sizes(cached, cache[wwid]):
             cache[wwid] = cached
         if baseline := cache[wwid].memory.baseline:
             learned[wwid] = baseline
-    cells = [entry.cell for entry in cache.values()]
+    cells = {wwid: entry.cell for wwid, entry in cache.items()}
     holds = {wwid: holddown for wwid, entry in cache.items() if (holddown := entry.memory.holddown)}
     disks = {wwid: disk for wwid, entry in cache.items() if (disk := entry.memory.disk)}
     absent = view.expected_here(keys_not_in(view.expected, observed.maps)) | tracked.vanished
-    for wwid in absent | view.topology.unreadable.difference(observed.maps):
-        inputs, baseline, holddown = view.map_inputs(wwid, rules), learned.get(wwid, _NOTHING_LEARNED), memory.holds.get(wwid)
-        if wwid in tracked.vanished:
-            cell = vanished_map_cell(inputs, baseline, view.wall)
-        elif view.topology.complete and wwid not in view.topology.unreadable:
-            cell = missing_map_cell(view, inputs, baseline, holddown, busy_since)
-        else:
-            cell = unknown_map_cell(view, inputs, DAEMON_GARBAGE, holddown, baseline)
-        holds[wwid] = _update_holddown(inputs, holddown, cell, view.now)
-        cells.append(with_holddown(cell, holds[wwid], view.wall))
+    unknown = set(view.topology.unreadable.difference(observed.maps))
     if not view.topology.complete:
-        for wwid in memory.holds.keys() - holds.keys():
-            holds[wwid] = next_holddown(memory.holds[wwid], "unknown", (DAEMON_GARBAGE,))
-            cells.append(
-                unknown_map_cell(view, view.map_inputs(wwid, rules), DAEMON_GARBAGE, holds[wwid], learned.get(wwid, _NOTHING_LEARNED))
-            )
-    after = PollState(observed.paths, observed.suspended, holds, disks, busy_since, observed, cache, rules, tracked.watches)
-    return DerivedCells(sorted(cells, key=attrgetter("id")), after, learned, len(observed.maps) - len(cache), tracked.awaits_usage)
+        unknown |= absent | keys_not_in(memory.holds, holds)
+    for wwid in absent - unknown:
+        inputs, baseline, holddown = view.map_inputs(wwid, rules), learned.get(wwid, _NOTHING_LEARNED), memory.holds.get(wwid)
+        paths = builder.build(inputs, DiskFaults(), baseline, holddown)
+        if wwid in tracked.vanished:
+            cell = vanished_map_cell(inputs, path_expectation(paths, baseline), baseline, view.wall)
+        else:
+            cell = missing_map_cell(view, inputs, path_expectation(paths, baseline), baseline, holddown, busy_since)
+        holds[wwid] = advance_holddown(paths, holddown, cell, view.now)
+        cells[wwid] = with_holddown(cell, holds[wwid], view.wall)
+    last_known = cells | {wwid: memory.last_known[wwid] for wwid in unknown if wwid in memory.last_known}
+    for wwid in unknown:
+        holds[wwid] = next_holddown(memory.holds.get(wwid), "unknown", (DAEMON_GARBAGE,))
+        baseline = learned.get(wwid, _NOTHING_LEARNED)
+        cells[wwid] = unknown_map_cell(view, view.map_inputs(wwid, rules), DAEMON_GARBAGE, last_known.get(wwid), baseline)
+    after = PollState(observed.paths, observed.suspended, holds, disks, busy_since, observed, cache, rules, tracked.watches, last_known)
+    return DerivedCells(sorted(cells.values(), key=attrgetter("id")), after, learned, len(observed.maps) - len(cache), tracked.awaits_usage)
 
 
-def derive_map(inputs: MapInputs, before: MapMemory, now: float, wall: float, cached: CachedCell | None = None) -> CachedCell:
+def _derive_map(
+    inputs: MapInputs, before: MapMemory, cached: CachedCell | None, builder: PathInputsBuilder, groups: PathGroups
+) -> CachedCell:
     """Derive the cell and the new state of one existing map. `cached` is the previous result, which only saves work."""
     known = before.baseline or _NOTHING_LEARNED
-    stored = _learn(inputs, known, wall) if inputs.rules.learning and (inputs.enabled_lun or known.attachment) else before.baseline
-    baseline = stored or _NOTHING_LEARNED
-    disk = observe_disk(inputs.lun_paths, inputs.path_sizes, inputs.size, before.disk) if inputs.lun_paths else None
-    if disk is not None and inputs.enabled_lun:  # also in maintenance and right after a boot, when paths are not learned
-        record = update_record(baseline.disk, disk, inputs.size, inputs.disk_acceptance)
-        if record is not baseline.disk:
-            stored = baseline = replace(baseline, disk=record)
-    if cached is not None and inputs == cached.inputs and MapMemory(stored, disk, cached.memory.holddown) == cached.memory:
-        raw = cached.raw  # only hold-down may still move
-    else:
-        raw = existing_map_cell(inputs, baseline, disk, wall)
-    holddown = _update_holddown(inputs, before.holddown, raw, now)
-    after = MapMemory(stored, disk, holddown)
-    settled = after == before and not baseline.absent  # the hours of absent paths must still be counted
-    expiry = holddown.history.next_expiry if settled else -inf
-    return CachedCell(inputs, after, raw, with_holddown(raw, holddown, wall), expiry, min(baseline.candidates.values(), default=inf))
+    disk = derive_disk(inputs, inputs.disk_record(known), before.disk, cached.disk if cached else None)
+    paths = groups.derive(builder.build(inputs, disk.faults, known, before.holddown), known, before.holddown)
+    baseline, record = known, disk.record if inputs.enabled_lun else known.disk
+    if paths.baseline is not None or record != known.disk:
+        baseline = replace(paths.baseline or known, disk=record, attachment=known.attachment)
+    cell = lun_cell(inputs, paths, disk)
+    if cached is not None and cell.detail == cached.cell.detail and cell.measures == cached.cell.measures:
+        cell = replace(cell, detail=cached.cell.detail, measures=cached.cell.measures)  # later steps skip these by identity
+    after = MapMemory(before.baseline if baseline is known else baseline, disk.observed, paths.holddown)
+    return CachedCell(inputs, after, disk, paths.raw_reasons, cell, paths.expiry, min(baseline.candidates.values(), default=inf))
 
 
-def _is_between_sizes(before: Cell, after: Cell) -> bool:
+def _is_between_sizes(before: CachedCell, after: CachedCell) -> bool:
     """Return whether a map's only new problems are those that every resize has between its steps."""
-    new = set(after.reasons).difference(before.reasons)
+    new = set(after.raw_reasons).difference(before.raw_reasons)
     return bool(new) and new <= _RESIZE_STEPS
 
 
@@ -192,19 +189,12 @@ def _all_unknown(view: PollInputs, rules: HostRules, memory: PollState, baseline
     holds = {wwid: next_holddown(memory.holds.get(wwid), "unknown", (code,)) for wwid in sorted(wwids)}
     since = None if code in _ABSENT_DAEMON else memory.busy_since  # a restarted daemon gets a new grace period
     cells = [
-        unknown_map_cell(view, view.map_inputs(wwid, rules), code, holds[wwid], baselines.get(wwid, _NOTHING_LEARNED)) for wwid in holds
+        unknown_map_cell(view, view.map_inputs(wwid, rules), code, memory.last_known.get(wwid), baselines.get(wwid, _NOTHING_LEARNED))
+        for wwid in holds
     ]
     # Paths may fail unnoticed from now on, so what was seen of the tracked maps no longer shows that a detach is clean.
     watches = {} if code in _ABSENT_DAEMON else memory.watches
     return DerivedCells(cells, replace(memory, holds=holds, busy_since=since, watches=watches), baselines)
-
-
-def _learn(inputs: MapInputs, before: Baseline, wall: float) -> Baseline:
-    """Return the baseline of a configured LUN or a tracked map after this poll."""
-    settings, mpath = inputs.rules.settings, inputs.mpath
-    learned = learn_paths(before, mpath.usable, wall, settings.learn_window_seconds)
-    learned = forget_absent_paths(learned, {path.id for path in mpath.paths}, wall, settings.forget_after_days)
-    return record_agreement(record_priority(learned, mpath.best_priority), inputs.peer_sizes)
 
 
 def _previously_carried(view: PollInputs, baselines: Mapping[str, Baseline]) -> set[str]:
@@ -213,15 +203,3 @@ def _previously_carried(view: PollInputs, baselines: Mapping[str, Baseline]) -> 
     elsewhere = {wwid for wwid, expected in view.expected.items() if expected.nodes}
     tracked = {wwid for wwid, entry in baselines.items() if (last := entry.attachment) and (last.vanished or last.boot == view.boot)}
     return tracked | {wwid for wwid, lun in view.model.luns.items() if wwid in learned - elsewhere and may_carry(lun, view.node)}
-
-
-def _update_holddown(inputs: MapInputs, before: HoldDownState | None, cell: Cell, now: float) -> HoldDownState:
-    """Advance the hold-down state of a map, and record its cell as the last known one."""
-    recovery_seconds = recovery_time(inputs.lun.options if inputs.lun else {}, inputs.rules.recovery_defaults)
-    holddown = update_holddown(
-        before, cell, now, inputs.mpath.marginal, recovery_seconds, inputs.rules.flap_failures, inputs.rules.planned_paths
-    )
-    if cell.state == "unknown" or (holddown is before and holddown.last_detail is cell.detail):
-        return holddown
-    last = with_history(replace(cell, state=holddown.state, reasons=holddown.reasons), holddown.history)
-    return replace(holddown, last={"state": last.state, "reasons": list(last.reasons), **last.detail}, last_detail=cell.detail)

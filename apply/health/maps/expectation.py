@@ -1,14 +1,14 @@
 """The number of paths that a map should have on this node, and the source of that number."""
 
-from apply.config.expected_portals import expected_portals, missing_portals
+from apply.config.expected_portals import missing_portals
 from apply.health.baseline import Baseline, PeerComparison, compare_path_counts, most_common_count
 from apply.health.classify import PathExpectation
-from apply.health.maps.inputs import MapInputs
+from apply.health.maps.path_inputs import PathInputs
 
 
-def path_expectation(inputs: MapInputs, baseline: Baseline) -> PathExpectation:
+def path_expectation(inputs: PathInputs, baseline: Baseline) -> PathExpectation:
     """Return a map's expected paths from the first source that specifies them."""
-    settings, lun = inputs.rules.settings, inputs.enabled_lun
+    settings, lun = inputs.settings, inputs.enabled_lun
     if lun is None and baseline.attachment and baseline.identities and settings.expected_paths != "none":
         # The cluster's path counts describe its own LUNs. Other software may give a map fewer paths on purpose.
         known = len(baseline.identities)
@@ -26,9 +26,7 @@ def path_expectation(inputs: MapInputs, baseline: Baseline) -> PathExpectation:
         return PathExpectation(lun.proxmox_paths, "proxmox", learned, explicit=True, min_paths=minimum)
     accepted = baseline.source == "accepted"
     identities = {*baseline.identities, *present}
-    portals = (
-        expected_portals(inputs.rules.storages, inputs.rules.node, inputs.wwid, identities) if lun is not None and not accepted else {}
-    )
+    portals = inputs.portals if lun is not None and not accepted else {}
     if lun_setting == "none" or settings.expected_paths == "none":
         return PathExpectation(None, "none", min_paths=minimum if lun is not None else 1)
     if not (baseline.identities or portals):
@@ -43,7 +41,7 @@ def path_expectation(inputs: MapInputs, baseline: Baseline) -> PathExpectation:
     return PathExpectation(count, source, names, explicit=accepted, min_paths=minimum, fewer_than_peers=fewer)
 
 
-def compare_with_peers(inputs: MapInputs, baseline: Baseline) -> PeerComparison:
+def compare_with_peers(inputs: PathInputs, baseline: Baseline) -> PeerComparison:
     """Compare the learned path count with those of the other nodes. An accepted baseline is correct by definition."""
     peers = inputs.peer_sizes if baseline.source == "learned" else ()
     return compare_path_counts(len(baseline.identities), baseline.agreed, peers)

@@ -2,6 +2,7 @@
 
 The cell of an existing map is a function of its `MapInputs`, its remembered state and the clock. To use a new fact about a map, add a
 field to `MapInputs` (or to `HostRules`) and fill it in below. Every check for changes compares the whole struct, so it needs no update.
+Then pass the fact on to `PathInputs` if a rule needs it, or use it in `apply.health.maps.lun_fields` if it differs from LUN to LUN.
 """
 
 import dataclasses

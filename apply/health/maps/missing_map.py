@@ -7,9 +7,8 @@ from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_map import MapDetail, UnknownMap
 from apply.config.expected_portals import leads_to_session
 from apply.health.baseline import Baseline
-from apply.health.classify import count_paths
+from apply.health.classify import PathExpectation, count_paths
 from apply.health.holddown import HoldDownState
-from apply.health.maps.expectation import path_expectation
 from apply.health.maps.inputs import MapInputs, PollInputs
 from apply.health.maps.same_disk import array_name
 from store.codes.entry import Code
@@ -22,6 +21,7 @@ from store.codes.maps import (
     MAP_VANISHED,
     NOT_ASSEMBLED,
     NOT_VISIBLE,
+    RECOVERING,
     SESSION_WITHOUT_PATH,
 )
 from store.health.cells import MULTIPATH_MAP, Cell
@@ -32,11 +32,16 @@ _EXISTING_STATES = frozenset({"healthy", "degraded", "failed"})
 
 
 def missing_map_cell(
-    view: PollInputs, inputs: MapInputs, baseline: Baseline, before: HoldDownState | None, busy_since: float | None
+    view: PollInputs,
+    inputs: MapInputs,
+    expected: PathExpectation,
+    baseline: Baseline,
+    before: HoldDownState | None,
+    busy_since: float | None,
 ) -> Cell:
     """Build the cell of an expected map that a complete reply does not list. A map that was already missing gets no grace period."""
     wwid, lun_paths = inputs.wwid, inputs.lun_paths
-    expected, record = path_expectation(inputs, baseline), inputs.disk_record(baseline)
+    record = inputs.disk_record(baseline)
     # Proxmox VE creates the map of a LUN that only it lists, whatever the mode of this node.
     monitor_only = inputs.allowed and view.outcome is not None and view.outcome.state is ApplyState.MONITOR
     detail = MapDetail(
@@ -63,14 +68,14 @@ def missing_map_cell(
     return Cell(MULTIPATH_MAP, wwid, "missing", (_missing_reason(view, wwid),), detail, {}, view.wall)
 
 
-def vanished_map_cell(inputs: MapInputs, baseline: Baseline, wall: float) -> Cell:
+def vanished_map_cell(inputs: MapInputs, expected: PathExpectation, baseline: Baseline, wall: float) -> Cell:
     """Build the cell of an unconfigured map that disappeared without a clean detach.
 
     Its state is `failed`, because `missing` counts only on the nodes on which the configuration expects a LUN.
     """
     detail = MapDetail(
         alias=_last_name(inputs, baseline),
-        paths=count_paths([], path_expectation(inputs, baseline)),
+        paths=count_paths([], expected),
         missing_paths=list(baseline.identities),
         baseline=list(baseline.identities),
         acked=baseline.reported_acceptance(),
@@ -104,12 +109,16 @@ def _missing_reason(view: PollInputs, wwid: str) -> Code:
     return BLACKLISTED if wwid in view.attached or WWID_BLACKLISTED in codes else NOT_VISIBLE
 
 
-def unknown_map_cell(view: PollInputs, inputs: MapInputs, code: Code, before: HoldDownState | None, baseline: Baseline) -> Cell:
+def unknown_map_cell(view: PollInputs, inputs: MapInputs, code: Code, last_known: Cell | None, baseline: Baseline) -> Cell:
     """Build the cell of a map whose state is unknown, including its last known detail. `code` is the reason."""
-    last = before.last if before is not None and before.last else UNSET
+    last = UNSET if last_known is None else _last_detail(last_known)
     answered = view.answered if view.topology is None and view.answered else UNSET
     detail = UnknownMap(_last_name(inputs, baseline), inputs.allowed, answered, last)
     if last is UNSET:  # the agent has restarted since it saw the map
         record, confirmed = inputs.disk_record(baseline), sorted(inputs.disk_acceptance.confirmation.serials)
         detail = replace(detail, flags=[*record.risks] or UNSET, serials=[*record.serials] or UNSET, confirmed_serials=confirmed or UNSET)
     return Cell(MULTIPATH_MAP, inputs.wwid, "unknown", (code,), detail.to_plain(), {}, view.wall)
+
+
+def _last_detail(cell: Cell) -> dict[str, object]:
+    return {"state": cell.state, "reasons": [reason for reason in cell.reasons if reason != RECOVERING], **cell.detail}

@@ -9,7 +9,7 @@ import pytest
 import agent.alerts.pending
 import agent.diagnosis.rows.maps
 import apply.health.holddown
-import apply.health.maps.derive
+import apply.health.maps.lun_fields
 from agent.alerts.problem_tracker import ProblemTracker
 from agent.alerts.schedule import Schedule
 from store.codes.entry import Severity
@@ -69,7 +69,7 @@ def risk_ends_with_the_agent(patch: Patch) -> None:
 
 
 def size_is_not_remembered(patch: Patch) -> None:
-    patch.setattr(apply.health.maps.derive, "update_record", lambda record, *_: record)
+    patch.setattr(apply.health.maps.lun_fields, "update_record", lambda record, *_: record)
 
 
 MUTATIONS = [

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.expected_portals import IscsiTarget, expected_portals, missing_portals, target_of
+from apply.config.expected_portals import ExpectedPortals, IscsiTarget, missing_portals, target_of
 from apply.config.model import build_model
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -22,7 +22,7 @@ def path(portal: str, host: str = "10.0.1.5", iqn: str = IQN) -> str:
 def expected(storages: Mapping[str, Mapping[str, str]], *known: str, node: str = "n1") -> dict[str, tuple[str, ...]]:
     model = build_model({f"wwid/{A}": {}} | {f"storage/{name}": options for name, options in storages.items()}, {})
     assert not [p for p in model.problems if p.severity.value == "error"], model.problems
-    return dict(expected_portals(model.storages, node, A, known))
+    return dict(ExpectedPortals(model.storages, node).of(A, known))
 
 
 def test_the_target_of_a_storage() -> None:
