@@ -198,6 +198,8 @@ def _literal(value: Any) -> str:
 def _type(schema: dict[str, Any]) -> str:
     if "$ref" in schema:
         return f"`{schema['$ref']}`"
+    if "enum" in schema:
+        return " or ".join(f"`{value}`" for value in schema["enum"])
     if "anyOf" in schema:
         return " or ".join(_type(alternative) for alternative in schema["anyOf"])
     if schema.get("type") == "array":
