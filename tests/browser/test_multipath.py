@@ -164,6 +164,15 @@ def relays() -> Iterator[Relays]:
     made.stop()
 
 
+def test_last_paths_through_a_part_in_maintenance_have_a_banner(cluster: Any, visit: Any) -> None:
+    error = {"code": "last-path-in-maintenance", "message": "vm-01 on n2 (guests: VM 104)", "hint": "Do not stop these parts"}
+    body = cluster.nodes[0].get("/v1/nodes") | {"san_errors": [error]}
+    page = visit(cluster.nodes[0], loses=True).page
+    page.route("**/v1/nodes", lambda route: route.fulfill(json=body))
+    page.reload()
+    assert "VM 104" in page.locator(".problems li[data-state=failed]", has_text="Access at risk").inner_text()
+
+
 def test_the_same_problem_on_many_nodes_has_one_banner(cluster: Any, visit: Any) -> None:
     body = cluster.nodes[0].get("/v1/nodes")
     for node, message in zip(body["nodes"], ("this", "that", "this"), strict=True):
