@@ -3,7 +3,10 @@
 from collections.abc import Iterator, Mapping
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from apply.cells.direct_disks import DirectDiskReport, read_direct_disks
+from apply.cells.map_reports import UNREADABLE_MAPS_NOTE
 from apply.cells.node_facts import MoreLuns, NodeFacts, VisibleLun
 from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
 from apply.cells.ports import PortFacts
@@ -43,9 +46,11 @@ class ReportedCells(Protocol):
         return {cell.id: cell for cell in cells if cell.kind == kind and cell.state != "absent"}
 
     def node_facts(self, node: str) -> NodeFacts:
-        """Return the facts that the node reports about itself."""
+        """Return the facts that the node reports about itself. They include a note if this agent cannot read all of its maps."""
         cell = self.cell(node, NODE_FACTS, "node")
-        return cell.read(NodeFacts) if cell is not None else NodeFacts()
+        facts = cell.read(NodeFacts) if cell is not None else NodeFacts()
+        notes = [note for note in facts.notes if note != UNREADABLE_MAPS_NOTE]
+        return replace(facts, notes=notes if self.maps(node).complete else [*notes, UNREADABLE_MAPS_NOTE])
 
     def port_facts(self, node: str) -> PortFacts:
         """Return what the node last reported about the ports of its paths. An older version reports nothing."""

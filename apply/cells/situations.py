@@ -31,12 +31,14 @@ PORT_FIELDS = frozenset({"path_list", "baseline", "missing_paths", "active_group
 """The fields in which nodes differ although their maps are equally healthy. A shared diagnosis must not read them."""
 ANY_TARGET = "iqn.*"
 """The stand-in for a LUN's only iSCSI target in its situation. Without it, an array with one target per LUN would share nothing."""
+MAX_TARGET_CHARS = 223
+"""The longest iSCSI name (RFC 7143, section 4.2.7.1)."""
 _TARGET_NAME = re.compile(rb"iqn(?<=[,>]iqn)\.[-.:\w]+")
 _encode = msgspec.json.Encoder(order="deterministic").encode
 
 
 class SituationFields(msgspec.Struct, frozen=True):
-    """The plain values of a situation."""
+    """The plain values of a situation. They are part of the wire format (`apply.cells.map_reports`)."""
 
     state: str
     reasons: tuple[Code, ...]
@@ -238,7 +240,7 @@ def _only_target(encoded: bytes) -> str:
     names: list[bytes] = _TARGET_NAME.findall(encoded)
     if len(set(names)) != 1 or encoded.count(names[0]) != len(names) or ANY_TARGET.encode() in encoded:
         return ""
-    return names[0].decode()
+    return names[0].decode() if len(names[0]) <= MAX_TARGET_CHARS else ""
 
 
 def _read_last(detail: Mapping[str, Any]) -> MapDetail | None:

@@ -28,7 +28,7 @@ DIRECTORY defaults to tests/data/golden. The commands create:
 - `trust`: the data that feature level 3 stores.
 - `backups`: a backup and the files of a restore.
 - `alerts`: the record of the last alert.
-- `health`: the stored health of another node.
+- `health`: the stored health of another node, with plain and with grouped maps.
 - `direct`: the cell that lists the disks that a node uses without a map.
 - `links`: the cell with the ages of a node's links, and the acceptance of a single point of failure.
 - `ports`: the cell and the record of a node's ports, and the value of a port's labels.
@@ -53,6 +53,7 @@ from scripts.golden.backups import backup_files, restore_files
 from scripts.golden.cells import cell_files
 from scripts.golden.databases import make_database
 from scripts.golden.frames import frame_files
+from scripts.golden.grouped_maps import grouped_map_files
 from scripts.golden.health_rows import health_row_files
 from scripts.golden.host.attachments import attachment_files
 from scripts.golden.host.direct_disks import direct_disk_files
@@ -145,7 +146,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["ports"] | ["ports", _]:
             create_files(directory, {"ports-1": port_files})
         case ["health"] | ["health", _]:
-            create_files(directory, {"health-1": health_row_files})
+            create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files})
         case ["namespaces"] | ["namespaces", _]:
             create_files(directory, {"namespaces-1": namespace_files})
         case ["notes"] | ["notes", _]:

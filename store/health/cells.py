@@ -14,6 +14,8 @@ from store.codes.entry import Code
 from store.health.detail import Detail, DetailT, read_detail, read_packed_detail
 
 MULTIPATH_MAP = "multipath.map"
+MULTIPATH_LUNS = "multipath.luns"
+MULTIPATH_REPORT = "multipath.report"
 MULTIPATH_APPLY = "multipath.apply"
 NVME_SUBSYSTEM = "nvme.subsystem"
 NODE_FACTS = "node.facts"
@@ -34,6 +36,7 @@ ALERT_AGENT = "alerts.agent"
 KNOWN_KINDS = frozenset(
     {MULTIPATH_MAP, MULTIPATH_APPLY, NVME_SUBSYSTEM, NODE_FACTS, VISIBLE_LUNS, DIRECT_DISKS, SAN_PORTS, SAN_LINKS, GOSSIP_REACH, STORAGE}
     | {STORAGE_GROUPS, PROXMOX_STORAGES, PROXMOX_LUNS, REMEMBERED_PATHS, TASK_PROGRESS, TASK_INSPECTIONS, ALERT_DESTINATION, ALERT_AGENT}
+    | {MULTIPATH_LUNS, MULTIPATH_REPORT}
 )
 """All kinds of cell. Any other kind comes from a later version and may describe LUNs, so it prevents a yes from `san ok-to-stop`."""
 

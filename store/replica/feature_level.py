@@ -36,7 +36,9 @@ BACKPORTS_LEVEL = 6
 """From this level on, options are also rendered for a multipathd that has them as a back-port. See `apply.config.backports`."""
 ARRAYS_LEVEL = 7
 """From this level on, admins can name arrays, confirm labels and state that parts are independent."""
-MAX_LEVEL = 7
+GROUPED_MAPS_LEVEL = 8
+"""From this level on, nodes report their maps grouped by situation. See `apply.cells.map_reports`."""
+MAX_LEVEL = 8
 """The highest level that this version supports. Each feature has its own constant above."""
 LEVEL_KEY = "cluster/level"
 KIND_LEVELS: Mapping[str, int] = {CHANGE: FIRST_LEVEL, RESOLVE: FIRST_LEVEL, LATE: FIRST_LEVEL}

@@ -17,6 +17,7 @@ from agent.loops.health.baseline_recovery import BaselineRecovery, BaselineRespo
 from agent.loops.health.boot_grace import BootGrace
 from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
 from agent.loops.health.link_ages import LinkAgeTracker
+from agent.loops.health.map_format import MapFormat
 from agent.loops.health.needed_luns import needed_luns
 from agent.loops.health.peer_path_counts import PeerPathCounts
 from agent.loops.health.periodic_checks import PeriodicChecks
@@ -148,6 +149,7 @@ class PollLoop:
         self._facts_cache: tuple[object, dict[str, Any]] = (None, {})
         """The inputs and the resulting detail of the facts cell. Reusing the same object lets later steps skip it."""
         self._peer_path_counts = PeerPathCounts()
+        self._format = MapFormat(self._engine, view)
         self._responder = BaselineResponder()
         self._recovery = BaselineRecovery(records, self.collector.adopt, time.monotonic)
         self._allowed_since: dict[str, float] = {}
@@ -170,7 +172,9 @@ class PollLoop:
         self._uevents = UeventWatcher(state.poll.set, lambda: self._last_duration) if state.settings.udev == "auto" else None
 
     def on_change(self, change: Publish) -> None:
-        """Track new incarnations of peers, and poll immediately if a peer asks for its baselines or for a new poll."""
+        """Track new incarnations of peers, and poll immediately if a peer needs another format, its baselines or a new poll."""
+        if change.health and self._format.is_outdated(change.health):
+            self._state.poll.set()
         if change.health and self._responder.update(self._engine.health.streams, self._state.name, change.health):
             self._state.poll.set()
         if change.health and self.link_ages.read_requests(self._engine.health.streams, set(change.health) - {self._state.name}):
@@ -190,7 +194,7 @@ class PollLoop:
                 self._last_report = (config, cells)
                 outcome_cell = apply_cell(self._state.outcome, time.time())
                 index = next((index for index in reversed(range(len(cells))) if cells[index].kind == MULTIPATH_APPLY), len(cells))
-                self._runner.observe([*cells[:index], outcome_cell, *cells[index + 1 :]])
+                self._runner.observe(self._format.encode([*cells[:index], outcome_cell, *cells[index + 1 :]]))
                 return
         self._state.poll.set()
 
@@ -280,7 +284,7 @@ class PollLoop:
         self.link_ages.record_poll(self._cells if observed else None, now)
         report.append(self.link_ages.cell(requests, now, wall, returned=self._view.san_watch.returns(), simulated=self._has_no_devices()))
         report += [self._connectivity_cell(), *self._offers(), *task_cells, *self._state.extra_cells]
-        self._runner.observe(self._stamp_changed(report, wall))
+        self._runner.observe(self._format.encode(self._stamp_changed(report, wall)))
         self._last_report = (config, report) if config is self._view.config else None
         self._last_duration = time.perf_counter() - started
 

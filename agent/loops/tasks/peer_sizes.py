@@ -24,6 +24,8 @@ def nodes_without_size(view: ClusterView, wwid: str, size: int) -> Mapping[str, 
         if cell is None and not used_directly and node not in expected:
             if view.cell(node, NODE_FACTS, "node") is None:
                 reasons[node] = "it has not reported its LUNs yet"
+            elif view.node_facts(node).omits_maps:
+                reasons[node] = "it does not report all of its maps"
         elif node not in fresh:
             reasons[node] = "it is unreachable"
         elif reason := _size_problem(cell, size, used_directly=used_directly):

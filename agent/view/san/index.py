@@ -70,13 +70,14 @@ class _NodeIndex:
         if entries is self._entries:
             return
         changed, self._entries = changed_entry_keys(self._entries, entries), entries
+        was_complete = self._maps.complete
         if (maps := self._cells.maps(self._name)) is not self._maps:
             self._maps, self._grouped = maps, None
             self._samples = [maps.cells[wwids[0]] for wwids in maps.groups.values()]
         for kind, name in changed:
             if kind == NVME_SUBSYSTEM:
                 self._decode_subsystem(name)
-        if any(kind in _NODE_KINDS for kind, _ in changed):
+        if maps.complete != was_complete or any(kind in _NODE_KINDS for kind, _ in changed):
             self._decode_node_cells()
 
     def may_have_down_paths(self) -> bool:

@@ -1,8 +1,10 @@
 """Checks of the health and the peer status that engines show for each other (invariant 6)."""
 
+from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from apply.cells.node_maps import MapReader
 from gossip.events import Publish
 from gossip.peers.heartbeats import STALE_MS
 from gossip.wire.messages import Delta
@@ -30,6 +32,7 @@ class ObservedHealth:
     """The head of the machine's own stream."""
     freshness: dict[str, Freshness] = field(default_factory=dict)
     positions: dict[str, tuple[bytes, tuple[int, int]]] = field(default_factory=dict)
+    readers: defaultdict[str, MapReader] = field(default_factory=lambda: defaultdict(MapReader))
     lag: dict[str, int] = field(default_factory=dict)
     """The maximum amount by which this machine underestimates the age of each stream, in milliseconds."""
     before: dict[str, object] = field(default_factory=dict)
@@ -143,6 +146,10 @@ class HealthChecks:
         cells = {key: entry.cell.state for key, entry in stream.entries.items()}
         if not any(cells == content for content in versions):
             self.fail(machine, f"the cells of {name} at {head.epoch}.{head.seq} were never reported by that node")
+        maps = self._observed[machine].readers[name].read(stream.entries)
+        states = frozenset((wwid, cell.state) for wwid, cell in maps.cells.items())
+        if stream.entries and not (maps.complete and (name, states) in self.world.reported_maps):
+            self.fail(machine, f"the maps of {name} at {head.epoch}.{head.seq} are in states that its host never had")
         positions = self._observed[machine].positions
         before = positions.get(name)
         if before is not None and before[0] == head.actor and head.content < before[1] and head.actor not in self.forked:

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from apply.cells.map_reports import MapWriter
 from gossip.engine import Engine
 from gossip.events import Commit, EngineEvent, InstallCheckpoint, Rejected
 from scripts.simulation.world.disk import MachineImage, SimulatedDisk, SimulatedWatermark
@@ -60,6 +61,7 @@ class Machine:
     """The highest feature level that its version of Pathmesh supports."""
     map_states: dict[str, str] = field(default_factory=dict)
     """The state of each map on the host."""
+    map_writer: MapWriter = field(default_factory=MapWriter)
 
     # Responses and alarms, accumulated over all incarnations.
     accepted: dict[int, Dot] = field(default_factory=dict)

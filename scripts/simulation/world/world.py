@@ -8,6 +8,7 @@ from random import Random
 
 import msgspec
 
+from apply.cells.map_reports import MapWriter
 from gossip.engine import TICK_MS
 from gossip.events import LocalEdit, LocalSnapshot, Tick
 from scripts.simulation.world import fake_keys, product_hooks
@@ -30,6 +31,8 @@ from store.replica.replica import Replica
 SMALL_CLUSTER_NODES = 32
 """Up to this number of nodes, all checks run after each event. In a larger cluster they run once per simulated second."""
 WALL_EPOCH_MS = 1_700_000_000_000
+MAP_FORMAT_MS = 30_000
+"""Half of the machines group their maps. After this time, each changes to the other format."""
 
 
 class World(WorldState):
@@ -40,6 +43,8 @@ class World(WorldState):
         self.small = count <= SMALL_CLUSTER_NODES
         self.compact_edits = 256
         self._requests = 0
+        self.reported_maps: set[tuple[str, frozenset[tuple[str, str]]]] = set()
+        """Each node with each combination of map states that its host has had."""
         self._runner = SimulatedRunner(self, self.crash)
         self.connections = self._runner.wires
         members = [fake_keys.fake_member(f"n{n}", (roles or {}).get(f"n{n}", Role.ADMIN)) for n in range(1, count + 1)]
@@ -97,6 +102,7 @@ class World(WorldState):
         self._runner.tick_at(machine, self.now + self.random.randrange(1, TICK_MS))
         if self.small:
             self.later(self.random.randrange(1, HEALTH_ROWS_MS), machine, self._runner.storage.save_health, machine)
+        machine.map_writer = MapWriter()
         self.report(machine, machine.map_states or {"36000": "healthy"})
         self._runner.schedule_apply(machine)
 
@@ -262,6 +268,11 @@ class World(WorldState):
         machine.map_states = dict(states)
         wall = (WALL_EPOCH_MS + self.now + machine.wall_offset_ms) / 1000
         cells = tuple(Cell("multipath.map", wwid, state, observed_at=wall) for wwid, state in states.items())
+        self.reported_maps.add((machine.name, frozenset(states.items())))
+        if (machine.index + self.now // MAP_FORMAT_MS) % 2:
+            cells = tuple(machine.map_writer.write(cells))
+        else:
+            machine.map_writer = MapWriter()
         incarnation, task_cells = machine.task_cells
         self._runner.dispatch(machine, LocalSnapshot(cells + (task_cells if incarnation == machine.incarnation else ())))
 

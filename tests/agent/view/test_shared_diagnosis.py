@@ -14,24 +14,29 @@ from agent.diagnosis.rows.map_classes import MapRowBuilder
 from agent.san.patterns import map_pattern
 from agent.san.ports import path_ends
 from agent.view.matrix.cell_json import cell_json
+from apply.cells.map_reports import MapWriter
 from apply.cells.node_maps import MapReader, NodeMaps
 from apply.cells.situations import split_cell
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.matrix import Expectation, Freshness, Row, RowInputs
-from store.health.streams import OwnStream
+from store.health.streams import HealthStream, OwnStream
 from tests.agent.view.random_maps import NODES, WWIDS, RandomMaps
 
 
 class Reporter:
-    """A node's stream with one plain cell per LUN, and the model that is read from its reports."""
+    """A node's stream with one plain cell per LUN, and the model that a peer reads from its reports in either format."""
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, *, grouped: bool) -> None:
+        self._sent, self._writer = OwnStream(name, bytes(16), 1, lambda _: b"s", 0), MapWriter() if grouped else None
+        self._received = HealthStream(name, self._sent.stream.head)
         self.plain = OwnStream(name, bytes(16), 1, lambda _: b"s", 0)
         self._reader = MapReader()
 
     def report(self, cells: Mapping[str, Cell]) -> NodeMaps:
         self.plain.report(cells.values(), 0)
-        return self._reader.read(self.plain.stream.entries)
+        self._sent.report(self._writer.write([*cells.values()]) if self._writer else cells.values(), 0)
+        self._received.merge(self._sent.stream.delta(self._received.head.content, 0), 0, lambda *_: True)
+        return self._reader.read(self._received.entries)
 
 
 def shown(row: Row) -> object:
@@ -43,7 +48,7 @@ def shown(row: Row) -> object:
 @given(st.integers(0, 2**32))
 def test_the_model_equals_a_plain_diagnosis_of_every_row(seed: int) -> None:
     rng = Random(seed)
-    cluster, reporters = RandomMaps(rng), {node: Reporter(node) for node in NODES}
+    cluster, reporters = RandomMaps(rng), {node: Reporter(node, grouped=rng.random() < 0.5) for node in NODES}
 
     def some_nodes(share: float) -> list[str]:
         return [node for node in NODES if rng.random() < share]
