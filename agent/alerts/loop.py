@@ -4,7 +4,6 @@ import asyncio
 import time
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
 
 import msgspec
 import structlog
@@ -21,6 +20,7 @@ from agent.node import Node
 from agent.reports.causes import affected_by
 from agent.reports.diagnose import storages_on
 from agent.reports.node_findings import persistent_findings
+from agent.responses.cells import ImpactJson
 from agent.responses.service import DeliveryJson
 from agent.view.display_names import display_names
 from gossip.events import Publish
@@ -194,7 +194,7 @@ class Alerts:
         await self._save()
         return outcome
 
-    def _impact_of(self, wwid: str, node: str) -> dict[str, Any]:
+    def _impact_of(self, wwid: str, node: str) -> ImpactJson:
         view = self._node.view
         row = view.matrix.rows(MULTIPATH_MAP).get(wwid)
         return impact_on_node(node, [row] if row is not None else [], storages_on(view))

@@ -10,6 +10,7 @@ from agent.diagnosis.grouping import group_findings
 from agent.diagnosis.impact.text import describe_impact
 from agent.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from agent.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path, paths_rank
+from agent.responses.cells import ImpactJson
 from agent.view.time_format import format_timestamp
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
@@ -49,10 +50,10 @@ class Origin(NamedTuple):
     short_name_of: Callable[[str], str] = str
     aliases: Mapping[str, str] | None = None
     """The names for commands in hints, by WWID."""
-    impact_of: Callable[[str, str], dict[str, Any]] = lambda _wwid, _node: {"storages": [], "guests": None}
+    impact_of: Callable[[str, str], ImpactJson] = lambda _wwid, node: {"node": node, "storages": [], "guests": None}
     """The storages and guests that use a LUN on a node."""
     outages: Outages = NO_OUTAGES
-    affected_by: Callable[[str], list[dict[str, Any]]] = lambda _cause: []
+    affected_by: Callable[[str], list[ImpactJson]] = lambda _cause: []
     """The storages and guests on the LUNs of the outage with this ID, for each node."""
 
 

@@ -1,10 +1,12 @@
 """The causes in the SAN with the guests that they affect, and the counts of each port, for the status, alerts and metrics."""
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from agent.diagnosis.impact.collect import impact_on_node
 from agent.reports.diagnose import storages_on
 from agent.reports.san_errors import disks_on
+from agent.responses.cells import ImpactJson
+from agent.responses.status import OutageJson
 from agent.san.causes import Cause
 from agent.view.cluster_view import ClusterView
 from store.health.cells import MULTIPATH_MAP
@@ -20,18 +22,18 @@ class PortCounts(NamedTuple):
     down: int
 
 
-def causes_json(view: ClusterView) -> list[dict[str, Any]]:
+def causes_json(view: ClusterView) -> list[OutageJson]:
     """Return the causes, each with the storages and guests on its nodes."""
     planned = {outage.id for outage in view.outages().causes if outage.planned}
-    return [cause.json() | {"maintenance": cause.id in planned, "affects": _affects(view, cause)} for cause in view.san_causes()]
+    return [{**cause.json(), "maintenance": cause.id in planned, "affects": _affects(view, cause)} for cause in view.san_causes()]
 
 
-def affected_by(view: ClusterView, cause_id: str) -> list[dict[str, Any]]:
+def affected_by(view: ClusterView, cause_id: str) -> list[ImpactJson]:
     """Return the storages and guests that a cause affects on each node."""
     return next((_affects(view, cause) for cause in view.san_causes() if cause.id == cause_id), [])
 
 
-def _affects(view: ClusterView, cause: Cause) -> list[dict[str, Any]]:
+def _affects(view: ClusterView, cause: Cause) -> list[ImpactJson]:
     rows, lookup = view.matrix.rows(MULTIPATH_MAP), storages_on(view)
     return [
         impact_on_node(node, [rows[wwid] for wwid in sorted(wwids) if wwid in rows], lookup, disks_on(view, node, cause.direct))

@@ -6,11 +6,13 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from agent.diagnosis.impact.collect import cell_guests_json
 from agent.node import Node
 from agent.reports.stop_evidence import UPGRADE_HERE, node_ages, report_doubts, reported_no_guests
+from agent.responses.cells import GuestsJson
+from agent.responses.ok_to_stop import LossJson, OkToStopJson
 from agent.san.checks.dependence import WAIT, Doubt, needs_end_of_maintenance
 from agent.san.checks.ok_to_stop import check_stop
 from agent.san.checks.question import DEFAULT_SETTLE_SECONDS, Question
@@ -52,7 +54,7 @@ class StopRequest(NamedTuple):
     ignore_nodes: Sequence[str] = ()
 
 
-async def ok_to_stop_json(node: Node, request: StopRequest) -> dict[str, Any]:
+async def ok_to_stop_json(node: Node, request: StopRequest) -> OkToStopJson:
     """Return the report. Raises UsageError for a part that is unknown or ambiguous."""
     view = node.view
     await view.matrix.refresh_in_batches()  # the names of LUNs are read from the rows
@@ -63,7 +65,7 @@ async def ok_to_stop_json(node: Node, request: StopRequest) -> dict[str, Any]:
     return body | {"would_lose": await _losses_json(view, losses)}
 
 
-def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Collection[str] | None) -> tuple[dict[str, Any], Losses]:
+def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Collection[str] | None) -> tuple[OkToStopJson, Losses]:
     """Return the report and the LUNs that would be lost. `confirmed_by` are the nodes that polled again, or None if none was asked."""
     question = _question(view, san, request, confirmed_by)
     after = san.resolve(request.after) if request.after else None
@@ -74,7 +76,7 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
             returned = san.resolve_all(after.id)
             question = replace(question, maintenance=[part for part in question.maintenance if part not in returned])
     verdict = check_stop(san, question, display_names(view).short)
-    body: dict[str, Any] = {
+    body: OkToStopJson = {
         "answer": verdict.answer.value,
         "message": verdict.message,
         "parts": [part.id for part in question.parts],
@@ -83,14 +85,24 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
         "left_out": list(verdict.left_out),
         "confirmed": confirmed_by is not None and all(name in confirmed_by or name in verdict.left_out for name in san.nodes),
         "scope": SCOPE,
-        "not_checked": [omission._asdict() for omission in verdict.not_checked],
+        "not_checked": [{"code": omission.code, "message": omission.message} for omission in verdict.not_checked],
         "ignored_luns": sorted(question.ignored_luns),
+        "would_lose": [],  # the caller lists them, which takes long in a large cluster
     }
     if after is not None:
         links = restart_progress(san, after, question)
-        names = {f"links_{state}": [f"{link.node}/{link.host_port}>{link.array_port}" for link in links[state]] for state in links}
+        names = {state: [f"{link.node}/{link.host_port}>{link.array_port}" for link in links[state]] for state in links}
         maintenance = _maintenance_state(view, san, after)
-        body["after"] = {"id": after.id, "name": after.title, **names, "ports_move": san.ports_move(after), "maintenance": maintenance}
+        body["after"] = {
+            "id": after.id,
+            "name": after.title,
+            "links_up": names["up"],
+            "links_down": names["down"],
+            "links_unknown": names["unknown"],
+            "links_unsettled": names["unsettled"],
+            "ports_move": san.ports_move(after),
+            "maintenance": maintenance,
+        }
     return body, verdict.lost
 
 
@@ -163,22 +175,22 @@ async def _poll_all_nodes(node: Node) -> set[str]:
         await asyncio.sleep(_CONFIRM_CHECK_SECONDS)
 
 
-async def _losses_json(view: ClusterView, losses: Losses) -> list[dict[str, Any]]:
+async def _losses_json(view: ClusterView, losses: Losses) -> list[LossJson]:
     """Return the losses with running guests first, then sorted by node and name."""
     name_of = cache(display_names(view).short)
-    with_guests: list[dict[str, Any]] = []
-    others: list[dict[str, Any]] = []
+    with_guests: list[LossJson] = []
+    others: list[LossJson] = []
     for node, groups in sorted(losses.items()):
         lost = _lost_guests(view, node, groups)
         for wwid in sorted(lost, key=name_of):
             guests = lost[wwid]
-            entry = {"lun": wwid, "name": name_of(wwid), "node": node, "guests": guests}
+            entry: LossJson = {"lun": wwid, "name": name_of(wwid), "node": node, "guests": guests}
             (with_guests if guests and guests["running"] else others).append(entry)
         await asyncio.sleep(0)
     return with_guests + others
 
 
-def _lost_guests(view: ClusterView, node: str, groups: Sequence[Group]) -> dict[str, dict[str, Any] | None]:
+def _lost_guests(view: ClusterView, node: str, groups: Sequence[Group]) -> dict[str, GuestsJson | None]:
     """Return the guests that would lose each LUN. If only a path device beside the map is lost, the map's guests are not among them."""
     patterns = {group.pattern for group in groups}
     mapped = {wwid for group in groups if group.pattern.attachment is not Attachment.DIRECT for wwid in group.luns}

@@ -2,13 +2,13 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator
-from typing import Any
 from weakref import WeakKeyDictionary
 
 from agent.diagnosis.accepted_setups import Setups
 from agent.diagnosis.direct_use import DirectUses, direct_use_findings, single_path_uses
 from agent.diagnosis.outages import Rows
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.responses.san import AuditFindingJson, AuditJson
 from agent.san.checks.audit import ACCEPTED_PREFIX, Audit, Weakness, audit
 from agent.san.checks.setups import PATH_COUNT_CODES, cabling_weaknesses, direct_use_weakness
 from agent.san.graph import San
@@ -84,7 +84,7 @@ async def all_weaknesses(view: ClusterView) -> list[Weakness]:
     return sorted([*current_audit(view).weaknesses, *setups], key=lambda weakness: not weakness.is_warning)
 
 
-async def audit_json(view: ClusterView) -> dict[str, Any]:
+async def audit_json(view: ClusterView) -> AuditJson:
     """Return the report. `unused_acceptances` are those whose weakness does not exist now."""
     weaknesses = await all_weaknesses(view)
     stored, used = view.config.san, {key for weakness in weaknesses for key in weakness.keys}
@@ -98,7 +98,7 @@ async def audit_json(view: ClusterView) -> dict[str, Any]:
     }
 
 
-def _weakness_json(weakness: Weakness, reason: str | None) -> dict[str, Any]:
+def _weakness_json(weakness: Weakness, reason: str | None) -> AuditFindingJson:
     warns = weakness.is_warning and reason is None
     return {
         "id": weakness.id,

@@ -1,8 +1,10 @@
 """Responses about the parts of the SAN, their labels, and the checks of their redundancy."""
 
+from collections.abc import Sequence
 from typing import NotRequired, TypedDict
 
 from agent.responses.members import MaintenanceJson
+from agent.responses.writes import RecordedJson
 
 
 class SanPartJson(TypedDict):
@@ -114,3 +116,88 @@ class AuditJson(TypedDict):
     findings: list[AuditFindingJson]
     not_checked: list[str]
     unused_acceptances: list[UnusedAcceptanceJson]
+
+
+class PartLunsJson(TypedDict):
+    """The LUNs, nodes and NVMe subsystems that have a path through one part."""
+
+    luns: list[str]
+    nodes: list[str]
+    subsystems: NotRequired[list[str]]
+
+
+class PartMaintenanceJson(RecordedJson):
+    """The result of starting or ending the maintenance of a part."""
+
+    part: str
+    maintenance: MaintenanceJson | None
+    warnings: NotRequired[list[str]]
+
+
+class LabelJson(TypedDict):
+    """The labels of a port."""
+
+    port: str
+    name: str | None
+    controller: str | None
+    fabric: str | None
+    array: NotRequired[str | None]
+
+
+class LabelsJson(TypedDict):
+    """The labels of ports."""
+
+    labels: list[LabelJson]
+
+
+class LabelChangeJson(LabelsJson, RecordedJson):
+    """The ports whose labels have changed, each with all its labels."""
+
+    warnings: NotRequired[Sequence[str]]
+
+
+class ConfirmationChangeJson(RecordedJson):
+    """The confirmations that were added or revoked."""
+
+    confirmations: list[ConfirmationJson]
+
+
+class AuditChangeJson(RecordedJson):
+    """The findings of the audit that were accepted, or whose acceptance was revoked."""
+
+    ids: list[str]
+    accepted: bool
+
+
+class PortLunJson(TypedDict):
+    """A LUN on one node that has paths to a retired port."""
+
+    node: str
+    wwid: str
+    alias: str | None
+
+
+class AcceptedPortLunJson(PortLunJson):
+    """A LUN whose paths `given_up` are no longer expected."""
+
+    given_up: Sequence[str]
+    paths: Sequence[str]
+    warning: str | None
+
+
+class SkippedPortLunJson(PortLunJson):
+    """A LUN whose paths to the port are still expected."""
+
+    gone: Sequence[str]
+    message: str
+
+
+class ForgottenPortsJson(RecordedJson):
+    """The result of retiring array ports. `shown` is a hash of the listed changes."""
+
+    ports: list[str]
+    accepted: list[AcceptedPortLunJson]
+    left_out: list[SkippedPortLunJson]
+    unknown_nodes: Sequence[str]
+    shown: str
+    edits: list[str]

@@ -6,8 +6,9 @@ A cause states what the hosts see, not what is broken. It depends only on the sn
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from enum import StrEnum
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from agent.responses.san import SanCauseJson
 from agent.san.cover import Explanation, Suspect, explain_links
 from agent.san.direct_paths import DirectPath, direct_paths, lost_direct_paths, unplugged_ports
 from agent.san.graph import LinkState, San
@@ -63,9 +64,9 @@ class Cause(NamedTuple):
     summary: str = ""
     """The first sentence of `message` without its full stop, if the cause names a part."""
 
-    def json(self) -> dict[str, Any]:
+    def json(self) -> SanCauseJson:
         """Return the form that the API shows."""
-        return {
+        document: SanCauseJson = {
             "id": self.id,
             "kind": self.kind.value,
             "parts": [part.id for part in self.parts],
@@ -75,8 +76,10 @@ class Cause(NamedTuple):
             "luns": self.luns,
             "nodes": self.nodes,
             "paths_left": self.paths_left,
-            **({"truncated": True} if self.truncated else {}),
         }
+        if self.truncated:
+            document["truncated"] = True
+        return document
 
 
 class _Loss(NamedTuple):

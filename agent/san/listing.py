@@ -1,8 +1,9 @@
 """The JSON document that lists the SAN: its parts, links and causes."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any
 
+from agent.responses.members import MaintenanceJson
+from agent.responses.san import SanJson, SanLinkJson, SanPartJson
 from agent.san.causes import Cause
 from agent.san.graph import LinkState, San
 from agent.san.parts import NAMED_KINDS, Part, PartKind, host_port_id
@@ -15,9 +16,9 @@ def part_state(san: San, part: Part) -> str:
     return "degraded" if up and down else LinkState.UP.value if up else LinkState.DOWN.value if down else LinkState.UNKNOWN.value
 
 
-def san_json(san: San, causes: Iterable[Cause], maintenance: Mapping[str, Any] | None = None) -> dict[str, Any]:
+def san_json(san: San, causes: Iterable[Cause], maintenance: Mapping[str, MaintenanceJson] | None = None) -> SanJson:
     """Return the document. A value that is unknown or does not apply is null. `maintenance` has the windows by part ID."""
-    links = [
+    links: list[SanLinkJson] = [
         {
             "node": link.node,
             "host_port": host_port_id(link.node, link.host_port) or None,
@@ -29,16 +30,14 @@ def san_json(san: San, causes: Iterable[Cause], maintenance: Mapping[str, Any] |
         for link, status in san.links.items()
     ]
     return {
-        "parts": [
-            _part_json(san, part) | {"maintenance": (maintenance or {}).get(part.id)} for part in san.parts if part.kind in NAMED_KINDS
-        ],
+        "parts": [_part_json(san, part, (maintenance or {}).get(part.id)) for part in san.parts if part.kind in NAMED_KINDS],
         "links": links,
         "causes": [cause.json() for cause in causes],
         "proposals": [proposal.json() for proposal in san.proposals],
     }
 
 
-def _part_json(san: San, part: Part) -> dict[str, Any]:
+def _part_json(san: San, part: Part, maintenance: MaintenanceJson | None) -> SanPartJson:
     controller, source = "", ""
     if part.kind is PartKind.ARRAY_PORT:
         controller, source = san.controller_of(part.port)
@@ -65,6 +64,7 @@ def _part_json(san: San, part: Part) -> dict[str, Any]:
         "adapter": adapter and adapter.id,
         "array": array and array.id,
         "label": label._asdict() if label else None,
+        "maintenance": maintenance,
     }
 
 

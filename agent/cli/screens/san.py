@@ -1,11 +1,14 @@
 """The screen of `pathmesh san ls`: the causes, one table for each kind of part, and the proposed controllers."""
 
 import textwrap
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from agent.cli.console import Console
 from agent.cli.output import ColouredCell, TableCell, printable_line
+
+if TYPE_CHECKING:
+    from agent.responses.san import SanJson, SanPartJson
 
 TSV_FIELDS = (
     *("id", "kind", "name", "state", "node", "port"),
@@ -22,10 +25,9 @@ _TABLES = {
 }
 _OPTIONAL = ("ID", "FABRIC")
 """The last columns, which are omitted from a table that would be wider than the terminal."""
-_Part = Mapping[str, Any]
 
 
-def san_screen(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
+def san_screen(console: Console, body: "SanJson") -> Iterator[str]:
     """Yield the lines of the screen."""
     width = console.size.columns
     blocks = [[line for cause in body["causes"] for line in _wrap(cause["message"], width)]]
@@ -43,12 +45,12 @@ def _wrap(text: str, width: int) -> list[str]:
     return textwrap.wrap(printable_line(text), width, break_long_words=False, break_on_hyphens=False)
 
 
-def _name(part: _Part) -> str:
+def _name(part: "SanPartJson") -> str:
     """Return the name in the form that other commands accept."""
     return f"{part['node']}/{part['name']}" if part["node"] else str(part["name"])
 
 
-def _table(console: Console, header: Sequence[str], parts: Sequence[_Part], width: int) -> list[str]:
+def _table(console: Console, header: Sequence[str], parts: "Sequence[SanPartJson]", width: int) -> list[str]:
     titles, rows = list(header), [[_name(part), *(_cell(part, title) for title in header[1:])] for part in parts]
     while titles[-1] in _OPTIONAL:
         columns = [[cell.text if isinstance(cell, ColouredCell) else cell for cell in column] for column in zip(titles, *rows, strict=True)]
@@ -59,7 +61,7 @@ def _table(console: Console, header: Sequence[str], parts: Sequence[_Part], widt
     return console.table_lines(titles, rows)
 
 
-def _cell(part: _Part, title: str) -> TableCell:
+def _cell(part: "SanPartJson", title: str) -> TableCell:
     match title:
         case "STATE":
             state = str(part["state"])
@@ -73,11 +75,12 @@ def _cell(part: _Part, title: str) -> TableCell:
         case "FABRIC":
             return str(part["fabric"] or "-")
         case "ID":
-            return "" if part["port"].endswith(f":{part['name']}") else str(part["port"])
-    return str(part[title.lower()])
+            port = part["port"] or ""
+            return "" if port.endswith(f":{part['name']}") else port
+    return str(part.get(title.lower()))
 
 
-def _controller_advice(body: Mapping[str, Any], width: int) -> Iterator[str]:
+def _controller_advice(body: "SanJson", width: int) -> Iterator[str]:
     """Yield the proposals, each with its command, or else how to label the ports whose controller is unknown."""
     if body["proposals"]:
         yield from _wrap("Proposed controllers. Check them on the array before you confirm them:", width)

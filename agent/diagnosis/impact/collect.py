@@ -1,10 +1,10 @@
 """The storages and running guests on affected LUNs, per node, in their JSON form. This module does no I/O."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
 
 from msgspec import UNSET
 
+from agent.responses.cells import GuestsJson, ImpactJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.guests import Guest, Guests
 from apply.cells.situations import split_cell
@@ -23,7 +23,7 @@ def no_storages(_wwid: str, _node: str) -> Sequence[str]:
     return ()
 
 
-def guests_json(cells: Iterable[EffectiveCell], disks: Iterable[DirectDisk] = ()) -> dict[str, Any] | None:
+def guests_json(cells: Iterable[EffectiveCell], disks: Iterable[DirectDisk] = ()) -> GuestsJson | None:
     """Return the guests on these disks and in these cells of one node, each once and in that order. Return None if all are unknown.
 
     The guests that different cells omit may be the same. `omitted` is then a lower bound, and the result is not `complete`.
@@ -32,7 +32,7 @@ def guests_json(cells: Iterable[EffectiveCell], disks: Iterable[DirectDisk] = ()
     return _merged_json([_bounded(guests) for guests in reports])
 
 
-def cell_guests_json(cell: CellView | None, disks: Sequence[DirectDisk] = ()) -> dict[str, Any] | None:
+def cell_guests_json(cell: CellView | None, disks: Sequence[DirectDisk] = ()) -> GuestsJson | None:
     """Return the guests on these disks and in one current cell, like `guests_json`."""
     reports = [disk.guests or None for disk in disks]
     if cell is not None:
@@ -40,7 +40,7 @@ def cell_guests_json(cell: CellView | None, disks: Sequence[DirectDisk] = ()) ->
     return _merged_json([_bounded(guests) for guests in reports])
 
 
-def _merged_json(reports: Sequence[Guests | None]) -> dict[str, Any] | None:
+def _merged_json(reports: Sequence[Guests | None]) -> GuestsJson | None:
     known = [report for report in reports if report is not None]
     if not known:
         return None
@@ -49,13 +49,13 @@ def _merged_json(reports: Sequence[Guests | None]) -> dict[str, Any] | None:
     exact = len(set(known)) == 1 or not any(report.omitted for report in known)
     listed = unique[: limit("map_guests")]
     return {
-        "running": [guest.to_plain() for guest in listed],
+        "running": [{"type": guest.type, "id": guest.id, "name": guest.name} for guest in listed],
         "omitted": total - len(listed),
         "complete": exact and len(known) == len(reports) and all(report.complete for report in known),
     }
 
 
-def impact_on_node(node: str, rows: Sequence[Row], storages_on: StoragesOn, disks: Iterable[DirectDisk] = ()) -> dict[str, Any]:
+def impact_on_node(node: str, rows: Sequence[Row], storages_on: StoragesOn, disks: Iterable[DirectDisk] = ()) -> ImpactJson:
     """Return the storages and guests that use these LUNs on one node, whatever the state of the LUNs."""
     return {
         "node": node,
@@ -64,7 +64,7 @@ def impact_on_node(node: str, rows: Sequence[Row], storages_on: StoragesOn, disk
     }
 
 
-def impact_json(rows: Iterable[Row], storages_on: StoragesOn) -> list[dict[str, Any]]:
+def impact_json(rows: Iterable[Row], storages_on: StoragesOn) -> list[ImpactJson]:
     """Return the impact on each node where one of these LUNs has a warning or an error. Those of the worst LUN come first."""
     rows_by_node: dict[str, list[Row]] = {}
     for row in sorted((row for row in rows if row.findings and row.kind == MULTIPATH_MAP), key=lambda row: (row.rank, row.id)):

@@ -3,15 +3,18 @@
 The command line uses this module too, so it must stay cheap to import. Names come from peers, and callers escape them for their medium.
 """
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from store.errors import abbreviate_list
+
+if TYPE_CHECKING:
+    from agent.responses.cells import GuestJson, GuestsJson, ImpactJson
 
 _TYPE_LABELS = {"vm": "VM", "ct": "CT", "libvirt": "VM"}
 
 
-def describe_impact(impact: Sequence[Mapping[str, Any]], max_listed: int = 3) -> str:
+def describe_impact(impact: "Sequence[ImpactJson]", max_listed: int = 3) -> str:
     """Return a text such as `affects VM 104 (db1) and CT 220 on pve2; storage vmdata on pve2; guests unknown on pve3`.
 
     Each list has at most `max_listed` items. The text is empty if there is no storage and no node has reported on its guests.
@@ -33,7 +36,7 @@ def describe_impact(impact: Sequence[Mapping[str, Any]], max_listed: int = 3) ->
     return "; ".join([*affected, *([f"guests unknown on {abbreviate_list(unknown, max_listed)}"] if unknown else [])])
 
 
-def describe_guests(guests: Mapping[str, Any] | None, max_listed: int = 3) -> str:
+def describe_guests(guests: "GuestsJson | None", max_listed: int = 3) -> str:
     """Return the guests of one node as a text such as `VM 104 (db1), CT 220 and 3 more`, `none` or `unknown`."""
     if guests is None:
         return "unknown"
@@ -47,7 +50,7 @@ def describe_guests(guests: Mapping[str, Any] | None, max_listed: int = 3) -> st
     return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]
 
 
-def guest_label(guest: Mapping[str, Any]) -> str:
+def guest_label(guest: "GuestJson") -> str:
     """Return a guest's name for display: `VM 104 (db1)`, `CT 220`, or `VM web` for libvirt."""
     kind = _TYPE_LABELS.get(guest["type"], "guest")
     if guest["id"] is None:

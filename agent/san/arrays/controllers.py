@@ -8,8 +8,9 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import combinations
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from agent.responses.san import ProposalJson
 from agent.san.arrays.families import PortProfile
 from agent.san.arrays.identity import Arrays
 from agent.san.labels import PortLabel
@@ -33,7 +34,7 @@ class Proposal(NamedTuple):
     ports: tuple[str, ...]
     basis: str
 
-    def json(self) -> dict[str, Any]:
+    def json(self) -> ProposalJson:
         """Return the form that the API shows, with the command that confirms the proposal."""
         command = shell_command("pathmesh", "san", "label", *self.ports, "--controller", self.controller)
         return {"controller": self.controller, "ports": list(self.ports), "basis": self.basis, "command": command}

@@ -8,6 +8,7 @@ import pytest
 
 from agent.api.app import OPERATIONS
 from agent.api.openapi import response_types, schema_definitions
+from agent.san.checks.audit import ACCEPTED_PREFIX
 from agent.statedir.bootstrap import init_cluster
 from apply.cells.apply_outcome import ApplyDetail, ReportedError
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
@@ -24,7 +25,7 @@ from tests.agent.api.schema_check import SchemaCheck
 
 A, B, C = (f"3624a9370e92ace0b12e941bf000cb4d{n}" for n in range(3))
 NQN = "nqn.2014-08.com.example:one"
-PORT = "0x5001438024200000"
+PORT, LOST_PORT = "0x5001438024200000", "0x5001438024200001"
 READS = [operation for operation in OPERATIONS if operation.method == "GET" and response_types(operation)]
 QUERIES = {
     "/v1/check": ["luns"],
@@ -33,11 +34,10 @@ QUERIES = {
     "/v1/nodes/{name}/maps": ["", "priorities"],
     "/v1/render": ["", "node=n2"],
     "/v1/san/luns": [f"part={PORT}"],
-    "/v1/san/ok-to-stop": [f"parts={PORT}", f"parts={PORT}&after=0x5001438024200001"],
+    "/v1/san/ok-to-stop": [f"parts={PORT}", f"parts={PORT}&after={LOST_PORT}"],
     "/v1/search": ["q=vm"],
 }
-NOT_PROVOKED = {"HeldSection", "PathIo", "Rename", "RevokedEdit", "RowKey", "WebSession"}
-NOT_PROVOKED |= {"AuditAcceptance", "AuditFinding", "Maintenance", "Proposal", "UnusedAcceptance"}
+NOT_PROVOKED = {"HeldSection", "PathIo", "Proposal", "Rename", "RevokedEdit", "RowKey", "WebSession"}
 """The types that only occur in situations which this module does not set up."""
 
 
@@ -54,6 +54,7 @@ def busy(settings: Any, plant_edits: Any, live_node: Any) -> Iterator[Any]:
     config = {
         f"wwid/{A}": {"alias": "vm-a"},
         "storage/san": {"type": "multipath"},
+        f"{ACCEPTED_PREFIX}0": {"message": "a former weakness", "reason": "intended"},
         "san/confirmed/labels-0": {"message": "the labels are correct", "reason": "checked"},
         "storage/lvm": {"type": "lvm", "base": f"san:{A}", "vgname": "vg"},
         "storage/nas": {"type": "iscsi", "portal": "127.0.0.1", "target": "iqn.2001-05.com.example:a"},
@@ -83,7 +84,7 @@ def health(map_cell: Any, task_id: str) -> list[Cell]:
 
 
 def test_all_json_routes_have_a_schema() -> None:
-    without = {operation.path for operation in OPERATIONS if not response_types(operation) and "/san" not in operation.path}
+    without = {operation.path for operation in OPERATIONS if not response_types(operation)}
     assert without == {"/metrics", "/v1/recording", "/v1/openapi.json"}
 
 
@@ -106,6 +107,9 @@ def test_responses_match_their_schemas(busy: Any, map_cell: Any) -> None:
     ask("DELETE", "/v1/members/{name}", query="evict&dry_run", name="n2")
     ask("POST", "/v1/luns/{wwid}/accept", {}, "dry_run", wwid=A)
     ask("POST", "/v1/tasks/{id}/cancel", {}, "dry_run", id=task_id)
+    ask("POST", "/v1/san/labels", {"ports": [PORT], "controller": "A"})
+    ask("PUT", "/v1/san/maintenance", {"part": LOST_PORT, "on": True})
+    ask("POST", "/v1/san/audit/accept", {"ids": [ask("GET", "/v1/san/audit")["findings"][0]["id"]], "reason": "intended"})
     for route in (operation.path for operation in READS):
         for query in QUERIES.get(route, [""]):
             ask("GET", route, query=query, name="n1", wwid=A, edit=edit, id=task_id if "tasks" in route else "san")

@@ -5,14 +5,15 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import ReasonText, body_as, json_response, query_flag, query_int
+from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, query_int
 from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
 from agent.edits.accept.audit import accept_weaknesses
 from agent.node import Node
 from agent.reports.ok_to_stop import StopRequest, ok_to_stop_json
 from agent.reports.san_audit import all_weaknesses, audit_json
+from agent.responses.ok_to_stop import OkToStopJson
+from agent.responses.san import AuditChangeJson, AuditJson
 from agent.san.checks.question import DEFAULT_SETTLE_SECONDS
 from agent.san.checks.restart import RestartClaim
 from store.errors import UsageError
@@ -31,7 +32,7 @@ class AuditAcceptBody(msgspec.Struct, forbid_unknown_fields=True):
     revoke: bool = False
 
 
-async def get_ok_to_stop(node: Node, request: Request) -> Response:
+async def get_ok_to_stop(node: Node, request: Request) -> JsonResponse[OkToStopJson]:
     """Answer from the latest reports. With `confirm`, every node polls its paths again before the answer can be yes."""
     since = query_int(request, "since", 0, _MAX_SINCE_SECONDS)
     stop = StopRequest(
@@ -54,11 +55,11 @@ def _names(request: Request, parameter: str) -> list[str]:
     return names
 
 
-async def get_audit(node: Node, _: Request) -> Response:
+async def get_audit(node: Node, _: Request) -> JsonResponse[AuditJson]:
     return json_response(await audit_json(node.view))
 
 
-async def post_accept(node: Node, request: Request) -> Response:
+async def post_accept(node: Node, request: Request) -> JsonResponse[AuditChangeJson]:
     body, dry_run = await body_as(request, AuditAcceptBody), query_flag(request, "dry_run")
     if not body.revoke and not body.reason.strip():
         raise UsageError("a reason is required to accept a single point of failure", code="malformed", hint="Add --reason TEXT")

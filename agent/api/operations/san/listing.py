@@ -1,34 +1,32 @@
 """The API operations that list the parts of the SAN, and the LUNs that depend on one part."""
 
-from typing import Any
-
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import json_response
+from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import Operation, QueryParam
 from agent.node import Node
+from agent.responses.san import ConfirmationJson, PartLunsJson, SanJson
 from agent.san.listing import san_json
 from store.errors import UsageError
 
 
-async def san_document(node: Node) -> dict[str, Any]:
+async def san_document(node: Node) -> SanJson:
     """Return the parts, links, causes, proposals and confirmations."""
     san = await node.view.prepare_san()
     windows = node.view.san_maintenance()
     maintenance = {part.id: windows[key].json() for key, part in node.view.san_outages.parts_in_maintenance().items() if key in windows}
-    confirmations = [
+    confirmations: list[ConfirmationJson] = [
         {"id": name, "message": value.get("message", ""), "reason": value.get("reason", "")}
         for name, value in node.view.config.confirmations.items()
     ]
     return san_json(san, node.view.san_causes(), maintenance) | {"confirmations": confirmations}
 
 
-async def get_san(node: Node, _: Request) -> Response:
+async def get_san(node: Node, _: Request) -> JsonResponse[SanJson]:
     return json_response(await san_document(node))
 
 
-async def get_san_luns(node: Node, request: Request) -> Response:
+async def get_san_luns(node: Node, request: Request) -> JsonResponse[PartLunsJson]:
     if not (text := request.query_params.get("part", "")):
         raise UsageError("the query parameter part is missing", code="malformed", hint="Specify the ID or the name of a part")
     san = await node.view.prepare_san()

@@ -4,12 +4,12 @@ from typing import Annotated
 
 import msgspec
 from starlette.requests import Request
-from starlette.responses import Response
 
-from agent.api.requests import ReasonText, body_as, json_response, query_flag
+from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.edits.san_maintenance import outage_warnings, set_part_maintenance
 from agent.node import Node
+from agent.responses.san import PartMaintenanceJson
 
 
 class PartMaintenanceBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -21,7 +21,7 @@ class PartMaintenanceBody(msgspec.Struct, forbid_unknown_fields=True):
     expires_seconds: Annotated[int, msgspec.Meta(ge=1, le=10 * 365 * 86400)] | None = None
 
 
-async def put_part_maintenance(node: Node, request: Request) -> Response:
+async def put_part_maintenance(node: Node, request: Request) -> JsonResponse[PartMaintenanceJson]:
     """Start or end maintenance. Repeating the request with other values updates the entry. Ending it twice is harmless."""
     body, dry_run = await body_as(request, PartMaintenanceBody), query_flag(request, "dry_run")
     part, dot = await set_part_maintenance(

@@ -1,5 +1,7 @@
 """The `pathmesh san audit` and `pathmesh san accept` commands, which list and accept single points of failure."""
 
+from typing import TYPE_CHECKING
+
 import click
 
 from agent.cli.base import CliUsageError, Command
@@ -7,6 +9,9 @@ from agent.cli.console import Console
 from agent.cli.output import format_value, printable_line
 from agent.cli.writes import WriteOptions, checked_client, write_options
 from store.shell import shell_command
+
+if TYPE_CHECKING:
+    from agent.responses.san import AuditChangeJson, AuditJson
 
 AUDIT_ROUTE = "/v1/san/audit"
 
@@ -19,7 +24,7 @@ def audit(console: Console) -> None:
     These are the ports, adapters, controllers and fabrics that carry all expected paths of a LUN on a node. A weakness that all nodes
     share is information only. The command also lists the other warnings about the setup, and what it could not check.
     """
-    body = console.get(AUDIT_ROUTE)
+    body: AuditJson = console.get(AUDIT_ROUTE)
     if console.output == "json":
         console.json(body)
         return
@@ -30,7 +35,7 @@ def audit(console: Console) -> None:
                 *(",".join(item[field]) for field in ("nodes", "parts")),
                 str(len(item["luns"])),
                 item["message"],
-                (item["accepted"] or {}).get("reason", ""),
+                item["accepted"]["reason"] if item["accepted"] else "",
             ]
             for item in body["findings"]
         ]
@@ -47,7 +52,9 @@ def audit(console: Console) -> None:
     if not lines:
         lines.append(f"no single point of failure found{' in what could be checked' if body['not_checked'] else ''}")
     lines += [f"not checked: {printable_line(text)}" for text in body["not_checked"]]
-    lines += [printable_line(f"accepted, but not present now: {item['id']}: {item['message']}") for item in body["unused_acceptances"]]
+    lines += [
+        printable_line(f"accepted, but not present now: {unused['id']}: {unused['message']}") for unused in body["unused_acceptances"]
+    ]
     console.lines(lines)
 
 
@@ -69,7 +76,7 @@ def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOpt
     """
     if not revoke and not (write.reason or "").strip():
         raise CliUsageError("specify why the single point of failure is acceptable, with --reason TEXT")
-    answer = write.send(checked_client(console, write), "POST", f"{AUDIT_ROUTE}/accept", ids=list(ids), revoke=revoke)
+    answer: AuditChangeJson = write.send(checked_client(console, write), "POST", f"{AUDIT_ROUTE}/accept", ids=list(ids), revoke=revoke)
     if console.output == "json":
         console.json(answer)
     elif not answer["ids"]:

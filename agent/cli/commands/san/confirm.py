@@ -1,12 +1,16 @@
 """The `pathmesh san confirm` commands, which store what an admin has checked on the array."""
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import click
 
 from agent.cli.base import CliUsageError, Command, CommandGroup
 from agent.cli.console import Console
 from agent.cli.writes import WriteOptions, checked_client, write_options
+
+if TYPE_CHECKING:
+    from agent.responses.san import ConfirmationChangeJson
 
 
 @click.group(cls=CommandGroup)
@@ -67,7 +71,9 @@ def revoke(console: Console, ids: tuple[str, ...], write: WriteOptions) -> None:
 def _send(console: Console, write: WriteOptions, action: str, names: Sequence[str]) -> None:
     if action != "revoke" and not (write.reason or "").strip():
         raise CliUsageError("specify how you have checked this, with --reason TEXT")
-    answer = write.send(checked_client(console, write), "POST", "/v1/san/confirmations", action=action, names=list(names))
+    answer: ConfirmationChangeJson = write.send(
+        checked_client(console, write), "POST", "/v1/san/confirmations", action=action, names=list(names)
+    )
     if console.output == "json":
         console.json(answer)
         return

@@ -1,10 +1,15 @@
 """The `pathmesh san ls` command."""
 
+from typing import TYPE_CHECKING
+
 import click
 
 from agent.cli.base import Command
 from agent.cli.console import Console
 from agent.cli.screens.san import TSV_FIELDS, san_screen
+
+if TYPE_CHECKING:
+    from agent.responses.san import SanJson
 
 
 @click.command("ls", cls=Command)
@@ -19,11 +24,11 @@ def list_parts(console: Console) -> None:
     Example:
       pathmesh san ls
     """
-    body = console.get("/v1/san")
+    body: SanJson = console.get("/v1/san")
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
-        console.table(TSV_FIELDS, [["" if part.get(name) is None else str(part[name]) for name in TSV_FIELDS] for part in body["parts"]])
+        console.table(TSV_FIELDS, [["" if value is None else str(value) for value in map(part.get, TSV_FIELDS)] for part in body["parts"]])
     elif body["parts"]:
         console.lines(san_screen(console, body))
     else:

@@ -1,7 +1,6 @@
 """The `pathmesh san maintenance` command."""
 
-from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -11,6 +10,10 @@ from agent.cli.output import printable, printable_line
 from agent.cli.writes import Duration, WriteOptions, checked_client, is_interactive, write_options
 from agent.diagnosis.impact.text import describe_guests
 from store.errors import PathmeshError
+
+if TYPE_CHECKING:
+    from agent.responses.ok_to_stop import OkToStopJson, VerdictJson
+    from agent.responses.san import PartMaintenanceJson
 
 _ANSWERS = {"yes": "yes", "no": "no"}
 _MAX_LISTED_LUNS = 10
@@ -38,9 +41,12 @@ def part_maintenance(console: Console, part: str, state: str, expires: int | Non
     if state == "off" and expires is not None:
         raise CliUsageError("--expires can be used only with `on`")
 
-    def send(options: WriteOptions) -> Any:
+    def send(options: WriteOptions) -> "PartMaintenanceJson":
         client = checked_client(console, options)
-        return options.send(client, "PUT", "/v1/san/maintenance", part=part, on=state == "on", expires_seconds=expires)
+        answer: PartMaintenanceJson = options.send(
+            client, "PUT", "/v1/san/maintenance", part=part, on=state == "on", expires_seconds=expires
+        )
+        return answer
 
     if state == "on":
         preview = send(write.as_dry_run())  # an invalid request fails before the check and the question
@@ -52,31 +58,31 @@ def part_maintenance(console: Console, part: str, state: str, expires: int | Non
             console.warn(warning)
         if asks:
             click.confirm("Start the maintenance anyway?", abort=True, err=True)
-        answer = {**(preview if write.dry_run else send(write)), "check": check}
+        answer = preview if write.dry_run else send(write)
     else:
         answer = send(write)
     name = printable(answer["part"])
     if console.output == "json":
-        console.json(answer)
+        console.json({**answer, "check": check} if state == "on" else answer)
     elif write.dry_run:
         console.info(f"dry run: maintenance of {name} would be {state}, nothing was written")
     elif answer["edit"] is None:
         console.info(f"{name} is {'already in maintenance' if state == 'on' else 'not in maintenance'}: nothing to change")
     else:
-        until = (answer["maintenance"] or {}).get("expires")
+        until = answer["maintenance"]["expires"] if answer["maintenance"] else None
         console.info(f"maintenance of {name} is {state}{f' until {until}' if until else ''}")
 
 
-def _check(console: Console, part: str) -> Mapping[str, Any]:
+def _check(console: Console, part: str) -> "VerdictJson":
     """Return the answer of `ok-to-stop`. A failed request means "cannot tell", because it must not prevent the maintenance."""
     try:
-        check: Mapping[str, Any] = console.get("/v1/san/ok-to-stop", {"parts": part, "confirm": "true"})
+        check: OkToStopJson = console.get("/v1/san/ok-to-stop", {"parts": part, "confirm": "true"})
     except PathmeshError as error:
         return {"answer": "unknown", "message": f"the check failed: {error.message}", "reasons": [], "warnings": [], "would_lose": []}
     return check
 
 
-def _show_check(check: Mapping[str, Any]) -> None:
+def _show_check(check: "VerdictJson") -> None:
     """Print the answer on standard error, so that scripts find the same standard output with and without it."""
     losses = check["would_lose"]
     details = [reason for reason in check["reasons"] if reason != check["message"]]

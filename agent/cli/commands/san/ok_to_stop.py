@@ -1,8 +1,7 @@
 """The `pathmesh san ok-to-stop` command, which answers whether parts of the SAN can be stopped now, and waits until they can."""
 
-from collections.abc import Mapping
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -14,6 +13,9 @@ from agent.cli.errors import EXIT_FAILED
 from agent.cli.output import printable_line
 from agent.cli.param_types import Seconds
 from agent.diagnosis.impact.text import describe_guests
+
+if TYPE_CHECKING:
+    from agent.responses.ok_to_stop import OkToStopJson
 
 ROUTE = "/v1/san/ok-to-stop"
 DEFAULT_CHECK_SECONDS = 60
@@ -85,7 +87,7 @@ def ok_to_stop(
         exit_with(EXIT_FAILED)
 
 
-def _show(console: Console, body: Mapping[str, Any]) -> None:
+def _show(console: Console, body: "OkToStopJson") -> None:
     if console.output == "json":
         console.json(body)
         return

@@ -1,8 +1,8 @@
 """The `pathmesh san` commands that change what the cluster knows about ports: `label` and `forget`."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -13,6 +13,9 @@ from agent.cli.output import format_value
 from agent.cli.writes import WriteOptions, checked_client, write_options
 from store.errors import abbreviate_list
 from store.shell import shell_command
+
+if TYPE_CHECKING:
+    from agent.responses.san import ForgottenPortsJson, LabelChangeJson, LabelsJson, PortLunJson
 
 LABELS_ROUTE = "/v1/san/labels"
 FORGET_ROUTE = "/v1/san/forget"
@@ -51,26 +54,26 @@ def label(console: Console, /, ports: tuple[str, ...], export: bool, write: Writ
         return
     if not ports or not given:
         raise CliUsageError("specify at least one port, and --name, --controller, --fabric or --array")
-    answer = write.send(checked_client(console, write), "POST", LABELS_ROUTE, ports=list(ports), **given)
+    answer: LabelChangeJson = write.send(checked_client(console, write), "POST", LABELS_ROUTE, ports=list(ports), **given)
     for warning in answer.get("warnings", ()):
         console.warn(warning)
     if console.output == "json":
         console.json(answer)
         return
     fields = _FIELDS if "array" in given else _FIELDS[:-1]  # the TSV of the other options keeps its columns
-    rows = [[entry["port"], *(format_value(entry[field]) for field in fields)] for entry in answer["labels"]]
+    rows = [[entry["port"], *(format_value(entry.get(field)) for field in fields)] for entry in answer["labels"]]
     console.table(("PORT", *map(str.upper, fields)), rows, empty="nothing to change")
     if write.dry_run:
         console.info("dry run: nothing was written")
 
 
 def _export(console: Console) -> None:
-    answer = console.client().get(LABELS_ROUTE)
+    answer: LabelsJson = console.client().get(LABELS_ROUTE)
     if console.output == "json":
         console.json(answer)
         return
     for entry in answer["labels"]:
-        options = [word for field in _FIELDS if entry.get(field) for word in (f"--{field}", entry[field])]
+        options = [word for field in _FIELDS if entry.get(field) for word in (f"--{field}", entry.get(field))]
         console.lines([shell_command("pathmesh", "san", "label", entry["port"], *options)])
 
 
@@ -91,7 +94,7 @@ def forget(console: Console, ports: tuple[str, ...], write: WriteOptions) -> Non
     Example:
       pathmesh san forget 52:4a:93:70:00:bb:02:01 --reason "port moved to replication"
     """
-    answer = preview_write(console, FORGET_ROUTE, write, ports=list(ports))
+    answer: ForgottenPortsJson = preview_write(console, FORGET_ROUTE, write, ports=list(ports))
     names = abbreviate_list(answer["ports"], 4)
     if console.output != "json":
         _print_preview(console, answer)
@@ -107,7 +110,7 @@ def forget(console: Console, ports: tuple[str, ...], write: WriteOptions) -> Non
         console.json({**answer, "dry_run": write.dry_run})
 
 
-def _print_preview(console: Console, answer: Mapping[str, Any]) -> None:
+def _print_preview(console: Console, answer: "ForgottenPortsJson") -> None:
     """Print the changes, with one line for all LUNs of a node that have the same change."""
     rows = [
         [node, str(len(luns)), abbreviate_list(luns, 3), format_value(list(given_up))]
@@ -122,10 +125,10 @@ def _print_preview(console: Console, answer: Mapping[str, Any]) -> None:
         console.warn(f"skipped {node}: its current paths are unknown. Repeat the command when the node reports them again")
 
 
-def _grouped(entries: Iterable[Mapping[str, Any]], field: str) -> dict[tuple[str, Any], list[str]]:
+def _grouped(entries: "Iterable[PortLunJson]", field: str) -> dict[tuple[str, Any], list[str]]:
     """Return the names of the LUNs by node and by their value of `field`. Entries without a value are omitted."""
     groups: dict[tuple[str, Any], list[str]] = defaultdict(list)
     for entry in entries:
-        if value := entry[field]:
+        if value := entry.get(field):
             groups[entry["node"], tuple(value) if isinstance(value, list) else value].append(entry["alias"] or entry["wwid"])
     return groups

@@ -9,10 +9,12 @@ any        down        all links are down again, which also cancels that end of 
 """
 
 import math
-from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
 from store.shell import shell_command
+
+if TYPE_CHECKING:
+    from agent.responses.ok_to_stop import RestartJson
 
 _SLACK_SECONDS = 30
 """The time that is added to the age of the outage, because the agent polls all nodes before it compares that age with the links'."""
@@ -35,7 +37,7 @@ class RestartGate:
         self._dead_links: set[str] | None = None
         """The links that were down from the start, and that have not been up since. The restart is not expected to repair them."""
 
-    def observe(self, after: Mapping[str, Any], now: float) -> str:
+    def observe(self, after: "RestartJson", now: float) -> str:
         """Record the part's state. Return what the gate is waiting for, or an empty text if it is open."""
         self._ports_move = self._ports_move or after.get("ports_move")
         waiting_for = self._observe_links(after, now)
@@ -52,7 +54,7 @@ class RestartGate:
         self.is_open = not waiting_for
         return waiting_for
 
-    def notice(self, after: Mapping[str, Any]) -> str:
+    def notice(self, after: "RestartJson") -> str:
         """Return what the admin must know at the start of the wait, or an empty text."""
         if not self._ports_move:
             return ""
@@ -68,7 +70,7 @@ class RestartGate:
         since = math.ceil(now - self._down_at) + _SLACK_SECONDS
         return {"returned": "true", "since": str(since), "verified": "true" if self._ports_move else "false"}
 
-    def _observe_links(self, after: Mapping[str, Any], now: float) -> str:
+    def _observe_links(self, after: "RestartJson", now: float) -> str:
         name, up, down, unknown = after["name"], set(after["links_up"]), set(after["links_down"]), after["links_unknown"]
         if self._dead_links is None:
             self._dead_links = set(down) if up else set()
@@ -88,9 +90,9 @@ class RestartGate:
         return f"{back}, and its paths are settling" if after["links_unsettled"] else ""
 
 
-def _moving_ports(after: Mapping[str, Any]) -> str:
+def _moving_ports(after: "RestartJson") -> str:
     return f"the ports of {after['name']} may move to its partner, so returning paths do not prove that it is back"
 
 
-def _maintenance_command(after: Mapping[str, Any], state: str) -> str:
+def _maintenance_command(after: "RestartJson", state: str) -> str:
     return shell_command("pathmesh", "san", "maintenance", after["id"], state)

@@ -3,10 +3,13 @@
 import time
 from collections.abc import Callable, Mapping
 from math import inf
-from typing import Any
+from typing import TYPE_CHECKING
 
 from agent.cli.commands.san.restart_gate import RestartGate
 from agent.cli.errors import AgentUnreachable, ApiError
+
+if TYPE_CHECKING:
+    from agent.responses.ok_to_stop import OkToStopJson
 
 WAIT_POLL_SECONDS = 1.0
 REFRESH_SECONDS = 10.0
@@ -14,7 +17,7 @@ REFRESH_SECONDS = 10.0
 PROGRESS_SECONDS = 30.0
 """How often the progress is repeated while it does not change."""
 
-Ask = Callable[[Mapping[str, str]], dict[str, Any]]
+Ask = Callable[[Mapping[str, str]], "OkToStopJson"]
 """A function that sends the question with further query parameters, and returns the agent's answer."""
 Check = Callable[[], str]
 """A function that runs the array's own check, and returns why it did not pass."""
@@ -31,7 +34,7 @@ class StopInquiry:
         self._confirmed_at = -inf
         self._check_failure = ""
 
-    def answer(self) -> dict[str, Any]:
+    def answer(self) -> "OkToStopJson":
         """Return a confirmed answer. The check runs only if the paths allow a yes, and the paths are evaluated again after it."""
         body, self._check_failure = self._ask(confirm=True), ""
         if self._check is not None and body["answer"] == "yes":
@@ -40,7 +43,7 @@ class StopInquiry:
         self._confirmed_at = self._clock()
         return body
 
-    def wait(self, progress: Callable[[str], None], max_wait: float | None, sleep: Callable[[float], None] = time.sleep) -> dict[str, Any]:
+    def wait(self, progress: Callable[[str], None], max_wait: float | None, sleep: Callable[[float], None] = time.sleep) -> "OkToStopJson":
         """Return the first confirmed yes, an answer that waiting cannot change, or the last answer with `timed_out` set.
 
         An error in the first request is raised. Later the wait continues, because the agent may restart and a part may vanish for a time.
@@ -66,12 +69,12 @@ class StopInquiry:
                 body = _unknown(body, error.message)
         return body
 
-    def _with_check_failure(self, body: dict[str, Any]) -> dict[str, Any]:
+    def _with_check_failure(self, body: "OkToStopJson") -> "OkToStopJson":
         if self._check_failure and body["answer"] == "yes":
             return _unknown(body, self._check_failure) | {"check": "failed"}
         return body
 
-    def _ask(self, *, confirm: bool) -> dict[str, Any]:
+    def _ask(self, *, confirm: bool) -> "OkToStopJson":
         """Return the agent's answer, which is never yes while the gate is closed."""
         was_open = self._gate.is_open
         body = self._ask_agent(self._gate.claim(self._clock()) | ({"confirm": "true"} if confirm else {}))
@@ -82,5 +85,5 @@ class StopInquiry:
         return body if was_open else self._ask(confirm=confirm)  # the agent did not know yet that the part has returned
 
 
-def _unknown(body: Mapping[str, Any], reason: str) -> dict[str, Any]:
+def _unknown(body: "OkToStopJson", reason: str) -> "OkToStopJson":
     return {**body, "answer": "unknown", "message": reason, "reasons": [reason], "warnings": [], "would_lose": [], "confirmed": False}

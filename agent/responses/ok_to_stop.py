@@ -1,0 +1,58 @@
+"""The answer to the question whether parts of the SAN can be stopped."""
+
+from typing import NotRequired, TypedDict
+
+from agent.responses.cells import GuestsJson
+
+
+class LossJson(TypedDict):
+    """A LUN that would have too few paths on one node. `guests` is null if they are unknown."""
+
+    lun: str
+    name: str
+    node: str
+    guests: GuestsJson | None
+
+
+class UncheckedJson(TypedDict):
+    """A fact that the answer takes on trust."""
+
+    code: str
+    message: str
+
+
+class RestartJson(TypedDict):
+    """The links of a part that is being restarted. `maintenance` is `on`, `off` or `expired`."""
+
+    id: str
+    name: str
+    links_up: list[str]
+    links_down: list[str]
+    links_unknown: list[str]
+    links_unsettled: list[str]
+    ports_move: NotRequired[bool]
+    maintenance: NotRequired[str]
+
+
+class VerdictJson(TypedDict):
+    """An `answer`, which is `yes`, `no` or `unknown`, and its reasons."""
+
+    answer: str
+    message: str
+    reasons: list[str]
+    warnings: list[str]
+    would_lose: list[LossJson]
+
+
+class OkToStopJson(VerdictJson):
+    """Whether parts can be stopped. Only the command line adds `check` and `timed_out`."""
+
+    parts: list[str]
+    left_out: list[str]
+    confirmed: bool
+    scope: str
+    not_checked: NotRequired[list[UncheckedJson]]
+    ignored_luns: NotRequired[list[str]]
+    after: NotRequired[RestartJson]
+    check: NotRequired[str]
+    timed_out: NotRequired[bool]
