@@ -7,9 +7,9 @@ immediately by a poll. The poll loop wakes the apply loop when multipathd starts
 import asyncio
 import os
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 
 from agent.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
@@ -28,6 +28,7 @@ from agent.loops.storage.guests.names import GuestNames
 from agent.loops.storage.poll import StorageLoop
 from agent.loops.storage.proxmox import ProxmoxLoop
 from agent.loops.storage.proxmox_polling import StorageCfgWatcher
+from agent.loops.tasks.host_access import HostAccess
 from agent.loops.tasks.journal import TaskStore
 from agent.loops.tasks.loop import TaskLoop
 from agent.responses.host import ApplyEffectsJson, OwnRenderJson
@@ -53,21 +54,12 @@ from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
 from apply.health.observation import PathKey
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo
-from apply.host.io_counters import KernelIoCounters
 from apply.host.run_command import HostProgramRunner
-from apply.host.simulated_sysfs import SimulatedSysfs
-from apply.host.sysfs import Sysfs
-from apply.host.udev import NoUdev, Udev
 from apply.multipathd.client import MultipathdClient
-from apply.multipathd.control import DaemonTiming
 from apply.multipathd.reply_cache import ReplyCache
-from apply.multipathd.socket_activation import ADDRESSES
 from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.reconciler import Reconciler
-from apply.tasks.context import TaskHost
 from apply.volumes.direct.scan import DirectDiskScanner
-from apply.volumes.direct_use import direct_use
-from apply.volumes.in_use import HostUsageCheck
 from gossip.events import Publish
 from gossip.runner import Runner
 from store.codes.finding import Finding
@@ -94,30 +86,17 @@ class Host:
             daemon_timeout=lambda: _busy_timeout(view.config.model),
             read_only=self.monitor_only,
         )
-        devices = SimulatedSysfs(settings.simulated_root.with_suffix(".ports")) if settings.simulated_root else Sysfs()
-        programs, reply_cache = HostProgramRunner(read_only=self.monitor_only), ReplyCache()
-        in_use = HostUsageCheck(programs=programs)
+        self._access = access = HostAccess(name, settings, client)
+        reply_cache = ReplyCache()
         self._state = HostState(name, multipath)
         self._view = view
-        self._paths = HostPaths(multipath.etc_dir, settings.node.state_dir)
-        open_host = cache(partial(_open_task_host, name, settings, client, programs))
+        self._paths = access.paths
         reconciler = Reconciler(
-            self._paths,
-            client,
+            access.paths,
+            access.daemon_control(reply_cache),
             CachedRecords(records),
-            reply_cache=reply_cache,
-            conversation=partial(client.conversation, patient=True),
-            in_use=in_use,
-            attached=devices.attached_wwids,
-            udev=Udev(programs) if multipath.udev == "auto" else NoUdev(),
-            facts=devices,
-            sizes=Sysfs(),  # not `devices`, whose cache of sizes the poll uses from another thread
-            direct_use=direct_use,
-            stale_paths=partial(_stale_path_errors, open_host, in_use),
-            node=name,
+            host=access.reconcile_host(),
             accept_renames=multipath.accept_renames,
-            read_only=self.monitor_only,
-            timing=DaemonTiming(reconfigure=float(multipath.reconfigure_timeout_seconds)),
         )
         removal_gate = RemovalGate(engine, applied_clock)
         self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, removal_gate)
@@ -125,7 +104,7 @@ class Host:
         self._storage_loop = StorageLoop(
             self._state,
             view,
-            programs if multipath.storage_tools == "auto" else None,
+            access.programs if access.has_tools else None,
             allowed=self.portals.current,
             desired_config=lambda: self.apply_loop.desired_config(),
             simulated_root=settings.simulated_root,
@@ -133,20 +112,18 @@ class Host:
         )
         self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
         self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
-        root = Path("/") if multipath.storage_tools == "auto" else settings.simulated_root
-        self._is_proxmox_host = root is not None and (root / "usr/bin/pmxcfs").exists()
         self._proxmox: ProxmoxLoop | None = None
         if settings.storage_cfg is not None:
             watcher = StorageCfgWatcher(
-                settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set, is_proxmox_host=self._is_proxmox_host
+                settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set, is_proxmox_host=access.is_proxmox_host
             )
             self._proxmox = ProxmoxLoop(name, watcher, self._storage_loop, view, records)
-        self.storages = StorageActions(name, view, self._storage_loop, in_use, removal_gate, read_only=self.monitor_only)
+        self.storages = StorageActions(name, view, self._storage_loop, access.in_use, removal_gate, read_only=self.monitor_only)
         """The operations that an admin can request on this host's storages."""
         self._direct_disks: DirectDiskLoop | None = None
         self._has_no_devices = False
-        if root is not None:
-            scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path), programs)
+        if (root := access.polled_root) is not None:
+            scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path))
             names = (
                 GuestNames(settings.proxmox_dir, HostProgramRunner(), time.monotonic, self._state.poll.set)
                 if settings.proxmox_dir
@@ -156,17 +133,17 @@ class Host:
         self._poll_loop = PollLoop(
             self._state,
             client=client,
-            devices=devices,
+            devices=access.sysfs,
             records=records,
             view=view,
             runner=runner,
             storages=self._add_storage_cells,
             usage=self._storage_loop,
-            io_counters=_io_counters(settings),
+            io_counters=access.io_counters(),
             ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
             monitored=self._proxmox.requested.monitored if self._proxmox is not None else None,
-            checks=_periodic_checks(self._paths, real=multipath.storage_tools == "auto"),
-            initiators=DuplicateIqnCheck(name, view) if multipath.storage_tools == "auto" else None,
+            checks=_periodic_checks(self._paths, real=access.has_tools),
+            initiators=DuplicateIqnCheck(name, view) if access.has_tools else None,
             has_no_devices=lambda: self._has_no_devices,
             clock_offsets=clock_skew.offsets,
             reply_cache=reply_cache,
@@ -177,9 +154,9 @@ class Host:
             engine=engine,
             store=TaskStore(records),
             removal_gate=removal_gate,
-            open_host=open_host,
+            open_host=lambda: access.task_host,
             finish_poll=self._poll_loop.collector.finish_poll,
-            is_booting=lambda: multipath.storage_tools == "auto" and self._poll_loop.is_booting(view.config),
+            is_booting=lambda: access.has_tools and self._poll_loop.is_booting(view.config),
         )
         self.apply_loop: ApplyLoop = (MonitorLoop if self.monitor_only else ApplyLoop)(
             self._state,
@@ -207,17 +184,17 @@ class Host:
             return []
         if self._proxmox is not None:
             return self._direct_disks.cells(*self._proxmox.pathless())
-        return self._direct_disks.cells(unread=["storage.cfg (the setting proxmox.storage_cfg is empty)"] if self._is_proxmox_host else ())
+        return self._direct_disks.cells(
+            unread=["storage.cfg (the setting proxmox.storage_cfg is empty)"] if self._access.is_proxmox_host else ()
+        )
 
-    async def _scan_direct_disks(
-        self, root: Path, scanner: DirectDiskScanner, programs: HostProgramRunner, full: bool
-    ) -> DirectDiskReport | None:
+    async def _scan_direct_disks(self, root: Path, scanner: DirectDiskScanner, full: bool) -> DirectDiskReport | None:
         """Return the disks in use without a map, or None for a simulated host that does not show its devices."""
         if not (root / "sys" / "block").is_dir():
-            self._has_no_devices = root != Path("/") and self._state.settings.socket not in ADDRESSES
+            self._has_no_devices = not (self._access.is_real or self._access.has_tools)
             return None
         self._has_no_devices = False
-        own_pids = await programs.wait_for_readers(0.0)
+        own_pids = await self._access.programs.wait_for_readers(0.0)
         return await run_in_thread(lambda: scanner.scan(self._poll_loop.collector.mapped_paths(), own_pids, full=full))
 
     async def baselines(self) -> Mapping[str, Baseline]:
@@ -318,27 +295,6 @@ class Host:
             "mode": self._state.settings.mode,
             **_preview_json(preview),
         }
-
-
-async def _stale_path_errors(
-    open_host: Callable[[], TaskHost], in_use: HostUsageCheck, wwids: Collection[str], dead: Collection[str]
-) -> Mapping[str, Finding]:
-    from apply.tasks.retire.stale_paths import stale_path_errors  # imported lazily, because it is needed only while a path has failed
-
-    return await stale_path_errors(open_host(), in_use, wwids, dead)
-
-
-def _open_task_host(name: str, settings: Settings, client: MultipathdClient, programs: HostProgramRunner) -> TaskHost:
-    from agent.loops.tasks.host_access import open_task_host  # imported lazily, because most agents never run a task
-
-    return open_task_host(name, settings, client, programs)
-
-
-def _io_counters(settings: Settings) -> KernelIoCounters | None:
-    """Return the I/O counters of the real host, or those of a simulated one (see `apply.simulated.tree.io_counters`)."""
-    if settings.multipath.storage_tools == "auto":
-        return KernelIoCounters()
-    return KernelIoCounters(settings.simulated_root.with_suffix(".io")) if settings.simulated_root is not None else None
 
 
 def _busy_timeout(model: Model) -> float:

@@ -25,7 +25,7 @@ that this was done.
 import asyncio
 import contextlib
 import time
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 
 import msgspec
@@ -37,22 +37,19 @@ from apply.files.header import with_body
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, hashes_of, keeping_overrides, rendered_text
-from apply.host.path_facts import NoFacts, PathFacts
-from apply.host.udev import NoUdev, UdevNotifier
 from apply.memo import PerKeyCache
 from apply.multipathd.client import AgentOverloaded, MultipathdError, NotInstalled
-from apply.multipathd.control import DaemonControl, DaemonTiming, ReconfigurePending
-from apply.multipathd.facts import CommandClient
-from apply.multipathd.reply_cache import ReplyCache
+from apply.multipathd.control import DaemonControl, ReconfigurePending
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import ApplyPreview, Attempt, build_preview, final_outcome, next_outcome, to_finding
 from apply.reconcile.foreign_conf import check_foreign_files
+from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps import queued_io
-from apply.reconcile.maps.missing import DirectUse, MissingMaps
-from apply.reconcile.maps.reconfigure_guard import KernelSizes, MapGuard, MapsAtRisk, StalePathCheck
+from apply.reconcile.maps.missing import MissingMaps
+from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk
 from apply.reconcile.maps.registrations import ReservationKeys, check_reservation_keys
 from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.maps.retiring import with_retiring_luns, with_saved_sections
@@ -72,7 +69,6 @@ from apply.reconcile.steps import ReconcileSteps
 from apply.reconcile.transaction import ApplyTransaction
 from apply.reconcile.unmanaged_maps import preserve_unmanaged_maps, preserved_names, with_preserved_names
 from apply.reconcile.verify import MAX_APPLY_ERRORS, truncate_errors
-from apply.volumes.in_use import NullUsageCheck, UsageCheck
 from store.codes.finding import Finding
 from store.codes.host import (
     FOREIGN_OR_EDITED_FILE,
@@ -97,51 +93,35 @@ class Reconciler:
     """Reconciles the host of one node. Only one `converge` runs at a time.
 
     `clock` returns unix seconds for timestamps. `accept_renames` allows the pinned defaults to rename or drop unmanaged maps.
-    `node` is the name of this host in hints. If `read_only` is set, `recover` and `converge`, which are the only methods that write to
-    the host, raise MonitorModeError.
-
-    `in_use`, `attached` (the WWIDs that the kernel has), `udev`, `facts` (about paths), `sizes`, `direct_use` and `stale_paths`
-    inspect the real host. Their defaults suit a simulated host.
+    If the host is read-only, `recover` and `converge`, which are the only methods that write to it, raise MonitorModeError.
     """
 
     def __init__(
         self,
         paths: HostPaths,
-        client: CommandClient,
+        daemon: DaemonControl,
         records: Records,
         clock: Callable[[], float] = time.time,
         *,
-        in_use: UsageCheck | None = None,
-        attached: Callable[[], Collection[str]] = frozenset,
-        udev: UdevNotifier | None = None,
-        facts: PathFacts | None = None,
-        sizes: KernelSizes | None = None,
-        direct_use: DirectUse | None = None,
-        stale_paths: StalePathCheck | None = None,
-        node: str = "this node",
+        host: ReconcileHost,
         accept_renames: bool = False,
-        read_only: bool = False,
-        timing: DaemonTiming | None = None,
-        reply_cache: ReplyCache | None = None,
-        conversation: Callable[[], contextlib.AbstractContextManager[CommandClient]] | None = None,
         failpoint: FailpointHook = failpoint,
-        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self._paths = paths
         self._clock = clock
-        self._read_only = read_only
+        self._read_only = host.read_only
         self._accept_renames = accept_renames
-        self._daemon = DaemonControl(client, timing or DaemonTiming(), sleep, reply_cache, conversation)
+        self._daemon = daemon
         self._store = JournalStore(records, OwnershipFile(paths.ownership_file, paths.machine_id))
-        self._in_use = in_use or NullUsageCheck()
+        self._in_use = host.in_use
         self._ownership = AllowListOwnership(paths.wwids, self._store, clock, self._in_use, failpoint)
         self._dropins = DropIns(paths.conf_dir, paths.backup_dir)
-        self._map_guard = MapGuard(self._daemon, records, self._in_use, sizes, clock, node, stale_paths)
+        self._map_guard = MapGuard(self._daemon, records, self._in_use, host.sizes, clock, host.node, host.stale_paths)
         self._steps = ReconcileSteps(
-            paths, self._dropins, self._store, self._ownership, self._daemon, self._map_guard, attached, udev or NoUdev(), failpoint
+            paths, self._dropins, self._store, self._ownership, self._daemon, self._map_guard, host.attached, host.udev, failpoint
         )
-        self._repairer = MapRepairer(self._daemon, records, facts or NoFacts(), self._map_guard)
-        missing = MissingMaps(self._daemon, self._map_guard, direct_use, node)
+        self._repairer = MapRepairer(self._daemon, records, host.facts, self._map_guard)
+        missing = MissingMaps(self._daemon, self._map_guard, host.direct_use, host.node)
         self._transaction = ApplyTransaction(
             paths, self._store, self._ownership, self._steps, self._repairer, self._map_guard, missing, self._in_use, clock, failpoint
         )

@@ -26,7 +26,7 @@ from apply.multipathd.topology import DaemonSnapshot, Map, sanitize
 from apply.reconcile.maps.disabled_queueing import array_setting
 from apply.tasks.inspection.boot_files import LunNames, has_absent_file_system, links_for, read_references, references_to, system_mounts
 from apply.tasks.inspection.contents import PHYSICAL_VOLUME, Content, probe_contents
-from apply.tasks.inspection.hypervisors import HypervisorFacts, Hypervisors
+from apply.tasks.inspection.hypervisors import HypervisorFacts
 from apply.tasks.inspection.paths import STALE, USABLE_CHECKER_STATES, Verdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import LunStack, StackUsers, find_users, read_stack
 from apply.tasks.inspection.volumes import LunVolumes, has_lvm_label, read_volumes, volumes_without_lvm
@@ -51,7 +51,8 @@ _ANSWERING = (Verdict.THIS_LUN, Verdict.UNVERIFIABLE)
 class LunInspector:
     """The inspector of the host whose /sys, /proc, /dev and /etc are below `root`.
 
-    `programs` is None on a simulated host, whose `root` need not exist. `daemon` must not be the reconciler's own instance.
+    `programs` is None without storage tools. Unless the host `is_real`, its disks have no data and `root` need not exist.
+    `daemon` must not be the reconciler's own instance.
     """
 
     def __init__(
@@ -62,25 +63,25 @@ class LunInspector:
         daemon: DaemonControl,
         devices: ScsiDevices,
         programs: ProgramRunner | None,
-        hypervisors: Hypervisors | None = None,
+        is_real: bool,
     ) -> None:
-        self._hypervisors = hypervisors
+        self._is_real = is_real
         self._root = root
         self._paths = paths
         self._daemon = daemon
         self._devices = devices
         self._programs = programs
 
-    async def inspect(self, wwid: str) -> LunInspection:
+    async def inspect(self, wwid: str, hypervisors: HypervisorFacts) -> LunInspection:
         """Return the facts about a LUN within a bounded time. A failure is not raised, but makes the result incomplete."""
         try:
-            return await self._inspect(wwid)
+            return await self._inspect(wwid, hypervisors)
         except PathmeshError as error:
             return LunInspection(unknown=_texts([error.message]))
         except OSError as error:
             return LunInspection(unknown=_texts([f"{error.filename}: {error.strerror}"]))
 
-    async def _inspect(self, wwid: str) -> LunInspection:
+    async def _inspect(self, wwid: str, hypervisors: HypervisorFacts) -> LunInspection:
         disks = [device for device in await self._devices.disks() if is_listed_as_path(wwid, device)]
         verdicts = await self._ask_paths(wwid, disks)
         live = await read_if_installed(self._daemon)
@@ -89,13 +90,10 @@ class LunInspector:
         usable, unknown = _usable_paths(mpath, verdicts), list[str]()
         if others := [path.dev for _, path in (mpath.paths() if mpath else ()) if path.dev.startswith(("nvme", "dasd"))]:
             unknown.append(f"only SCSI devices can be deleted, but the map has the path {others[0]}")
-        if self._programs is not None and not await run_in_thread(read_or_empty, self._root / "proc/self/mountinfo"):
-            unknown.append("the list of mounts cannot be read")
         # A probe such as `vgs` never ends on a map that queues for a LUN that is gone.
         probes_hang = mpath is not None and mpath.queues and not usable
         stack, users = await self._find_users(wwid, devices, with_probes=probes_hang)
         unknown += users.unknown
-        hypervisors = await self._hypervisors.read() if self._hypervisors is not None else HypervisorFacts()
         references = [*await run_in_thread(read_references, self._root), *hypervisors.references]
         inside_volumes = await run_in_thread(has_absent_file_system, references, self._root)
         contents, volumes = await self._read_lun(stack, mpath, verdicts, inside_volumes=inside_volumes)
@@ -169,7 +167,7 @@ class LunInspector:
         if not answering:
             return (), volumes_without_lvm(stack, unknown="no path serves I/O, so its contents cannot be read")
         if self._programs is None:
-            may_have_data = self._root == Path("/") or await run_in_thread(has_lvm_label, stack)
+            may_have_data = self._is_real or await run_in_thread(has_lvm_label, stack)
             unknown = "its contents cannot be read, because multipath.storage_tools is off" if may_have_data else ""
             return (), volumes_without_lvm(stack, unknown=unknown)
         try:

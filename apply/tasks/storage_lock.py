@@ -51,7 +51,7 @@ async def read_storage_lock(programs: ProgramRunner, root: Path, storage_cfg: Pa
         output = None
     if output is None or output.status:
         return StorageLock(unknown=f"{storage_cfg} cannot be read")
-    return await run_in_thread(_lock_in, output.stdout, group)
+    return await run_in_thread(storage_lock_in, output.stdout, group)
 
 
 def pvresize_command(device: str, group: str, lock: StorageLock) -> str:
@@ -71,7 +71,7 @@ def _under_lock(storage: str, script: str) -> str:
     return f"PVE::Cluster::cfs_lock_storage({storage}, undef, sub {{ {script} }}); die $@ if $@"
 
 
-def _lock_in(text: str, group: str) -> StorageLock:
+def storage_lock_in(text: str, group: str) -> StorageLock:
     """Return the locks of a group. A storage counts even if it is disabled or restricted to other nodes."""
     cfg = read_storage_cfg(text)
     if len(text) > limit("storage_cfg_bytes"):

@@ -1,50 +1,116 @@
-"""The operations' access to this host. `Host` imports this module on first use, so an idle agent does not load them."""
+"""The description of this host, from which all loops get their access to it.
 
-from functools import partial
+    multipath.socket    storage_tools    polls read              tasks act on
+    multipathd's        auto             this machine            this machine
+    multipathd's        off              no users                this machine, without LVM
+    another             off              the simulated host      the simulated host
+    another             auto             this machine            the simulated host
+
+The reconciler's guards always read this machine, because another socket may still lead to its multipathd.
+"""
+
+from collections.abc import Collection, Mapping
+from functools import cached_property, partial
 from pathlib import Path
 
 from agent.settings.schema import Settings
 from apply.files.host_paths import HostPaths
+from apply.host.io_counters import KernelIoCounters
 from apply.host.run_command import HostProgramRunner
-from apply.host.scsi.devices import ScsiDevices
-from apply.host.scsi.kernel import KernelScsiDevices
-from apply.host.scsi.simulated import SimulatedScsiDevices
+from apply.host.simulated_sysfs import SimulatedSysfs
+from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.socket_activation import ADDRESSES
+from apply.reconcile.host import ReconcileHost
 from apply.tasks.context import TaskHost
-from apply.tasks.inspect import LunInspector
-from apply.tasks.inspection.hypervisors import Hypervisors
-from apply.tasks.resize_inspection import inspect_with_resize_risks
+from apply.volumes.direct_use import direct_use
+from apply.volumes.in_use import HostUsageCheck
+from store.codes.finding import Finding
 
 
-def open_task_host(node: str, settings: Settings, client: MultipathdClient, host_programs: HostProgramRunner) -> TaskHost:
-    """Return the access to the real host if `client` leads to the real multipathd, and otherwise to the simulated host.
+class HostAccess:
+    """The root, sysfs and programs of one node's host. In monitor mode, every component refuses changes."""
 
-    Only the socket's address decides. No other setting can make the agent of a simulated host delete this machine's disks.
-    """
-    multipath = settings.multipath
-    real, read_only = multipath.socket in ADDRESSES, multipath.monitor_only
-    paths = HostPaths(multipath.etc_dir, settings.node.state_dir)
-    # The periodic LVM query must not count as a user of a LUN. If it hangs on one LUN, it must not block the tasks of the others.
-    runner = host_programs.sibling()
-    root = Path("/") if real else settings.simulated_root or settings.node.state_dir / "simulated-host"
-    devices: ScsiDevices = KernelScsiDevices(read_only=read_only) if real else SimulatedScsiDevices(client, read_only=read_only)
-    programs = runner if real and multipath.storage_tools == "auto" else None
-    timing = DaemonTiming(reconfigure=float(multipath.reconfigure_timeout_seconds))
-    daemon = DaemonControl(client, timing, conversation=partial(client.conversation, patient=True))
-    hypervisors = Hypervisors(root, runner, settings.proxmox_dir, settings.storage_cfg)
-    inspector = LunInspector(root=root, paths=paths, daemon=daemon, devices=devices, programs=programs, hypervisors=hypervisors)
-    return TaskHost(
-        node=node,
-        read_only=read_only,
-        paths=paths,
-        root=root,
-        daemon=daemon,
-        devices=devices,
-        udev=Udev(runner) if real and multipath.udev == "auto" else NoUdev(),
-        programs=programs,
-        inspect=partial(inspect_with_resize_risks, inspector.inspect, programs, root, settings.storage_cfg),
-        storage_cfg=settings.storage_cfg,
-    )
+    def __init__(self, node: str, settings: Settings, client: MultipathdClient) -> None:
+        multipath, simulated_root = settings.multipath, settings.simulated_root
+        self._node = node
+        self._settings = settings
+        self._client = client
+        self.is_real = multipath.socket in ADDRESSES
+        """Only the socket's address decides. No other setting can make the agent of a simulated host delete this machine's disks."""
+        self.has_tools = multipath.storage_tools == "auto"
+        """Whether polls may read this machine's devices and run its storage programs."""
+        self.polled_root = Path("/") if self.has_tools else simulated_root
+        """The directory whose /sys and /proc show the users of disks, or None if they are not polled."""
+        self.is_proxmox_host = self.polled_root is not None and (self.polled_root / "usr/bin/pmxcfs").exists()
+        self.paths = HostPaths(multipath.etc_dir, settings.node.state_dir)
+        self.sysfs = SimulatedSysfs(simulated_root.with_suffix(".ports")) if simulated_root else Sysfs()
+        self.programs = HostProgramRunner(read_only=multipath.monitor_only)
+        self.in_use = HostUsageCheck(programs=self.programs)
+
+    def io_counters(self) -> KernelIoCounters | None:
+        """Return the I/O counters of this machine, or those of a simulated host (see `apply.simulated.tree.io_counters`)."""
+        if self.has_tools:
+            return KernelIoCounters()
+        return KernelIoCounters(self.polled_root.with_suffix(".io")) if self.polled_root is not None else None
+
+    def daemon_control(self, reply_cache: ReplyCache | None = None) -> DaemonControl:
+        """Return a new interface to multipathd. Each user needs its own, because it keeps the last snapshot."""
+        timing = DaemonTiming(reconfigure=float(self._settings.multipath.reconfigure_timeout_seconds))
+        return DaemonControl(self._client, timing, reply_cache=reply_cache, conversation=partial(self._client.conversation, patient=True))
+
+    def reconcile_host(self) -> ReconcileHost:
+        """Return the access for applies."""
+        return ReconcileHost(
+            node=self._node,
+            read_only=self._settings.multipath.monitor_only,
+            in_use=self.in_use,
+            attached=self.sysfs.attached_wwids,
+            udev=Udev(self.programs) if self._settings.multipath.udev == "auto" else NoUdev(),
+            facts=self.sysfs,
+            sizes=Sysfs(),  # not `self.sysfs`, whose cache of sizes the poll uses from another thread
+            direct_use=direct_use,
+            stale_paths=self._stale_path_errors,
+        )
+
+    @cached_property
+    def task_host(self) -> TaskHost:
+        """The access for tasks. Its modules are imported on first use, because most agents never run a task."""
+        from apply.host.scsi.kernel import KernelScsiDevices
+        from apply.host.scsi.simulated import SimulatedScsiDevices
+        from apply.tasks.inspect import LunInspector
+        from apply.tasks.inspection.hypervisors import Hypervisors
+        from apply.tasks.resize_inspection import inspect_with_resize_risks
+
+        settings, real, read_only = self._settings, self.is_real, self._settings.multipath.monitor_only
+        # The periodic LVM query must not count as a user of a LUN. If it hangs on one LUN, it must not block the tasks of the others.
+        runner = self.programs.sibling()
+        root = Path("/") if real else settings.simulated_root or settings.node.state_dir / "simulated-host"
+        devices = KernelScsiDevices(read_only=read_only) if real else SimulatedScsiDevices(self._client, read_only=read_only)
+        programs = runner if real and self.has_tools else None
+        daemon = self.daemon_control()
+        hypervisors = Hypervisors(root, runner, settings.proxmox_dir, settings.storage_cfg)
+        inspector = LunInspector(root=root, paths=self.paths, daemon=daemon, devices=devices, programs=programs, is_real=real)
+        return TaskHost(
+            node=self._node,
+            read_only=read_only,
+            paths=self.paths,
+            root=root,
+            daemon=daemon,
+            devices=devices,
+            udev=Udev(runner) if real and settings.multipath.udev == "auto" else NoUdev(),
+            programs=programs,
+            inspect=partial(inspect_with_resize_risks, inspector, hypervisors, programs),
+            storage_cfg=settings.storage_cfg,
+        )
+
+    async def _stale_path_errors(self, wwids: Collection[str], dead: Collection[str]) -> Mapping[str, Finding]:
+        # These modules are imported lazily, because they are needed only while a path has failed.
+        from apply.tasks.inspection.stack import StackUsageCheck
+        from apply.tasks.retire.stale_paths import stale_path_errors
+
+        in_use = self.in_use if self.is_real else StackUsageCheck(self.task_host.root)
+        return await stale_path_errors(self.task_host, in_use, wwids, dead)

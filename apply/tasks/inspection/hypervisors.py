@@ -32,6 +32,8 @@ class HypervisorFacts(NamedTuple):
     references: Sequence[Reference] = ()
     scanned_targets: Mapping[str, str] = {}
     unknown: str = ""
+    storage_cfg: str = ""
+    """The text of storage.cfg, if it was read. It can contain passwords, so never log or report it."""
 
 
 class Hypervisors(NamedTuple):
@@ -60,7 +62,7 @@ class Hypervisors(NamedTuple):
                 references.append(Reference(f"/dev/disk/by-id/{link}", f"the Proxmox VE storage {storage.id} (base)"))
             if storage.type == "iscsi" and storage.target and not storage.disable:
                 targets[storage.target.lower()] = storage.id
-        return HypervisorFacts(references, targets)
+        return HypervisorFacts(references, targets, storage_cfg=text)
 
     async def _output(self, *argv: str, optional: bool = False) -> str:
         """Return the output of a program that reads Proxmox VE's files. Missing files are an error if pmxcfs should provide them."""

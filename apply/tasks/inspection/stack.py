@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from apply.volumes.inventory.model import BlockDevice, Process, UseKind, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
+from store.threads import run_in_thread
 
 
 @dataclass(frozen=True)
@@ -91,6 +92,17 @@ def find_users(stack: LunStack, open_counts: Mapping[str, int], own_pids: Collec
     for where, processes in sorted(inventory.processes.file_users(places).items()):
         users.append(f"files in {where} are open by {_describe(processes)}")
     return StackUsers(users, frozenset(unexplained), describe_unread(inventory.unread))
+
+
+class StackUsageCheck(NamedTuple):
+    """The `UsageCheck` for a host without dmsetup, such as a simulated one."""
+
+    root: Path
+
+    async def reason(self, wwid: str, name: str = "") -> str:
+        """Return the first user of the LUN's map, or an empty string."""
+        users = await run_in_thread(lambda: find_users(read_stack(wwid, (), self.root), {}))
+        return next(iter(users.obstacles), "")
 
 
 def label(device: BlockDevice) -> str:

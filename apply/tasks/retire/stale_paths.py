@@ -47,7 +47,10 @@ async def stale_path_errors(host: TaskHost, in_use: UsageCheck, wwids: Collectio
             return {}
         message = f"the apply is waiting, because failed paths may lead to other disks and cannot be checked: {error.message}"
         unknown = Finding(MAP_AT_RISK, message, hint_for(SCSI_FAILED))
-        return {wwid: unknown for wwid, mpath in maps.items() if await _is_used(host, in_use, mpath)}
+        if await run_in_thread((host.root / "sys" / "block").exists):
+            return dict.fromkeys(sorted(wwids), unknown)
+        # multipathd finds its paths in sysfs, so without sysfs it cannot build a map from real disks.
+        return {wwid: unknown for wwid, mpath in maps.items() if await in_use.reason(wwid, mpath.name)}
     errors: dict[str, Finding] = {}
     for wwid, of_map in answers.items():
         results, mpath = {result for _, result in of_map}, maps.get(wwid)
@@ -55,7 +58,7 @@ async def stale_path_errors(host: TaskHost, in_use: UsageCheck, wwids: Collectio
         at_risk = Verdict.OTHER_DISK in results
         if not at_risk and Verdict.UNMAPPED in results and mpath is not None:
             # An unmapped array port affects every LUN. The apply waits anyway, and each check of the use runs a program.
-            at_risk = len(errors) > MAX_APPLY_ERRORS or await _is_used(host, in_use, mpath)
+            at_risk = len(errors) > MAX_APPLY_ERRORS or bool(await in_use.reason(wwid, mpath.name))
         if at_risk:
             errors[wwid] = await _error(host, wwid, mpath, of_map)
     return errors
@@ -122,13 +125,6 @@ async def _ask(host: TaskHost, wwids: Set[str], disks: Sequence[ScsiDevice]) -> 
 
 def _working_paths(mpath: Map) -> set[str]:
     return {path.dev for _, path in mpath.paths() if path.dm_st != "failed" and path.chk_st in USABLE_CHECKER_STATES}
-
-
-async def _is_used(host: TaskHost, in_use: UsageCheck, mpath: Map) -> bool:
-    if await in_use.reason(mpath.uuid, mpath.name):
-        return True
-    # The reconciler's check does not see the users of a simulated host.
-    return host.programs is None and await run_in_thread(lambda: bool(find_users(read_stack(mpath.uuid, (), host.root), {}).obstacles))
 
 
 async def _error(host: TaskHost, wwid: str, mpath: Map | None, answers: Answers) -> Finding:

@@ -10,8 +10,9 @@ from apply.cells.apply_outcome import ApplyOutcome
 from apply.config.model import Lun, Model
 from apply.files.host_paths import HostPaths
 from apply.files.render import render_drop_ins
-from apply.multipathd.control import DaemonTiming
+from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.attempt import ApplyPreview
+from apply.reconcile.host import ReconcileHost
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from scripts.memory_records import MemoryRecords
@@ -49,13 +50,12 @@ class OldHost(SimulatedHost):
     def agent(self, reach: Callable[[str], None] | None = None, *, accept_renames: bool = False, settle: float = 5.0) -> Reconciler:
         return Reconciler(
             self.paths,
-            self,
+            DaemonControl(self, DaemonTiming(reconfigure=10.0, settle=settle, poll=0.005)),
             self.records,
             lambda: 1_000_000.0,
-            timing=DaemonTiming(reconfigure=10.0, settle=settle, poll=0.005),
             failpoint=reach or self.points.append,
             accept_renames=accept_renames,
-            in_use=self,
+            host=ReconcileHost(in_use=self),
         )
 
     async def converge(self, *luns: Lun, accept_renames: bool = False, **wanted: object) -> ApplyOutcome:

@@ -28,7 +28,8 @@ from apply.multipathd.client import (
     MultipathdError,
     NotInstalled,
 )
-from apply.multipathd.control import DaemonTiming
+from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
@@ -112,13 +113,11 @@ class Node:
     def agent(self, reach: Callable[[str], None] = lambda _: None) -> Reconciler:
         return Reconciler(
             self.paths,
-            self.daemon,
+            DaemonControl(self.daemon, DaemonTiming(reconfigure=0.3, settle=self.settle, poll=0.005)),
             self.records,
             lambda: self.now,
-            in_use=self.in_use,
-            udev=self.udev,
-            timing=DaemonTiming(reconfigure=0.3, settle=self.settle, poll=0.005),
             failpoint=reach,
+            host=ReconcileHost(in_use=self.in_use, udev=self.udev),
         )
 
     def files(self) -> list[str]:
@@ -323,7 +322,9 @@ async def test_a_line_is_guarded_by_the_name_that_its_map_last_had(node: Node) -
 
 
 async def test_concurrent_applies_are_serialized(node: Node) -> None:
-    agent = Reconciler(node.paths, node.daemon, node.records, lambda: 0.0, timing=DaemonTiming(settle=2.0, poll=0.005))
+    agent = Reconciler(
+        node.paths, DaemonControl(node.daemon, DaemonTiming(settle=2.0, poll=0.005)), node.records, lambda: 0.0, host=ReconcileHost()
+    )
     first, second = await asyncio.gather(agent.converge(ONE), agent.converge(TWO))
     assert (first.state, second.state) == (ApplyState.IN_SYNC, ApplyState.IN_SYNC)
     assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == TWO.rendered.files[MAIN_DROP_IN].content

@@ -21,6 +21,7 @@ from apply.files.header import with_body
 from apply.files.host_paths import HostPaths
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, Rendered, RenderedFile, render_drop_ins
 from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.plan import DesiredState
@@ -90,14 +91,12 @@ class Host(SimulatedHost):
     def agent(self, reach: Callable[[str], None] | None = None, *, accept_renames: bool = False) -> Reconciler:
         return Reconciler(
             self.paths,
-            self,
+            DaemonControl(self, self.timing),
             self.records,
             lambda: self.now,
-            timing=self.timing,
             failpoint=reach or self.points.append,
             accept_renames=accept_renames,
-            in_use=self,
-            attached=lambda: self.attached,
+            host=ReconcileHost(in_use=self, attached=lambda: self.attached),
         )
 
     async def converge(self, wanted: DesiredState, *, force: bool = False) -> ApplyOutcome:

@@ -15,7 +15,7 @@ from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.syntax.reader import read_conf
 from apply.tasks import inspect
-from apply.tasks.inspection.hypervisors import Hypervisors
+from apply.tasks.inspection.hypervisors import HypervisorFacts, Hypervisors
 from apply.tasks.retire.refusals import refusals
 from apply.tasks.task import Operation, Task
 from apply.volumes.vg_report import PVS_FIELDS
@@ -109,9 +109,10 @@ class Host:
     async def inspect(self) -> LunInspection:
         fake: Any = self
         paths = HostPaths(self.root / "etc/multipath", self.root / "state")
-        return await inspect.LunInspector(
-            root=self.root, paths=paths, daemon=fake, devices=fake, programs=fake, hypervisors=self.hypervisors
-        ).inspect(WWID)
+        facts = await self.hypervisors.read() if self.hypervisors else HypervisorFacts()
+        return await inspect.LunInspector(root=self.root, paths=paths, daemon=fake, devices=fake, programs=fake, is_real=True).inspect(
+            WWID, facts
+        )
 
     async def read(self) -> DaemonSnapshot:
         state = "active" if self.checker == "ready" else "failed"

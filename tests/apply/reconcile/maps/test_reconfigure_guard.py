@@ -13,6 +13,7 @@ from apply.config.model import Lun, Model
 from apply.files.host_paths import HostPaths
 from apply.files.render import render_drop_ins
 from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.reconcile.host import ReconcileHost
 from apply.reconcile.maps.reconfigure_guard import RESUME_SECONDS
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import SIDE_EFFECT_SECONDS, Reconciler
@@ -75,7 +76,12 @@ class Host(SimulatedHost):
             self.hooks.pop(point, lambda: None)()
 
         return Reconciler(
-            self.paths, self, self.records, lambda: self.now, timing=TIMING, in_use=self, failpoint=reach, node="n1", **self.extras
+            self.paths,
+            DaemonControl(self, TIMING),
+            self.records,
+            lambda: self.now,
+            failpoint=reach,
+            host=ReconcileHost(in_use=self, node="n1", **self.extras),
         )
 
     async def apply(self, *luns: Lun, now: bool = False, force: bool = False, overrides: str = "") -> ApplyOutcome:

@@ -13,7 +13,8 @@ from apply.config.model import Lun, Model
 from apply.files.host_paths import HostPaths
 from apply.files.render import render_drop_ins
 from apply.multipathd.client import MultipathdClient
-from apply.multipathd.control import DaemonTiming
+from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.reconcile.host import ReconcileHost
 from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
@@ -62,7 +63,9 @@ class Host:
         self.asked.clear()
         model = Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, empty=not (luns or defaults))
         rendered = render_drop_ins(model, digest=str((luns, defaults)), tools_version=(0, 9, 4))
-        agent = Reconciler(self.paths, self, self.records, lambda: 1e6, timing=DaemonTiming(5.0, 0.3, 0.005), in_use=self)
+        agent = Reconciler(
+            self.paths, DaemonControl(self, DaemonTiming(5.0, 0.3, 0.005)), self.records, lambda: 1e6, host=ReconcileHost(in_use=self)
+        )
         return await agent.converge(
             DesiredState(str((luns, defaults)), rendered, model.enabled_wwids, True, empty=model.empty), force=force
         )

@@ -14,6 +14,7 @@ from apply.multipathd.client import READ_COMMANDS, MultipathdClient
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.tasks.context import Outcome, TaskContext, TaskHost
 from apply.tasks.inspect import LunInspector
+from apply.tasks.inspection.hypervisors import HypervisorFacts
 from apply.tasks.operations import OPERATIONS
 from apply.tasks.task import Operation, Task
 from tests.apply.reconcile.hosts import SimulatedHost
@@ -75,7 +76,7 @@ class Node(SimulatedHost):
 
     def host(self, *, read_only: bool = False) -> TaskHost:
         daemon, devices = DaemonControl(self, DaemonTiming()), _Devices(self, read_only=read_only)
-        inspector = LunInspector(root=self.tree, paths=self.paths, daemon=daemon, devices=devices, programs=None)
+        inspector = LunInspector(root=self.tree, paths=self.paths, daemon=daemon, devices=devices, programs=None, is_real=False)
         return TaskHost(
             node="n1",
             read_only=read_only,
@@ -85,7 +86,7 @@ class Node(SimulatedHost):
             devices=devices,
             udev=NoUdev(),
             programs=None,
-            inspect=inspector.inspect,
+            inspect=lambda wwid: inspector.inspect(wwid, HypervisorFacts()),
         )
 
     async def run(self, operation: Operation = Operation.RETIRE, *, read_only: bool = False, **fields: Any) -> Outcome:

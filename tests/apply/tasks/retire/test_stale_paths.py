@@ -9,7 +9,11 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
+from apply.host.scsi.kernel import KernelScsiDevices
+from apply.multipathd.control import DaemonControl
+from apply.reconcile.host import ReconcileHost
 from apply.reconcile.reconciler import Reconciler
+from apply.tasks.inspection.stack import StackUsageCheck
 from apply.tasks.retire.stale_paths import stale_path_errors
 from apply.tasks.task import Operation
 from scripts.memory_records import MemoryRecords
@@ -30,11 +34,10 @@ class ApplyingNode(Node):
     async def edit(self, *luns, **fields):
         reconciler = Reconciler(
             self.paths,
-            self.client,
+            DaemonControl(self.client, TIMING),
             self.records,
-            timing=TIMING,
-            stale_paths=partial(stale_path_errors, self.access, self),
             failpoint=lambda point: self.hooks.pop(point, lambda: None)(),
+            host=ReconcileHost(stale_paths=partial(stale_path_errors, self.access, StackUsageCheck(self.tree))),
         )
         return await reconciler.converge(replace(desired(Lun(BYSTANDER, "edited"), *luns), **fields))
 
@@ -65,7 +68,7 @@ async def test_a_lun_with_a_working_path_loses_only_its_stale_device(node, verb)
     await node.client.ask(f"{verb} path sdb")
     node.reused = {"sdb"}
     if verb == "del":  # the simulator has no sysfs, in which the guard would notice the device
-        [error] = (await stale_path_errors(node.access, node, [WWID], ())).values()
+        [error] = (await stale_path_errors(node.access, StackUsageCheck(node.tree), [WWID], ())).values()
     else:
         [error] = (await node.edit()).errors
     assert "another disk answers on sdb" in error.message and node.identified == ["sdb"]
@@ -89,14 +92,22 @@ async def test_the_working_paths_of_a_dead_lun_are_asked_too(node):
     assert (await node.edit(dead=frozenset({WWID}))).state is ApplyState.PENDING
 
 
-async def test_paths_that_cannot_be_asked_are_not_safe(node, monkeypatch):
-    async def refuse(devices):
+@pytest.mark.parametrize("used", [True, False])
+@pytest.mark.parametrize("query", ["identify", "disks"])
+async def test_paths_that_cannot_be_asked_are_not_safe(node, monkeypatch, query, used):
+    async def refuse(*_):
         raise UnavailableError("the agent may not send SCSI commands", code="scsi-failed")
 
-    monkeypatch.setattr(node.access.devices, "identify", refuse)
-    node.change(unmapped=True)
+    monkeypatch.setattr(node.access.devices, query, refuse)
+    node.change(unmapped=True, open=used)
     [error] = (await node.edit()).errors
     assert "may not send SCSI commands" in error.message and not await node.is_edited()
+    assert SUCCESSOR in await stale_path_errors(node.access, StackUsageCheck(node.tree), [WWID, SUCCESSOR], ()), "it has no map yet"
+
+
+async def test_a_host_without_sysfs_can_get_a_new_map(node, tmp_path):
+    host = replace(node.access, root=tmp_path, devices=KernelScsiDevices(root=tmp_path, read_only=True))
+    assert await stale_path_errors(host, StackUsageCheck(tmp_path), [SUCCESSOR], ()) == {}
 
 
 async def test_a_forced_apply_names_the_risk(node):

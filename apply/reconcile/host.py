@@ -1,0 +1,27 @@
+"""The reconciler's access to the host, apart from multipathd and its files."""
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+
+from apply.host.path_facts import NoFacts, PathFacts
+from apply.host.udev import NoUdev, UdevNotifier
+from apply.reconcile.maps.missing import DirectUse
+from apply.reconcile.maps.reconfigure_guard import KernelSizes, StalePathCheck
+from apply.volumes.in_use import NullUsageCheck, UsageCheck
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReconcileHost:
+    """One host. The defaults describe a host without block devices."""
+
+    node: str = "this node"
+    """The name of the host in hints."""
+    read_only: bool = False
+    in_use: UsageCheck = field(default_factory=NullUsageCheck)
+    attached: Callable[[], Collection[str]] = frozenset
+    """Returns the WWIDs that the kernel has."""
+    udev: UdevNotifier = field(default_factory=NoUdev)
+    facts: PathFacts = field(default_factory=NoFacts)
+    sizes: KernelSizes | None = None
+    direct_use: DirectUse | None = None
+    stale_paths: StalePathCheck | None = None
