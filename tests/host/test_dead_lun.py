@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.node import begin, wait_cells, wait_in_sync
 from scripts.hostlab.san import SharedArray, log_in, lun
+from tests.host.path_users import check_users_beside_a_map
 from tests.host.releases import on_both_releases
 from tests.host.test_tasks import wait_part
 
@@ -156,3 +157,4 @@ def test_no_write_reaches_a_disk_that_gets_a_dead_luns_number(guests, release):
         unmap_under_writers(node, array)
         edit_without_a_task(node, array)
         reuse_the_numbers_during_the_task(node, array)
+        check_users_beside_a_map(node, OTHER, "other")
