@@ -65,6 +65,7 @@ class Node:
     address: AddressUpdater
     dispatcher: ChangeDispatcher
     status_response: SingleFlight = field(default_factory=SingleFlight)
+    grouped_status_response: SingleFlight = field(default_factory=SingleFlight)
     metrics_response: SingleFlight = field(default_factory=SingleFlight)
     search_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Serializes searches, because every busy thread makes the event loop wait longer for the GIL."""

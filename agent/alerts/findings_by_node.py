@@ -18,8 +18,8 @@ from agent.diagnosis.rows.nvme import affected_namespaces
 from agent.node import Node
 from agent.reports.diagnose import collect_evidence, direct_uses
 from agent.view.matrix.cell_json import failed_paths
-from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.cells.situations import split_cell
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.hints import placeholders
@@ -177,7 +177,8 @@ def _namespaces(node_finding: Finding, effective: EffectiveCell | None) -> froze
 def _path_summary(effective: EffectiveCell | None) -> PathSummary | None:
     if effective is None or effective.cell is None or effective.state in _UNKNOWN_STATES:
         return None
-    detail = effective.cell.read(MapDetail)
-    counts, lost = detail.paths, tuple(detail.missing_paths)
+    cell = split_cell(effective.cell)
+    detail = cell.situation.detail
+    counts, lost = detail.paths, tuple(map(cell.real_path, detail.missing_paths))
     expected = max(counts["expected"] or 0, counts["visible"])
-    return PathSummary(counts["usable"], expected, (*failed_paths(detail), *lost), effective.state, lost)
+    return PathSummary(counts["usable"], expected, (*map(cell.real_path, failed_paths(detail)), *lost), effective.state, lost)

@@ -5,7 +5,7 @@ the LUN still works there. Errors are never explained.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, ValuesView
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from apply.cells.multipath_map import MapDetail
-from apply.cells.situations import Situation, split_cell
+from apply.cells.situations import MapCell, Situation, split_cell
 from apply.cells.storage import SessionsDetail
 from apply.health.classify import USABLE
 from apply.health.identify_paths import single_failure_domain
@@ -133,13 +133,14 @@ class Outages:
 
     def with_causes(self, problem: Finding) -> Iterator[Finding]:
         """Yield an ungrouped finding, split by the outage that explains it on each node."""
-        if not self.causes or problem.code not in _EXPLAINABLE_CODES or not problem.nodes:
+        is_explainable = problem.code in _EXPLAINABLE_CODES and problem.severity is Severity.WARNING
+        if not (self.causes and is_explainable and problem.ids and problem.nodes):
             yield problem
             return
-        nodes_by_cause: dict[str, list[str]] = {}
+        name, code, nodes_by_cause = problem.ids[0], problem.code, defaultdict(list)
         for node in problem.nodes:
-            explanation = self.explanation(problem, node)
-            nodes_by_cause.setdefault(next(iter(explanation.causes.values()), "") if explanation else "", []).append(node)
+            why = self.explained.get((node, name))
+            nodes_by_cause[next(iter(why.causes.values()), "") if why and code in why.codes else ""].append(node)
         yield from (problem._replace(cause=cause, nodes=tuple(nodes)) for cause, nodes in nodes_by_cause.items())
 
     def behind(self, rows: Rows, *, planned: bool) -> list[Outage]:
@@ -183,6 +184,27 @@ class _Paths(NamedTuple):
     sick: tuple[str, ...] = ()
 
 
+class _CausesOfLun(Mapping[str, str]):
+    """The causes of a situation's paths, under the identities that they have for an iSCSI LUN. Only alerts need these identities."""
+
+    __slots__ = ("_lun", "_shared")
+
+    def __init__(self, shared: Mapping[str, str], lun: MapCell) -> None:
+        self._shared, self._lun = shared, lun
+
+    def __getitem__(self, path: str) -> str:
+        return dict(zip(self, self.values(), strict=True))[path]
+
+    def __iter__(self) -> Iterator[str]:
+        return map(self._lun.real_path, self._shared)
+
+    def __len__(self) -> int:
+        return len(self._shared)
+
+    def values(self) -> ValuesView[str]:
+        return self._shared.values()
+
+
 def explain_rows(
     rows: Rows, blame_path: Callable[[str, str], Blame], blame_portal: Callable[[str, str], Blame]
 ) -> dict[Location, Explanation]:
@@ -200,8 +222,7 @@ def explain_rows(
                 shared[key] = _explain(node, paths, RECOVERING in cell.reasons, blame_path) if paths.working else None
             explanation = shared[key]
             if explanation is not None and lun.inventory.target:
-                causes = {lun.real_path(path): cause for path, cause in explanation.causes.items()}
-                explanation = Explanation(causes, explanation.planned, explanation.codes)
+                explanation = Explanation(_CausesOfLun(explanation.causes, lun), explanation.planned, explanation.codes)
         if explanation is not None:
             explained[node, row.id] = explanation
     return explained

@@ -108,7 +108,7 @@ class MatrixEvents:
         self._compare_roll_ups(comparison)
         drafts.update({kind: _first_drafts(batches) for kind, batches in comparison.batches.items()})
         drafts["cells"] = [_freshness_event(node, reason, states) for (node, reason), states in comparison.freshness.items()]
-        drafts["flapping"] = [self._flapping_event(*group) for group in _group_keys(comparison.started_flapping)]
+        drafts["flapping"] = [self._flapping_event(*group) for group in _group_keys(sorted(comparison.started_flapping))]
         drafts["settled"] = [self._settled_event(*group) for group in _group_keys(key for key in self._damper.pop_settled(now) if key[2])]
         return drafts, {kind: sum(len(batch.names) for batch in batches) for kind, batches in comparison.batches.items()}
 

@@ -117,10 +117,23 @@ def storages_on(view: ClusterView) -> StoragesOn:
     """Return a lookup of the storages that use a LUN on a node. It reads a snapshot, so a worker thread may call it."""
     config, proxmox_users = view.config, view.proxmox.users
 
-    def lookup(wwid: str, node: str) -> list[str]:
+    def find(wwid: str, node: str) -> list[str]:
         expected, storages = config.expected.get(wwid), config.model.storages
         names = {consumer.storage for consumer in expected.consumers} & storages.keys() if expected else set()
         proxmox = {consumer.storage for consumer, nodes in proxmox_users.get(wwid, {}).items() if node in nodes.reporting}
         return sorted(proxmox.union(name for name in names if is_enabled_on(storages[name], node)))
+
+    by_users: dict[object, dict[str, list[str]]] = {}
+    by_lun: dict[str, dict[str, list[str]]] = {}
+
+    def lookup(wwid: str, node: str) -> list[str]:
+        # During an outage, the status asks for every LUN on every node. LUNs with the same storages share the results.
+        if (by_node := by_lun.get(wwid)) is None:
+            expected = config.expected.get(wwid)
+            users = (tuple(expected.consumers) if expected else (), tuple(proxmox_users.get(wwid, {}).items()))
+            by_node = by_lun[wwid] = by_users.setdefault(users, {})
+        if node not in by_node:
+            by_node[node] = find(wwid, node)
+        return by_node[node]
 
     return lookup

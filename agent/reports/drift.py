@@ -1,21 +1,20 @@
 """Drift: LUNs whose maps have different names or queueing on different nodes.
 
-Drift is information. It is kept out of the cluster's diagnosis, so it cannot affect a state, an alert or an exit status. The settings
-are taken from the details that the status decodes anyway, so a LUN without drift costs one comparison when its row changes.
+Drift is information. It is kept out of the cluster's diagnosis, so it cannot affect a state, an alert or an exit status.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from agent.view.cluster_view import ClusterView
-from agent.view.matrix.json_cache import Differences
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
-from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import split_cell
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject, finding
 from store.codes.finding_json import FindingJson
 from store.codes.maps import NAMES_DIFFER, QUEUEING_DIFFERS, RECOVERING
 from store.errors import abbreviate_list
-from store.health.cells import MULTIPATH_APPLY
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP
 from store.health.matrix import CellState, Row
 from store.limits import limit
 
@@ -23,41 +22,47 @@ _MAX_LISTED = 3
 _HAS_MAP = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
 _QUEUEING_TEXTS = {"on": "unlimited", "retry": "limited", "off": "off", "none": "off"}
 
+Differences = tuple[tuple[Code, Mapping[str, str]], ...]
+"""The settings on which the maps of one LUN disagree: the code of each, and its value on each node."""
+
 
 def status_drift(view: ClusterView) -> list[FindingJson]:
-    """Return the drift for the status. The caller must have encoded all rows, which records their differences."""
-    cache = view.json_cache
-    differences = sorted(cache.lun_differences.items())[: limit("drift_luns")]
+    """Return the drift for the status."""
+    cache, rows = view.json_cache, view.matrix.rows(MULTIPATH_MAP)
+    differences = [(wwid, found) for wwid in _drift_candidates(view) if wwid in rows and (found := map_differences(rows[wwid]))][
+        : limit("drift_luns")
+    ]
     findings = list(drift_findings(differences, changing_nodes(view), view.maintenance(), cache.shown_drift)) if differences else []
     cache.shown_drift = frozenset((item.wwid, item.code) for item in findings)
     return [item._replace(message=f"{view.config.model.alias_or_wwid(item.wwid)}: {item.message}").json() for item in findings]
 
 
+def _drift_candidates(view: ClusterView) -> list[str]:
+    """Return the sorted WWIDs for which the nodes report more than one name or queueing mode. Usually there is none."""
+    settings: set[tuple[str, str | None, str]] = set()
+    for node in view.node_names():
+        settings |= {(wwid, cell.inventory.alias, cell.situation.detail.queueing) for wwid, cell in view.maps(node).cells.items()}
+    return sorted(wwid for wwid, count in Counter(wwid for wwid, _, _ in settings).items() if count > 1)
+
+
 def lun_drift(view: ClusterView, row: Row) -> list[Finding]:
     """Return the drift of one LUN."""
-    differences = [(row.id, map_differences(row, map_details(row)))]
+    differences = [(row.id, map_differences(row))]
     return list(drift_findings(differences, changing_nodes(view), view.maintenance(), view.json_cache.shown_drift))
 
 
-def map_details(row: Row) -> dict[str, MapDetail]:
-    """Decode the detail that each node last reported."""
-    return {node: cell.cell.read(MapDetail) for node, cell in row.nodes.items() if cell.cell is not None}
-
-
-def map_differences(row: Row, details: Mapping[str, MapDetail]) -> Differences:
+def map_differences(row: Row) -> Differences:
     """Return each node's value of the settings on which the current maps of a LUN disagree.
 
     A map without a usable path reports its queueing as `off` once its retries are used up, so its queueing is not compared.
     """
-    if len({(detail.alias, detail.queueing) for detail in details.values()}) < 2:
-        return ()
-    maps = {node: detail for node, detail in details.items() if row.nodes[node].state in _HAS_MAP}
-    names = {node: detail.alias or row.id for node, detail in maps.items()}
-    queueing = {
-        node: _QUEUEING_TEXTS[detail.queueing]
-        for node, detail in maps.items()
-        if detail.queueing in _QUEUEING_TEXTS and detail.paths["usable"] and RECOVERING not in row.nodes[node].reasons
-    }
+    names, queueing = {}, {}
+    for node, effective in row.nodes.items():
+        if effective.cell is not None and effective.state in _HAS_MAP:
+            cell = split_cell(effective.cell)
+            names[node], detail = cell.inventory.alias or row.id, cell.situation.detail
+            if detail.queueing in _QUEUEING_TEXTS and detail.paths["usable"] and RECOVERING not in effective.reasons:
+                queueing[node] = _QUEUEING_TEXTS[detail.queueing]
     return tuple((code, values) for code, values in ((NAMES_DIFFER, names), (QUEUEING_DIFFERS, queueing)) if len(set(values.values())) > 1)
 
 

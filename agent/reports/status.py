@@ -1,10 +1,7 @@
 """The status document: the whole cluster as one JSON document, the same for people, scripts and monitoring."""
 
-import asyncio
 import time
-from collections.abc import Callable, Collection, Iterable
-from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -14,13 +11,16 @@ from agent.diagnosis.outages import with_cause_findings
 from agent.node import Node
 from agent.reports.causes import causes_json
 from agent.reports.diagnose import collect_evidence, storages_on
-from agent.reports.drift import map_details, map_differences, status_drift
+from agent.reports.drift import status_drift
 from agent.reports.nvme import subsystem_json
+from agent.view.config_view import ConfigView
 from agent.view.matrix.cell_json import cell_json, reported_map_name
+from agent.view.matrix.shared_json import CellEncoder, CellGroups
+from agent.view.matrix.state_since import StateSince
 from agent.view.single_flight import join_json_array
 from agent.view.time_format import format_timestamp
 from apply.cells.apply_outcome import ApplyDetail, ReportedError
-from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import split_cell
 from apply.options.wwid import device_path
 from gossip.runner import boottime_ms
 from store.codes.entry import Severity
@@ -29,61 +29,32 @@ from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_
 from store.health.matrix import Freshness, Row, count_states
 
 STATUS_SCHEMA = 1
-_Value = TypeVar("_Value", str, int)
 _PLACEHOLDER = b"\0"
 """Marks where a value is filled in later. No JSON text contains this byte (RFC 8259, section 7)."""
-_MAX_PASSES = 4
-"""How many passes encode changed LUNs in batches. LUNs that change after the last pass are encoded in a single step."""
 
 
 async def status_body(node: Node) -> bytes:
-    """Return the encoded status: a consistent snapshot of this node's view, taken at one moment during the call.
-
-    Each LUN's JSON is cached, and is reused as long as only its ages change.
-    """
-    await _encode_in_batches(node)
+    """Return the encoded status: a consistent snapshot of this node's view, taken at one moment during the call."""
     view = node.view
-    texts = [view.json_cache.lun_status.get(wwid) or _encode_lun(node, row) for wwid, row in view.matrix.rows(MULTIPATH_MAP).items()]
-    age = {name: msgspec.json.encode(_rounded(view.host_age_seconds(name))) for name in view.node_names()}
-    ages = {names: tuple(age[name] for name in names) for names in {names for _, names in texts}}
+    await view.prepare_diagnosis()
     head, tail = msgspec.json.encode(_document(node, [msgspec.Raw(_PLACEHOLDER)])).split(_PLACEHOLDER)
-    return await join_json_array(head, (text % ages[names] for text, names in texts), tail)
-
-
-async def _encode_in_batches(node: Node) -> None:
-    """Encode uncached rows in batches, yielding to the event loop in between, until at most one batch remains."""
-    view = node.view
-    for _ in range(_MAX_PASSES):
-        await view.prepare_config()
-        await view.prepare_diagnosis()
-        pending, batch_size = list(view.matrix.rows(MULTIPATH_MAP).keys() - view.json_cache.lun_status.keys()), view.matrix.rows_per_batch
-        if len(pending) <= batch_size:
-            return
-        for start in range(0, len(pending), batch_size):
-            rows = view.matrix.rows(MULTIPATH_MAP)
-            for wwid in rows.keys() & pending[start : start + batch_size]:
-                _encode_lun(node, rows[wwid])
-            await asyncio.sleep(0)
-            await view.matrix.refresh_in_batches()
-
-
-def _encode_lun(node: Node, row: Row) -> tuple[bytes, tuple[str, ...]]:
-    """Encode and cache a LUN's JSON as a format string with a placeholder per age. Return it with the nodes that the ages belong to."""
-    details = map_details(row)
-    if differences := map_differences(row, details):
-        node.view.json_cache.lun_differences[row.id] = differences
-    text = msgspec.json.encode(_build_lun(node, row, details.values(), lambda _: msgspec.Raw(_PLACEHOLDER)))
-    entry = node.view.json_cache.lun_status[row.id] = (
-        text.replace(b"%", b"%%").replace(_PLACEHOLDER, b"%b"),
-        _intern_names(tuple(row.nodes)),
+    encoder = CellEncoder(view, {name: {"age_seconds": _rounded(view.host_age_seconds(name))} for name in view.node_names()})
+    # The LUNs are encoded while other tasks run, so all their inputs are read now.
+    config, rows = view.config, [(row, view.matrix.state_since(row.kind, row.id)) for row in view.matrix.rows(MULTIPATH_MAP).values()]
+    return await join_json_array(
+        head, (msgspec.json.encode(_build_lun(config, row, since, encoder.nodes(row))) for row, since in rows), tail
     )
-    return entry
 
 
-@lru_cache(maxsize=64)
-def _intern_names(names: tuple[str, ...]) -> tuple[str, ...]:
-    """Return one shared tuple per distinct list of nodes. This saves memory, since most LUNs are on the same nodes."""
-    return names
+async def grouped_status_body(node: Node) -> bytes:
+    """Return the encoded status with each distinct cell listed once. Its size grows with the LUNs plus the nodes, not their product."""
+    view = node.view
+    await view.prepare_diagnosis()
+    config, groups, luns = view.config, CellGroups(), []
+    for row in view.matrix.rows(MULTIPATH_MAP).values():
+        group, target = groups.add(row)
+        luns.append({**_identity(config, row), "state": row.state, "group": group, "target": target or None})
+    return msgspec.json.encode({**_document(node, luns), "groups": groups.groups, "cells": groups.cells})
 
 
 def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
@@ -118,37 +89,48 @@ def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
 
 def lun_json(node: Node, row: Row) -> dict[str, Any]:
     """Return one LUN: its identity, the nodes that should have it and why, and each node's cell."""
-    lun = _build_lun(node, row, map_details(row).values(), lambda name: _rounded(node.view.host_age_seconds(name)))
+    view = node.view
+    cells = {
+        name: {**cell_json(cell, view.seq(name, row.kind, row.id)), "age_seconds": _rounded(view.host_age_seconds(name))}
+        for name, cell in row.nodes.items()
+    }
+    lun = _build_lun(view.config, row, view.matrix.state_since(row.kind, row.id), cells)
     return lun | {"affects": impact_json([row], storages_on(node.view))}
 
 
-def _build_lun(node: Node, row: Row, details: Collection[MapDetail], age: Callable[[str], object]) -> dict[str, Any]:
-    view = node.view
-    config = view.config
+def _identity(config: ConfigView, row: Row) -> dict[str, Any]:
+    """Return the names of a LUN and the facts about its disk, each from the first node that reports it."""
     lun = config.monitored.luns.get(row.id)
-    expected = config.expected.get(row.id)
+    alias, vendor, product, size = lun.alias if lun else None, "", "", None
+    for effective in row.nodes.values():
+        if effective.cell is not None:
+            inventory = split_cell(effective.cell).inventory
+            alias, vendor, product = alias or inventory.alias, vendor or inventory.vendor, product or inventory.product
+            size = inventory.size_bytes if size is None else size
+            if alias and vendor and product and size:
+                break
     return {
         "wwid": row.id,
-        "alias": (lun.alias or _first_reported(detail.alias for detail in details)) if lun else reported_map_name(row),
+        "alias": (alias or None) if lun else reported_map_name(row),
         "configured": lun is not None and lun.enabled and lun.configured,
-        "vendor": _first_reported(detail.vendor for detail in details),
-        "product": _first_reported(detail.product for detail in details),
-        "size_bytes": _first_reported(detail.size_bytes for detail in details),
-        "device": device_path(row.id),
-        "state": row.state.value,
-        **view.matrix.state_since(row.kind, row.id).json(),
-        "expected_nodes": sorted(expected.nodes) if expected else [],
-        "expected_source": expected.source if expected else "none",
-        "consumers": [{"storage": c.storage, "type": c.type, "via": c.via} for c in expected.consumers] if expected else [],
-        "nodes": {
-            name: {**cell_json(cell, view.seq(name, row.kind, row.id)), "age_seconds": age(name)} for name, cell in row.nodes.items()
-        },
+        "vendor": vendor or None,
+        "product": product or None,
+        "size_bytes": size,
     }
 
 
-def _first_reported(values: Iterable[_Value | None]) -> _Value | None:
-    """Return the first value that is not empty, or None."""
-    return next((value for value in values if value is not None and value != ""), None)
+def _build_lun(config: ConfigView, row: Row, since: StateSince, cells: object) -> dict[str, Any]:
+    expected = config.expected.get(row.id)
+    return {
+        **_identity(config, row),
+        "device": device_path(row.id),
+        "state": row.state.value,
+        **since.json(),
+        "expected_nodes": sorted(expected.nodes) if expected else [],
+        "expected_source": expected.source if expected else "none",
+        "consumers": [{"storage": c.storage, "type": c.type, "via": c.via} for c in expected.consumers] if expected else [],
+        "nodes": cells,
+    }
 
 
 def node_json(node: Node, name: str) -> dict[str, Any]:

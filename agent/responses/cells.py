@@ -80,6 +80,18 @@ class CellJson(CellStateJson, PathSummaryJson):
     age_seconds: NotRequired[float | None]
 
 
+class GroupedCellJson(PathSummaryJson):
+    """The status that some LUNs have on a node, without the times and the guests, in which they differ."""
+
+    state: str
+    reasons: Sequence[str]
+    last: NotRequired[LastKnownJson]
+    acked: AcceptanceJson | None
+    flapping_paths: NotRequired[Sequence[str]]
+    slow_paths: NotRequired[Sequence[str]]
+    erring_paths: NotRequired[Sequence[str]]
+
+
 class ResourceCellJson(CellStateJson):
     """The status of any resource on one node. It has further fields that depend on the kind of resource."""
 

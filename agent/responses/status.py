@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import NotRequired, TypedDict, final
 
-from agent.responses.cells import CellJson, CellStateJson, GuestsJson, ImpactJson, PathSummaryJson, SinceJson
+from agent.responses.cells import CellJson, CellStateJson, GroupedCellJson, GuestsJson, ImpactJson, PathSummaryJson, SinceJson
 from agent.responses.host import ApplyJson
 from agent.responses.san import SanCauseJson
 from store.codes.finding_json import FindingJson, ProblemJson
@@ -17,8 +17,8 @@ class ConsumerJson(TypedDict):
     via: str | None
 
 
-class LunJson(SinceJson):
-    """A LUN and its status on each node."""
+class LunIdentityJson(TypedDict):
+    """The names of a LUN, and its disk."""
 
     wwid: str
     alias: str | None
@@ -26,6 +26,11 @@ class LunJson(SinceJson):
     vendor: str | None
     product: str | None
     size_bytes: int | None
+
+
+class LunJson(LunIdentityJson, SinceJson):
+    """A LUN and its status on each node."""
+
     device: str
     state: str
     expected_nodes: list[str]
@@ -166,8 +171,8 @@ class OutageJson(SanCauseJson):
     affects: list[ImpactJson]
 
 
-class StatusJson(TypedDict):
-    """The status of the cluster. `counts` counts the LUNs by state."""
+class ClusterStatusJson(TypedDict):
+    """The fields that both forms of the status have. `counts` counts the LUNs by state."""
 
     schema: int
     generated: str
@@ -180,6 +185,27 @@ class StatusJson(TypedDict):
     drift: NotRequired[list[FindingJson]]
     affects: NotRequired[list[ImpactJson]]
     counts: Mapping[str, int]
-    luns: list[LunJson]
     subsystems: NotRequired[list[SubsystemJson]]
     nodes: list[NodeJson]
+
+
+class StatusJson(ClusterStatusJson):
+    """The status of the cluster. `counts` counts the LUNs by state."""
+
+    luns: list[LunJson]
+
+
+class GroupedLunJson(LunIdentityJson):
+    """A LUN with its position in `groups`. If it has a `target`, `iqn.*` in the paths of its cells stands for that iSCSI name."""
+
+    state: str
+    group: int
+    target: str | None
+
+
+class GroupedStatusJson(ClusterStatusJson):
+    """The status of the cluster, with each distinct cell listed once. Each group has a position in `cells` for each node."""
+
+    luns: list[GroupedLunJson]
+    groups: list[dict[str, int]]
+    cells: list[GroupedCellJson]

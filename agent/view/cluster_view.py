@@ -72,7 +72,7 @@ class ClusterView(ReportedCells):
         self._proxmox_luns.update(engine.health.streams)
         self.link_age_arrivals = LinkAgeArrivals()
         self.matrix = Matrix(engine, self)
-        self.json_cache = RowJsonCache(self.matrix, lambda: self.config, self.seq)
+        self.json_cache = RowJsonCache(self.matrix, self, lambda: self.config, self.seq)
         self.san_index = SanIndex(self)
         self.san_outages = SanOutages(self)
         self.san_watch = MaintenanceWatch(self)

@@ -14,12 +14,12 @@ from agent.node import Node
 from agent.reports.diagnose import direct_uses
 from agent.reports.san_audit import current_setups
 from agent.reports.san_errors import san_error_findings
-from agent.reports.status import apply_json, node_json, status_body
+from agent.reports.status import apply_json, grouped_status_body, node_json, status_body
 from agent.responses.cells import MapListJson
 from agent.responses.history import TraceJson
 from agent.responses.host import ApplyResultJson, ApplyStateJson, OwnRenderJson, PeerRenderJson
 from agent.responses.service import AliveJson, ReadyJson
-from agent.responses.status import NodeJson, NodesJson, StatusJson
+from agent.responses.status import GroupedStatusJson, NodeJson, NodesJson, StatusJson
 from agent.view.cluster_view import ClusterView
 from agent.view.matrix.cell_json import cell_json, map_json
 from apply.cells.multipath_map import MapDetail
@@ -33,6 +33,10 @@ from store.threads import run_in_thread
 
 async def get_status(node: Node, _: Request) -> JsonResponse[StatusJson]:
     return JsonResponse(await node.status_response.get(lambda: status_body(node)))
+
+
+async def get_grouped_status(node: Node, _: Request) -> JsonResponse[GroupedStatusJson]:
+    return JsonResponse(await node.grouped_status_response.get(lambda: grouped_status_body(node)))
 
 
 # -- nodes -----------------------------------------------------------------------------------------------------------
@@ -182,6 +186,9 @@ async def get_readyz(node: Node, _: Request) -> JsonResponse[ReadyJson]:
 
 OPERATIONS = (
     Operation("GET", "/v1/status", get_status, "The status of the cluster", skip_startup_gate=True),
+    Operation(
+        "GET", "/v1/status/grouped", get_grouped_status, "The status of the cluster, with equal LUNs in groups", skip_startup_gate=True
+    ),
     Operation("GET", "/v1/nodes", get_nodes, "All nodes and their status"),
     Operation("GET", "/v1/nodes/{name}", get_node, "One node"),
     Operation(

@@ -9,6 +9,7 @@ from agent.cli.base import Command
 from agent.cli.console import Console
 from agent.cli.screens.filters import LUN_STATES, NODE_STATES, StatusFilter
 from agent.cli.screens.status import show_filtered_status, show_status, status_screen
+from agent.cli.screens.status_groups import fetch_status
 from agent.cli.screens.watch import poll_and_show, watch_options
 
 
@@ -37,7 +38,7 @@ def status(console: Console, state: str | None, node: str | None, watch: bool, i
     selection = StatusFilter(state, node)
 
     def fetch() -> Any:
-        document = console.get("/v1/status")
+        document = fetch_status(console)
         selection.require_known_node(document["nodes"])
         return document
 

@@ -24,6 +24,7 @@ from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
 from agent.cli.screens.sort_order import lun_rank
 from agent.cli.screens.status_causes import cause_lines, explained_cells, is_folded
+from agent.cli.screens.status_groups import fetch_status, once_per_group, path_name
 from agent.cli.screens.status_luns import lun_name, lun_section
 from agent.diagnosis.impact.text import describe_impact
 from store.codes.cluster import CONFLICTS
@@ -44,11 +45,10 @@ _NODES_BESIDE_PROBLEMS = 3
 
 def show_status(console: Console) -> None:
     """Fetch the status from the agent and print it in the selected output format."""
-    response = console.client().request("GET", "/v1/status")
     if console.output == "json":
-        console.json_bytes(response)
+        console.json_bytes(console.client().request("GET", "/v1/status"))
     else:
-        show_filtered_status(console, NO_FILTER, response.json())
+        show_filtered_status(console, NO_FILTER, fetch_status(console))
 
 
 def show_filtered_status(console: Console, selection: StatusFilter, status: Mapping[str, Any]) -> None:
@@ -190,13 +190,13 @@ def _broken_paths(
     `explained` has the WWIDs and nodes whose paths a cause covers. They are left out.
     """
     names_by_path: dict[tuple[str, str, str], list[str]] = {}
-    for lun in sorted((lun for lun in luns if lun.get("state") not in ("healthy", "unused")), key=lun_rank):
+    for lun in sorted((lun for lun in luns if lun.get("state") not in ("healthy", "unused")), key=once_per_group(lun_rank)):
         for node, cell in sorted((lun.get("nodes") or {}).items()):
             if (lun.get("wwid"), node) in explained:
                 continue
             for kind, field in (("failed", "failed_paths"), ("lost", "missing_paths")):
                 for path in cell.get(field) or () if cell.get("state") in ("degraded", "failed", "missing") else ():
-                    names_by_path.setdefault((kind, node, str(path)), []).append(lun_name(lun))
+                    names_by_path.setdefault((kind, node, path_name(lun, path)), []).append(lun_name(lun))
     lines = []
     for (kind, node, path), names in list(names_by_path.items())[:max_paths]:
         affected = names[0] if len(names) == 1 else f"{len(names)} LUNs"

@@ -17,6 +17,7 @@ from agent.cli.output import (
 from agent.cli.screens.filters import StatusFilter
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.sort_order import cell_rank, last_path_nodes, lun_rank, on_last_path
+from agent.cli.screens.status_groups import once_per_group, path_name
 from agent.diagnosis.rank import LAST_PATH_LABEL
 from store.codes.maps import PATH_FAILED, PATH_LOST, PATHS_NOT_LEARNED, SINGLE_PATH
 from store.errors import abbreviate_list, amount, format_author
@@ -31,9 +32,10 @@ _Json = Mapping[str, Any]
 
 def lun_section(console: Console, document: _Json, selection: StatusFilter, free_lines: int) -> Iterator[str]:
     """Yield the LUNS section of a status that is already filtered by `selection`, in about `free_lines` lines."""
-    luns = sorted(document.get("luns") or [], key=lambda lun: (lun_rank(lun), lun_name(lun)))
+    rank = once_per_group(lun_rank)
+    luns = sorted(document.get("luns") or [], key=lambda lun: (rank(lun), lun_name(lun)))
     counts = format_counts(document.get("counts") or {}, LUN_SEVERITY)
-    on_one_path = sum(bool(last_path_nodes(lun)) for lun in luns)
+    on_one_path = sum(bool(nodes) for nodes in map(once_per_group(last_path_nodes), luns))
     warning = "; " + console.paint(f"{on_one_path} with {LAST_PATH_LABEL}", "single") if on_one_path else ""
     counts = f"{len(luns)} selected{warning}; the cluster has {counts}" if selection.is_active else counts + warning
     title = f"{console.paint('LUNS', 'bold')}  {counts if luns or any((document.get('counts') or {}).values()) else 'none'}"
@@ -50,13 +52,13 @@ def lun_name(lun: _Json) -> str:
 
 def _learning_note(luns: Collection[_Json]) -> Iterator[str]:
     """Yield a note on the LUNs for which "healthy" does not yet mean that all paths are present."""
-    names = [
-        printable(lun_name(lun))
-        for lun in luns
-        if any(PATHS_NOT_LEARNED in (cell.get("reasons") or ()) for cell in (lun.get("nodes") or {}).values())
-    ]
+    names = [printable(lun_name(lun)) for lun in filter(once_per_group(_is_learning), luns)]
     if names:
         yield f"  note: expected paths not learned yet, so a lost path may go unnoticed: {abbreviate_list(names, 3)}"
+
+
+def _is_learning(lun: _Json) -> bool:
+    return any(PATHS_NOT_LEARNED in (cell.get("reasons") or ()) for cell in (lun.get("nodes") or {}).values())
 
 
 def _short_list(console: Console, luns: Sequence[_Json], limit: int) -> Iterator[str]:
@@ -127,17 +129,17 @@ def _full_list(console: Console, luns: Sequence[_Json], selection: StatusFilter)
         yield line
         for name, cell in _sorted_cells(lun):
             if _needs_attention(cell) or (name == selection.node and _has_problem(lun)):
-                yield from _cell_lines(console, name, cell)
+                yield from _cell_lines(console, lun, name, cell)
 
 
-def _cell_lines(console: Console, node: str, cell: _Json) -> Iterator[str]:
+def _cell_lines(console: Console, lun: _Json, node: str, cell: _Json) -> Iterator[str]:
     state = str(cell.get("state", "unknown"))
     words = [f"{printable(node)}:", console.paint(state, state) + ("," if on_last_path(cell) else ""), *_cell_details(console, cell)]
     yield "      " + " ".join(words)
     for path in cell.get("missing_paths") or ():
-        yield f"        lost path {printable(str(path))}"
+        yield f"        lost path {printable(path_name(lun, path))}"
     for path in cell.get("failed_paths") or ():
-        yield f"        failed path {printable(str(path))}"
+        yield f"        failed path {printable(path_name(lun, path))}"
 
 
 def _is_queueing(cell: _Json) -> bool:

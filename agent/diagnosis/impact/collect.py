@@ -15,7 +15,7 @@ from store.limits import limit
 
 StoragesOn = Callable[[str, str], Sequence[str]]
 """A function of a WWID and a node that returns the storages that use the LUN on that node."""
-_UNKNOWN_STATES = (CellState.UNKNOWN, CellState.PENDING)
+_UNKNOWN_STATES = frozenset({CellState.UNKNOWN, CellState.PENDING})
 
 
 def no_storages(_wwid: str, _node: str) -> Sequence[str]:
@@ -69,9 +69,11 @@ def impact_json(rows: Iterable[Row], storages_on: StoragesOn) -> list[ImpactJson
     rows_by_node: dict[str, list[Row]] = {}
     for row in sorted((row for row in rows if row.findings and row.kind == MULTIPATH_MAP), key=lambda row: (row.rank, row.id)):
         nodes = {node for finding in row.findings if finding.severity is not Severity.INFO for node in finding.nodes}
-        for node in sorted(nodes & row.nodes.keys(), key=lambda node: _worst_first(node, row.nodes)):
-            if row.nodes[node].state not in _UNKNOWN_STATES:
-                rows_by_node.setdefault(node, []).append(row)
+        known = {node for node, cell in row.nodes.items() if node in nodes and cell.state not in _UNKNOWN_STATES}
+        for node in sorted(known.difference(rows_by_node), key=lambda node: _worst_first(node, row.nodes)):
+            rows_by_node[node] = []
+        for node in known:
+            rows_by_node[node].append(row)
     return [impact_on_node(node, affected, storages_on) for node, affected in rows_by_node.items()]
 
 

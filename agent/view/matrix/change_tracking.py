@@ -54,8 +54,7 @@ class DirtyRows:
             self._applied.pop(node, None)
             if (cell := self._cells.cell(node, *_APPLY)) is not None:
                 self._applied[node] = cell.read(ApplyDetail).applied
-        others = [key for key in changed_entry_keys(before, now) if key[0] != MULTIPATH_MAP]
-        return others + [(MULTIPATH_MAP, wwid) for wwid in maps.changed_since(maps_before)]
+        return changed_entry_keys(before, now) + [(MULTIPATH_MAP, wwid) for wwid in maps.changed_since(maps_before)]
 
     def update_luns(self, config: ConfigView) -> list[RowKey]:
         """Return the keys of the LUNs whose configuration changed."""

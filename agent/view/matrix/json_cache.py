@@ -1,6 +1,6 @@
 """A cache of the encoded JSON of the health matrix's rows (one resource on all nodes)."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import msgspec
@@ -10,37 +10,40 @@ from agent.view.matrix.brief_json import brief_row, configured_fields
 from agent.view.matrix.cell_json import row_json
 from agent.view.matrix.change_tracking import RowKey
 from agent.view.matrix.rows import Matrix
+from agent.view.matrix.shared_json import CellEncoder
+from agent.view.reported_cells import ReportedCells
 from store.codes.entry import Code
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Row
 
-Differences = tuple[tuple[Code, Mapping[str, str]], ...]
-"""The settings on which the maps of one LUN disagree: the code of each, and its value on each node."""
-
 
 class RowJsonCache:
-    """The three JSON forms of each row. An entry is kept until the matrix reports its row as stale.
+    """The two JSON forms of each row. An entry is kept until the matrix reports its row as stale.
 
     `config()` returns the current configuration. `seq(node, kind, id)` returns the stream position of a cell.
     """
 
-    def __init__(self, matrix: Matrix, config: Callable[[], ConfigView], seq: Callable[[str, str, str], int]) -> None:
+    def __init__(self, matrix: Matrix, cells: ReportedCells, config: Callable[[], ConfigView], seq: Callable[[str, str, str], int]) -> None:
         self._matrix = matrix
+        self._cells = cells
         self._config = config
         self._seq = seq
         self._full: dict[RowKey, bytes] = {}
         self._brief: dict[RowKey, bytes] = {}
-        self.lun_status: dict[str, tuple[bytes, tuple[str, ...]]] = {}
-        """The status report's form of each LUN row, by WWID. The report fills it, after it has read the rows."""
-        self.lun_differences: dict[str, Differences] = {}
-        """The differences between the maps of those LUNs in `lun_status` that have any (see `agent.reports.drift`)."""
         self.shown_drift: frozenset[tuple[str, Code]] = frozenset()
         """The WWID and the code of each drift in the last status report."""
         matrix.stale_listeners.append(self._evict)
 
     def encoded_rows(self, keys: Iterable[RowKey]) -> list[bytes]:
         """Return the JSON of the given rows."""
-        return self._encode(keys, self._full, lambda row: row_json(row, self._seq))
+        encoder = CellEncoder(self._cells, {})
+
+        def full(row: Row) -> dict[str, Any]:
+            if row.kind == MULTIPATH_MAP:
+                return {"kind": row.kind, "id": row.id, "state": row.state, "nodes": encoder.nodes(row)}
+            return row_json(row, self._seq)
+
+        return self._encode(keys, self._full, full)
 
     def brief_rows(self, keys: Iterable[RowKey]) -> list[bytes]:
         """Return the brief JSON of the given rows. See `agent.view.matrix.brief_json`."""
@@ -57,6 +60,3 @@ class RowJsonCache:
     def _evict(self, key: RowKey) -> None:
         self._full.pop(key, None)
         self._brief.pop(key, None)
-        if key[0] == MULTIPATH_MAP:
-            self.lun_status.pop(key[1], None)
-            self.lun_differences.pop(key[1], None)

@@ -439,6 +439,8 @@ class Handler(BaseHTTPRequestHandler):
     # other routes---------------------------------------------------------------------------------------------
 
     def _get_status(self, rest: list[str], query: dict[str, str], body: Any) -> Any:
+        if rest:  # like an older agent, which has no grouped status
+            raise Refused(404, "not-found", "no such address")
         config = {"digest": self.fake.digest, "overrides_digest": self.fake.overrides_digest}
         return {**self.fake.status, "config": {**self.fake.status["config"], **config}}
 

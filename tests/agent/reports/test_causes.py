@@ -14,6 +14,8 @@ from agent.alerts.schedule import Schedule
 from agent.cli.console import Console
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.status import SCREEN_LINES, status_screen
+from agent.diagnosis.outages import Blame, explain_rows
+from agent.diagnosis.rows.builder import diagnosed_rows
 from agent.edits.san_maintenance import set_part_maintenance
 from agent.events.cause_events import SETTLE_SECONDS, CauseEvents
 from agent.events.matrix_events import MatrixEvents
@@ -28,6 +30,7 @@ from store.codes.maps import ALL_PATHS_FAILED, BELOW_EXPECTED, PATH_FAILED, PATH
 from store.codes.storages import SESSION_MISSING
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
+from store.health.matrix import Freshness, RowInputs
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 
 pytestmark = pytest.mark.anyio
@@ -315,3 +318,16 @@ async def test_losses_are_sorted_by_node_and_name_and_list_their_guests(san: San
     losses = (await ok_to_stop_json(san.n1.shown(), StopRequest([B1])))["would_lose"]
     listed = [(loss["node"], loss["name"], loss["guests"]["running"][0]["id"]) for loss in losses]
     assert listed == [(node, wwid, 100 + int(node[1])) for node in NODES for wwid in LUNS]
+
+
+def test_luns_with_their_own_iscsi_targets_are_explained_by_their_own_paths() -> None:
+    def path_of(wwid: str, port: int) -> str:
+        return f"iscsi:10.0.{port}.1>10.0.{port}.9:3260,1,iqn.2001-05.com.example:{wwid}"
+
+    cells = {}
+    for wwid in "ab":
+        detail = {"path_list": [{"id": path_of(wwid, 0), "class": "active"}], "missing_paths": [path_of(wwid, 1)]}
+        cells[wwid] = Cell(MULTIPATH_MAP, wwid, "degraded", ("path-lost",), detail)
+    rows = {row.id: row for row in diagnosed_rows(MULTIPATH_MAP, RowInputs({"n1": cells}, {"n1": Freshness.FRESH}), {})}
+    explained = explain_rows({MULTIPATH_MAP: rows}, lambda *_: Blame("port"), lambda *_: Blame())
+    assert [dict(explained["n1", wwid].causes) for wwid in "ab"] == [{path_of(wwid, 1): "port"} for wwid in "ab"]

@@ -14,7 +14,7 @@ from agent.diagnosis.nagios import check_cluster
 from agent.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
 from agent.diagnosis.scope import scope_to_node
 from agent.loops.storage.direct_disks import STALE_SECONDS, DirectDiskLoop
-from agent.reports.drift import drift_findings, map_details, map_differences
+from agent.reports.drift import drift_findings, map_differences
 from agent.reports.status import status_body
 from apply.cells.direct_disks import DirectDisk, DirectDiskReport, DirectDisks, direct_disk_cells
 from apply.cells.multipath_map import no_paths
@@ -93,7 +93,7 @@ async def test_the_last_result_becomes_unknown_while_scans_fail() -> None:
 
 
 def drift(row: Row, changing: Sequence[str] = (), excluded: Sequence[str] = (), shown: Sequence[tuple[str, Code]] = ()) -> list[str]:
-    return [item.message for item in drift_findings([(A, map_differences(row, map_details(row)))], changing, excluded, shown)]
+    return [item.message for item in drift_findings([(A, map_differences(row))], changing, excluded, shown)]
 
 
 def test_queueing_drifts_only_if_it_behaves_differently_while_paths_work() -> None:

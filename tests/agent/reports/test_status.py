@@ -7,15 +7,21 @@ from typing import Any
 import msgspec
 import pytest
 
+from agent.cli.console import Console
+from agent.cli.screens.filters import NO_FILTER, StatusFilter
+from agent.cli.screens.status import status_screen
+from agent.cli.screens.status_groups import with_cells
 from agent.edits.writer import ExpectedDigests
-from agent.reports.status import node_json, status_body
+from agent.reports.status import grouped_status_body, node_json, status_body
 from agent.view.cluster_view import ClusterView
 from agent.view.expiry.maintenance import maintenance_value
 from gossip.events import Publish
 from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Freshness
+from store.health.streams import OwnStream
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
+from tests.agent.view.random_maps import NODES, RandomMaps
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 
@@ -192,17 +198,40 @@ async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) 
     await node.runner.submit({f"wwid/{LUNS[1]}": {"alias": "other"}})
     node.view.matrix._mark_dirty()
     assert {name for _, name in node.view.matrix._dirty} == set(LUNS[:2]), "its own, and the one that is pending instead of missing"
-    node.view.matrix.row_keys()
-    assert set(node.view.json_cache.lun_status) == set(LUNS[2:])
 
 
-async def test_a_change_while_the_loop_yields_is_in_the_response(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 1)
+async def test_a_change_while_the_response_is_encoded_is_not_in_it(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("agent.view.single_flight.BYTES_PER_YIELD", 1)
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
-    node.view.matrix.row_keys()
+    before = msgspec.json.decode(await status_body(node.shown()))["luns"]
     asked = asyncio.create_task(status_body(node.shown()))
     await asyncio.sleep(0)
-    [done] = node.view.json_cache.lun_status
-    node.runner.observe([Cell(MULTIPATH_MAP, done, "failed")])
-    assert [(lun["wwid"], lun["state"]) for lun in msgspec.json.decode(await asked)["luns"]] == [(done, "failed")]
+    node.runner.observe([Cell(MULTIPATH_MAP, LUNS[-1], "failed")])
+    assert node.status()["counts"]["failed"] == 1 and not asked.done()
+    assert msgspec.json.decode(await asked)["luns"] == before
+
+
+@pytest.mark.parametrize("seed", range(8))
+async def test_shared_cells_give_the_same_json_and_screens(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
+    monkeypatch.setattr("time.time", lambda: 1.8e9)
+    monkeypatch.setattr(ClusterView, "age_seconds", lambda _, name: float(name[1]))
+    node, maps, others = memory_cluster(*NODES)["n1"], RandomMaps(Random(seed)), RandomMaps(Random(seed + 4))
+    streams = {name: OwnStream(name, bytes(16), 1, lambda _: b"s", 0) for name in NODES}
+    for wall in (1.0, 2.0):
+        maps.change(wall)
+        others.change(wall)
+        for name, stream in streams.items():
+            stream.report((others if name == "n4" else maps).cells[name].values(), 0)
+    monkeypatch.setattr(node.view, "entries", lambda name: streams[name].stream.entries)
+    for method in ("freshness", "published_freshness"):
+        monkeypatch.setattr(node.engine, method, lambda name, *_: Freshness.OFFLINE if name == "n3" else Freshness.FRESH)
+    node.view.on_change(Publish(health=frozenset(NODES)))
+    body = await status_body(node.shown())
+    assert msgspec.json.decode(body) == msgspec.json.decode(msgspec.json.encode(node.status()))
+    whole, grouped = msgspec.json.decode(body), with_cells(msgspec.json.decode(await grouped_status_body(node.shown())))
+    assert len(grouped["cells"]) < sum(len(lun["nodes"]) for lun in whole["luns"])
+    console = Console()
+    for console.verbose in (False, True):
+        for selection in (NO_FILTER, StatusFilter(None, "n2"), StatusFilter("degraded", None)):
+            assert list(status_screen(console, selection, grouped)) == list(status_screen(console, selection, whole))
