@@ -230,7 +230,7 @@ def json_response(body: _Document, headers: Mapping[str, str] | None = None) -> 
 
 
 def untyped_response(body: Mapping[str, Any]) -> JsonResponse[Any]:
-    """Return a 200 response whose body mypy cannot check. Only the tests compare it with the handler's return type."""
+    """Return a 200 response that passes on a node's report as it is. Only the tests compare it with the handler's return type."""
     return json_response(body)
 
 

@@ -1,8 +1,6 @@
 """The report for `pathmesh check`: a monitoring result for the cluster or for a part of it."""
 
-from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
 from agent.diagnosis.cluster import Evidence
 from agent.diagnosis.nagios import PluginResult, PluginStatus, check_cluster, check_lun_health
@@ -11,6 +9,8 @@ from agent.diagnosis.scope import evidence_per_lun, scope_to_node, scope_to_node
 from agent.node import Node
 from agent.reports.diagnose import collect_evidence
 from agent.reports.storages import storages_json
+from agent.responses.service import CheckJson, CheckResultJson, LunCheckJson
+from agent.responses.storages import StorageJson
 from agent.view.lun_names import lun_names, resolve_lun
 from store.codes.cluster import CATCHING_UP, JOINING, LEFT, NAME_TAKEN, RETIRED
 from store.codes.revocation import KEY_REPLACED
@@ -44,7 +44,7 @@ def stale_view_reason(whole: Evidence) -> str:
     return next((f"{item.message} ({item.code})" for item in whole.own if item.code in _STALE_VIEW_CODES), "")
 
 
-def scope_to_storage(whole: Evidence, storage: Mapping[str, Any]) -> Evidence:
+def scope_to_storage(whole: Evidence, storage: StorageJson) -> Evidence:
     """Narrow the evidence to one entry of `storages_json` and its LUNs, on the nodes that should have the storage."""
     name, status = storage["id"], storage["status"]
     part = scope_to_nodes(scope_to_resources(whole, {STORAGE: (name,), MULTIPATH_MAP: [lun["wwid"] for lun in storage["luns"]]}), status)
@@ -54,14 +54,14 @@ def scope_to_storage(whole: Evidence, storage: Mapping[str, Any]) -> Evidence:
     return replace(part, reporters=reporters)
 
 
-async def check_document(node: Node, *, lun: str | None, on: str | None, storage: str | None, per_lun: bool) -> dict[str, Any]:
+async def check_document(node: Node, *, lun: str | None, on: str | None, storage: str | None, per_lun: bool) -> CheckJson:
     """Check the intersection of the given LUN, node (`on`) and storage. With `per_lun`, also check each LUN in it.
 
     Raises `UsageError` if the intersection is empty.
     """
     part = await snapshot_evidence(node)
     if reason := stale_view_reason(part):
-        return {**_result_json(PluginResult(PluginStatus.UNKNOWN, reason, {})), **({"luns": []} if per_lun else {})}
+        return _check_json(_result_json(PluginResult(PluginStatus.UNKNOWN, reason, {})), [] if per_lun else None)
     in_maintenance = sorted(name for name in node.view.maintenance() if on in (None, name))
     if on is not None:
         if on not in part.reporters and not in_maintenance:
@@ -74,25 +74,23 @@ async def check_document(node: Node, *, lun: str | None, on: str | None, storage
     if lun is not None:
         part = _scope_to_lun(node, part, lun)
 
-    def result_json(row: Row | None, scope: Evidence) -> dict[str, Any]:
+    def result_json(row: Row | None, scope: Evidence) -> CheckResultJson:
         note = f"skipped because of maintenance: {abbreviate_list(in_maintenance, 3)}"
         if in_maintenance and on is not None:
             return _result_json(PluginResult(PluginStatus.OK, note, {}))
         result = check_cluster(scope) if row is None else check_lun_health(row, scope)
         return _result_json(result._replace(summary=f"{result.summary}; {note}") if in_maintenance else result)
 
-    def document() -> dict[str, Any]:
+    def document() -> CheckJson:
         overall = result_json(None, part) if lun is None else result_json(*next(evidence_per_lun(part), (None, part)))
-        return (
-            {**overall, "luns": [{"id": row.id, **result_json(row, scope)} for row, scope in evidence_per_lun(part)]}
-            if per_lun
-            else overall
-        )
+        if not per_lun:
+            return _check_json(overall, None)
+        return _check_json(overall, [{"id": row.id, **result_json(row, scope)} for row, scope in evidence_per_lun(part)])
 
     return await run_in_thread(document)
 
 
-def _find_storage(node: Node, name: str, on: str | None) -> Mapping[str, Any]:
+def _find_storage(node: Node, name: str, on: str | None) -> StorageJson:
     storage = next((entry for entry in storages_json(node) if entry["id"] == name), None)
     if storage is None:
         message = f"no storage named {name[:80]!r}"
@@ -117,5 +115,12 @@ def _scope_to_lun(node: Node, part: Evidence, text: str) -> Evidence:
     raise names.not_found_error(text)
 
 
-def _result_json(result: PluginResult) -> dict[str, Any]:
+def _result_json(result: PluginResult) -> CheckResultJson:
     return {"status": result.status.name, "summary": result.summary, "values": result.values}
+
+
+def _check_json(overall: CheckResultJson, luns: list[LunCheckJson] | None) -> CheckJson:
+    document: CheckJson = {"status": overall["status"], "summary": overall["summary"], "values": overall["values"]}
+    if luns is not None:
+        document["luns"] = luns
+    return document

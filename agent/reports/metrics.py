@@ -3,7 +3,6 @@
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
 
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import GaugeMetricFamily
@@ -18,6 +17,8 @@ from agent.reports.causes import PortCounts, port_counts
 from agent.reports.check import scope_to_storage, snapshot_evidence, stale_view_reason
 from agent.reports.status import node_json
 from agent.reports.storages import storages_json
+from agent.responses.status import NodeJson
+from agent.responses.storages import StorageJson
 from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_map import MapDetail
 from apply.config.model import Model
@@ -119,7 +120,7 @@ async def metrics_text(node: Node) -> bytes:
 
 
 def _render(
-    scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[Mapping[str, Any]], path_io: Callable[[], Mapping[PathKey, PathIo]]
+    scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[StorageJson], path_io: Callable[[], Mapping[PathKey, PathIo]]
 ) -> bytes:
     figures = path_io()
     own = scope_to_node(whole, scrape.node)
@@ -154,7 +155,7 @@ def _render(
     return generate_latest(registry)
 
 
-def _add_host_samples(scrape: _Scrape, report: Mapping[str, Any]) -> None:
+def _add_host_samples(scrape: _Scrape, report: NodeJson) -> None:
     scrape.add("build_info", 1, version=__version__, tools_version=report["tools_version"] or "")
     scrape.add("node_maintenance", report["maintenance"])
     scrape.add("node_monitor_mode", report["mode"] == "monitor" if report["mode"] else None)
@@ -189,7 +190,7 @@ def _add_io_samples(scrape: _Scrape, detail: MapDetail, figures: Mapping[PathKey
                 scrape.add(f"path_{name}", value, **labels, path=path.id)
 
 
-def _add_storage_samples(scrape: _Scrape, own: Evidence, storage: Mapping[str, Any]) -> None:
+def _add_storage_samples(scrape: _Scrape, own: Evidence, storage: StorageJson) -> None:
     local, labels = storage["status"][scrape.node], {"storage": storage["id"], "type": storage["type"]}
     scrape.add_status("storage_status", plugin_status(diagnose_current(scope_to_storage(own, storage))), **labels)
     if local["state"] != CellState.UNKNOWN:

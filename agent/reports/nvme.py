@@ -1,17 +1,16 @@
 """Native NVMe subsystems and their namespaces in the status document."""
 
 from collections.abc import Collection, Mapping
-from typing import Any
 
+from agent.responses.status import NamespaceJson, SubsystemCellJson, SubsystemJson
 from agent.view.cluster_view import ClusterView
-from agent.view.matrix.cell_json import cell_json, paths_json
-from apply.cells.multipath_map import MapDetail
+from agent.view.matrix.cell_json import cell_json, map_cell_json
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from store.health.cells import NVME_SUBSYSTEM
 from store.health.matrix import CellState, EffectiveCell, Expectation, Row, read_state, roll_up
 
 
-def subsystem_json(view: ClusterView, row: Row) -> dict[str, Any]:
+def subsystem_json(view: ClusterView, row: Row) -> SubsystemJson:
     """Return one subsystem: its identity, its state on each node, and its namespaces with their state on each node."""
     details = {name: effective.cell.read(SubsystemDetail) for name, effective in row.nodes.items() if effective.cell is not None}
     return {
@@ -40,28 +39,41 @@ def find_namespace(view: ClusterView, text: str) -> tuple[str, str] | None:
     return match
 
 
-def _node_json(view: ClusterView, row: Row, name: str, effective: EffectiveCell) -> dict[str, Any]:
+def _node_json(view: ClusterView, row: Row, name: str, effective: EffectiveCell) -> SubsystemCellJson:
     """Return a node's cell with the same members as the cell of a LUN, whatever else that node has sent."""
     cell = cell_json(effective, view.seq(name, row.kind, row.id))
-    detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
     subsystem = effective.cell.read(SubsystemDetail) if effective.cell is not None else SubsystemDetail()
     age = view.host_age_seconds(name)
-    return {
-        **{member: cell[member] for member in ("state", "reasons", "acked", "observed_at", "seq") if member in cell},
-        **({"last": cell["last"]} if isinstance(cell.get("last"), Mapping) else {}),
-        **paths_json(detail),
+    paths = map_cell_json(effective, cell["seq"])
+    document: SubsystemCellJson = {
+        "state": paths["state"],
+        "reasons": paths["reasons"],
+        "acked": paths["acked"],
+        "observed_at": paths["observed_at"],
+        "seq": paths["seq"],
+        "redundancy": paths["redundancy"],
+        "paths": paths["paths"],
+        "missing_paths": paths["missing_paths"],
+        "failed_paths": paths["failed_paths"],
+        "queueing": paths["queueing"],
+        "flags": paths["flags"],
         "controllers": [{"id": path.id, "state": path.state} for path in subsystem.path_list],
         "namespace_count": subsystem.namespace_count or 0,
         "lost_namespace_count": subsystem.lost_namespace_count or 0,
         "age_seconds": None if age is None else round(age, 1),
     }
+    if isinstance(cell.get("last"), Mapping):
+        document["last"] = cell["last"]
+    return document
 
 
-def _namespaces(row: Row, details: Mapping[str, SubsystemDetail], excluded: Collection[str]) -> list[dict[str, Any]]:
-    namespaces: dict[str, dict[str, Any]] = {}
+def _namespaces(row: Row, details: Mapping[str, SubsystemDetail], excluded: Collection[str]) -> list[NamespaceJson]:
+    namespaces: dict[str, NamespaceJson] = {}
 
     def add(node: str, namespace: ListedNamespace) -> None:
-        entry = namespaces.setdefault(namespace.wwid, {"nsid": namespace.nsid, "wwid": namespace.wwid, "size_bytes": None, "nodes": {}})
+        entry = namespaces.setdefault(
+            namespace.wwid, {"nsid": namespace.nsid, "wwid": namespace.wwid, "size_bytes": None, "nodes": {}, "state": "unknown"}
+        )
         entry["size_bytes"] = entry["size_bytes"] or namespace.size_bytes
         # The ANA state of a controller that is not live is outdated, so the controller's own state is shown instead.
         down = {path.id: path.state for path in details[node].path_list if path.state != "live"}

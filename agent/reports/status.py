@@ -13,8 +13,11 @@ from agent.reports.causes import causes_json
 from agent.reports.diagnose import collect_evidence, storages_on
 from agent.reports.drift import status_drift
 from agent.reports.nvme import subsystem_json
+from agent.responses.cells import CellJson
+from agent.responses.host import ApplyJson, FaultJson
+from agent.responses.status import AffectedLunJson, GroupedLunJson, LunIdentityJson, LunJson, NodeJson, StatusJson
 from agent.view.config_view import ConfigView
-from agent.view.matrix.cell_json import cell_json, reported_map_name
+from agent.view.matrix.cell_json import map_cell_json, reported_map_name
 from agent.view.matrix.shared_json import CellEncoder, CellGroups
 from agent.view.matrix.state_since import StateSince
 from agent.view.single_flight import join_json_array
@@ -50,14 +53,15 @@ async def grouped_status_body(node: Node) -> bytes:
     """Return the encoded status with each distinct cell listed once. Its size grows with the LUNs plus the nodes, not their product."""
     view = node.view
     await view.prepare_diagnosis()
-    config, groups, luns = view.config, CellGroups(), []
+    config, groups = view.config, CellGroups()
+    luns: list[GroupedLunJson] = []
     for row in view.matrix.rows(MULTIPATH_MAP).values():
         group, target = groups.add(row)
         luns.append({**_identity(config, row), "state": row.state, "group": group, "target": target or None})
     return msgspec.json.encode({**_document(node, luns), "groups": groups.groups, "cells": groups.cells})
 
 
-def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
+def _document(node: Node, luns: list[Any]) -> StatusJson:
     view = node.view
     config = view.config
     rows = view.matrix.rows(MULTIPATH_MAP)
@@ -87,18 +91,18 @@ def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
     }
 
 
-def lun_json(node: Node, row: Row) -> dict[str, Any]:
+def lun_json(node: Node, row: Row) -> AffectedLunJson:
     """Return one LUN: its identity, the nodes that should have it and why, and each node's cell."""
     view = node.view
-    cells = {
-        name: {**cell_json(cell, view.seq(name, row.kind, row.id)), "age_seconds": _rounded(view.host_age_seconds(name))}
+    cells: dict[str, CellJson] = {
+        name: {**map_cell_json(cell, view.seq(name, row.kind, row.id)), "age_seconds": _rounded(view.host_age_seconds(name))}
         for name, cell in row.nodes.items()
     }
     lun = _build_lun(view.config, row, view.matrix.state_since(row.kind, row.id), cells)
-    return lun | {"affects": impact_json([row], storages_on(node.view))}
+    return {**lun, "affects": impact_json([row], storages_on(view))}
 
 
-def _identity(config: ConfigView, row: Row) -> dict[str, Any]:
+def _identity(config: ConfigView, row: Row) -> LunIdentityJson:
     """Return the names of a LUN and the facts about its disk, each from the first node that reports it."""
     lun = config.monitored.luns.get(row.id)
     alias, vendor, product, size = lun.alias if lun else None, "", "", None
@@ -119,7 +123,7 @@ def _identity(config: ConfigView, row: Row) -> dict[str, Any]:
     }
 
 
-def _build_lun(config: ConfigView, row: Row, since: StateSince, cells: object) -> dict[str, Any]:
+def _build_lun(config: ConfigView, row: Row, since: StateSince, cells: Any) -> LunJson:
     expected = config.expected.get(row.id)
     return {
         **_identity(config, row),
@@ -133,7 +137,7 @@ def _build_lun(config: ConfigView, row: Row, since: StateSince, cells: object) -
     }
 
 
-def node_json(node: Node, name: str) -> dict[str, Any]:
+def node_json(node: Node, name: str) -> NodeJson:
     """Return one node: its status, the state of its multipathd, its apply state and its cell counts.
 
     If the node has no fresh report, the multipathd and apply states are unknown, and the last reported ones appear under `last`.
@@ -145,7 +149,7 @@ def node_json(node: Node, name: str) -> dict[str, Any]:
     apply_cell = view.cell(name, MULTIPATH_APPLY, "config")
     apply = apply_json(apply_cell)
     observed_at = view.matrix.observed_at(name)
-    return {
+    document: NodeJson = {
         "node": name,
         "state": node.members.status_of(name, boottime_ms()),
         "role": member.role.value,
@@ -158,12 +162,14 @@ def node_json(node: Node, name: str) -> dict[str, Any]:
         "apply": apply if is_fresh else {**apply, "state": "unknown", "errors": [], "notes": []},
         "cells": view.matrix.map_counts(name),
         "notes": facts.notes,
-        "direct_disks": {"complete": is_fresh and direct.complete, "disks": [disk.to_plain() for disk in direct.disks]},
-        **({} if is_fresh else {"last": {"daemon": facts.daemon, "apply": apply["state"] if apply_cell is not None else None}}),
+        "direct_disks": {"complete": is_fresh and direct.complete, "disks": msgspec.to_builtins(list(direct.disks))},
     }
+    if not is_fresh:
+        document["last"] = {"daemon": facts.daemon, "apply": apply["state"] if apply_cell is not None else None}
+    return document
 
 
-def apply_json(cell: CellView | None) -> dict[str, Any]:
+def apply_json(cell: CellView | None) -> ApplyJson:
     """Return the apply state that a node last reported."""
     detail = cell.read(ApplyDetail) if cell is not None else ApplyDetail()
     return {
@@ -176,7 +182,7 @@ def apply_json(cell: CellView | None) -> dict[str, Any]:
     }
 
 
-def _error_json(error: ReportedError) -> dict[str, Any]:
+def _error_json(error: ReportedError) -> FaultJson:
     return {
         "code": error.code,
         "message": error.message,

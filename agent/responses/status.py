@@ -39,11 +39,16 @@ class LunJson(LunIdentityJson, SinceJson):
     nodes: dict[str, CellJson]
 
 
-@final
-class LunDetailsJson(LunJson):
-    """A LUN with its problems and their impact."""
+class AffectedLunJson(LunJson):
+    """A LUN with the impact of its problems."""
 
     affects: NotRequired[list[ImpactJson]]
+
+
+@final
+class LunDetailsJson(AffectedLunJson):
+    """A LUN with its problems and their impact."""
+
     findings: list[FindingJson]
 
 

@@ -51,11 +51,11 @@ async def get_nodes(node: Node, _: Request) -> JsonResponse[NodesJson]:
         problems = group_findings(unaccepted, view.config.model.alias_or_wwid, view.config.command_aliases)
     errors = [problem.json() for problem in san_error_findings(view)]
     nodes = [node_json(node, name) for name in view.node_names()]
-    return untyped_response({"nodes": nodes, "direct_use": [problem.json() for problem in problems], "san_errors": errors})
+    return json_response({"nodes": nodes, "direct_use": [problem.json() for problem in problems], "san_errors": errors})
 
 
 async def get_node(node: Node, request: Request) -> JsonResponse[NodeJson]:
-    return untyped_response(node_json(node, _require_node(node.view, request.path_params["name"])))
+    return json_response(node_json(node, _require_node(node.view, request.path_params["name"])))
 
 
 async def get_node_maps(node: Node, request: Request) -> JsonResponse[MapListJson]:
@@ -142,7 +142,7 @@ async def get_render(node: Node, request: Request) -> JsonResponse[OwnRenderJson
 
 
 async def get_apply(node: Node, _: Request) -> JsonResponse[ApplyStateJson]:
-    return untyped_response({"apply": apply_json(node.view.cell(node.identity.name, MULTIPATH_APPLY, "config"))})
+    return json_response({"apply": apply_json(node.view.cell(node.identity.name, MULTIPATH_APPLY, "config"))})
 
 
 async def post_apply(node: Node, _: Request) -> JsonResponse[ApplyResultJson]:

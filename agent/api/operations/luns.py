@@ -130,7 +130,7 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     if (subsystem := node.view.matrix.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
         findings = [*san_error_findings(node.view, wwid), *group_findings(setups.findings(subsystem.findings), str)]
         problems = [finding.json() for finding in findings]
-        return untyped_response({"wwid": wwid, **subsystem_json(node.view, subsystem), "findings": problems})
+        return json_response({"wwid": wwid, **subsystem_json(node.view, subsystem), "findings": problems})
     row = node.view.matrix.rows(MULTIPATH_MAP).get(wwid)
     if row is None and uses:  # no node has a map of this LUN
         row = Row(MULTIPATH_MAP, wwid, RollUp.DEGRADED, {})
@@ -145,7 +145,7 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
         node.view.config.command_aliases,
     )
     findings = [*san_error_findings(node.view, wwid), *findings, *lun_drift(node.view, row)]
-    return untyped_response({**lun_json(node, row), "findings": [finding.json() for finding in findings]})
+    return json_response({**lun_json(node, row), "findings": [finding.json() for finding in findings]})
 
 
 async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJson]:

@@ -5,7 +5,7 @@ from importlib import import_module
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import JsonResponse, query_flag, untyped_response
+from agent.api.requests import JsonResponse, json_response, query_flag
 from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.node import Node
 from agent.responses.service import CheckJson
@@ -16,7 +16,7 @@ async def get_check(node: Node, request: Request) -> JsonResponse[CheckJson]:
     from agent.reports.check import check_document
 
     param = request.query_params.get
-    return untyped_response(
+    return json_response(
         await check_document(node, lun=param("lun"), on=param("node"), storage=param("storage"), per_lun=query_flag(request, "luns"))
     )
 

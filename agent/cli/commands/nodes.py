@@ -10,7 +10,7 @@ from agent.cli.client import percent_encode
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, state_cell
-from agent.cli.screens.filters import NODE_STATES, StatusFilter
+from agent.cli.screens.filters import NODE_STATES, StatusFilter, apply_state
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.watch import show_list, watch_options
 
@@ -77,15 +77,12 @@ def _list_rows(body: "NodesJson") -> list[list[TableCell]]:
     rows: list[list[TableCell]] = []
     for entry in body["nodes"]:
         state = str(entry.get("state", "unknown"))
-        apply = None
-        if entry.get("apply"):
-            apply = entry["apply"]["state"]
         rows.append(
             [
                 str(entry["node"]),
                 ColouredCell(FormattedValue(f"{state} (maintenance)", state) if entry.get("maintenance") else state, state),
                 format_value(entry.get("role")),
-                state_cell(format_value(apply)),
+                state_cell(format_value(apply_state(entry))),
                 format_value(entry.get("daemon")),
                 format_value(entry.get("tools_version")),
                 format_age(entry.get("age_seconds")),

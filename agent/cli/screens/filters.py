@@ -8,7 +8,8 @@ from store.errors import UsageError
 
 if TYPE_CHECKING:
     from agent.responses.cells import RowJson
-    from agent.responses.status import LunJson, NamespaceJson, SubsystemJson
+    from agent.responses.status import LunJson, NamespaceJson, NodeJson, OutageJson, SubsystemJson
+    from store.codes.finding_json import FindingJson
 
     _Row = TypeVar("_Row", LunJson, SubsystemJson, NamespaceJson, RowJson)
 
@@ -32,7 +33,7 @@ class StatusFilter(NamedTuple):
         """Whether the filter can exclude anything."""
         return self.state is not None or self.node is not None
 
-    def require_known_node(self, nodes: Iterable[Mapping[str, Any]]) -> None:
+    def require_known_node(self, nodes: "Iterable[NodeJson]") -> None:
         """Raise `UsageError` if the selected node is not among `nodes`. An empty result would wrongly suggest that all is well."""
         if self.node is not None and all(node["node"] != self.node for node in nodes):
             raise UsageError(f"no node named {self.node!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
@@ -50,7 +51,7 @@ class StatusFilter(NamedTuple):
             return cell_state != "absent" and self.state in (None, lun.get("state"))
         return self.state in (None, lun.get("state")) or (self.state != "healthy" and self.state in cells.values())
 
-    def matches_node(self, node: Mapping[str, Any]) -> bool:
+    def matches_node(self, node: "NodeJson") -> bool:
         """Return whether this is the selected node, and the node, its apply or one of its maps is in the selected state.
 
         `healthy` matches only if all of them are healthy.
@@ -74,17 +75,18 @@ class StatusFilter(NamedTuple):
             "findings": [finding for finding in findings if self.node is None or not finding.get("nodes") or self.node in finding["nodes"]],
         }
 
-    def _filter_causes(self, document: Mapping[str, Any]) -> list[dict[str, Any]]:
+    def _filter_causes(self, document: Mapping[str, Any]) -> "list[OutageJson]":
         return [cause for cause in document["causes"] if self.node in (None, *(item["node"] for item in cause["affects"]))]
 
-    def _filter_drift(self, document: Mapping[str, Any]) -> list[dict[str, Any]]:
+    def _filter_drift(self, document: Mapping[str, Any]) -> "list[FindingJson]":
         wwids = {lun["wwid"] for lun in document["luns"] if self.matches_lun(lun)}
         return [item for item in document["drift"] if wwids.intersection(item["ids"]) and self.node in (None, *item["nodes"])]
 
-    def filter_subsystems(self, document: Mapping[str, Any]) -> list[dict[str, Any]]:
+    def filter_subsystems(self, document: Mapping[str, Any]) -> "list[SubsystemJson]":
         """Return the selected NVMe subsystems of a status, each with its selected namespaces."""
-        selected = []
-        for subsystem in document.get("subsystems") or ():
+        selected: list[SubsystemJson] = []
+        subsystems: list[SubsystemJson] = document.get("subsystems") or []
+        for subsystem in subsystems:
             namespaces = [self.filter_cells(namespace) for namespace in subsystem["namespaces"] if self.matches_lun(namespace)]
             if namespaces or self.matches_lun(subsystem):
                 selected.append({**self.filter_cells(subsystem), "namespaces": namespaces})
@@ -98,11 +100,19 @@ class StatusFilter(NamedTuple):
 NO_FILTER = StatusFilter()
 
 
-def is_node_healthy(node: Mapping[str, Any]) -> bool:
+def apply_state(node: "NodeJson") -> str | None:
+    """Return a node's apply state, or None if the agent reports none."""
+    state = None
+    if node.get("apply"):
+        state = node["apply"].get("state")
+    return state
+
+
+def is_node_healthy(node: "NodeJson") -> bool:
     """Return whether a node is online, has applied the configuration, and has no unhealthy map."""
     return _states(node) <= {"online", "maintenance", "in-sync", "not-applicable", "monitor", "healthy", "absent", "unexpected"}
 
 
-def _states(node: Mapping[str, Any]) -> set[str | None]:
+def _states(node: "NodeJson") -> set[str | None]:
     maps = (state for state, count in (node.get("cells") or {}).items() if count)
-    return {node.get("state"), (node.get("apply") or {}).get("state"), *maps, *(["maintenance"] if node.get("maintenance") else [])}
+    return {node.get("state"), apply_state(node), *maps, *(["maintenance"] if node.get("maintenance") else [])}

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from agent.cli.console import Console
 from agent.cli.output import (
@@ -19,7 +19,7 @@ from agent.cli.output import (
     short_digest,
 )
 from agent.cli.problems import group_problems, problem_text
-from agent.cli.screens.filters import NO_FILTER, StatusFilter, is_node_healthy
+from agent.cli.screens.filters import NO_FILTER, StatusFilter, apply_state, is_node_healthy
 from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
 from agent.cli.screens.sort_order import lun_rank
@@ -30,6 +30,10 @@ from agent.diagnosis.impact.text import describe_impact
 from store.codes.cluster import CONFLICTS
 from store.codes.finding import decode_note
 from store.codes.table import describe_code, hint_for
+
+if TYPE_CHECKING:
+    from agent.responses.status import NodeJson
+    from store.codes.finding_json import FindingJson
 
 SCREEN_LINES = 29
 """The height that the screen aims for. Long problems shorten the list of LUNs."""
@@ -79,7 +83,7 @@ def status_screen(console: Console, selection: StatusFilter, status: Mapping[str
     yield from wrap_lines(console, nvme_status_lines(console, document.get("subsystems") or ()))
 
 
-def _node_section(console: Console, nodes: Sequence[Mapping[str, Any]], *, has_problems: bool, max_lines: int | None) -> list[str]:
+def _node_section(console: Console, nodes: "Sequence[NodeJson]", *, has_problems: bool, max_lines: int | None) -> list[str]:
     """Return the node table. If some nodes must be left out, the worst come first."""
     if not nodes:
         return ["no node matches the filter"]
@@ -93,7 +97,7 @@ def _node_section(console: Console, nodes: Sequence[Mapping[str, Any]], *, has_p
     return [*_node_table(console, nodes[:limit]), f"{more}: run `pathmesh node ls` to list all"]
 
 
-def _worst_first(node: Mapping[str, Any]) -> tuple[bool, int]:
+def _worst_first(node: "NodeJson") -> tuple[bool, int]:
     maps = (severity_rank(state, CELL_SEVERITY) for state, count in (node.get("cells") or {}).items() if count)
     return is_node_healthy(node), min(maps, default=len(CELL_SEVERITY))
 
@@ -111,12 +115,12 @@ def _header_lines(console: Console, document: Mapping[str, Any]) -> Iterator[str
         yield f"changes: {format_value(config.get('edits'))}; generated at {document.get('generated', '')}"
 
 
-def _node_table(console: Console, nodes: Collection[Mapping[str, Any]]) -> list[str]:
+def _node_table(console: Console, nodes: "Collection[NodeJson]") -> list[str]:
     rows: list[list[TableCell]] = []
     for node in nodes:
         state = str(node.get("state", "unknown"))
-        apply = str((node.get("apply") or {}).get("state") or "-")
-        before = (node.get("last") or {}).get("apply")
+        apply = apply_state(node) or "-"
+        before = node.get("last", {}).get("apply")
         label = f"{state} (maintenance)" if node.get("maintenance") else state
         rows.append(
             [
@@ -142,7 +146,7 @@ def _conflict_section(console: Console, document: Mapping[str, Any]) -> Iterator
         yield f"{console.paint('CONFLICTS', 'bold')}  {count} {noun} open: run `pathmesh conflicts`"
 
 
-def _drift_section(console: Console, drift: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+def _drift_section(console: Console, drift: "Sequence[FindingJson]") -> Iterator[str]:
     """Yield the DRIFT section. It is only information, so it is kept short unless the output is verbose."""
     if not drift:
         return
@@ -206,7 +210,7 @@ def _broken_paths(
     return lines
 
 
-def _most_varied(findings: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+def _most_varied(findings: "Sequence[FindingJson]") -> "list[FindingJson]":
     """Return the findings that fit on the screen, in their order. Every code is shown at least once."""
     counts: Counter[object] = Counter()
     repeats = []

@@ -1,24 +1,25 @@
 """The causes on the status screen. Each is a headline that stands for the findings it explains."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from agent.cli.console import Console
 from agent.cli.output import printable_line
 from store.codes.maps import COMMON_CAUSE
 
+if TYPE_CHECKING:
+    from store.codes.finding_json import FindingJson
+
 CAUSES_SHOWN = 3
 """How many causes fit on one screen. With --verbose, all are shown."""
 
-_Json = Mapping[str, Any]
 
-
-def is_folded(finding: _Json) -> bool:
+def is_folded(finding: "FindingJson") -> bool:
     """Return whether a finding names a cause or is explained by one. `cause_lines` shows both kinds."""
     return bool(finding.get("cause"))
 
 
-def cause_lines(console: Console, findings: Sequence[_Json]) -> Iterator[str]:
+def cause_lines(console: Console, findings: "Sequence[FindingJson]") -> Iterator[str]:
     """Yield the headline and the hint of each cause. With --verbose, the findings that it explains follow."""
     causes = [finding for finding in findings if finding.get("code") == COMMON_CAUSE]
     shown = causes if console.verbose else causes[:CAUSES_SHOWN]
@@ -31,7 +32,7 @@ def cause_lines(console: Console, findings: Sequence[_Json]) -> Iterator[str]:
         yield f"  and {len(causes) - len(shown)} more causes: run `pathmesh status -v` to list all"
 
 
-def explained_cells(findings: Sequence[_Json]) -> set[tuple[str, str]]:
+def explained_cells(findings: "Sequence[FindingJson]") -> set[tuple[str, str]]:
     """Return the pairs of WWID and node whose down paths all belong to causes."""
     symptoms = (finding for finding in findings if is_folded(finding) and finding.get("code") != COMMON_CAUSE)
     return {(wwid, node) for finding in symptoms for wwid in finding.get("ids") or () for node in finding.get("nodes") or ()}

@@ -10,9 +10,10 @@ from typing import Any
 from msgspec import UNSET
 
 from agent.diagnosis.impact.collect import guests_json
+from agent.responses.cells import AcceptanceJson, CellJson
 from agent.view.time_format import format_timestamp
 from apply.cells.apply_outcome import APPLIED_CLOCK
-from apply.cells.multipath_map import MapDetail, MapMeasures, ReportedAcceptance, listed_paths, no_paths
+from apply.cells.multipath_map import MapDetail, MapMeasures, ReportedAcceptance, listed_paths
 from apply.cells.situations import split_cell
 from apply.health.classify import PathClass
 from store.codes.maps import IO_HANGS, SUSPENDED
@@ -46,52 +47,57 @@ def failed_paths(detail: MapDetail) -> list[str]:
     return [path.id for path in detail.path_list if path.cls == PathClass.FAILED and path.id] if detail.paths["failed"] else []
 
 
-def acceptance_json(acceptance: ReportedAcceptance | None) -> dict[str, Any] | None:
+def acceptance_json(acceptance: ReportedAcceptance | None) -> AcceptanceJson | None:
     """Return the acceptance in force on a cell's node: its edit, author, reason and expiry time (None for never)."""
     if acceptance is None or not acceptance.id:
         return None
     expires = format_timestamp(acceptance.expires) if acceptance.expires > 0 else None
-    document = {"id": acceptance.id, "by": acceptance.by, "reason": acceptance.reason, "expires": expires}
+    document: AcceptanceJson = {"id": acceptance.id, "by": acceptance.by, "reason": acceptance.reason, "expires": expires}
     return document | {"person": sanitize_user_name(acceptance.person)} if acceptance.person else document
 
 
-def paths_json(detail: MapDetail) -> dict[str, Any]:
-    """Return the members that describe the paths of a multipath map or of an NVMe subsystem."""
-    return {
+def cell_json(effective: EffectiveCell, seq: int) -> dict[str, Any]:
+    """Return the JSON form of a cell. The caller adds `age_seconds`, which belongs to the reporting node."""
+    cell = effective.cell
+    if cell is None or cell.kind == MULTIPATH_MAP:
+        return dict(map_cell_json(effective, seq))
+    document = {name: value for name, value in cell.detail.items() if name != APPLIED_CLOCK}
+    document |= {"state": effective.state.value, "reasons": list(effective.reasons)}
+    if cell.kind == NVME_SUBSYSTEM:
+        document["acked"] = acceptance_json(cell.read(MapDetail).acked)
+    document |= {"observed_at": format_timestamp(cell.observed_at), "seq": seq}
+    has_last = cell.state == CellState.UNKNOWN and "last" in document
+    if not has_last and (last := last_known_state(effective)) is not None:
+        document["last"] = {"state": last.state, "reasons": list(last.reasons)}
+    return document
+
+
+def map_cell_json(effective: EffectiveCell, seq: int) -> CellJson:
+    """Return the JSON form of a map's cell, or of a cell that its node has not reported."""
+    cell = effective.cell
+    detail = cell.read(MapDetail) if cell is not None else MapDetail()
+    document: CellJson = {
+        "state": effective.state.value,
+        "reasons": list(effective.reasons),
         "redundancy": detail.redundancy,
         "paths": detail.paths,
         "missing_paths": detail.missing_paths,
         "failed_paths": failed_paths(detail),
         "queueing": detail.queueing,
         "flags": detail.flags,
+        "acked": acceptance_json(detail.acked),
+        "observed_at": format_timestamp(cell.observed_at) if cell is not None else None,
+        "seq": seq,
     }
-
-
-def cell_json(effective: EffectiveCell, seq: int) -> dict[str, Any]:
-    """Return the JSON form of a cell. The caller adds `age_seconds`, which belongs to the reporting node."""
-    cell = effective.cell
-    document: dict[str, Any] = {"state": effective.state.value, "reasons": list(effective.reasons)}
-    if cell is None:
-        paths = {"redundancy": "none", "paths": no_paths(), "missing_paths": [], "failed_paths": [], "queueing": "none", "flags": []}
-        return document | paths | {"observed_at": None, "seq": seq, "acked": None}
-    if cell.kind == MULTIPATH_MAP:
-        detail = cell.read(MapDetail)
-        document |= {**paths_json(detail), "acked": acceptance_json(detail.acked)}
-        if detail.flapping_paths:
-            document["flapping_paths"] = detail.flapping_paths
-        if detail.slow_paths:
-            document["slow_paths"] = detail.slow_paths
-        if detail.erring_paths:
-            document["erring_paths"] = detail.erring_paths
-        if detail.guests is not UNSET and (guests := guests_json([effective])) is not None:
-            document["guests"] = guests
-    else:
-        document = {**{name: value for name, value in cell.detail.items() if name != APPLIED_CLOCK}, **document}
-        if cell.kind == NVME_SUBSYSTEM:
-            document["acked"] = acceptance_json(cell.read(MapDetail).acked)
-    document |= {"observed_at": format_timestamp(cell.observed_at), "seq": seq}
-    has_last = cell.state == CellState.UNKNOWN and "last" in document
-    if not has_last and (last := last_known_state(effective)) is not None:
+    if detail.flapping_paths:
+        document["flapping_paths"] = detail.flapping_paths
+    if detail.slow_paths:
+        document["slow_paths"] = detail.slow_paths
+    if detail.erring_paths:
+        document["erring_paths"] = detail.erring_paths
+    if detail.guests is not UNSET and (guests := guests_json([effective])) is not None:
+        document["guests"] = guests
+    if (last := last_known_state(effective)) is not None:
         document["last"] = {"state": last.state, "reasons": list(last.reasons)}
     return document
 

@@ -7,11 +7,12 @@ import asyncio
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 import structlog
 
+from agent.responses.cells import SinceJson
 from agent.view.matrix.change_tracking import RowKey
 from agent.view.time_format import format_timestamp
 from agent.view.write_behind import write_behind
@@ -37,7 +38,7 @@ class StateSince(NamedTuple):
     at: float
     before: bool = False
 
-    def json(self) -> dict[str, Any]:
+    def json(self) -> SinceJson:
         """Return the row's JSON fields for this time."""
         return {"since": format_timestamp(self.at), "since_before": self.before}
 
