@@ -35,7 +35,7 @@ from store.codes.maps import (
     SINGLE_PATH,
 )
 from store.codes.storages import LOGIN_FAILED, PORTAL_UNREACHABLE, SESSION_MISSING
-from store.health.cells import STORAGE, CellView
+from store.health.cells import STORAGE
 from store.health.matrix import CellState, RollUp, Row
 
 SYMPTOM_CODES = frozenset(
@@ -111,24 +111,37 @@ class Outages:
     """The current outages, and the resources whose problems they or the parts in maintenance explain."""
 
     causes: Sequence[Outage] = ()
-    explained: Mapping[Location, Explanation] = field(default_factory=dict)
+    explained: Mapping[str, Mapping[str, Explanation]] = field(default_factory=dict)
+    """By node, then by the ID of the resource."""
     maintenance: Sequence[str] = ()
     """The names of the parts in maintenance."""
 
     @cached_property
-    def locations(self) -> Mapping[str, set[Location]]:
-        """The resources that each cause explains, by the ID of the cause."""
-        locations = defaultdict(set)
-        for location, explanation in self.explained.items():
-            for cause in explanation.causes.values():
-                locations[cause].add(location)
+    def locations(self) -> Mapping[str, Mapping[str, frozenset[str]]]:
+        """The resources that each cause explains, by the ID of the cause and by node."""
+        locations: dict[str, dict[str, frozenset[str]]] = defaultdict(dict)
+        shared: dict[frozenset[str], frozenset[str]] = {}  # a cause usually explains the same LUNs on all nodes
+        for node, by_name in self.explained.items():
+            names_by_cause = defaultdict(list)
+            for name, explanation in by_name.items():
+                for cause in explanation.causes.values():
+                    names_by_cause[cause].append(name)
+            for cause, names in names_by_cause.items():
+                distinct = frozenset(names)
+                locations[cause][node] = shared.setdefault(distinct, distinct)
         return dict(locations)
+
+    def planned_locations(self) -> set[Location]:
+        """Return the resources that the maintenance of a part explains."""
+        if not self.maintenance:
+            return set()
+        return {(node, name) for node, by_name in self.explained.items() for name, why in by_name.items() if why.planned}
 
     def explanation(self, problem: Finding, node: str) -> Explanation | None:
         """Return what explains an ungrouped finding on one node, or None."""
         if problem.severity is not Severity.WARNING or not problem.ids:
             return None
-        explanation = self.explained.get((node, problem.ids[0]))
+        explanation = self.explained.get(node, {}).get(problem.ids[0])
         return explanation if explanation is not None and problem.code in explanation.codes else None
 
     def with_causes(self, problem: Finding) -> Iterator[Finding]:
@@ -139,14 +152,14 @@ class Outages:
             return
         name, code, nodes_by_cause = problem.ids[0], problem.code, defaultdict(list)
         for node in problem.nodes:
-            why = self.explained.get((node, name))
+            why = self.explained.get(node, {}).get(name)
             nodes_by_cause[next(iter(why.causes.values()), "") if why and code in why.codes else ""].append(node)
         yield from (problem._replace(cause=cause, nodes=tuple(nodes)) for cause, nodes in nodes_by_cause.items())
 
     def behind(self, rows: Rows, *, planned: bool) -> list[Outage]:
         """Return the planned or the unplanned outages that affect these rows."""
         locations = ((node, row.id) for by_id in rows.values() for row in by_id.values() for item in row.findings for node in item.nodes)
-        causes = {cause for location in locations if (why := self.explained.get(location)) for cause in why.causes.values()}
+        causes = {cause for node, name in locations if (why := self.explained.get(node, {}).get(name)) for cause in why.causes.values()}
         return [outage for outage in self.causes if outage.id in causes and outage.planned == planned]
 
     def without_planned(self, rows: Rows) -> Rows:
@@ -207,36 +220,46 @@ class _CausesOfLun(Mapping[str, str]):
 
 def explain_rows(
     rows: Rows, blame_path: Callable[[str, str], Blame], blame_portal: Callable[[str, str], Blame]
-) -> dict[Location, Explanation]:
+) -> dict[str, dict[str, Explanation]]:
     """Return the explanation of each degraded resource on each node that has one. The functions take a node and a path or a portal."""
-    explained: dict[Location, Explanation] = {}
-    shared: dict[tuple[str, Situation], Explanation | None] = {}
-    for row, node, cell in _degraded_cells(rows):
+    explained: dict[str, dict[str, Explanation]] = defaultdict(dict)
+    for kind, by_id in rows.items():
+        for node, affected in _explainable_rows(by_id.values()).items():
+            explained[node] |= _explain_on_node(node, affected, blame_portal if kind == STORAGE else blame_path)
+    return dict(explained)
+
+
+def _explainable_rows(rows: Iterable[Row]) -> dict[str, list[Row]]:
+    """Return, for each node, the rows with a finding on that node which an outage could explain."""
+    by_nodes, by_node = defaultdict(list), defaultdict(list)
+    for row in rows:
+        by_nodes[tuple([problem.nodes for problem in row.findings if problem.code in _EXPLAINABLE_CODES])].append(row)
+    for nodes, alike in by_nodes.items():
+        for node in set().union(*nodes):
+            by_node[node].extend(alike)
+    return by_node
+
+
+def _explain_on_node(node: str, rows: Iterable[Row], blame: Callable[[str, str], Blame]) -> dict[str, Explanation]:
+    explained, degraded = {}, CellState.DEGRADED
+    shared: dict[Situation, Explanation | None] = {}
+    for row in rows:
+        effective = row.nodes.get(node)
+        if effective is None or effective.state is not degraded or (cell := effective.cell) is None:
+            continue
         if row.kind == STORAGE:
-            explanation = _explain(node, _Paths((), tuple(cell.read(SessionsDetail).missing)), RECOVERING in cell.reasons, blame_portal)
+            explanation = _explain(node, _Paths((), tuple(cell.read(SessionsDetail).missing)), RECOVERING in cell.reasons, blame)
         else:
             lun = split_cell(cell)
-            key = (node, lun.situation)
-            if key not in shared:
+            if lun.situation not in shared:
                 paths = _paths(lun.situation.detail)
-                shared[key] = _explain(node, paths, RECOVERING in cell.reasons, blame_path) if paths.working else None
-            explanation = shared[key]
+                shared[lun.situation] = _explain(node, paths, RECOVERING in cell.reasons, blame) if paths.working else None
+            explanation = shared[lun.situation]
             if explanation is not None and lun.inventory.target:
                 explanation = Explanation(_CausesOfLun(explanation.causes, lun), explanation.planned, explanation.codes)
         if explanation is not None:
-            explained[node, row.id] = explanation
+            explained[row.id] = explanation
     return explained
-
-
-def _degraded_cells(rows: Rows) -> Iterator[tuple[Row, str, CellView]]:
-    """Yield the row, the node and the report of each degraded cell that has a finding which an outage could explain."""
-    degraded = CellState.DEGRADED
-    for by_id in rows.values():
-        for row in by_id.values():
-            for node in set().union(*[problem.nodes for problem in row.findings if problem.code in _EXPLAINABLE_CODES]):
-                effective = row.nodes.get(node)
-                if effective is not None and effective.cell is not None and effective.state is degraded:
-                    yield row, node, effective.cell
 
 
 def _explain(node: str, paths: _Paths, recovering: bool, blame: Callable[[str, str], Blame]) -> Explanation | None:

@@ -14,10 +14,10 @@ link too, such as a host port and an array port. Each of them has its own episod
 | ended | `RECOVERY_SECONDS` have passed | none | |
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from agent.diagnosis.outages import SYMPTOM_CODES, Link, Location, Outage, Outages
+from agent.diagnosis.outages import SYMPTOM_CODES, Link, Outage, Outages
 from agent.events.flap_damping import FlapDamper
 from agent.events.matrix_events import EventDraft
 from store.codes.maps import RECOVERING
@@ -42,9 +42,9 @@ class _Episode:
     links: set[Link] = field(default_factory=set)
     ids: set[str] = field(default_factory=set)
     """The IDs of the causes that belong to the episode now."""
-    explained: set[Location] = field(default_factory=set)
-    """The resources that these causes explain now."""
-    locations: set[Location] = field(default_factory=set)
+    explained: dict[str, frozenset[str]] = field(default_factory=dict)
+    """The resources that these causes explain now, by node."""
+    locations: dict[str, frozenset[str]] = field(default_factory=dict)
     """The resources that the episode has explained at any time."""
     recovered: set[Link] = field(default_factory=set)
     """The links that have come back since the episode was logged, while others stayed down."""
@@ -83,8 +83,9 @@ class CauseEvents:
         for episode in self._episodes:
             if episode.ended_at is not None:
                 continue
-            episode.explained = set().union(*[outages.locations.get(cause, ()) for cause in episode.ids])
-            episode.locations |= episode.explained
+            for cause in episode.ids:
+                _extend(episode.explained, outages.locations.get(cause, {}))
+            _extend(episode.locations, episode.explained)
             if episode.logged is not None:
                 episode.recovered.update([link for link in episode.links - down - episode.recovered if not is_unknown(link)])
             # Without a cause of its own, an episode lasts while a wider cause contains its links.
@@ -141,12 +142,20 @@ class CauseEvents:
                 continue
             places, rest = episode.locations if recovers else episode.explained, names
             for each in [node] if node else episode.outage.nodes:
-                rest = [name for name in rest if (each, name) not in places]
+                if explained := places.get(each):
+                    rest = [name for name in rest if name not in explained]
             if len(rest) < len(names):
                 unexplained = set(rest)
                 groups.append((episode.outage.id, [name for name in names if name not in unexplained]))
                 names = rest
         return [*groups, ("", names)] if names else groups
+
+
+def _extend(locations: dict[str, frozenset[str]], more: Mapping[str, frozenset[str]]) -> None:
+    """Add resources by node. A set is shared instead of copied where possible."""
+    for node, names in more.items():
+        known = locations.get(node, names)
+        locations[node] = names if known is names or known <= names else known | names
 
 
 def _is_explainable(before: str, after: str, reasons: tuple[str, ...]) -> bool:

@@ -93,7 +93,7 @@ class MatrixEvents:
         `now` is in monotonic seconds. Changes that the maintenance of a part or the removal of a LUN explains do not count as flapping.
         """
         comparison = _Comparison(self._view.matrix.pop_row_changes(), now, self._retiring_luns(), self._planned)
-        self._planned = {place for place, why in outages.explained.items() if why.planned} if outages.maintenance else set()
+        self._planned = outages.planned_locations()
         drafts: Drafts = defaultdict(list)
         for kind, node, names in group_cell_changes(comparison.changes):
             old, new = comparison.cells(kind, names[0], node)

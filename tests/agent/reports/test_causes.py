@@ -330,4 +330,4 @@ def test_luns_with_their_own_iscsi_targets_are_explained_by_their_own_paths() ->
         cells[wwid] = Cell(MULTIPATH_MAP, wwid, "degraded", ("path-lost",), detail)
     rows = {row.id: row for row in diagnosed_rows(MULTIPATH_MAP, RowInputs({"n1": cells}, {"n1": Freshness.FRESH}), {})}
     explained = explain_rows({MULTIPATH_MAP: rows}, lambda *_: Blame("port"), lambda *_: Blame())
-    assert [dict(explained["n1", wwid].causes) for wwid in "ab"] == [{path_of(wwid, 1): "port"} for wwid in "ab"]
+    assert [dict(explained["n1"][wwid].causes) for wwid in "ab"] == [{path_of(wwid, 1): "port"} for wwid in "ab"]
