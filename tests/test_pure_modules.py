@@ -1,4 +1,7 @@
-"""Modules that pyproject.toml declares pure keep no mutable state: each cache has an owner, or is a bounded `lru_cache`."""
+"""Modules that pyproject.toml declares pure keep no mutable state: each cache has an owner, or is a bounded `lru_cache`.
+
+A `WeakValueDictionary` is allowed, because it keeps nothing alive: each entry is removed with the last owner of its value.
+"""
 
 import ast
 import tomllib
@@ -6,6 +9,7 @@ from collections.abc import Iterator, MutableMapping, MutableSequence, MutableSe
 from importlib import import_module
 from pathlib import Path
 from typing import Any
+from weakref import WeakValueDictionary
 
 import pytest
 
@@ -54,6 +58,7 @@ def mutable_state(source: str, namespace: dict[str, Any]) -> set[str]:
     classes = [namespace[node.name] for node in tree.body if isinstance(node, ast.ClassDef)]
     names = {name for scope in (namespace, *map(vars, classes)) for name, value in scope.items() if is_cache(value)}
     names |= {name for name in mutated_names(tree) if isinstance(namespace.get(name), CONTAINERS)}
+    names -= {name for name, value in namespace.items() if isinstance(value, WeakValueDictionary)}
     return names | {name for node in ast.walk(tree) if isinstance(node, ast.Global) for name in node.names}
 
 

@@ -1,5 +1,6 @@
 """The grouped format of maps: what a change costs, its limits, and streams that cannot be read."""
 
+import weakref
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -118,3 +119,12 @@ def test_the_released_format_is_read_and_warns_older_agents() -> None:
         assert maps.cells[cell.id].decoded() == replace(cell, measures=measures)
     facts = entries[NODE_FACTS, "node"].cell.read(NodeFacts)
     assert facts.notes == [UNREADABLE_MAPS_NOTE] and facts.omits_maps and decode_note(facts.notes[0]).severity is Severity.ERROR
+
+
+def test_replaced_situations_and_inventories_are_freed() -> None:
+    node = Node()
+    [cell] = node.send(node.writer.write([lun(0, alias="former", queueing="former")])).cells.values()
+    parts = [weakref.ref(cell.situation), weakref.ref(cell.inventory)]
+    del cell
+    node.poll([lun(0)])
+    assert [part() for part in parts] == [None, None]
