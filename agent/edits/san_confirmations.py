@@ -46,8 +46,9 @@ def _independence(san: San, names: Sequence[str]) -> dict[str, str]:
     parts = list(dict.fromkeys(map(san.resolve, names)))
     kinds, nodes = {part.kind for part in parts}, {part.node for part in parts}
     is_one_node = len(nodes) == 1 and "" not in nodes
-    if len(parts) < 2 or not (is_one_node or kinds in ({PartKind.CONTROLLER}, {PartKind.ARRAY_PORT})):
-        hint = "Name two or more controllers, array ports, or ports and adapters of one node"
+    is_group_address = len(parts) == 2 and kinds == {PartKind.ARRAY_PORT, PartKind.FABRIC}
+    if len(parts) < 2 or not (is_one_node or is_group_address or kinds in ({PartKind.CONTROLLER}, {PartKind.ARRAY_PORT})):
+        hint = "Name two or more controllers, array ports, or ports and adapters of one node. Or name a fabric and a group address"
         raise UsageError("these parts cannot be stated to be independent", code="malformed", hint=hint)
     pairs = combinations(parts, 2)
     return {independence_id(first.members, second.members): f"{first.title} and {second.title} are independent" for first, second in pairs}

@@ -60,8 +60,8 @@ class Part(NamedTuple):
 
     @property
     def members(self) -> set[str]:
-        """The IDs that identify the part whatever its labels are: its own for a part of a node, and otherwise its array ports."""
-        return {self.id} if self.node else self.array_ports
+        """The IDs that identify the part in a confirmation: its own for a fabric or a part of a node, and otherwise its array ports."""
+        return {self.id} if self.node or self.kind is PartKind.FABRIC else self.array_ports
 
 
 def host_port_id(node: str, port: str) -> str:

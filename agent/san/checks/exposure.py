@@ -103,12 +103,27 @@ class Exposures:
             labels = [self._san.labels.get(port, PortLabel()).fabric for port in (link.host_port, link.array_port)]
             if len(fabrics) == 1 or part.name in labels:
                 return Exposure(Dependence.CERTAIN)
+            if len(fabrics) == 2 and labels[0] and link.array_port and medium(link) == "ip":
+                return exposure_from(self._group_address_doubt(link, part))
         elif medium(link) and medium(link) not in self.media(part):
             return INDEPENDENT
         elif fabrics and not any(same_name(fabric.name, part.name) for fabric in fabrics):
             return self._in_other_fabric(link, part, fabrics)
         port = link.array_port or link.host_port
         return exposure_from(needs_label(f"the fabric of port {self._san.port_name(port)} is unknown", "fabric", port))
+
+    def _group_address_doubt(self, link: Link, part: Part) -> Doubt | None:
+        """Return why a link from the other fabric may depend on this one. Host ports of both fabrics reach its array port."""
+        port, labels = link.array_port, self._san.labels
+        if not self._san.are_stated_independent([port], part.members):
+            label = needs_label(f"the fabric of port {self._san.port_name(port)} is unknown", "fabric", port)
+            condition = f"{label.remedy}. If the address has working physical ports in both fabrics instead"
+            return needs_statement(label.why, condition, part.id, port)
+        own_fabric = labels[link.host_port].fabric
+        if same_name(own_fabric, part.name):
+            return needs_label(f"fabric {own_fabric} may be another name of {part.title}", "fabric", link.host_port)
+        others = frozenset(other for other in part.links if labels.get(other.host_port, PortLabel()).fabric != own_fabric)
+        return self._shared_port_doubt(link, part._replace(links=others))
 
     def _in_other_fabric(self, link: Link, part: Part, fabrics: Sequence[Part]) -> Exposure:
         """Return the dependence on a fabric of a link that belongs to other `fabrics`. What the hosts report outweighs the labels."""

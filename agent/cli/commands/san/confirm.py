@@ -31,7 +31,8 @@ def independent(console: Console, parts: tuple[str, ...], write: WriteOptions) -
     """State that parts do not depend on each other.
 
     Controllers are independent if their array serves all LUNs while they are down together. Virtual ports are independent if they are
-    on different physical ports. The option --reason is required.
+    on different physical ports. A group address is independent of a fabric if it has a physical port in the other fabric too.
+    The option --reason is required.
 
     \b
     Example:
