@@ -1,0 +1,82 @@
+"""An event loop whose clock jumps to the next timer whenever it is idle, so that a minute of an agent's life takes milliseconds."""
+
+import asyncio
+import contextlib
+import selectors
+import sys
+import time
+from collections.abc import Callable, Iterator
+from types import FunctionType
+from typing import Any
+from unittest.mock import patch
+
+from store.threads import WorkerThread
+
+_active: list["_JumpingSelector"] = []
+
+
+class _JumpingSelector(selectors.DefaultSelector):
+    now = 100_000.0
+
+    def select(self, timeout: float | None = None) -> Any:
+        if timeout is None:
+            return super().select()
+        ready = super().select(0)
+        if not ready:
+            self.now += timeout
+        return ready
+
+
+def _run_inline(_worker: object, work: Callable[..., Any], *args: Any, **kwargs: Any) -> asyncio.Future[Any]:
+    """Run a thread's work immediately. Time would race ahead of a real thread."""
+    future = asyncio.get_running_loop().create_future()
+    try:
+        future.set_result(work(*args, **kwargs))
+    except Exception as error:
+        future.set_exception(error)
+    return future
+
+
+class _Loop(asyncio.SelectorEventLoop):
+    run_in_executor = staticmethod(_run_inline)
+
+
+def _clock(real: Callable[..., float], virtual: Callable[[float], float]) -> Callable[..., float]:
+    """Return a clock that is virtual only while a loop is active, because modules that are imported meanwhile keep a reference."""
+    return lambda *arguments: virtual(_active[0].now) if _active else real(*arguments)
+
+
+_CLOCKS = {
+    time.monotonic: _clock(time.monotonic, float),
+    time.time: _clock(time.time, lambda now: 1_800_000_000 + now),
+    time.clock_gettime_ns: _clock(time.clock_gettime_ns, lambda now: int(now * 1e9)),
+    time.sleep: _clock(time.sleep, float),  # returns immediately
+}
+
+
+def _constructors() -> Iterator[FunctionType]:
+    for name, module in list(sys.modules.items()):
+        if name.startswith(("agent.", "apply.")):
+            for value in vars(module).values():
+                if isinstance(value, type) and value.__module__ == name and isinstance(value.__init__, FunctionType):
+                    yield value.__init__
+
+
+def _replaced(default: Any) -> Any:
+    return next((virtual for real, virtual in _CLOCKS.items() if default is real), default)
+
+
+@contextlib.contextmanager
+def virtual_loop() -> Iterator[asyncio.AbstractEventLoop]:
+    """Yield the loop. The clocks of the process follow it, including those that constructors have as default arguments."""
+    with contextlib.ExitStack() as stack:
+        for function in _constructors():
+            stack.callback(setattr, function, "__defaults__", function.__defaults__)
+            stack.callback(setattr, function, "__kwdefaults__", function.__kwdefaults__)
+            function.__defaults__ = tuple(map(_replaced, function.__defaults__ or ()))
+            function.__kwdefaults__ = {name: _replaced(value) for name, value in (function.__kwdefaults__ or {}).items()}
+        stack.enter_context(patch.multiple(time, **{real.__name__: virtual for real, virtual in _CLOCKS.items()}))
+        stack.enter_context(patch.object(WorkerThread, "run", _run_inline))
+        _active.append(_JumpingSelector())
+        stack.callback(_active.clear)
+        yield stack.enter_context(asyncio.Runner(loop_factory=lambda: _Loop(_active[0]))).get_loop()
