@@ -35,7 +35,9 @@ def identify_path(path: DaemonPath, facts: PathFacts, hcil: str = "") -> PathIde
     """Return the identity of one path, without a duplicate count. `hcil` is its H:C:T:L, if known."""
     if _is_set(path.host_wwpn) and _is_set(path.target_wwpn):
         return PathIdentity(PathKind.FC, path.host_wwpn.lower(), path.target_wwpn.lower())
-    if UNREADABLE_PORT in (path.host_wwpn, path.target_wwpn) and not path.dev.startswith("nvme"):
+    # With only one port name, the node name below would make a Fibre Channel path look like SAS.
+    has_fc_port = any(name == UNREADABLE_PORT or _is_set(name) for name in (path.host_wwpn, path.target_wwpn))
+    if has_fc_port and not path.dev.startswith("nvme"):
         return PathIdentity(PathKind.FC, _or_placeholder(path.host_wwpn).lower(), _or_placeholder(path.target_wwpn).lower())
     if path.dev.startswith("nvme"):
         address = facts.nvme_address(path.dev)

@@ -23,7 +23,7 @@ def unrelated_luns(node: SanNode, group: Group, parts: Sequence[Part], exposures
     if links and all(_PCIE_PORT.fullmatch(link.array_port) for link in links):
         return group.luns
     if set(map(medium, links)) == {"sas"}:
-        asks_about_sas = any("sas" in exposures.media(part) and part.node in ("", node.name) for part in parts)
+        asks_about_sas = any("sas" in exposures.media(part) for part in parts)
         if not asks_about_sas and all(exposures.of(link, parts).dependence is Dependence.NO for link in links):
             return group.luns
     if any(link.host_port for link in links):

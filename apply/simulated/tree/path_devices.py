@@ -36,5 +36,9 @@ def _transport(path: PathSpec) -> tuple[str, dict[str, str]]:
     if path.protocol == "scsi:iscsi":
         session = host.replace("host", "session")
         names = {f"class/iscsi_host/{host}/ipaddress": path.host_adapter, f"class/iscsi_session/{session}/targetname": path.target_wwnn}
+        if path.portal:
+            connection = f"class/iscsi_connection/{host.replace('host', 'connection')}:0"
+            names[f"{connection}/persistent_address"], names[f"{connection}/persistent_port"] = path.portal.split(":")
+            names[f"class/iscsi_session/{session}/tpgt"] = "1"
         return f"platform/{host}/{session}", names
     return f"platform/{host}", {}

@@ -88,6 +88,12 @@ class Admin:
                     return part["id"]
         return None
 
+    def request_polls(self) -> None:
+        """Make all nodes check their paths and users again. The command does this before each answer, but once is enough here."""
+        if self._parts:
+            self._node.run("san", "ok-to-stop", self._parts[0]["id"], check=False)
+            self.list_parts()
+
     def ask(self, question: Sequence[Target]) -> dict[str, Any] | None:
         """Return the answer of the check without a settle time, or None if a part is not listed."""
         ids = [self.part_id(target) for target in question]

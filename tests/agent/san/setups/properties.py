@@ -18,9 +18,6 @@ from tests.agent.san.setups.hosts import FACTS, Hosts
 from tests.agent.san.setups.oracle import losses
 from tests.agent.san.setups.scenario import LUNS, Round, Scenario
 
-SCAN_SECONDS = 110
-"""The time after which a node has checked the open files again."""
-
 
 class Outcome(NamedTuple):
     """One answer and the truth. `answer` is `unlisted` if Pathmesh does not know a part."""
@@ -112,8 +109,6 @@ def _prepare(scenario: Scenario, cluster: VirtualCluster, hosts: Hosts) -> Admin
     cluster.wait(POLL_SECONDS)
     if scenario.maps_first:
         hosts.users = scenario.users
-        hosts.write()
-        cluster.wait(SCAN_SECONDS)
     admin = Admin(cluster, hosts.wiring)
     admin.label({key: value for key, value in true_labels(hosts.wiring).items() if key[1] in scenario.labelled})
     if "controller" in scenario.labelled:
@@ -136,6 +131,7 @@ def _play_round(scenario: Scenario, current: Round, cluster: VirtualCluster, hos
     hosts.write()
     cluster.wait(2 * POLL_SECONDS + 2)
     admin.list_parts()
+    admin.request_polls()
     needs = hosts.needs()
     hidden = {port.owner for port in wiring.array_ports if port.moves_to} - maintenance.keys()
     for question in scenario.questions():

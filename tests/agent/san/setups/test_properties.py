@@ -14,7 +14,7 @@ from tests.agent.san.setups.scenario import Label, Round, Scenario, draw
 
 pytestmark = pytest.mark.slow
 
-ORDINARY_SEEDS = (3, 10)
+ORDINARY_SEEDS = (3,)
 SEEDS = [pytest.param(seed, marks=() if seed in ORDINARY_SEEDS else pytest.mark.nightly) for seed in range(91)]
 
 
@@ -43,8 +43,10 @@ EXAMPLES = {
     "lost NVMe controller": hiding("NVMe states", "nvme-tcp", "n2+B"),
     "unknown NVMe portals": Scenario("nvme-tcp", [Round(["n2+B"])], unreadable={"n2": "NVMe addresses"}),
     "unknown NVMe subsystem": Scenario("nvme-tcp", [Round(["n2+B"])], unreadable={"n2": "NVMe names"}),
+    "one port name": Scenario("pure-fc", [Round(["n2+B"], vanish=True)], ["fabric"], unreadable={"n2": "array addresses"}),
+    "dead SAS LUN": Scenario("direct-sas", [Round(["n2"])], (), users={"n2": {0: User("vm")}}),
 }
-ORDINARY_EXAMPLES = ("guest beside the map", "wrong controller")
+ORDINARY_EXAMPLES = ("one port name", "dead SAS LUN", "guest beside the map", "wrong controller")
 
 
 @pytest.fixture(scope="module")
@@ -61,7 +63,7 @@ def test_no_yes_is_wrong(seed, tally):
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in ORDINARY_EXAMPLES else pytest.mark.nightly) for name in EXAMPLES])
-def test_an_unreadable_fact_hides_no_danger(name):
+def test_no_yes_is_wrong_in_a_rare_situation(name):
     assert not list(violations(EXAMPLES[name], Counter()))
 
 
