@@ -3,7 +3,7 @@
 import time
 
 from scripts.benchmarks.support.harness import WAIT_SECONDS, hostless_cluster, log_progress
-from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow
 from scripts.cluster.nodes import Cluster, Node, wait_for
 
 SMALL_KEYS = 1_000
@@ -28,7 +28,7 @@ def measure(quick: bool) -> list[ResultRow]:
             large.append(_join(cluster, rounds + number))
         log_progress(f"catchup: 4 MiB in {max(large):.3f} s at most")
     return [
-        ResultRow(f"join: agent up -> {SMALL_KEYS:,} keys of 1 kB", "s", tuple(small), Target(Statistic.WORST, 0.2)),
+        ResultRow(f"join: agent up -> {SMALL_KEYS:,} keys of 1 kB", "s", tuple(small), CPU_TARGET),
         ResultRow(f"join: agent up -> {LARGE_KEYS:,} keys, 4 MB of document, byte-equal", "s", tuple(large), note="shown only"),
     ]
 

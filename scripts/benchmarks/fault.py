@@ -4,7 +4,7 @@ import random
 import time
 
 from scripts.benchmarks.support.harness import WAIT_SECONDS, BenchTraceEntry, TraceReader, scratch_directory
-from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow
 from scripts.cluster.nodes import Cluster, running, wait_for
 from scripts.cluster.sample import device, write_luns
 from scripts.cluster.scenario import load_sample
@@ -41,7 +41,7 @@ def measure(quick: bool) -> list[ResultRow]:
                     spreading.append((max(arrivals.values()) - detected_ns) / 1e6)
     return [
         ResultRow("fault: command -> own node has seen it (poll 500 ms)", "ms", tuple(detection)),
-        ResultRow("fault: own node -> the matrix of the last of 4", "ms", tuple(spreading), Target(Statistic.MEDIAN, 20)),
+        ResultRow("fault: own node -> the matrix of the last of 4", "ms", tuple(spreading), CPU_TARGET),
     ]
 
 

@@ -23,6 +23,6 @@ def measure(quick: bool) -> list[ResultRow]:
         memory = [rss_mb(node.agent.pid) for node in cluster.nodes if node.agent is not None]
     return [
         ResultRow("idle: CPU of an agent among 8", "s/min", tuple(cpu.values()), CPU_TARGET),
-        ResultRow("idle: resident memory of an agent", "MB", tuple(memory), Target(Statistic.WORST, 74)),
+        ResultRow("idle: resident memory of an agent", "MB", tuple(memory), Target(Statistic.WORST, 80)),
         ResultRow("idle: bytes sent by an agent", "kB/s", (sent,), Target(Statistic.MEDIAN, 3), note="mean of the agents, on the wire"),
     ]

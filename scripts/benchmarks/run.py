@@ -10,28 +10,64 @@ import subprocess
 import sys
 import tempfile
 import time
+from enum import Enum, auto
 from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import quote
 
-from scripts.benchmarks.support.baseline import DEFAULT_REVISION, Baseline
+from scripts.benchmarks.support.baseline import DEFAULT_REVISION, FABRIC_REVISION, Baseline
 from scripts.benchmarks.support.harness import log_progress
-from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, rows_json, table
+from scripts.benchmarks.support.table import ResultRow, rows_json, table
+from scripts.revisions import CHECKOUT, compile_packages
 
-NAMES = (
-    "edit", "follow", "health", "idle", "offline", "catchup", "matrix", "cli", "fault", "fabric", "spread", "memory", "growth", "parse",
-    "web", "churn",
-)  # fmt: skip
+
+class Comparison(Enum):
+    """How a benchmark gets its baseline."""
+
+    OWN_BENCHMARK = auto()
+    """The revision's own version of the benchmark runs afterwards."""
+    ON_REQUEST = auto()
+    """The same, but only with `--against`."""
+    AGENTS = auto()
+    """The benchmark receives the `Baseline`, and runs the revision's agents itself."""
+    NONE = auto()
+
+
+class Benchmark(NamedTuple):
+    """A benchmark's function and its baseline."""
+
+    module: str
+    comparison: Comparison = Comparison.OWN_BENCHMARK
+    revision: str = DEFAULT_REVISION
+    function: str = "measure"
+
+
+BENCHMARKS = {
+    "edit": Benchmark("edit", Comparison.AGENTS),
+    "follow": Benchmark("follower_cpu"),
+    "health": Benchmark("health"),
+    "idle": Benchmark("idle"),
+    "offline": Benchmark("offline"),
+    "catchup": Benchmark("catchup"),
+    "matrix": Benchmark("interfaces.matrix"),
+    "cli": Benchmark("interfaces.cli"),
+    "fault": Benchmark("fault"),
+    "fabric": Benchmark("load.fabric", Comparison.AGENTS, FABRIC_REVISION),
+    "fabric-16": Benchmark("load.fabric", Comparison.AGENTS, FABRIC_REVISION, "measure_16"),
+    "fabric-64": Benchmark("load.fabric", Comparison.NONE, function="measure_64"),
+    "spread": Benchmark("spread", Comparison.ON_REQUEST),
+    "memory": Benchmark("memory", Comparison.ON_REQUEST),
+    "growth": Benchmark("load.growth", Comparison.NONE),
+    "parse": Benchmark("parse"),
+    "web": Benchmark("interfaces.web"),
+    "churn": Benchmark("interfaces.web_churn", Comparison.ON_REQUEST),
+    "lab": Benchmark("lab", Comparison.ON_REQUEST),
+}
 OPT_IN = ("lab",)
 """Benchmarks that need extra setup and run only on request."""
-SMOKE_TESTED = ("edit", "matrix", "fabric")
+NAMES = tuple(name for name in BENCHMARKS if name not in OPT_IN)
+SMOKE_TESTED = ("edit", "matrix", "fabric", "growth")
 """Benchmarks that `--try` runs."""
-MODULES = {
-    "follow": "follower_cpu",
-    "churn": "interfaces.web_churn",
-    "fabric": "load.fabric",
-    "growth": "load.edit_memory",
-    **{name: f"interfaces.{name}" for name in ("matrix", "cli", "web")},
-}
-"""The module of each benchmark whose name differs from its module's."""
 
 
 def main() -> int:
@@ -42,10 +78,10 @@ def main() -> int:
         "--try",
         dest="tried",
         action="store_true",
-        help=f"{', '.join(SMOKE_TESTED)} at their smallest, in seconds: whether they run, not how fast",
+        help=f"{', '.join(SMOKE_TESTED)} at their smallest: whether they run, not how fast",
     )
     parser.add_argument(
-        "--against", metavar="REV", help=f"compare all rows with this git revision (default: the CPU rows, with {DEFAULT_REVISION})"
+        "--against", metavar="REV", help=f"compare with this git revision (default: {DEFAULT_REVISION}, or {FABRIC_REVISION} for fabric)"
     )
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the figures there too")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"which: {', '.join(NAMES)} (default: all); {', '.join(OPT_IN)} if named")
@@ -56,8 +92,9 @@ def main() -> int:
     if arguments.tried and (arguments.quick or arguments.names or arguments.against):
         parser.error("--try cannot be combined with names, --quick or --against")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # Unwind the stack, so that child processes are stopped too.
+    compile_packages(CHECKOUT)
     with tempfile.TemporaryDirectory(prefix="pathmesh-baseline-") as directory:
-        rows, failed = _run_benchmarks(arguments, Baseline(arguments.against or DEFAULT_REVISION, Path(directory)))
+        rows, failed = _run_benchmarks(arguments, Path(directory))
     if rows:
         print(table(rows), end="")
     if arguments.json:
@@ -67,7 +104,7 @@ def main() -> int:
     return 1 if failed or (not arguments.tried and any(row.meets_target is False for row in rows)) else 0
 
 
-def _run_benchmarks(arguments: argparse.Namespace, baseline: Baseline) -> tuple[list[ResultRow], list[str]]:
+def _run_benchmarks(arguments: argparse.Namespace, directory: Path) -> tuple[list[ResultRow], list[str]]:
     """Return the rows of the chosen benchmarks, and the names of the benchmarks that could not be measured."""
     rows: list[ResultRow] = []
     failed = []
@@ -75,12 +112,22 @@ def _run_benchmarks(arguments: argparse.Namespace, baseline: Baseline) -> tuple[
         began = time.monotonic()
         log_progress(f"{name} …")
         measured: list[ResultRow] = []
+        benchmark = BENCHMARKS[name]
+        revision = arguments.against or benchmark.revision
+        baseline = Baseline(revision, directory / quote(revision, safe=""))
         try:
-            benchmark = importlib.import_module(f"scripts.benchmarks.{MODULES.get(name, name)}")
-            measured = benchmark.attempt() if arguments.tried else benchmark.measure(arguments.quick)
-            if arguments.against or any(row.target == CPU_TARGET for row in measured):
-                log_progress(f"{name} at the baseline …")
-                measured = baseline.add_to(measured, name, arguments.quick)
+            module = importlib.import_module(f"scripts.benchmarks.{benchmark.module}")
+            measure = getattr(module, benchmark.function)
+            if arguments.tried:
+                measured = module.attempt()
+            elif benchmark.comparison is Comparison.AGENTS:
+                measured = measure(arguments.quick, baseline)
+            else:
+                measured = measure(arguments.quick)
+                is_requested = benchmark.comparison is Comparison.ON_REQUEST and arguments.against
+                if benchmark.comparison is Comparison.OWN_BENCHMARK or is_requested:
+                    log_progress(f"{name} at {revision} …")
+                    measured = baseline.add_to(measured, name, arguments.quick)
         except (AssertionError, OSError, subprocess.SubprocessError) as error:
             failed.append(name)
             log_progress(f"{name} could not be measured: {error}")

@@ -11,7 +11,7 @@ from multiprocessing.process import BaseProcess
 from scripts.benchmarks.interfaces.status import status_rows
 from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TimedReply, log_progress, rss_mb, scratch_directory
 from scripts.benchmarks.support.many_engines import run_members
-from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.ports import free_ports
 
@@ -65,7 +65,7 @@ def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[ResultRow]
                 status = status_rows(f"status {luns:,} x {nodes}", node, wwid(0), lambda n: change(n % (nodes - 1), n * 11 % luns), rounds)
     return [
         ResultRow(f"matrix {luns:,} x {nodes}: unchanged since last asked (304)", "ms", tuple(unchanged)),
-        ResultRow(f"matrix {luns:,} x {nodes}: changed, whole body", "ms", tuple(changed), Target(Statistic.MEDIAN, 15), note=note),
+        ResultRow(f"matrix {luns:,} x {nodes}: changed, whole body", "ms", tuple(changed), CPU_TARGET, note=note),
         ResultRow(f"matrix {luns:,} x {nodes}: unchanged, whole body", "ms", tuple(full)),
         *status,
     ]

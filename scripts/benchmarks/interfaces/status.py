@@ -10,7 +10,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TimedReply, TraceReader
-from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, Statistic, Target
 from scripts.cluster.nodes import Node, wait_for
 
 POLLERS = 30
@@ -50,8 +50,8 @@ def status_rows(title: str, node: Node, lun: str, change: Callable[[int], None],
     note = f"{len(first.body) / 1e6:.1f} MB of JSON; the very first took {first.milliseconds:.0f} ms"
     waited = f"the limit is a write without them; a client waited {max(waits):.0f} ms at most"
     return [
-        ResultRow(f"{title}: one cell changed", "ms", changed, Target(Statistic.MEDIAN, 20), note=note),
-        ResultRow(f"{title}: the loop stands still", "ms", tuple(stalls), Target(Statistic.WORST, 20)),
+        ResultRow(f"{title}: one cell changed", "ms", changed, CPU_TARGET, note=note),
+        ResultRow(f"{title}: the loop stands still", "ms", tuple(stalls), CPU_TARGET),
         ResultRow(f"{title}: a write while {POLLERS} poll", "ms", tuple(polled), Target(Statistic.RATIO, 3), tuple(alone), waited),
     ]
 

@@ -16,7 +16,7 @@ from playwright.sync_api import Browser, Page, Route, sync_playwright
 from scripts.benchmarks.interfaces.matrix import NEVER_MS, allow_luns, other_members, write_many_luns, wwid
 from scripts.benchmarks.support.fake_members import add_fake_members
 from scripts.benchmarks.support.harness import TraceReader, log_progress, scratch_directory
-from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
 ARGUMENTS = ("--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking")
@@ -86,8 +86,8 @@ def _small(browser: Browser, rounds: int, loads: int) -> list[ResultRow]:
         bursts = _bursts(page, change, rounds)
         page.context.close()
     return [
-        ResultRow("web 200 x 16: a cell changed, from the agent's store to the frame", "ms", latencies, Target(Statistic.MEDIAN, 150)),
-        ResultRow("web 200 x 16: first paint", "ms", first, Target(Statistic.MEDIAN, 600)),
+        ResultRow("web 200 x 16: a cell changed, from the agent's store to the frame", "ms", latencies, CPU_TARGET),
+        ResultRow("web 200 x 16: first paint", "ms", first, CPU_TARGET),
         ResultRow("web 200 x 16: first paint in a window that was open before", "ms", rested),
         ResultRow("web 200 x 16: the frame in which 1,000 cells change", "ms", bursts),
     ]
@@ -113,7 +113,7 @@ def _large(browser: Browser, loads: int) -> list[ResultRow]:
         finally:
             cluster.stop()
     return [
-        ResultRow("web 1,000 x 32: first paint", "ms", tuple(warm), Target(Statistic.MEDIAN, 1000)),
+        ResultRow("web 1,000 x 32: first paint", "ms", tuple(warm), CPU_TARGET),
         ResultRow("web 1,000 x 32: first paint after the agent's start", "ms", (cold,)),
         ResultRow("web 1,000 x 32: a frame while scrolling 14,400 pixels a second", "ms", tuple(frames)),
     ]

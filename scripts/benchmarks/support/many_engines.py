@@ -76,7 +76,7 @@ def run_members(pipe: Connection, token: str, listens: list[str], pattern: str, 
 
 
 async def _run_members(pipe: Connection, token: JoinToken, listens: list[str], pattern: str, maps: int) -> None:
-    members = [await _join(token, f"m{number}", listen) for number, listen in enumerate(listens, 1)]
+    members = [await join_member(token, f"m{number}", listen) for number, listen in enumerate(listens, 1)]
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(member.runner.run()) for member in members]
         progress_task = group.create_task(_report_progress(pipe, members))
@@ -131,7 +131,18 @@ async def _wait_for_maps(member: EngineMember, node: str, least: int) -> list[Ce
         await member.moved.wait()
 
 
-async def _join(token: JoinToken, name: str, listen: str) -> EngineMember:
+class _SelectiveTransport(ZeroMQTransport):
+    """A transport that can be restricted to one peer."""
+
+    only_key: str | None = None
+
+    def add_peer(self, key: str, endpoint: str) -> None:
+        if self.only_key in (None, key):
+            super().add_peer(key, endpoint)
+
+
+async def join_member(token: JoinToken, name: str, listen: str, *, only_peer: str | None = None, pull_ms: int = 1_000) -> EngineMember:
+    """Join the cluster and return the member, which is not running yet. With `only_peer`, it connects only to the node of that name."""
     keys, actor = NodeKeys.generate(), secrets.token_bytes(ACTOR_BYTES)
     request = build_join_request(token, name, actor, keys, advertised_endpoint(listen, None))
     reply = await request_join(token, request, JOIN_SECONDS)
@@ -142,12 +153,14 @@ async def _join(token: JoinToken, name: str, listen: str) -> EngineMember:
         {},
         random.Random(secrets.randbits(64)),
         boottime_ms(),
+        pull_ms=pull_ms,
     )
 
     def received(event: TransportEvent) -> None:
         runner.dispatch(event)
 
-    transport = ZeroMQTransport(keys, listen, engine.allowed, received)
+    transport = _SelectiveTransport(keys, listen, engine.allowed, received)
+    transport.only_key = next((peer.curve_key for peer in peers if peer.name == only_peer), None)
     moved = asyncio.Event()
     runner = Runner(engine, transport, NullEditLog(), published=lambda _: moved.set(), alarmed=lambda alarm: print(alarm, file=sys.stderr))
     return EngineMember(runner, transport, moved)

@@ -27,7 +27,7 @@ class Target:
 
 
 CPU_TARGET = Target(Statistic.BASELINE, 1.15)
-"""The target of the rows that measure CPU time."""
+"""The target of the rows whose time depends on the machine's CPU."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,9 @@ def test_the_smallest_run_reports_every_measurement_with_its_limit(tmp_path: Pat
     rows = {row["name"]: row for row in found["rows"]}
     edit = rows["edit: 10 kB -> committed on the last of 2"]
     assert edit["limit_median"] > 0 and edit["median"] > 0 and edit["ratio"] > 0
-    assert rows["matrix 10 x 3: changed, whole body"]["target"] == 15
-    assert rows["fabric 2 x 3: CPU of an agent for the failure"]["median"] > 0
+    assert rows["matrix 10 x 3: changed, whole body"]["judged"] == "median / baseline"
+    for scenario in ("2 x 4", "2 x 4, over 4 polls", "2 x 4, a target per LUN", "4 x 4, replayed"):
+        assert rows[f"fabric {scenario}: CPU of an agent for the failure"]["median"] > 0
+    assert rows["fabric 2 x 4: pathmesh status"]["ratio"] > 0
+    assert "growth: per change, in the last third" in rows
     assert all(name in done.stdout for name in rows)

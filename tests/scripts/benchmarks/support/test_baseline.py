@@ -1,19 +1,21 @@
 """The comparison of benchmark rows with an earlier revision."""
 
 import json
+import subprocess
 
 import pytest
 
 from scripts.benchmarks.support.baseline import Baseline
 from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, table
+from scripts.cluster.nodes import PATHMESH
 
 
 def baseline_that_reports(directory, result):
     """Return a baseline whose benchmark writes `result` and exits as if it had missed a target."""
-    script = directory / "scripts" / "bench"
-    script.parent.mkdir()
-    script.write_text(f"#!/bin/sh\necho '{json.dumps(result)}' > \"$3\"\nexit 1\n")
-    script.chmod(0o755)
+    script = directory / "scripts" / "benchmarks" / "run.py"
+    script.parent.mkdir(parents=True)
+    (directory / "scripts" / "__init__.py").touch()
+    script.write_text(f"import pathlib, sys\npathlib.Path(sys.argv[3]).write_text({json.dumps(result)!r})\nsys.exit(1)\n")
     return Baseline("abc123", directory)
 
 
@@ -32,4 +34,13 @@ def test_a_benchmark_that_fails_at_the_baseline_is_an_error(tmp_path):
 
 def test_an_unknown_revision_is_an_error(tmp_path):
     with pytest.raises(OSError, match="no-such-revision is not in the git history"):
-        Baseline("no-such-revision", tmp_path).add_to([], "idle", quick=True)
+        Baseline("no-such-revision", tmp_path / "code").add_to([], "idle", quick=True)
+
+
+def test_commands_run_the_code_of_the_baseline_only_while_it_is_activated(tmp_path):
+    (tmp_path / "agent").mkdir()
+    (tmp_path / "agent" / "__init__.py").touch()
+    (tmp_path / "agent" / "cli.py").write_text("def main(): print('earlier')")
+    with Baseline("abc123", tmp_path).activated():
+        assert subprocess.check_output([PATHMESH, "--version"]) == b"earlier\n"
+    assert b"earlier" not in subprocess.check_output([PATHMESH, "--version"])

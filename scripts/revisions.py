@@ -1,0 +1,26 @@
+"""Earlier revisions of Pathmesh from the git history, for benchmarks and upgrade drills. They run on today's libraries."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+CHECKOUT = Path(__file__).parents[1]
+PACKAGES = ("agent", "apply", "gossip", "store")
+
+
+def extract_revision(revision: str, directory: Path) -> None:
+    """Unpack a revision into a new directory. `pathmesh` runs that code if `PYTHONPATH` is the directory.
+
+    Raises OSError if the revision is not in the git history.
+    """
+    archive = subprocess.run(["git", "archive", "--end-of-options", revision], cwd=CHECKOUT, capture_output=True, check=False)
+    if archive.returncode:
+        raise OSError(f"the revision {revision} is not in the git history: fetch it first")
+    directory.mkdir()
+    subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+    compile_packages(directory)
+
+
+def compile_packages(directory: Path) -> None:
+    """Write the bytecode, as an installation does. A process that compiles its modules starts more slowly and needs more memory."""
+    subprocess.run([sys.executable, "-m", "compileall", "-q", *PACKAGES], cwd=directory, check=True)
