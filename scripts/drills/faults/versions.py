@@ -9,8 +9,9 @@ from scripts.cluster.nodes import Node
 from scripts.drills.acknowledged_edits import DRILL_WAIT_SECONDS
 from scripts.drills.drill import drill
 from scripts.drills.harness import DrillHarness
-from scripts.drills.machine import CHECKOUT, RELEASED, Requirement, Unavailable
+from scripts.drills.machine import RELEASED, Requirement, Unavailable
 from scripts.drills.waits import assert_refused, until
+from scripts.revisions import extract_revision
 
 OLD_DEPENDENCY = "sse-starlette==3.0.2"
 """The dependency that only the released version requires."""
@@ -18,9 +19,7 @@ OLD_DEPENDENCY = "sse-starlette==3.0.2"
 
 def _install_released(directory: Path) -> tuple[str, ...]:
     """Unpack the released code, and return the command prefix that runs Pathmesh with it."""
-    directory.mkdir()
-    archive = subprocess.check_output(["git", "-C", CHECKOUT, "archive", RELEASED, "agent", "apply", "gossip", "store"])
-    subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
+    extract_revision(RELEASED, directory)
     install = [
         sys.executable,
         "-m",
