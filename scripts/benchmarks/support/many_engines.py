@@ -13,6 +13,9 @@ from typing import Any
 import msgspec
 
 from agent.statedir.bootstrap import advertised_endpoint
+from apply.cells.map_reports import MapWriter
+from apply.cells.node_maps import MapReader
+from apply.cells.situations import MapCell
 from gossip.engine import Engine
 from gossip.join.client import build_join_request, request_join
 from gossip.join.tokens import JoinToken
@@ -22,7 +25,7 @@ from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
 from gossip.wire.transport import TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
-from store.health.cells import MULTIPATH_MAP, Cell
+from store.health.cells import Cell
 from store.replica.auth.members import Member, MemberState, Role
 from store.replica.clocks import ACTOR_BYTES
 from store.replica.edits import SignedEdit
@@ -47,6 +50,11 @@ class EngineMember:
     transport: ZeroMQTransport
     moved: asyncio.Event
     cells: list[Cell] = field(default_factory=list)
+    writer: MapWriter = field(default_factory=MapWriter)
+
+    def report(self) -> None:
+        """Report the cells in the grouped format."""
+        self.runner.observe(self.writer.write(self.cells))
 
     def change(self, index: int) -> None:
         """Toggle one map between healthy and degraded with a failed path."""
@@ -60,7 +68,7 @@ class EngineMember:
             detail=dict(cell.detail) | {"paths": paths},
             observed_at=time.time(),
         )
-        self.runner.observe(self.cells)
+        self.report()
 
 
 def run_members(pipe: Connection, token: str, listens: list[str], pattern: str, maps: int) -> None:
@@ -81,9 +89,9 @@ async def _run_members(pipe: Connection, token: JoinToken, listens: list[str], p
         tasks = [group.create_task(member.runner.run()) for member in members]
         progress_task = group.create_task(_report_progress(pipe, members))
         for member in members:
-            member.cells = await _wait_for_maps(member, pattern, maps)
+            member.cells = [cell.decoded() for cell in await _wait_for_maps(member, pattern, maps)]
         for member in members:
-            member.runner.observe(member.cells)
+            member.report()
         for member in members:
             for number in range(1, len(members) + 1):
                 await _wait_for_maps(member, f"m{number}", maps)
@@ -119,13 +127,14 @@ async def _report_progress(pipe: Connection, members: list[EngineMember]) -> Non
         await asyncio.sleep(PROGRESS_SECONDS)
 
 
-async def _wait_for_maps(member: EngineMember, node: str, least: int) -> list[Cell]:
+async def _wait_for_maps(member: EngineMember, node: str, least: int) -> list[MapCell]:
     """Wait until the member knows at least `least` healthy maps of `node`, and return them."""
+    reader = MapReader()
     while True:
         member.moved.clear()
         stream = member.runner.engine.health.streams.get(node)
-        if stream is not None and len(stream.entries) >= least:
-            cells = [cell.decoded() for cell in stream.cells() if cell.kind == MULTIPATH_MAP and cell.state == "healthy"]
+        if stream is not None:
+            cells = [cell for cell in reader.read(stream.entries).cells.values() if cell.state == "healthy"]
             if len(cells) >= least:
                 return cells
         await member.moved.wait()
