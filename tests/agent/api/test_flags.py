@@ -22,6 +22,7 @@ BODIES: dict[str, Any] = {
     "CarriedBody": {"text": ""},
     "ConfirmBody": {"digest": ""},
     "ConfirmDiskBody": {},
+    "ConfirmationBody": {"action": "independent", "names": ["C0", "C1"], "reason": "checked"},
     "RotateBody": {},
     "CreateGroupBody": {},
     "DocumentBody": {"sections": []},

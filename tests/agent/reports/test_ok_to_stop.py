@@ -80,6 +80,10 @@ async def test_only_a_complete_and_empty_list_shows_that_a_node_had_no_guests(si
     assert results == [False, False, True]
 
 
+async def test_an_unconfirmed_yes_says_that_it_may_be_out_of_date(site):
+    assert "recent-changes" in [omission["code"] for omission in site.ask("C0")["not_checked"]]
+
+
 async def test_after_and_exclusions(site):
     assert site.ask("C1", after="C0")["answer"] == "unknown"
     assert site.ask("C0", "C1", ignore_luns=LUNS[:1])["ignored_luns"] == LUNS[:1]
