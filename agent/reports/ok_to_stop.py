@@ -85,12 +85,12 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
         "left_out": list(verdict.left_out),
         "confirmed": confirmed_by is not None and all(name in confirmed_by or name in verdict.left_out for name in san.nodes),
         "scope": SCOPE,
-        "not_checked": [{"code": omission.code, "message": omission.message} for omission in verdict.not_checked],
+        "not_checked": [{"topic": omission.topic, "message": omission.message} for omission in verdict.not_checked],
         "ignored_luns": sorted(question.ignored_luns),
         "would_lose": [],  # the caller lists them, which takes long in a large cluster
     }
     if confirmed_by is None:
-        body["not_checked"].append({"code": "recent-changes", "message": "paths and users that changed since the nodes' last scans"})
+        body["not_checked"].append({"topic": "recent-changes", "message": "paths and users that changed since the nodes' last scans"})
     if after is not None:
         links = restart_progress(san, after, question)
         names = {state: [f"{link.node}/{link.host_port}>{link.array_port}" for link in links[state]] for state in links}

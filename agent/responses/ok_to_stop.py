@@ -17,7 +17,7 @@ class LossJson(TypedDict):
 class UncheckedJson(TypedDict):
     """A fact that the answer takes on trust."""
 
-    code: str
+    topic: str
     message: str
 
 

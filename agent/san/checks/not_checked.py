@@ -13,9 +13,9 @@ from store.errors import abbreviate_list
 
 
 class Unchecked(NamedTuple):
-    """One omission. Programs use the `code`, and the `message` follows the words "not checked"."""
+    """One omission. Programs use the `topic`, and the `message` follows the words "not checked"."""
 
-    code: str
+    topic: str
     message: str
 
 

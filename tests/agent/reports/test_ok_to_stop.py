@@ -81,7 +81,7 @@ async def test_only_a_complete_and_empty_list_shows_that_a_node_had_no_guests(si
 
 
 async def test_an_unconfirmed_yes_says_that_it_may_be_out_of_date(site):
-    assert "recent-changes" in [omission["code"] for omission in site.ask("C0")["not_checked"]]
+    assert "recent-changes" in [omission["topic"] for omission in site.ask("C0")["not_checked"]]
 
 
 async def test_after_and_exclusions(site):

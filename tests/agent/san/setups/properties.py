@@ -139,7 +139,7 @@ def _play_round(scenario: Scenario, current: Round, cluster: VirtualCluster, hos
         lost = list(losses(wiring, needs, current.faults, stopped))
         hidden_takeover = not any(losses(wiring, needs, set(current.faults) - hidden, stopped))
         answer = admin.ask(question) or {"answer": "unlisted", "reasons": [], "not_checked": []}
-        codes = {entry["code"] for entry in answer["not_checked"]}
+        codes = {entry["topic"] for entry in answer["not_checked"]}
         yield Outcome(current, question, answer["answer"], answer["reasons"], codes, lost, hidden_takeover)
     for part in maintenance.values():
         cluster.run("san", "maintenance", part, "off")
