@@ -63,6 +63,8 @@ def reported_no_guests(view: ClusterView, node: SanNode) -> bool:
     direct = view.direct_disks(node.name)
     if node.gaps or direct.pathless or any(report_doubts(view, node.name)):
         return False
+    if (ages := view.cell(node.name, *LINK_AGES_CELL)) is not None and ages.read(LinkAges).simulated:
+        return True  # the host has no block devices
     if not all(disk.guests and disk.guests.complete and not disk.guests.running for disk in direct.disks):
         return False
     for group in (*node.groups, *node.detaching):
