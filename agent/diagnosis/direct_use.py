@@ -22,7 +22,7 @@ _MAX_LISTED = 3
 _UNEXPLAINED_CODES = frozenset({NOT_ASSEMBLED, BLACKLISTED, NOT_VISIBLE})
 """The problems of a missing map that do not name the user. With `CREATE_FAILED`, the error of the apply does."""
 _USE_TEXTS = {"mount": "mounted on {}", "swap": "swap", "pv": "volume group {}", "md": "RAID array {}", "zfs": "ZFS pool {}"}
-_USE_TEXTS |= {"dm": "held by {}", "open": "opened by {}", "loop": "loop device {}"}
+_USE_TEXTS |= {"dm": "held by {}", "open": "opened by {}", "loop": "loop device {}", "journal": "a journal", "export": "exported as {}"}
 _BYPASS_HINT = "Stop the user of the path device on NODE, and configure it to use the LUN's map in /dev/mapper instead"
 
 

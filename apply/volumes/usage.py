@@ -8,6 +8,8 @@ A use is a short string of the form `<kind>:<name>`:
     mount:<where>           A file system on it is mounted. The place can be `(another namespace)`.
     zfs:<pool>              It belongs to an imported ZFS pool.
     loop:<device>           It backs a loop device.
+    journal                 It is the external journal of a mounted file system.
+    export:<name>           A target in the kernel exports it.
     swap                    It is a swap area.
     open:<program>          A process has it open, such as a virtual machine (`open:kvm 100`).
 """

@@ -32,6 +32,9 @@ def check_users_beside_a_map(node: Node, wwid: str, alias: str) -> None:
     generic = guest.run(f"modprobe sg; udevadm settle; ls /sys/block/{path}/device/scsi_generic").out.strip()
     pid = start(f"setpriv --reuid=65534 sleep 600 </dev/{generic}")
     expect((path, ["open:sleep"]))
-    guest.run(f"kill {pid}; mkfs.ext4 -qF {device} && udevadm settle && multipathd del path {second}")
+    guest.run(f"kill {pid}; modprobe loop; touch /srv/volume; mount --bind /dev/{path} /srv/volume")  # as Kubernetes does
+    loop, pid = guest.run("losetup --find --show --read-only /srv/volume").out.strip(), start("sleep 600 </srv/volume")
+    expect((path, [f"loop:{loop.removeprefix('/dev/')}", "open:sleep"]))
+    guest.run(f"losetup --detach {loop}; kill {pid}; mkfs.ext4 -qF {device} && udevadm settle && multipathd del path {second}")
     start(f"unshare --mount sh -c 'mount /dev/{second} /mnt && exec sleep 600' </dev/null")
     expect((second, ["mount:(another namespace)"]))

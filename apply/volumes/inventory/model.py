@@ -90,10 +90,12 @@ class UseKind(StrEnum):
     SWAP = "swap"
     LOOP = "loop"
     ZFS = "zfs"
+    JOURNAL = "journal"
+    EXPORT = "export"
 
 
 class Use(NamedTuple):
-    """One use by the kernel. `name` is the mount point, the loop device or the pool."""
+    """One use by the kernel. `name` is the mount point, the loop device, the pool or the export."""
 
     kind: UseKind
     name: str = ""
@@ -117,6 +119,8 @@ _DESCRIPTIONS = {
     UseKind.SWAP: "used as swap",
     UseKind.LOOP: "the backing device of {}",
     UseKind.ZFS: "part of ZFS pool {}",
+    UseKind.JOURNAL: "the external journal of a mounted file system",
+    UseKind.EXPORT: "exported as {} by a target on this host",
 }
 
 

@@ -14,6 +14,10 @@ class Mount(NamedTuple):
     where: str
     kind: str
     source: str
+    options: str = ""
+    """The options of the file system."""
+    inside: str = "/"
+    """The directory or file of the file system that is mounted."""
 
 
 def parse_mounts(text: str) -> Iterator[Mount]:
@@ -21,9 +25,9 @@ def parse_mounts(text: str) -> Iterator[Mount]:
     for line in text.split("\n"):
         head, _, tail = line.partition(" - ")
         fields = head.split(" ")
-        kind, source, *_ = (*tail.split(" "), "")
+        kind, source, options, *_ = (*tail.split(" "), "", "")
         if len(fields) > 4:
-            yield Mount(fields[2], unescaped(fields[4]), kind, unescaped(source))
+            yield Mount(fields[2], unescaped(fields[4]), kind, unescaped(source), unescaped(options), unescaped(fields[3]))
 
 
 def unescaped(text: str) -> str:

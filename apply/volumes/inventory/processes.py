@@ -1,6 +1,6 @@
 """The part of the inventory that visits every process, which is expensive: open files, and mounts in other namespaces.
 
-It avoids /proc files that need access to a process's memory, such as `cmdline`, and follows no link that leaves /dev. Both can hang.
+It avoids /proc files that need access to a process's memory, such as `cmdline`, and follows no link to a regular file. Both can hang.
 """
 
 import errno
@@ -13,7 +13,7 @@ from functools import cached_property
 from apply.cells.guests import Guest, GuestType
 from apply.volumes.inventory.files import KernelFiles
 from apply.volumes.inventory.model import Process
-from apply.volumes.inventory.mounts import parse_mounts
+from apply.volumes.inventory.mounts import Mount, parse_mounts
 
 _UDEV_GROUP = "sys/fs/cgroup/system.slice/systemd-udevd.service"
 _LIBVIRT_STATE = "run/libvirt/qemu"
@@ -55,7 +55,11 @@ class Processes:
     @cached_property
     def mounted(self) -> frozenset[str]:
         """The numbers of the devices that are mounted in the namespace of any process."""
-        numbers: set[str] = set()
+        return frozenset(mount.number for mount in self._mounts)
+
+    @cached_property
+    def _mounts(self) -> set[Mount]:
+        mounts: set[Mount] = set()
         seen = set()
         for pid in self._pids:
             try:
@@ -65,8 +69,8 @@ class Processes:
                 view = (pid,)
             if view not in seen and (table := self._files.text(f"proc/{pid}/mountinfo")):
                 seen.add(view)
-                numbers.update(mount.number for mount in parse_mounts(table))
-        return frozenset(numbers)
+                mounts.update(parse_mounts(table))
+        return mounts
 
     @cached_property
     def _pids(self) -> list[str]:
@@ -76,9 +80,12 @@ class Processes:
     def _pids_by_device(self) -> dict[str, set[str]]:
         pids: dict[str, set[str]] = {}
         directory = f"{self._files.prefix}dev/"
+        # Kubernetes and LXC mount single device nodes elsewhere, and a chroot mounts all of /dev.
+        elsewhere = {mount.where: mount.inside.lstrip("/") for mount in self._mounts if mount.kind == "devtmpfs"}
         for pid in self._pids:
             for link, target in self._open_files(pid):
-                node = target.removeprefix(directory)
+                parent, _, name = target.rpartition("/")
+                node = elsewhere.get(target) or (name if parent in elsewhere else target.removeprefix(directory))
                 if node == target or node.startswith(_NO_DISKS):
                     continue
                 try:

@@ -3,7 +3,7 @@
 A device has three kinds of user:
 
     holders(device)              the device-mapper and md devices that are stacked on it
-    uses(device)                 mounts, swap areas, loop devices and ZFS pools
+    uses(device)                 mounts, swap areas, loop devices, ZFS pools, external journals and exports
     processes.openers(number)    the processes that have it open
 
 A device is unused only if all three are empty, and `unread` is empty afterwards.
@@ -14,6 +14,7 @@ from functools import cached_property
 from pathlib import Path
 
 from apply.host.zfs_pools import imported_pools
+from apply.volumes.inventory.claims import kernel_claims
 from apply.volumes.inventory.files import KernelFiles, kernel_name
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind
 from apply.volumes.inventory.mounts import Mount, parse_mounts, unescaped
@@ -127,9 +128,7 @@ class Inventory:
             uses.append(Use(UseKind.FOREIGN_MOUNT))
         if device.kernel in self._swaps:
             uses.append(Use(UseKind.SWAP))
-        for loop in self._loops.get(device.kernel, ()):
-            uses.append(Use(UseKind.LOOP, loop))
-        return uses
+        return [*uses, *self._claims.get(device.number, ()), *self._claims.get(device.kernel, ())]
 
     def mount_points(self, device: BlockDevice) -> list[str]:
         """Return where the device's file system, or the datasets of its pool, are mounted in the agent's namespace."""
@@ -201,14 +200,13 @@ class Inventory:
         return {kernel_name(node, self.root) or node.rpartition("/")[2] for node in nodes}
 
     @cached_property
-    def _loops(self) -> dict[str, list[str]]:
-        """The loop devices on each block device, by kernel name. They do not register as holders."""
-        loops: dict[str, list[str]] = {}
-        for name in self._block_names:
-            if name.startswith("loop"):
-                backing = self._files.text(f"sys/block/{name}/loop/backing_file")
-                loops.setdefault(kernel_name(backing, self.root), []).append(name)
-        return loops
+    def _claims(self) -> dict[str, list[Use]]:
+        """The loop devices, journals and exports on each block device, by its number or its kernel name."""
+        claims: dict[str, list[Use]] = {}
+        for device, use in kernel_claims(self._files, self._block_names, self._mounts):
+            if device:
+                claims.setdefault(device, []).append(use)
+        return claims
 
     @cached_property
     def _pools(self) -> frozenset[str]:

@@ -33,6 +33,10 @@ USES = {
     "mount in a container": {"proc/7/mountinfo": "1 1 {number} / /data rw - vfat /dev/{dev} rw"},
     "swap": {"proc/swaps": "Filename\n/dev/{dev} partition"},
     "loop": {"sys/block/loop0/loop/backing_file": "/dev/{dev}"},
+    "ext4 journal": {"proc/fs/jbd2/{dev}/info": ""},
+    "xfs log": {"proc/self/mountinfo": "1 1 7:0 / /srv rw - xfs /dev/loop0 rw,logdev=/dev/{dev}"},
+    "lio": {"sys/kernel/config/target/core/iblock_0/disk1/udev_path": "/dev/{dev}", "sys/kernel/config/target/core/iblock_0/hba_info": ""},
+    "nvme target": {"sys/kernel/config/nvmet/subsystems/nqn/namespaces/1/device_path": "/dev/{dev}"},
     "btrfs": {"sys/fs/btrfs/f/devices/{dev}": "", "sys/fs/btrfs/f/devices/vda": ""},
     "zfs": {
         "run/udev/data/b{number}": "E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL=tank\nE:ID_FS_UUID=7",
@@ -162,3 +166,13 @@ async def test_no_caller_takes_an_unreadable_source_for_no_use(tmp_path: Path, s
 def test_only_users_without_another_disk_are_released(tmp_path: Path, kind: str, programs: list[str]) -> None:
     LunHost(tmp_path).use(kind, "dm-0")
     assert [command.split()[0] for command in release_commands(WWID, tmp_path)] == programs
+
+
+@pytest.mark.parametrize(("inside", "where", "node"), [("/sdb", "volume", "volume"), ("/", "chroot/dev", "chroot/dev/sdb")])
+async def test_a_device_node_that_is_mounted_elsewhere(tmp_path, inside, where, node):
+    host = LunHost(tmp_path)
+    host.write(node)
+    host.process(7, "postgres", str(tmp_path / node))
+    assert await objecting(host, OF_PATHS) == ()
+    host.write("proc/7/mountinfo", f"1 1 0:5 {inside} {tmp_path / where} rw - devtmpfs udev rw")
+    assert await objecting(host, OF_PATHS) == OF_PATHS
