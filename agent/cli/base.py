@@ -131,13 +131,25 @@ class CommandGroup(Command, click.Group):
 
     command_class = Command
 
+    def __init__(self, *args: Any, import_paths: Mapping[str, str] | None = None, **kwargs: Any) -> None:
+        """`import_paths` has the `module:attribute` of each command that is imported on first use."""
+        super().__init__(*args, **kwargs)
+        self.import_paths = import_paths or {}
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return sorted([*self.commands, *self.import_paths])
+
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if not args and self.no_args_is_help and not ctx.resilient_parsing:
             raise _NoCommandError(ctx.get_help(), ctx)  # click's own behaviour differs between versions
         return super().parse_args(ctx, args)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        return super().get_command(ctx, _OLD_NAMES.get(cmd_name, cmd_name))
+        if cmd_name not in self.import_paths:
+            return super().get_command(ctx, _OLD_NAMES.get(cmd_name, cmd_name))
+        module, _, attribute = self.import_paths[cmd_name].partition(":")
+        command: click.Command = getattr(import_module(module), attribute)
+        return command
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
         name = args[0].replace("_", "-")
@@ -167,14 +179,6 @@ class RootGroup(CommandGroup):
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(self.import_paths)
-
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        target = self.import_paths.get(cmd_name)
-        if target is None:
-            return None
-        module, _, attribute = target.partition(":")
-        command: click.Command = getattr(import_module(module), attribute)
-        return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         show_all = ctx.meta.get(_HELP_ALL, False)

@@ -8,7 +8,6 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import EDITS_ROUTE, LUNS_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
 from agent.cli.commands.lun_accept import accept, accept_adapter, accept_size, confirm_disk
-from agent.cli.commands.tasks.operations import rescan, resize, retire
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.output import LUN_SEVERITY, MISSING, ColouredCell, FormattedValue, TableCell, format_array, format_size, format_value
@@ -40,9 +39,10 @@ if TYPE_CHECKING:
 
 _MIN_VENDOR_WWID_CHARS = 16
 """A WWID that consists of vendor text contains the vendor, the model and a serial number."""
+_TASK_COMMANDS = {name: f"agent.cli.commands.tasks.operations:{name}" for name in ("rescan", "resize", "retire")}
 
 
-@click.group(cls=CommandGroup)
+@click.group(cls=CommandGroup, import_paths=_TASK_COMMANDS)
 def lun() -> None:
     """Add, change, remove and inspect LUNs.
 
@@ -319,9 +319,6 @@ lun.add_command(accept)
 lun.add_command(accept_adapter)
 lun.add_command(accept_size)
 lun.add_command(confirm_disk)
-lun.add_command(rescan)
-lun.add_command(resize)
-lun.add_command(retire)
 
 
 def _get_or_not_found(console: Console, path: str) -> tuple[Any, ApiError | None]:

@@ -248,6 +248,11 @@ def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
     assert "agent.cli.commands.lun" not in loaded
 
 
+def test_the_lun_commands_load_the_task_commands_only_on_demand() -> None:
+    program = "import sys, agent.cli.commands.lun; assert 'agent.cli.commands.tasks' not in sys.modules"
+    subprocess.run([sys.executable, "-c", program], timeout=30, check=True)
+
+
 @pytest.mark.slow
 def test_the_agent_does_not_load_rich_where_it_is_installed(tmp_path: Path) -> None:
     """structlog would import it, which costs each agent 3 MB."""
