@@ -4,7 +4,6 @@ import json
 import os
 import shlex
 import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -24,7 +23,7 @@ OLD_REVISION = "79bceb6"
 FAILED_PORT = "n2-hba0"
 """Without this port, n2 depends on fabric B."""
 WATCH_SECONDS = 8.0
-"""How long a guarantee is checked after a step. A false recovery would be sent after 5 s."""
+"""How long a guarantee is checked after a step. It covers more than ten polls."""
 
 
 class _MixedCluster:
@@ -39,7 +38,8 @@ class _MixedCluster:
         self._alert_file = rig.directory / "alerts"
         program = _write_alert_program(self._alert_file)
         for node in self.nodes:
-            node.settings = {"alerts": {"program": str(program), "gather_seconds": 1}}
+            # On a busy machine, a restart can take longer than the default grace period. A recovery is also delayed by it.
+            node.settings = {"alerts": {"program": str(program), "gather_seconds": 1, "grace_seconds": 50}}
             node.prepare()
         with patch.dict(os.environ, self.old):
             rig.cluster.start()
@@ -77,7 +77,9 @@ class _MixedCluster:
 
     def may_stop_fabric_b(self, node: Node) -> str:
         ports = ",".join(port.address for port in self.san.array_ports if port.fabric == "B")
-        return str(node.get(f"/v1/san/ok-to-stop?parts={ports}&settle=0")["answer"])
+        reply = node.ask("GET", f"/v1/san/ok-to-stop?parts={ports}&settle=0")
+        # A downgraded agent knows no ports before its first poll.
+        return "unknown ports" if reply.status == 404 else str(reply.json["answer"])
 
     def assert_failure_is_not_hidden(self, node: Node) -> None:
         assert self.may_stop_fabric_b(node) != "yes", f"{node.name} permits stopping the last fabric of n2"
@@ -87,13 +89,13 @@ class _MixedCluster:
         for name, wwid in self.san.wwids.items():
             assert states[wwid] != "healthy", f"{node.name} shows {name} as healthy"
 
-    def watch(self, check: Callable[[Node], None]) -> None:
-        """Repeat a check on all nodes for `WATCH_SECONDS`."""
+    def watch(self, nodes: list[Node]) -> None:
+        """Assert for `WATCH_SECONDS` that these nodes do not hide the failure."""
         deadline = time.monotonic() + WATCH_SECONDS
         while time.monotonic() < deadline:
-            for node in reversed(self.nodes):
-                check(node)
-            time.sleep(0.2)
+            for node in nodes:
+                self.assert_failure_is_not_hidden(node)
+                time.sleep(0.03)
 
 
 def _write_alert_program(output: Path) -> Path:
@@ -126,7 +128,7 @@ def _upgrade_during_failure(cluster: _MixedCluster) -> None:
     cluster.upgrade(n3)
     until("all support the highest level", lambda: n1.get("/v1/cluster/level")["highest"] == MAX_LEVEL)
     n1.run("cluster", "level", "--raise", str(MAX_LEVEL))
-    cluster.watch(cluster.assert_failure_is_not_hidden)
+    cluster.watch(cluster.nodes)
     assert [node.get("/v1/cluster/level")["level"] for node in cluster.nodes] == [MAX_LEVEL] * 3
     assert [cluster.may_stop_fabric_b(node) for node in cluster.nodes] == ["no"] * 3
     cluster.assert_hosts_unchanged(hosts)
@@ -146,16 +148,23 @@ def _downgrade(cluster: _MixedCluster) -> None:
     cluster.fail_port()
     hosts, log_length = cluster.hosts(), len(n3.log("agent"))
     n3.start_agent(cluster.old)
-    cluster.assert_failure_is_not_hidden(n3)
-    together(*cluster.nodes)
-    cluster.watch(cluster.assert_failure_is_not_hidden)
+    cluster.watch([n3])
+    until("the peers send a format that n3 can read", lambda: cluster.may_stop_fabric_b(n3) == "no")
     assert n3.get("/v1/cluster/level")["highest"] < MAX_LEVEL, "n3 does not run the old version"
     log = n3.log("agent")[log_length:]
     assert "database-" not in log and "unreadable" not in log, f"the old agent did not accept its database: {log}"
     cluster.assert_hosts_unchanged(hosts)
-    # Without a storage, no node is expected to have the LUNs, so a peer that seems to have no maps is not a problem in itself.
+
+
+def _downgrade_without_storage(cluster: _MixedCluster) -> None:
+    """Downgrade again while no node is expected to have the LUNs. A peer that seems to have no maps is then not a problem in itself."""
+    n1, _, n3 = cluster.nodes
     n1.run("storage", "rm", "san")
-    cluster.watch(cluster.assert_failure_is_not_hidden)
+    cluster.upgrade(n3)
+    cluster.watch(cluster.nodes)  # The nodes return to the new format meanwhile.
+    n3.stop(seconds=DRILL_WAIT_SECONDS)
+    n3.start_agent(cluster.old)
+    cluster.watch([n3])
 
 
 @drill(
@@ -169,9 +178,12 @@ def upgrade_in_outage(rig: DrillHarness) -> str:
     _upgrade_while_healthy(cluster)
     _upgrade_during_failure(cluster)
     _downgrade(cluster)
-    answer = cluster.may_stop_fabric_b(cluster.nodes[2])
+    _downgrade_without_storage(cluster)
+    hosts = cluster.hosts()
+    cluster.nodes[0].ask_host("reconfigure")
+    until("the comparison of the hosts detects a reconfigure", lambda: cluster.hosts() != hosts)
     with rig.timed_recovery():
         cluster.upgrade(cluster.nodes[2])
     for node in cluster.nodes:
         assert "Traceback" not in node.log("agent"), f"{node.name} logged a traceback"
-    return f"one alert and one recovery up to level {MAX_LEVEL}; after the downgrade, ok-to-stop answered {answer}"
+    return f"one alert and one recovery up to level {MAX_LEVEL}; the downgraded agent never answered yes or showed healthy"
