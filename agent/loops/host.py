@@ -14,6 +14,10 @@ from pathlib import Path
 
 from agent.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
 from agent.loops.apply_loop import ApplyLoop
+from agent.loops.audit.loop import AuditLoop
+from agent.loops.audit.snapshots import SharedSnapshot
+from agent.loops.audit.source import AuditHost
+from agent.loops.audit.table import SOURCES
 from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
 from agent.loops.health.hba_ports import port_sysfs
 from agent.loops.health.poll import PollLoop
@@ -130,6 +134,11 @@ class Host:
                 else None
             )
             self._direct_disks = DirectDiskLoop(scan, multipath.poll_interval_ms / 1000, self._state.poll.set, names=names)
+        self._audit = AuditLoop(
+            SOURCES,
+            AuditHost(name, settings, access, view, records, SharedSnapshot(partial(access.daemon_control, reply_cache))),
+            self._state.poll.set,
+        )
         self._poll_loop = PollLoop(
             self._state,
             client=client,
@@ -176,7 +185,7 @@ class Host:
 
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information."""
-        cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells()]
+        cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells(), *self._audit.cells()]
         return self._proxmox.cells(cells) if self._proxmox is not None else cells
 
     def _direct_disk_cells(self) -> list[Cell]:
@@ -226,6 +235,8 @@ class Host:
         self._poll_loop.on_change(change)
         self.apply_loop.on_change(change)
         self.tasks.on_change(change)
+        if self._state.name in change.health:
+            self._audit.on_report()
         if not change.keys and not change.settled:
             return
         self.portals.on_change(change)
@@ -242,7 +253,9 @@ class Host:
                 await self._proxmox.load()
             await self.tasks.load()
             scans = [loop.refresh_users for loop in (self._storage_loop, self._direct_disks, self._proxmox) if loop is not None]
+            scans.append(self._audit.refresh)
             async with asyncio.TaskGroup() as group:
+                group.create_task(self._audit.run(self._state.polled), name="audit")
                 group.create_task(self._poll_loop.link_ages.serve_requests(scans, self._state.poll.set), name="poll-requests")
                 group.create_task(self.portals.run(), name="portals")
                 group.create_task(self._poll_loop.run(), name="health")

@@ -1,6 +1,6 @@
 """Read access to the cells (one resource's health on one node) that nodes last reported, live or as a snapshot for threads."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -77,6 +77,24 @@ class CellsSnapshot(ReportedCells):
         self.multipathd = source.multipathd
         self._entries = {name: source.entries(name) for name in source.node_names()}
         self._maps = {name: source.maps(name) for name in self._entries}
+
+    def node_names(self) -> list[str]:
+        return list(self._entries)
+
+    def entries(self, node: str) -> Mapping[tuple[str, str], StoredEntry]:
+        return self._entries.get(node, {})
+
+    def maps(self, node: str) -> NodeMaps:
+        return self._maps.get(node, NO_MAPS)
+
+
+class GivenCells(ReportedCells):
+    """Cells that no stream has carried, such as those of a host without an agent."""
+
+    def __init__(self, cells: Mapping[str, Iterable[CellView]]) -> None:
+        self.multipathd = None
+        self._entries = {name: {cell.key: StoredEntry(0, cell, b"", 0) for cell in cells[name]} for name in sorted(cells)}
+        self._maps = {name: MapReader().read(entries) for name, entries in self._entries.items()}
 
     def node_names(self) -> list[str]:
         return list(self._entries)

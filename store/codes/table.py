@@ -6,6 +6,11 @@ and a translation. The other codes belong to rejected requests and to validation
 
 from collections.abc import Mapping
 
+from store.codes.audit.boot import AUDIT_BOOT_CODES
+from store.codes.audit.files import AUDIT_FILES_CODES
+from store.codes.audit.paths import AUDIT_PATHS_CODES
+from store.codes.audit.peers import AUDIT_PEERS_CODES
+from store.codes.audit.usable import AUDIT_USABLE_CODES
 from store.codes.cluster import ALARM_CODES, MEMBERSHIP_CODES
 from store.codes.entry import Code, CodeEntry, Severity
 from store.codes.hints import fill_placeholders
@@ -33,6 +38,11 @@ CONDITION_GROUPS = (
     ISCSI_SESSION_CODES,
     PROXMOX_CODES,
     STORAGE_REFUSAL_CODES,
+    AUDIT_PEERS_CODES,
+    AUDIT_FILES_CODES,
+    AUDIT_BOOT_CODES,
+    AUDIT_PATHS_CODES,
+    AUDIT_USABLE_CODES,
     TASK_CODES,
     RESIZE_CODES,
     RETIRE_CODES,

@@ -33,10 +33,11 @@ TASK_PROGRESS = "task.progress"
 TASK_INSPECTIONS = "task.inspections"
 ALERT_DESTINATION = "alerts.destination"
 ALERT_AGENT = "alerts.agent"
+AUDIT_FACTS = "audit.facts"
 KNOWN_KINDS = frozenset(
     {MULTIPATH_MAP, MULTIPATH_APPLY, NVME_SUBSYSTEM, NODE_FACTS, VISIBLE_LUNS, DIRECT_DISKS, SAN_PORTS, SAN_LINKS, GOSSIP_REACH, STORAGE}
     | {STORAGE_GROUPS, PROXMOX_STORAGES, PROXMOX_LUNS, REMEMBERED_PATHS, TASK_PROGRESS, TASK_INSPECTIONS, ALERT_DESTINATION, ALERT_AGENT}
-    | {MULTIPATH_LUNS, MULTIPATH_REPORT}
+    | {MULTIPATH_LUNS, MULTIPATH_REPORT, AUDIT_FACTS}
 )
 """All kinds of cell. Any other kind comes from a later version and may describe LUNs, so it prevents a yes from `san ok-to-stop`."""
 

@@ -5,7 +5,14 @@ Only `pathmesh explain` may import this module. The texts are kept out of the co
 
 from collections.abc import Mapping
 
+from agent.cli.explanations.audit import boot, files, paths, peers, usable
+
 USUAL_CAUSES: Mapping[str, str] = {
+    **peers.CAUSES,
+    **files.CAUSES,
+    **boot.CAUSES,
+    **paths.CAUSES,
+    **usable.CAUSES,
     # Paths and maps
     "path-failed": (
         "A link, a switch or an array port is down, or the array's controller is restarting. With iSCSI, the session was interrupted."

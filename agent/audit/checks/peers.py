@@ -1,0 +1,5 @@
+"""The checks that the nodes agree."""
+
+from agent.audit.check import Check
+
+CHECKS: tuple[Check, ...] = ()

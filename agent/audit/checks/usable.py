@@ -1,0 +1,5 @@
+"""The checks that LUNs with working paths are usable."""
+
+from agent.audit.check import Check
+
+CHECKS: tuple[Check, ...] = ()

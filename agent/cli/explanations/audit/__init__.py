@@ -1,0 +1,1 @@
+"""The usual causes of the audit's warnings, by subject."""

@@ -1,0 +1,3 @@
+"""The usual causes of the codes in `store.codes.audit.peers`."""
+
+CAUSES: dict[str, str] = {}

@@ -1,0 +1,6 @@
+"""The table of all sources of the audit's facts."""
+
+from agent.loops.audit import boot, files, paths, peers, usable
+from agent.loops.audit.source import Source
+
+SOURCES: tuple[Source, ...] = (*peers.SOURCES, *files.SOURCES, *boot.SOURCES, *paths.SOURCES, *usable.SOURCES)

@@ -1,0 +1,1 @@
+"""The codes of the checks of `pathmesh audit`, by subject."""
