@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from apply.host.iscsi_sessions import IscsiSession, count_iscsi_sessions, logged_in_sessions
+from apply.host.iscsi_sessions import Connection, IscsiSession, count_iscsi_sessions, logged_in_sessions, session_details
+from tests.apply.host.iscsi_tree import IscsiTree
 
 IQN = "iqn.2001-05.com.example:a"
 PORTAL = "10.0.1.10:3260"
@@ -44,4 +45,23 @@ def test_a_session_without_disks(tmp_path: Path) -> None:
     assert sorted(logged_in_sessions(tmp_path / "sys")) == [
         IscsiSession(IQN, PORTAL, "default", False),
         IscsiSession(IQN, "10.0.2.10:3260", "default", True),
+    ]
+
+
+def test_details_have_the_real_peer_and_the_bound_device(tmp_path: Path) -> None:
+    tree = IscsiTree(tmp_path)
+    tree.write("sys/class/net/a-vlan", address="02:00:00:00:00:0a", ifindex="10")
+    tree.write("sys/class/net/eth2", address="02:00:00:00:00:0a", ifindex="3")
+    tree.session(1, "sda")
+    tree.write("sys/class/iscsi_connection/connection1:0", address="10.0.1.99")
+    tree.session(2, netdev="eth1")
+    tree.session(3, hwaddress="02:00:00:00:00:0A")
+    tree.session(4, ipaddress="")
+    sessions = session_details(tmp_path / "sys")
+    assert (sessions[0].portal, sessions[0].disks, sessions[0].driver) == (PORTAL, ("sda",), "iscsi_tcp")
+    assert [session.connection for session in sessions] == [
+        Connection("10.0.1.99", 3260, "10.0.1.11", 40001, ""),
+        Connection("10.0.2.10", 3260, "10.0.2.11", 40002, "eth1"),
+        Connection("10.0.3.10", 3260, "10.0.3.11", 40003, "eth2"),
+        None,
     ]
