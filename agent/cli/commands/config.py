@@ -158,6 +158,8 @@ def import_file(console: Console, source: str, write: WriteOptions) -> None:
     wwids                From /etc/multipath. LUNs that a node sees are added.
     LUN list             A column of WWIDs, or a CSV file or pasted table of
                          names and WWNs. The names become aliases.
+    volume list          An array's table of serial numbers, or the output of
+                         pvesm list. LUNs that a node sees are added.
     multipath -ll        The saved output. The maps' names become aliases.
     multipath.cfg        From Proxmox VE. Its LUNs are added with their options.
     storage.cfg          From Proxmox VE. Volume groups and iSCSI targets

@@ -1,16 +1,17 @@
 """Import of LUN lists: a column of WWIDs, a table of names and WWNs, or the output of `multipath -ll`.
 
-Unlike multipathd's state files, such a list is current. Its LUNs are therefore added even if no node sees them yet.
+Unlike multipathd's state files, such a list is current. Its LUNs are therefore added even if no node sees them yet. The
+exception is a list without WWIDs (`apply.config.importing.volume_lists`).
 """
 
 import re
 from collections.abc import Collection, Sequence
-from typing import NamedTuple
 
 from apply.config.host_facts import HostFacts
 from apply.config.importing.multipath_conf import ImportChanges, ImportedFile, Importer, plan_import
 from apply.config.importing.table_columns import Columns, ambiguous_table, choose_columns, is_blank, is_header, is_quantity
 from apply.config.importing.table_rows import GAP, SPACE, Row, find_separator, split_rows
+from apply.config.importing.volume_lists import ListedLun, SerialIndex, VolumeList, find_volume_list
 from apply.config.model import build_model
 from apply.config.model_cache import ModelBuilder
 from apply.options.normalize import normalize_option_value
@@ -28,14 +29,8 @@ from store.text_decoding import InvalidText, Issue
 _MAP_LINE = re.compile(r"(?:[a-z]+: )?(?:(\S+) \((\S+)\)|(\S+)) (?:dm-[0-9]+|undef)(?: .*)?")
 """The first line of a map: `NAME (WWID) dm-3 VENDOR,PRODUCT`, or `WWID dm-3 VENDOR,PRODUCT` if the map is named after its WWID."""
 _SIZE_LINE = re.compile(r"\[?size=[0-9]")
-
-
-class ListedLun(NamedTuple):
-    """A LUN as the list spells it. `name` is empty if the list has none."""
-
-    line: int
-    wwid: str
-    name: str
+_SERIAL = re.compile(r"[0-9a-f]{24}", re.IGNORECASE)
+"""The serial number of a Pure or ONTAP volume. No hexadecimal WWID has this length."""
 
 
 def is_topology(content: Sequence[str]) -> bool:
@@ -77,6 +72,8 @@ def read_topology(text: str) -> Importer:
 
 def read_table(text: str) -> Importer:
     """Return an importer that adds the LUN of each row. Raise InvalidText if the table is ambiguous or too large."""
+    if (listed := find_volume_list(text)) is not None:
+        return _read_volumes(listed)
     lines, separator = text.split("\n"), find_separator(text) or SPACE
     rows = list(split_rows(lines, separator))
     data = [row for row in rows if row.is_data]
@@ -106,6 +103,14 @@ def read_table(text: str) -> Importer:
             )
             _note(parsed, "import-row", row.line, message, severity=Severity.INFO if is_title else Severity.WARNING)
     return _importer(luns, parsed)
+
+
+def _read_volumes(listed: VolumeList) -> Importer:
+    _check_count(listed.volumes)
+    parsed = ImportedFile()
+    for line in listed.other_lines:
+        _note(parsed, "import-row", line, "this row is skipped: it does not identify a LUN", severity=Severity.INFO)
+    return _importer(listed.volumes, parsed, known_only=True)
 
 
 def _check_count(rows: Sequence[Row] | Sequence[ListedLun]) -> None:
@@ -145,14 +150,18 @@ def _check_alignment(columns: Columns, data: Sequence[Row], separator: str) -> N
         raise ambiguous_table(shifted[0].line, reason, "Separate the columns with tabs, or save the table as CSV")
 
 
-def _importer(luns: Sequence[ListedLun], parsed: ImportedFile) -> Importer:
+def _importer(luns: Sequence[ListedLun], parsed: ImportedFile, *, known_only: bool = False) -> Importer:
     def importer(document: Document, hosts: HostFacts, models: ModelBuilder = build_model) -> ImportChanges:
         imported = ImportedFile(notes=list(parsed.notes))
-        known = {*(hosts.visible_wwids() or ()), *(key.removeprefix(WWID_PREFIX) for key in document if key.startswith(WWID_PREFIX))}
+        visible = set(hosts.visible_wwids() or ())
+        known = {*visible, *(key.removeprefix(WWID_PREFIX) for key in document if key.startswith(WWID_PREFIX))}
+        # Older versions added serial numbers to the configuration as if they were WWIDs.
+        serials = SerialIndex(wwid for wwid in known if wwid in visible or not _SERIAL.fullmatch(wwid))
         resolved, errors = [], []
         for lun in luns:
             try:
-                resolved.append(lun._replace(wwid=_resolve(lun.wwid, known)))
+                needs_match = known_only or _SERIAL.fullmatch(lun.wwid)
+                resolved.append(lun._replace(wwid=_match(lun.wwid, serials) if needs_match else _resolve(lun.wwid, known)))
             except UsageError as error:
                 errors.append(InvalidText([Issue(lun.line, error.message)], code=error.code, hint=error.hint))
                 _note(imported, error.code, lun.line, f"this LUN is skipped: {error.message}", error.hint)
@@ -164,6 +173,18 @@ def _importer(luns: Sequence[ListedLun], parsed: ImportedFile) -> Importer:
         return plan_import(imported, document, hosts, models)
 
     return importer
+
+
+def _match(text: str, serials: SerialIndex) -> str:
+    """Return the WWID of the only known LUN with this serial number or WWID. Raise UsageError `bad-wwid`."""
+    matches = serials.matches(text)
+    if len(matches) == 1:
+        return check_wwid(matches[0])
+    if matches:
+        message = f"{quote_for_message(text)} matches more than one LUN: {matches[0]} and {matches[1]}"
+        raise UsageError(message, code="bad-wwid", hint="Add the intended LUN by its WWID")
+    hint = "Map the volume to the hosts and run `pathmesh lun rescan`, or import a list with the WWN of each LUN"
+    raise UsageError(f"no node sees a LUN that matches {quote_for_message(text)}", code="bad-wwid", hint=hint)
 
 
 def _resolve(text: str, known: Collection[str]) -> str:

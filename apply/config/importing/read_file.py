@@ -15,6 +15,7 @@ from apply.config.importing.own_format import ImportedSections, read_json, read_
 from apply.config.importing.proxmox import read_proxmox
 from apply.config.importing.proxmox_luns import read_proxmox_luns
 from apply.config.importing.table_rows import find_separator
+from apply.config.importing.volume_lists import find_volume_list
 from apply.options.lookup import STORAGE_TYPES, storage_scope
 from apply.options.normalize import normalize_option_name
 from apply.options.option import Scope
@@ -92,6 +93,8 @@ def detect_file_format(text: str) -> FileFormat | None:
     is_table = find_separator(text) is not None
     if (kind := _detect_section_format([row for row in rows if not (is_table and _WWID_TITLE.fullmatch(row))])) is not None:
         return kind
+    if not text.startswith("# Multipath bindings") and find_volume_list(text) is not None:
+        return FileFormat.LUN_TABLE
     is_bindings = 2 * sum(_BINDINGS_LINE.fullmatch(line.strip()) is not None for line in content) > len(content)
     if is_bindings and (text.startswith("# Multipath bindings") or not (is_table and is_table_not_bindings(content))):
         return FileFormat.BINDINGS

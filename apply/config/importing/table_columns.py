@@ -11,6 +11,7 @@ from store.text_decoding import InvalidText, Issue
 
 _WWID_TITLE = re.compile(r"wwn|wwid|naa|eui|nguid|uid|worldwide")
 _PORT_TITLE = re.compile(r"wwpn|wwnn|pwwn|nwwn|port|host|initiator|target|hba")
+_SERIAL_TITLE = re.compile(r"(?:lun|vol|volume)?(?:serial(?:hex|number|no|numberhex)?|sn)|seriennummer")
 _NAME_TITLES = (
     re.compile(r"(?:multipath|map|lun)?alias(?:es)?"),
     re.compile(r"(?:lun|vol|volume|vv|v?disk|map|device|ldev|display)?name|bezeichnung"),
@@ -62,6 +63,30 @@ def has_wwid_title(line: str) -> bool:
 def is_header(cells: Sequence[str]) -> bool:
     """Return whether a row has the title of a WWID, port or name column."""
     return any(_WWID_TITLE.search(title) or _PORT_TITLE.match(title) or _name_rank(title) is not None for title in map(_title, cells))
+
+
+def serial_column(header: Row) -> int | None:
+    """Return the first column whose title announces the volumes' serial numbers."""
+    return next((column for column, cell in enumerate(header.cells) if _SERIAL_TITLE.fullmatch(_title(cell))), None)
+
+
+def titled_name_column(header: Row) -> int | None:
+    """Return the only column with a title such as Alias, or else the only one with a title such as Name."""
+    for rank in (0, 1):
+        if columns := [column for column, cell in enumerate(header.cells) if _name_rank(_title(cell)) == rank]:
+            return columns[0] if len(columns) == 1 else None
+    return None
+
+
+def has_other_wwid_column(header: Row, row: Row, serial: str) -> bool:
+    """Return whether a row has a LUN's WWID in addition to its serial number."""
+    for column, cell in enumerate(row.cells):
+        title = _title(header.cell(column))
+        if not is_wwid_notation(cell) or _SERIAL_TITLE.fullmatch(title) or _PORT_TITLE.search(title.replace("export", "")):
+            continue
+        if _WWID_TITLE.search(title) or (serial and cell != serial):
+            return True
+    return False
 
 
 def choose_columns(header: Row | None, data: Sequence[Row]) -> Columns:

@@ -10,8 +10,8 @@ from apply.options.wwid_notations import is_wwid_notation, resembles_wwid
 
 GAP, SPACE = "  ", " "
 """The separators of aligned text: two or more blanks, or any number of them."""
-_SEPARATORS = ("\t", ";", ",", "|", GAP, SPACE)
-_SAMPLE_ROWS = 100
+SEPARATORS = ("\t", ";", ",", "|", GAP, SPACE)
+SAMPLE_ROWS = 100
 """The number of rows from which the format and the separator are detected."""
 _GAP = re.compile(r"\s{2,}|\t")
 _WORD = re.compile(r"[0-9.,]+ [kmgtp]i?b?(?!\S)|\S+", re.IGNORECASE)
@@ -48,8 +48,8 @@ def find_separator(text: str) -> str | None:
     """
     lines = text.split("\n")
     best, best_score = None, (0, 0)
-    for separator in _SEPARATORS:
-        rows = list(islice((row for row in split_rows(lines, separator) if not row.is_comment), _SAMPLE_ROWS))
+    for separator in SEPARATORS:
+        rows = list(islice((row for row in split_rows(lines, separator) if not row.is_comment), SAMPLE_ROWS))
         data = [row for row in rows if row.is_data]
         if not data or 2 * len(data) < len(rows) - rows.index(data[0]):
             continue
