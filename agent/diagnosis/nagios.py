@@ -93,7 +93,7 @@ def check_cluster(evidence: Evidence, *, fold: bool = True) -> PluginResult:
     paths = {row.id: _usable_by_node(row, evidence) for row in rows}
     values = _perfdata(evidence, diagnosis, rows, [usable for nodes in paths.values() for usable in nodes.values()])
     status = plugin_status(diagnosis)
-    parts = _summary(evidence, diagnosis, values, fold=fold)
+    parts = _summary(evidence, diagnosis, fold=fold)
     if last := [f"{evidence.name_of(row.id)} on {where}" for row in rows if (where := _last_path_nodes(row, paths[row.id]))]:
         parts.append(f"{LAST_PATH_LABEL}: {abbreviate_list(last, _MAX_LISTED)}")
     if impact := describe_impact(impact_json(rows, evidence.storages_on), _MAX_LISTED):
@@ -147,13 +147,13 @@ def _paths_matter(row: Row, node: str) -> bool:
     return not optional or any(node in finding.nodes for finding in row.findings)
 
 
-def _summary(evidence: Evidence, diagnosis: ClusterDiagnosis, values: dict[str, int], *, fold: bool) -> list[str]:
+def _summary(evidence: Evidence, diagnosis: ClusterDiagnosis, *, fold: bool) -> list[str]:
     outages, status = evidence.outages, plugin_status(diagnosis)
     counted = outages.without_planned(evidence.rows)
     silenced = counted != evidence.rows
     notes = [f"ignored because of maintenance: paths through {abbreviate_list(outages.maintenance, _MAX_LISTED)}"] if silenced else []
     if status is PluginStatus.OK:
-        return ["no problems outside maintenance", *notes] if silenced else _healthy_summary(evidence, _lun_rows(evidence), values)
+        return ["no problems outside maintenance", *notes] if silenced else _healthy_summary(evidence, _lun_rows(evidence))
     causes = outages.behind(counted, planned=False) if fold else []
     if not causes:
         rest = replace(evidence, rows=counted)
@@ -171,12 +171,13 @@ def _lun_rows(evidence: Evidence) -> list[Row]:
     return [row for kind in KINDS_WITH_PATHS for row in evidence.rows[kind].values()]
 
 
-def _healthy_summary(evidence: Evidence, rows: Sequence[Row], values: dict[str, int]) -> list[str]:
+def _healthy_summary(evidence: Evidence, rows: Sequence[Row]) -> list[str]:
     used = [row for row in rows if row.state is not RollUp.UNUSED]
     if not used:
         return [f"{evidence.name_of(rows[0].id)} is not in use" if len(rows) == 1 else "no LUN is in use"]
     subject = evidence.name_of(used[0].id) if len(used) == 1 else f"{len(used)} LUNs"
-    where = next(iter(evidence.reporters)) if values["nodes"] == 1 else f"{values['nodes']} nodes"
+    nodes = [node for node in evidence.reporters if any(node in row.nodes and usable_paths(row.nodes[node]) for row in used)]
+    where = nodes[0] if len(nodes) == 1 else f"{len(nodes)} nodes"
     return [f"{subject} healthy on {where}"]
 
 

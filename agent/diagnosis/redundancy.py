@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 import msgspec
 
 from agent.diagnosis.rank import paths_rank
-from apply.cells.multipath_map import PathCounts, no_paths
+from apply.cells.multipath_map import MapDetail, PathCounts, no_paths
 from apply.cells.situations import split_cell
 from store.codes.entry import Severity
 from store.codes.maps import PATHS_NOT_LEARNED
@@ -51,19 +51,40 @@ def is_learning(cell: EffectiveCell) -> bool:
     return cell.state is CellState.HEALTHY and PATHS_NOT_LEARNED in cell.reasons
 
 
-def fewer_paths_than_peers(cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> list[str]:
-    """Return the nodes that are still learning and see fewer paths than most of the other nodes can use.
+def learned_paths(detail: MapDetail) -> int | None:
+    """Return the number of paths of a configured LUN, if the node has learned them and no admin has accepted or specified them."""
+    if not detail.allowed or detail.paths["expected_source"] != "learned":
+        return None
+    return max(detail.paths["expected"] or 0, detail.paths["visible"])
 
-    A node cannot notice a path that was missing from the start. Until it has learned its paths, only a comparison with the current
-    path counts of the other nodes can show such a zoning error.
+
+def established_paths(counts: PathCounts) -> int:
+    """Return the number of paths against which other nodes are measured. It excludes lost paths, such as those of a replaced adapter."""
+    if counts["expected_source"] in ("learned", "accepted"):
+        return min(counts["expected"] or 0, counts["visible"])
+    return counts["usable"]
+
+
+def fewer_paths_than_peers(cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> list[str]:
+    """Return the nodes that have fewer paths than most of the other nodes, and cannot notice that themselves.
+
+    Only a comparison shows a path that was missing from the start. A node makes that comparison once it has learned its paths, but
+    only with the nodes on which the LUN is expected. This function covers the learning period, and LUNs without expected nodes.
     """
-    counts = {
-        node: path_counts(cell)
-        for node, cell in cells.items()
-        if cell.state in _WORKING and node not in excluded and (node in expectation.nodes or not expectation.nodes)
-    }
-    return [
-        node
-        for node, own in counts.items()
-        if is_learning(cells[node]) and 2 * sum(peer["usable"] > own["visible"] for peer in counts.values()) > len(counts) - 1
-    ]
+    details = {}
+    for node, cell in cells.items():
+        is_relevant = node not in excluded and (node in expectation.nodes or not expectation.nodes)
+        if is_relevant and cell.cell is not None and cell.state in _WORKING:
+            details[node] = split_cell(cell.cell).situation.detail
+    established = [established_paths(detail.paths) for detail in details.values()]
+    fewer = []
+    for node, detail in details.items():
+        if is_learning(cells[node]):
+            better = sum(peer.paths["usable"] > detail.paths["visible"] for peer in details.values())
+        elif not expectation.nodes and (learned := learned_paths(detail)) is not None:
+            better = sum(count > learned for count in established)
+        else:
+            continue
+        if 2 * better > len(details) - 1:
+            fewer.append(node)
+    return fewer

@@ -8,7 +8,7 @@ row would be a class of its own. There are two exceptions:
 
 | the row | shares its diagnosis with |
 |--|--|
-| a node is still learning its paths, or a message names paths | the rows that have the same kind on each node |
+| a node is learning its paths or has fewer than another, or a message names paths | the rows that have the same kind on each node |
 | the nodes disagree about the disk, or its data is at risk | no other row |
 """
 
@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from agent.diagnosis.redundancy import established_paths, learned_paths
 from agent.diagnosis.rows.builder import diagnosed_rows
 from agent.diagnosis.rows.cell_findings import lun_arguments
 from agent.diagnosis.rows.maps import has_data_risk, names_paths
@@ -68,6 +69,9 @@ class MapRowBuilder:
         self._at_risk = {situation.shape for situation in situations if has_data_risk(situation)}
         self._naming_paths = {situation.shape for situation in situations if names_paths(situation)}
         self._learning = {situation.shape for situation in situations if PATHS_NOT_LEARNED in situation.fields.reasons}
+        self._path_counts: dict[bytes | None, tuple[int | None, int]] = {
+            situation.shape: (learned_paths(situation.detail), established_paths(situation.detail.paths)) for situation in situations
+        }
         self._samples: dict[Hashable, _Sample] = {}
         self._templates: dict[Hashable, _Template] = {}
 
@@ -88,12 +92,18 @@ class MapRowBuilder:
         targets = () if self._naming_paths.isdisjoint(shapes) else tuple(cell and cell.inventory.target for cell in cells)
         key = (shapes, expectation, targets)
         if (template := self._templates.get(key)) is None:
-            is_positional = bool(targets) or not self._learning.isdisjoint(shapes)
+            is_positional = bool(targets) or not self._learning.isdisjoint(shapes) or self._has_fewer_paths(shapes)
             template = self._as_template(self._diagnose(wwid, cells)) if is_positional else self._from_class(wwid, cells, shapes)
             self._templates[key] = template
         nodes = {node: EffectiveCell(state, reasons, cells[position]) for node, position, state, reasons in template.verdicts}
         findings = tuple([self._finding_for(problem, wwid, cells) for problem in template.findings])
         return Row(MULTIPATH_MAP, wwid, template.state, nodes, findings, template.rank)
+
+    def _has_fewer_paths(self, shapes: Iterable[bytes | None]) -> bool:
+        """Return whether a node has learned fewer paths than another has. The diagnosis then depends on the majority."""
+        counts = [self._path_counts[shape] for shape in set(shapes) if shape]
+        most = max((established for _, established in counts), default=0)
+        return any(learned is not None and learned < most for learned, _ in counts)
 
     def _diagnose(self, wwid: str, cells: _Cells) -> Row:
         reported = {node: {wwid: cell} for node, cell in zip(self._nodes, cells, strict=True) if cell}

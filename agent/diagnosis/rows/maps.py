@@ -12,7 +12,7 @@ from operator import attrgetter
 from msgspec import UNSET
 
 from agent.diagnosis.disks import DATA_RISK_CODES, DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
-from agent.diagnosis.redundancy import fewer_paths_than_peers, is_learning
+from agent.diagnosis.redundancy import fewer_paths_than_peers
 from agent.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, with_monitor_hints
 from apply.cells.multipath_map import LastMap, MapDetail
 from apply.cells.situations import Situation
@@ -94,7 +94,7 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
         node: cell.cell.read(MapDetail) for node, cell in reported.items() if cell.cell is not None and cell.state in _VISIBLE_STATES
     }
     min_state = RollUp.HEALTHY if any(map(_is_used, details.values())) else _state_if_use_unknown(reported, excluded)
-    fewer = fewer_paths_than_peers(reported, expectation, excluded) if any(map(is_learning, reported.values())) else ()
+    fewer = fewer_paths_than_peers(reported, expectation, excluded)
     cells = {node: _adjust_for_use(cell, details[node]) if node in details else cell for node, cell in reported.items()}
     counted = {node: detail for node, detail in details.items() if node not in excluded}
     reports = disk_reports(reported)

@@ -1,4 +1,4 @@
-"""LUNs whose expected paths are still being learned."""
+"""The comparison of path counts between nodes, during and after the learning period."""
 
 import pytest
 
@@ -40,3 +40,31 @@ def test_accepted_paths_and_nodes_in_maintenance_are_not_questioned(diagnose_row
 def test_the_check_stops_mentioning_learning_when_it_is_over(diagnose_row):
     row = diagnose_row({"n1": learning(4, learned=True), "n2": learning(4, learned=True)}, expected=("n1", "n2"))
     assert "learned" not in check(row).summary
+
+
+def settled(count, source="learned", *, lost=0, allowed=True):
+    paths = no_paths() | {"usable": count, "visible": count, "expected": count + lost, "expected_source": source}
+    return lun_cell("healthy", paths=paths, allowed=allowed, used_by=["mount:/srv"])
+
+
+@pytest.mark.parametrize(
+    ("cells", "named"),
+    [
+        ([settled(4), settled(4), settled(2)], ["n3"]),
+        ([settled(4), settled(2)], ["n2"]),
+        ([settled(8), settled(4), settled(4)], []),
+        ([settled(4), settled(4), settled(2, "accepted")], []),
+        ([settled(4), settled(4), settled(2, lost=2)], []),
+        ([settled(4, lost=2), settled(4)], []),
+        ([settled(4, allowed=False), settled(2, allowed=False)], []),
+    ],
+)
+def test_the_warning_outlasts_the_learning_period_without_expected_nodes(diagnose_row, cells, named):
+    row = diagnose_row({f"n{number}": cell for number, cell in enumerate(cells, 1)}, expected=())
+    assert [node for problem in row.findings if problem.code == "fewer-than-peers" for node in problem.nodes] == named
+
+
+def test_a_healthy_check_counts_only_the_nodes_that_have_a_lun(diagnose_row):
+    row = diagnose_row({"n1": settled(4), "n2": settled(4)}, expected=("n1", "n2"))
+    rows = {kind: {row.id: row} if kind == row.kind else {} for kind in DIAGNOSERS}
+    assert check_cluster(Evidence(rows, dict.fromkeys(("n1", "n2", "n3"), Freshness.FRESH))).summary.endswith("healthy on 2 nodes")
