@@ -180,6 +180,11 @@ PROXMOX_LUN_LOST = PROXMOX_CODES.error(
     "eine LUN des Proxmox-VE-Storage ist nicht nutzbar",
     "Restore the LUN's paths. Run `pathmesh lun show LUN` for details",
 )
+PROXMOX_LUN_AWAITED = PROXMOX_CODES.info(
+    "proxmox-lun-awaited",
+    "the LUN of a new shared storage may take a minute to appear",
+    "die LUN eines neuen gemeinsamen Storage kann eine Minute brauchen, bis sie erscheint",
+)
 PROXMOX_MISSING = PROXMOX_CODES.warning(
     "proxmox-missing",
     "the storage is enabled in Proxmox VE but was not found on its LUN",

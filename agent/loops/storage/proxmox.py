@@ -11,6 +11,7 @@ import msgspec
 import structlog
 
 from agent.loops.storage.poll import StorageLoop
+from agent.loops.storage.proxmox_absent import LoginGrace, absent_luns
 from agent.loops.storage.proxmox_luns import RequestedOnHost
 from agent.loops.storage.proxmox_polling import ProxmoxRecord, StorageCfgWatcher, poll_periodically
 from agent.view.cluster_view import ClusterView
@@ -22,6 +23,7 @@ from apply.host.zfs_pools import imported_pools, pools_on
 from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.volumes.proxmox import (
     LocalStorageView,
+    ProxmoxHealth,
     base_lun,
     diagnose_proxmox_storage,
     is_monitored,
@@ -30,7 +32,7 @@ from apply.volumes.proxmox import (
     nodes_needing_luns,
 )
 from store.codes.host import STORAGE_CFG_OLD
-from store.codes.storages import STORAGES_NOT_LOOKED_AT
+from store.codes.storages import PROXMOX_LUN_AWAITED, STORAGES_NOT_LOOKED_AT
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, Cell, mark_unknown
 from store.kv import Records
 from store.limits import limit
@@ -64,6 +66,7 @@ class ProxmoxLoop:
         self._luns: dict[str, tuple[str, ...]] = {}
         """The LUNs that last backed each storage, by row id. They are remembered because a lost LUN cannot be inspected."""
         self._omitted = 0
+        self._grace = LoginGrace()
 
     async def run(self) -> None:
         """Poll until cancelled. Call `load` first."""
@@ -109,17 +112,31 @@ class ProxmoxLoop:
             if not is_monitored(storage, model, self._names):
                 continue
             name = PROXMOX_PREFIX + storage.id
-            elsewhere = self._remote_luns(name) if is_shared_storage(storage) else {}
-            known_luns = {base_lun(storage, model), *self._previous_luns(storage, local)}.union(*elsewhere.values())
-            known_luns = {wwid for wwid in known_luns if wwid in model.luns and self._may_have(model.luns[wwid])}
-            if health := diagnose_proxmox_storage(storage, model, local, known_luns, sorted(elsewhere), time.time()):
+            if health := self._diagnose(storage, model, local):
                 storage_cells.append(mark_unknown(health.cell, STORAGES_NOT_LOOKED_AT) if self._storages.is_stale else health.cell)
                 reported[name] = DiscoveredProxmoxStorage(storage.type, sorted(health.luns), nodes_needing_luns(storage, self._names))
         self._luns = {name: tuple(entry.luns) for name, entry in reported.items()}
+        self._grace.retain(reported)
         if reported:
             detail = ProxmoxStorages(self._fit_in_cell(reported)).to_plain()
             storage_cells.append(Cell(PROXMOX_STORAGES, "storages", "healthy", (), detail, {}, time.time()))
         return [*cells, *storage_cells]
+
+    def _diagnose(self, storage: ProxmoxStorage, model: Model, local: LocalStorageView) -> ProxmoxHealth | None:
+        name, is_shared = PROXMOX_PREFIX + storage.id, is_shared_storage(storage)
+        elsewhere = self._remote_luns(name) if is_shared else {}
+        previous = self._previous_luns(storage, local)
+        absent: set[str] = set()
+        if is_shared and storage.type == "lvm":
+            absent = absent_luns(storage, self._name, local, elsewhere, self._view).difference(model.luns)
+            model = _with_unconfigured_luns(model, absent)
+        known_luns = {base_lun(storage, model), *previous}.union(*elsewhere.values())
+        known_luns = {wwid for wwid in known_luns if wwid in model.luns and self._may_have(model.luns[wwid])}
+        health = diagnose_proxmox_storage(storage, model, local, known_luns, sorted(elsewhere), time.time())
+        is_waiting = self._grace.is_waiting(name, absent, previous, time.monotonic())
+        if is_waiting and health is not None and health.luns <= absent:
+            return replace(health, cell=msgspec.structs.replace(health.cell, state="pending", reasons=(PROXMOX_LUN_AWAITED,)))
+        return health
 
     def _previous_luns(self, storage: ProxmoxStorage, local: LocalStorageView) -> Collection[str]:
         """Return the LUNs that a storage was on at the last poll.
@@ -157,9 +174,9 @@ class ProxmoxLoop:
         return result
 
 
-def _with_unconfigured_luns(model: Model, maps: Mapping[str, Cell]) -> Model:
-    """Return the model with the LUNs of all other maps that this node reports, including those that vanished."""
-    added = {wwid: Lun(wwid, None, configured=False) for wwid in maps.keys() - model.luns.keys()}
+def _with_unconfigured_luns(model: Model, wwids: Collection[str]) -> Model:
+    """Return the model with those of the LUNs added that it lacks."""
+    added = {wwid: Lun(wwid, None, configured=False) for wwid in wwids if wwid not in model.luns}
     return replace(model, luns={**model.luns, **added}) if added else model
 
 

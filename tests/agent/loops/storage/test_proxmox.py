@@ -10,6 +10,8 @@ import msgspec
 import pytest
 
 from agent.loops.storage.proxmox import ProxmoxLoop
+from agent.loops.storage.proxmox_absent import LoginGrace
+from agent.view.reported_cells import GivenCells
 from apply.cells.storage import ProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes, expected_nodes
 from apply.config.model import build_model
@@ -35,14 +37,15 @@ NOWHERE = LvmState(LvmReport((LvmDevice("/dev/a", "253:0", "map", A),)))
 
 
 class Rig:
-    def __init__(self, *storages: ProxmoxStorage, root: Path = Path("/nowhere")) -> None:
+    def __init__(self, *storages: ProxmoxStorage, root: Path = Path("/nowhere"), reports: Any = None) -> None:
         self.cfg = SimpleNamespace(storages=storages, luns=(), is_stale=False, load=lambda: asyncio.sleep(0))
         self.host = SimpleNamespace(
             lvm_state=ON_A, targets=frozenset(), usage=SimpleNamespace(wwids_by_device_number=lambda: {"253:0": A}), is_stale=False
         )
         self.elsewhere: dict[str, list[str]] = {}
         proxmox = SimpleNamespace(nodes_of=lambda name: self.elsewhere)
-        self.view = SimpleNamespace(config=SimpleNamespace(model=build_model({f"wwid/{A}": {}}, {}), expected={}), proxmox=proxmox)
+        self.view: Any = GivenCells(reports or {})
+        self.view.config, self.view.proxmox = SimpleNamespace(model=build_model({f"wwid/{A}": {}}, {}), expected={}), proxmox
         self.records, self.root = MemoryRecords(), root
         self.loop = self.new_loop()
 
@@ -160,8 +163,34 @@ async def test_a_storage_on_an_unconfigured_lun_is_monitored_and_needs_the_lun()
     rig.host.lvm_state = NOWHERE
     cells = rig.loop.cells([Cell(MULTIPATH_MAP, A, "failed", (MAP_VANISHED,))])
     assert [cell.reasons for cell in cells if cell.kind == STORAGE] == [("proxmox-lun-lost",)]
-    rig.elsewhere = {"n2": [A]}
-    assert rig.loop.cells([FACTS]) == [FACTS], "an unconfigured LUN is not expected on a node that does not track it"
+
+
+@pytest.mark.parametrize(
+    ("storage", "facts", "on_peer", "is_missed"),
+    [
+        (SHARED, {}, [MAP], True),
+        (ProxmoxStorage("lvm", "vm", vgname="vg", shared=True, base=f"san:0.0.1.scsi-{A}"), {}, [], True),
+        (SHARED, {}, [], False),
+        (SHARED, {"visible": [{"wwid": A, "paths": 2}]}, [MAP], False),
+        (SHARED, {"daemon": "stopped"}, [MAP], False),
+        (ProxmoxStorage("lvm", "vm", vgname="vg"), {}, [MAP], False),
+        (ProxmoxStorage("lvm", "vm", vgname="vg", shared=True, nodes=frozenset({"n2"})), {}, [MAP], False),
+    ],
+)
+async def test_a_node_misses_the_unconfigured_lun_of_a_shared_storage(storage, facts, on_peer, is_missed) -> None:
+    rig = Rig(storage, reports={"n1": [Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", **facts})], "n2": on_peer})
+    rig.view.config.model, rig.host.lvm_state, rig.elsewhere = build_model({}, {}), LvmState(LvmReport(())), {"n2": [A]}
+    assert [cell.state for cell in rig.loop.cells([]) if cell.kind == STORAGE] == ["pending"] * is_missed
+    await rig.loop.poll()
+    rig.loop = rig.new_loop()
+    await rig.loop.load()
+    assert [cell.reasons for cell in rig.loop.cells([]) if cell.kind == STORAGE] == [("proxmox-lun-lost",)] * is_missed
+
+
+def test_a_new_storage_waits_a_minute_for_its_lun() -> None:
+    grace = LoginGrace()
+    assert grace.is_waiting("vm", [A], [], 0) and grace.is_waiting("vm", [A], [A], 59)
+    assert not grace.is_waiting("vm", [A], [A], 60)
 
 
 async def test_an_iscsi_storage_does_not_need_the_unconfigured_luns_of_its_target() -> None:
