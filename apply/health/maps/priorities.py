@@ -11,8 +11,8 @@ from apply.health.maps.path_inputs import MapStatus, PathStatus
 
 _PREFERRED = 80
 """The bonus for the port group that the array prefers."""
-_OPTIMIZED = frozenset({50, 50 + _PREFERRED})
-_NON_OPTIMIZED = frozenset({10, 5, 10 + _PREFERRED, 5 + _PREFERRED})
+OPTIMIZED = frozenset({50, 50 + _PREFERRED})
+NON_OPTIMIZED = frozenset({10, 5, 10 + _PREFERRED, 5 + _PREFERRED})
 """The other ALUA priorities. Standby (1) is excluded: a ready path with that priority got it from another prioritizer."""
 
 
@@ -51,6 +51,6 @@ def _priorities(paths: Iterable[PathStatus]) -> set[int]:
 
 
 def _has_optimized(mpath: MapStatus, priorities: set[int], highest: int) -> bool:
-    if "alua" in mpath.hwhandler.split() and priorities <= _OPTIMIZED | _NON_OPTIMIZED:
-        return not priorities.isdisjoint(_OPTIMIZED)
+    if "alua" in mpath.hwhandler.split() and priorities <= OPTIMIZED | NON_OPTIMIZED:
+        return not priorities.isdisjoint(OPTIMIZED)
     return not highest or 2 * max(priorities) > highest

@@ -3,3 +3,50 @@
 from store.codes.entry import CodeGroup
 
 AUDIT_PEERS_CODES = CodeGroup("Audit: the nodes agree")
+
+NEEDED_LUN_MISSING = AUDIT_PEERS_CODES.warning(
+    "needed-lun-missing",
+    "a node lacks a LUN that it needs",
+    "einem Knoten fehlt eine LUN, die er benötigt",
+    "Check the node's iSCSI sessions or zoning, and the array's LUN masking. Then run `pathmesh lun rescan`. "
+    "If the node does not need the LUN, restrict the storage to the other nodes",
+)
+PATHS_WITHOUT_MAP = AUDIT_PEERS_CODES.warning(
+    "paths-without-map",
+    "a node sees a LUN but has no map for it, unlike other nodes",
+    "ein Knoten sieht eine LUN, hat aber anders als andere Knoten keine Map dafür",
+    "Run `multipath -d -v3` on the node to see the reason. Usually, add the WWID with `multipath -a` or correct the blacklist, "
+    "then run `multipathd reconfigure`",
+)
+PATH_COUNTS_DIFFER = AUDIT_PEERS_CODES.warning(
+    "path-counts-differ",
+    "a node has fewer paths to a LUN than another node",
+    "ein Knoten hat weniger Pfade zu einer LUN als ein anderer Knoten",
+    "Check the node's iSCSI sessions or zoning, and the array's LUN masking. Then run `pathmesh lun rescan`",
+)
+ALUA_IGNORED = AUDIT_PEERS_CODES.warning(
+    "alua-ignored",
+    "a map ignores the array's ALUA priorities",
+    "eine Map ignoriert die ALUA-Prioritäten des Arrays",
+    "Set `prio alua` and `path_grouping_policy group_by_prio` for the array, and remove other values from `overrides` and `multipaths`. "
+    "Then run `multipathd reconfigure`. Also check the host type on the array",
+)
+MIXED_PATH_GROUP = AUDIT_PEERS_CODES.warning(
+    "mixed-path-group",
+    "a path group mixes optimized and non-optimized paths",
+    "eine Pfadgruppe mischt optimierte und nicht optimierte Pfade",
+    "Set `path_grouping_policy group_by_prio` for the array, and remove other values from `overrides` and `multipaths`. "
+    "Then run `multipathd reconfigure`",
+)
+PATH_GROUPS_DIFFER = AUDIT_PEERS_CODES.warning(
+    "path-groups-differ",
+    "the nodes group the paths of a LUN differently",
+    "die Knoten gruppieren die Pfade einer LUN unterschiedlich",
+    "Set the `path_grouping_policy` that the array's vendor recommends on all nodes, then run `multipathd reconfigure`",
+)
+MAP_SETTINGS_DIFFER = AUDIT_PEERS_CODES.warning(
+    "map-settings-differ",
+    "different settings are in effect for a LUN on its nodes",
+    "für eine LUN gelten auf ihren Knoten verschiedene Einstellungen",
+    "Compare `multipathd show config local` between the nodes. Set the same value on all of them, then run `multipathd reconfigure`",
+)

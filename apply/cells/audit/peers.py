@@ -1,0 +1,27 @@
+"""The settings that are in effect for a node's maps, for the comparison with other nodes."""
+
+from collections.abc import Mapping, Sequence
+
+from apply.cells.audit.facts import Facts
+from store.health.detail import Detail
+
+
+class MapSettings(Detail, frozen=True):
+    """The settings of some maps of one array model."""
+
+    vendor: str = ""
+    product: str = ""
+    values: Mapping[str, str] = {}
+    """The canonical values by multipath.conf keyword. An unknown value is omitted."""
+    ignores_alua: bool = False
+    """Whether the maps use the ALUA handler, but the configuration gives all paths one priority."""
+    luns: Sequence[str] = []
+    """The WWIDs. The model's most common settings list none, and apply to all its other maps."""
+
+
+class PeerFacts(Facts, frozen=True):
+    """The distinct settings of a node's maps."""
+
+    SUBJECT = "peers"
+
+    settings: Sequence[MapSettings] = []
