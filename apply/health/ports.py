@@ -170,9 +170,10 @@ class PortCollector:
         interfaces: dict[str, set[str]] = defaultdict(set)
         for address, name in self._sysfs.addresses() if addresses else ():
             interfaces[_canonical_address(address)].add(name)
+        routed = self._sysfs.routed_interfaces()
         for port, address in addresses.items():
             if len(interfaces[address]) == 1:
-                interface = self._sysfs.interface(next(iter(interfaces[address])))
+                interface = self._sysfs.interface(next(iter(interfaces[address])), routed.get(address, ()))
                 nics = tuple(map(sanitize, interface.nics[:MAX_NICS]))
                 physical = "" if interface.carrier is None else sanitize(interface.carrier) or AMBIGUOUS
                 ports[port] = HostPort(port, interface.adapter, interface=sanitize(interface.name), nics=nics, physical=physical)

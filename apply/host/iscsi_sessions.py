@@ -12,6 +12,8 @@ from typing import NamedTuple
 
 from apply.options.portals import DEFAULT_INTERFACE, format_portal
 
+SOFTWARE_DRIVER = "iscsi_tcp"
+
 
 class IscsiSession(NamedTuple):
     """A session that is logged in. `disks` is true if the session has at least one disk."""
@@ -47,10 +49,11 @@ class SessionDetail(NamedTuple):
     initiator: str
     logged_in: bool
     driver: str
-    """`iscsi_tcp` for software iSCSI. Other drivers have no TCP socket in the kernel."""
+    """Only the `SOFTWARE_DRIVER` has a TCP socket in the kernel."""
     connection: Connection | None
     disks: tuple[str, ...]
     """The block devices, such as `sdb`."""
+    portal_group: str = ""
 
 
 def session_details(sysfs: Path = Path("/sys"), *, with_disks: bool = True) -> list[SessionDetail]:
@@ -69,6 +72,7 @@ def session_details(sysfs: Path = Path("/sys"), *, with_disks: bool = True) -> l
                 driver=_read(sysfs / "class" / "scsi_host" / host / "proc_name"),
                 connection=_established(sysfs, connection, sysfs / "class" / "iscsi_host" / host),
                 disks=tuple(sorted(disk.name for disk in _disks(session))) if with_disks else (),
+                portal_group=_read(session / "tpgt"),
             )
         )
     return details

@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.adapters import LocalDisk, card_of, device_location, link_name, local_disk, pci_function, sas_adapter_name
+from apply.host.iscsi_sessions import SOFTWARE_DRIVER, session_details
 from apply.host.path_facts import NvmeAddress, nvme_address
+from apply.host.routes import Routes, no_routes
 from apply.host.sysfs import read_or_empty
 from apply.host.vpd_page83 import port_group
 
@@ -60,10 +62,11 @@ class Interface(NamedTuple):
 class PortSysfs:
     """The ports of the host whose sysfs is mounted at `root`."""
 
-    def __init__(self, root: Path, addresses: Addresses) -> None:
+    def __init__(self, root: Path, addresses: Addresses, routes: Routes = no_routes) -> None:
         self._root = root
         self._classes = root / "class"
         self.addresses = addresses
+        self.routes = routes
 
     def fc_hosts(self) -> list[FcHost]:
         """Return all Fibre Channel ports, with or without a link."""
@@ -90,10 +93,16 @@ class PortSysfs:
         )
         return "" if name in (*_NO_FABRIC, *own) else name
 
-    def interface(self, name: str) -> Interface:
-        """Return a network interface. An address label such as `eth0:1` stands for its interface."""
+    def interface(self, name: str, routed: Iterable[str] = ()) -> Interface:
+        """Return a network interface. An address label such as `eth0:1` stands for its interface.
+
+        The result also covers the `routed` interfaces, through which the traffic from its address really leaves.
+        """
         name = name.partition(":")[0]
-        nics = sorted({*self._physical(name, MAX_INTERFACE_DEPTH)})
+        members = [set(self._physical(interface, MAX_INTERFACE_DEPTH)) for interface in {name, *routed}]
+        nics = sorted(set[str]().union(*members))
+        if nics and not all(members):  # some of the hardware is hidden, for example by Open vSwitch
+            return Interface(name, tuple(nics), "", "")
         cards = {card_of(self._root, self._classes / "net" / nic / "device") for nic in nics}
         carriers = {self._nic_carrier(nic) for nic in nics} or {None}
         return Interface(name, tuple(nics), cards.pop() if len(cards) == 1 else "", carriers.pop() if len(carriers) == 1 else "")
@@ -105,6 +114,16 @@ class PortSysfs:
     def iscsi_addresses(self) -> set[str]:
         """Return the local addresses of the connected iSCSI sessions."""
         return {read_or_empty(host / "ipaddress") for host in _entries(self._classes / "iscsi_host")} - {""}
+
+    def routed_interfaces(self) -> dict[str, set[str]]:
+        """Return the interfaces through which the software iSCSI sessions leave the host, by source address."""
+        interfaces: dict[str, set[str]] = {}
+        for session in session_details(self._root, with_disks=False):
+            if session.driver != SOFTWARE_DRIVER or session.connection is None:
+                continue
+            if (name := self.routes(session.connection)) not in ("", "lo"):
+                interfaces.setdefault(session.connection.source, set()).add(name)
+        return interfaces
 
     def nvme_sources(self) -> Iterator[tuple[NvmeAddress, str]]:
         """Yield each NVMe connection that was made without a host address, with the address that the kernel chose, if it is known."""

@@ -4,6 +4,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from apply.host.port_sysfs import PortSysfs
+from apply.host.routes import outgoing_interface
 from apply.host.sysfs import read_or_empty
 from store.errors import UsageError
 
@@ -32,7 +33,7 @@ def host_ports(sysfs: Path = Path("/sys")) -> set[str]:
 def port_sysfs(simulated_root: Path | None) -> PortSysfs:
     """Return the source of the facts about the ports of the real host, or of a simulated one (see `apply.simulated.tree.ports`)."""
     if simulated_root is None:
-        return PortSysfs(Path("/sys"), _real_addresses)
+        return PortSysfs(Path("/sys"), _real_addresses, outgoing_interface)
     root = simulated_root.with_suffix(".ports")
     return PortSysfs(root / "sys", lambda: [line.partition(" ")[::2] for line in read_or_empty(root / "addresses").splitlines()])
 

@@ -25,6 +25,7 @@ from scripts.golden.host.ports import FACTS, port_files
 from store.errors import UnavailableError
 from store.health.cells import Cell
 from store.limits import limit
+from tests.apply.host.iscsi_tree import IscsiTree
 
 pytestmark = pytest.mark.anyio
 
@@ -151,6 +152,26 @@ async def test_an_iscsi_port_names_the_physical_interfaces_below_its_bridge(host
     facts = await host.poll(maps)
     assert facts.host_ports[1] == HostPort("iscsi:10.0.1.11", adapter, "up", interface="vmbr1", nics=["ens1", "ens2"])
     assert [(port.id, port.node_name) for port in facts.array_ports] == [("iscsi:10.0.1.1:3260", AMBIGUOUS)]
+
+
+@pytest.mark.parametrize(
+    ("route", "nics", "adapter", "physical"),
+    [
+        ("ens1", ["ens1"], "0000:5e:00", ""),
+        ("lo", ["ens1"], "0000:5e:00", ""),
+        ("ens2", ["ens1", "ens2"], "", ""),
+        ("ovs0", ["ens1"], "", AMBIGUOUS),
+    ],
+)
+async def test_an_iscsi_port_covers_the_interface_of_its_route(
+    tmp_path: Path, route: str, nics: list[str], adapter: str, physical: str
+) -> None:
+    IscsiTree(tmp_path).session(1)
+    host = Host(tmp_path / "sys")
+    host.write("class/net/ens1/device", Path("devices/pci0000:5d/0000:5e:00.0"))
+    host.write("class/net/ens2/device", Path("devices/pci0000:5d/0000:af:00.0"))
+    host.collector = PortCollector(PortSysfs(host.root, lambda: [("10.0.1.11", "ens1")], lambda _: route), host, path_ends)
+    assert (await host.poll({})).host_ports == [HostPort("iscsi:10.0.1.11", adapter, interface="ens1", nics=nics, physical=physical)]
 
 
 async def test_an_nvme_connection_without_a_host_address_names_its_source(host: Host) -> None:
