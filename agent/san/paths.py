@@ -70,6 +70,8 @@ class Pattern(NamedTuple):
     """Whether the LUN has further paths, which exceed the limit of a report."""
     detaching: bool = False
     """Whether the map is presumed to be in the middle of a normal detach, so that its lost paths are no fault."""
+    queues: bool = True
+    """False if the map is known to fail I/O as soon as it has no path."""
 
     @property
     def paths_up(self) -> int:

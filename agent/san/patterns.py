@@ -62,7 +62,8 @@ def map_pattern(cell: CellView) -> Pattern:
     paths = _map_paths(detail.path_list[:_MAX_PATHS], missing[:_MAX_PATHS], _impairments(detail), priorities)
     min_paths = max(1, min(counts["expected"] or 1, NO_LIMIT)) if exact else NO_LIMIT
     truncated = TRUNCATED in reasons or max(counts["visible"], len(detail.path_list), len(missing)) > _MAX_PATHS
-    return Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=DETACHING in reasons)
+    queues = situation.fields.detail.get("queueing") not in ("off", "none")
+    return Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=DETACHING in reasons, queues=queues)
 
 
 def _impairments(detail: MapDetail) -> dict[str, PathState]:

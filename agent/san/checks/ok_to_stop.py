@@ -217,6 +217,8 @@ class _Check:
             self._warnings.add(f"{{luns}} would keep only {amount(len(counted), 'path')}, which is below min-paths", node, group)
         if is_affected and all(path.state is PathState.STANDBY for _, path in counted):
             self._warnings.add("{luns} would keep only standby paths, so the array must fail over", node, group)
+        if is_affected and not group.pattern.queues:
+            self._warnings.add("I/O to {luns} is not queued, so it fails if the remaining paths are interrupted even briefly", node, group)
 
 
 def _unreachable(node: SanNode) -> Doubt:

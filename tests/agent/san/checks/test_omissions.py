@@ -98,3 +98,12 @@ def test_sata_and_pcie_disks_block_no_answer():
     disks = {"sata": working(("", "sas:ata-1.00")), "pcie": working(("", "nvme:0000:3d:00.0"), attachment=Attachment.NVME)}
     san = with_luns([LocalLun("sata", internal=True)], shelf=SAS_ARRAY, **disks)
     assert [ask(san, part).answer for part in ("C0", "A", "sas:500c0ff000000000", "nvme:0000:3d:00.0")] == ["yes", "yes", "yes", "no"]
+
+
+@pytest.mark.parametrize(("queueing", "mentioned"), [("none", True), ("off", True), ("retry", False), ("on", False)])
+def test_a_lun_that_does_not_queue_is_mentioned(queueing: str, mentioned: bool) -> None:
+    queues = map_pattern(map_cell("a", queueing=queueing)).queues
+    site = scenario()
+    pattern = site.san().nodes["n1"].groups[0].pattern._replace(queues=queues)
+    verdict = ask(with_luns(impatient=pattern), site.target_id("a0"))
+    assert verdict.answer == "yes" and any("impatient on n1 is not queued" in text for text in verdict.warnings) == mentioned
