@@ -1,5 +1,142 @@
 """The checks that storage returns after a reboot and survives one failure."""
 
-from agent.audit.check import Check
+from collections.abc import Iterator
 
-CHECKS: tuple[Check, ...] = ()
+from agent.audit.check import Check, NotChecked, Note, Result, Warn
+from agent.audit.checks import boot_logins
+from agent.audit.evidence import AuditEvidence
+from apply.cells.audit.boot import NOT_ALLOWED, UNLIMITED, BootFacts, BootLunFacts, LunGroup
+from store.codes.audit import boot as codes
+from store.shell import shell_command
+
+_MAX_COMMANDS = 8
+
+
+def _lun_groups(evidence: AuditEvidence) -> Iterator[tuple[str, LunGroup]]:
+    return ((node, group) for node, facts in evidence.facts(BootLunFacts).items() for group in facts.groups)
+
+
+def _maps(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(BootLunFacts).items():
+        if facts.obstacles_unknown:
+            yield NotChecked(node, facts.obstacles_unknown)
+    for node, group in _lun_groups(evidence):
+        if group.obstacle == NOT_ALLOWED:
+            commands = ", ".join(f"`{shell_command('multipath', '-a', '--', wwid)}`" for wwid in group.luns[:_MAX_COMMANDS])
+            others = ", and the same for the other LUNs" if len(group.luns) > _MAX_COMMANDS else ""
+            yield Warn(node, "the map is in use, but its WWID is not in /etc/multipath/wwids", f"Run {commands}{others}", group.luns)
+        elif group.obstacle:
+            cure = "Narrow the rule, or add a rule of the same kind to `blacklist_exceptions`. Do not reconfigure multipathd before that"
+            yield Warn(node, f"the map is in use, but the rule at {group.obstacle} blacklists its paths", cure, group.luns, "blacklist")
+
+
+def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(BootLunFacts).items():
+        if facts.guests_unknown:
+            yield NotChecked(node, facts.guests_unknown)
+        for group in facts.guest_groups:
+            # Unlike vgchange, dmsetup cannot select the host's group of the same name. It refuses a volume that is open.
+            remove = shell_command("dmsetup", "remove", "--", *group.volumes)
+            rules = ", ".join(f'"r|^/dev/mapper/{disk}(-part[0-9]+)?$|"' for disk in group.disks)
+            cure = (
+                f"Add {rules} at the start of `global_filter` in /etc/lvm/lvm.conf. "
+                "If the group has thin, cached or RAID volumes, or the host has mounted one, shut down the guest and unmount them. "
+                f"Then run `{remove}`, which deletes no data"
+            )
+            problem = f"volume group {group.name} is active, but is inside a guest's disk ({', '.join(group.disks)})"
+            yield Warn(node, problem, cure, group.luns, group.name)
+
+
+def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, group in _lun_groups(evidence):
+        uplink = group.uplink
+        if uplink is None:
+            continue
+        problem = f"all sessions leave through {uplink.nic}"
+        if uplink.unknown:
+            yield NotChecked(node, uplink.unknown, group.luns)
+        elif uplink.down:
+            down = ", ".join(uplink.down)
+            yield Warn(node, f"{problem}, because there is no link on {down}", f"Restore the link of {down}", group.luns, uplink.nic)
+        else:
+            yield Warn(node, problem, luns=group.luns, key=uplink.nic)
+
+
+def _outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, group in _lun_groups(evidence):
+        if group.queue_seconds is None:
+            yield NotChecked(node, "multipathd does not report the time while all paths are down", group.luns)
+        elif group.queue_seconds == UNLIMITED:
+            yield Note(node, "I/O is queued without a time limit after the last path has failed", group.luns)
+        elif group.queue_seconds:
+            yield Note(node, f"I/O is queued for {group.queue_seconds} s after the last path has failed", group.luns)
+        else:
+            yield Note(node, "I/O is not queued, and fails as soon as the last path has failed", group.luns)
+
+
+CHECKS: tuple[Check, ...] = (
+    Check(
+        codes.SERVICE_NOT_ENABLED,
+        "The storage daemons start at boot",
+        "Die Speicherdienste starten beim Booten",
+        "After a reboot, the LUNs are missing or have no failover",
+        boot_logins.services,
+        needs=(BootFacts,),
+    ),
+    Check(
+        codes.SESSION_NOT_PERSISTENT,
+        "Every iSCSI session returns after a reboot",
+        "Jede iSCSI-Sitzung kehrt nach einem Neustart zurück",
+        "After a reboot, the session's paths are missing",
+        boot_logins.sessions,
+        needs=(BootFacts,),
+    ),
+    Check(
+        codes.RECORD_WITHOUT_SESSION,
+        "Every needed iSCSI record has a session",
+        "Jeder benötigte iSCSI-Eintrag hat eine Sitzung",
+        "The host lacks a path, or waits at boot for a portal that it does not need",
+        boot_logins.records,
+        needs=(BootFacts,),
+    ),
+    Check(
+        codes.INITIATOR_NAME_CHANGED,
+        "The iSCSI initiator name stays the same after a reboot",
+        "Der iSCSI-Initiatorname bleibt nach einem Neustart gleich",
+        "After a reboot, the array may refuse the login or present other LUNs",
+        boot_logins.initiator_names,
+        needs=(BootFacts,),
+    ),
+    Check(
+        codes.MAP_NOT_PERSISTENT,
+        "Every map in use returns after a reboot",
+        "Jede verwendete Map kehrt nach einem Neustart zurück",
+        "After a reboot, the map's users do not start, or use one path without failover",
+        _maps,
+        needs=(BootLunFacts,),
+    ),
+    Check(
+        codes.GUEST_VG_ACTIVE,
+        "No guest's volume group is active on a host",
+        "Keine Volume Group eines Gastes ist auf einem Host aktiv",
+        "The host keeps the disk busy, and a write by the host can corrupt the guest's data",
+        _guest_groups,
+        needs=(BootLunFacts,),
+    ),
+    Check(
+        codes.SINGLE_INTERFACE,
+        "Every iSCSI LUN uses more than one physical interface",
+        "Jede iSCSI-LUN nutzt mehr als eine physische Schnittstelle",
+        "If that interface, its cable or its switch fails, the LUN loses all paths",
+        _interfaces,
+        needs=(BootLunFacts,),
+    ),
+    Check(
+        codes.OUTAGE_TOLERANCE,
+        "The time that each map survives a total outage is known",
+        "Es ist bekannt, wie lange jede Map einen Totalausfall übersteht",
+        "A longer outage causes I/O errors",
+        _outage_tolerance,
+        needs=(BootLunFacts,),
+    ),
+)

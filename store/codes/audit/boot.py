@@ -3,3 +3,53 @@
 from store.codes.entry import CodeGroup
 
 AUDIT_BOOT_CODES = CodeGroup("Audit: storage returns after a reboot and survives one failure")
+
+SESSION_NOT_PERSISTENT = AUDIT_BOOT_CODES.warning(
+    "session-not-persistent",
+    "an iSCSI session would not be logged in again after a reboot",
+    "eine iSCSI-Sitzung würde nach einem Neustart nicht wieder angemeldet",
+    "Set `node.startup` to `automatic` in the session's record, and enable open-iscsi's login service",
+)
+RECORD_WITHOUT_SESSION = AUDIT_BOOT_CODES.warning(
+    "record-without-session",
+    "an iSCSI record has no session",
+    "ein iSCSI-Eintrag hat keine Sitzung",
+    "Log in to the portal, or delete the record if the host does not need it",
+)
+INITIATOR_NAME_CHANGED = AUDIT_BOOT_CODES.warning(
+    "initiator-name-changed",
+    "the iSCSI initiator name in the file differs from that of the sessions",
+    "der iSCSI-Initiatorname in der Datei weicht von dem der Sitzungen ab",
+    "Put the name that the array knows into /etc/iscsi/initiatorname.iscsi. Do not restart iscsid while its LUNs are in use",
+)
+SERVICE_NOT_ENABLED = AUDIT_BOOT_CODES.warning(
+    "service-not-enabled",
+    "multipathd or iscsid would not start at boot",
+    "multipathd oder iscsid würde beim Booten nicht starten",
+    "Enable the service",
+)
+MAP_NOT_PERSISTENT = AUDIT_BOOT_CODES.warning(
+    "map-not-persistent",
+    "a map in use would not be created again after a reboot",
+    "eine verwendete Map würde nach einem Neustart nicht wieder angelegt",
+    "Add the WWID to the allow-list, and make sure that no blacklist rule matches the LUN",
+)
+GUEST_VG_ACTIVE = AUDIT_BOOT_CODES.warning(
+    "guest-vg-active",
+    "a guest's own volume group is active on the host",
+    "die Volume Group eines Gastes ist auf dem Host aktiv",
+    "Deactivate the group on the host, and exclude the guest's disk with `global_filter` in /etc/lvm/lvm.conf",
+)
+SINGLE_INTERFACE = AUDIT_BOOT_CODES.warning(
+    "single-interface",
+    "all iSCSI sessions of a LUN leave through one physical interface",
+    "alle iSCSI-Sitzungen einer LUN laufen über eine physische Schnittstelle",
+    "Route one portal through a second interface, or add a session whose open-iscsi interface record sets `iface.net_ifacename` "
+    "to a second interface. Change one path at a time, and keep the other sessions logged in",
+)
+OUTAGE_TOLERANCE = AUDIT_BOOT_CODES.info(
+    "outage-tolerance",
+    "the time for which a LUN queues I/O when all paths are down",
+    "die Zeit, für die eine LUN I/O zurückhält, wenn alle Pfade ausgefallen sind",
+    "To change the time, set `no_path_retry`",
+)

@@ -1,3 +1,12 @@
 """The usual causes of the codes in `store.codes.audit.boot`."""
 
-CAUSES: dict[str, str] = {}
+CAUSES: dict[str, str] = {
+    "session-not-persistent": "An admin logged in manually. On Debian, a discovery creates records that do not start automatically.",
+    "record-without-session": "The portal was unreachable at boot, or a discovery returned a portal that this host cannot reach.",
+    "initiator-name-changed": "The file was edited or replaced after iscsid had started, for example on a cloned host.",
+    "service-not-enabled": "The service was started manually, or was disabled or masked for maintenance.",
+    "map-not-persistent": "The WWID was removed from the allow-list, or a blacklist rule was added, after the map had been created.",
+    "guest-vg-active": "The guest uses LVM on a LUN that is passed through, and the host's LVM activated the group automatically.",
+    "single-interface": "Two interfaces are in one subnet, two VLANs share an interface, or a bond has lost a member.",
+    "outage-tolerance": "The time is `no_path_retry` multiplied by `polling_interval`. Many arrays have a built-in value.",
+}

@@ -1,0 +1,129 @@
+"""The facts that decide whether a node's storage returns after a reboot and survives one failure.
+
+A field whose name ends in `unknown` has the reason why a fact could not be determined.
+"""
+
+from collections.abc import Sequence
+from enum import StrEnum
+
+from apply.cells.audit.facts import Facts
+from store.health.detail import Detail
+
+UNLIMITED = -1
+NOT_ALLOWED = "wwids"
+
+
+class Start(StrEnum):
+    """Whether a service starts at boot."""
+
+    ENABLED = "enabled"
+    ON_DEMAND = "on-demand"
+    """The unit is disabled, but its client starts it."""
+    DISABLED = "disabled"
+    MASKED = "masked"
+    NEEDS_FILE = "needs-file"
+    KERNEL_OPTION = "kernel-option"
+    UNKNOWN = "unknown"
+    """The host has no such unit."""
+
+
+class Service(Detail, frozen=True):
+    """A systemd service. `obstacle` is the missing file or the kernel option that prevents its start."""
+
+    unit: str = ""
+    start: Start = Start.UNKNOWN
+    obstacle: str = ""
+
+    @property
+    def stays_stopped(self) -> bool:
+        """Whether the service is known not to start."""
+        return self.start not in (Start.ENABLED, Start.ON_DEMAND, Start.UNKNOWN)
+
+
+class Login(StrEnum):
+    """How a session would be logged in again. The `IDLE` states are those of a record without a session."""
+
+    MANAGED = "managed"
+    """Proxmox VE, libvirt or the firmware logs in."""
+    AUTOMATIC = "automatic"
+    ON_BOOT = "onboot"
+    MANUAL = "manual"
+    NO_RECORD = "no-record"
+    IDLE_AUTOMATIC = "idle-automatic"
+    IDLE_MANUAL = "idle-manual"
+
+
+class Logins(Detail, frozen=True):
+    """The targets that have the same state at one portal and interface. `portal_group` is set only if a record must be created."""
+
+    portal: str = ""
+    interface: str = ""
+    state: Login = Login.MANUAL
+    portal_group: str = ""
+    targets: Sequence[str] = ()
+
+    @property
+    def has_session(self) -> bool:
+        """Whether the targets have a session, in any state."""
+        return self.state not in (Login.IDLE_AUTOMATIC, Login.IDLE_MANUAL)
+
+
+class BootFacts(Facts, frozen=True):
+    """The services and iSCSI logins of a node."""
+
+    SUBJECT = "boot"
+
+    daemons: Sequence[Service] = ()
+    """multipathd and iscsid, if the host needs them."""
+    login_service: Service = Service()
+    """The service that logs in to the automatic records."""
+    agent: Service | None = None
+    """Pathmesh's service, or None if the host is not a node."""
+    logins: Sequence[Logins] = ()
+    platform: str = ""
+    """The platform, such as Kubernetes, whose sessions are not among the `logins`."""
+    initiator: str = ""
+    other_initiators: Sequence[str] = ()
+    """The name in the host's file, and the names of the sessions that differ from it."""
+    iscsi_unknown: str = ""
+    owner_unknown: str = ""
+    """Why a session without an automatic record may be logged in again nevertheless."""
+
+
+class Uplink(Detail, frozen=True):
+    """The only working physical interface of a LUN's sessions, and the members of its bond that have no link."""
+
+    nic: str = ""
+    down: Sequence[str] = ()
+    unknown: str = ""
+
+
+class LunGroup(Detail, frozen=True):
+    """LUNs with equal facts."""
+
+    queue_seconds: int | None = None
+    """How long I/O is queued without a path: 0, a number of seconds, `UNLIMITED`, or None if that is unknown."""
+    obstacle: str = ""
+    """Why a map in use would not be created again: `NOT_ALLOWED`, or the file and line of a blacklist rule."""
+    uplink: Uplink | None = None
+    luns: Sequence[str] = ()
+
+
+class GuestGroup(Detail, frozen=True):
+    """A guest's volume group. `volumes`, in the order of removal, and the guest's `disks` are device-mapper names."""
+
+    name: str = ""
+    volumes: Sequence[str] = ()
+    disks: Sequence[str] = ()
+    luns: Sequence[str] = ()
+
+
+class BootLunFacts(Facts, frozen=True):
+    """The maps of a node."""
+
+    SUBJECT = "boot-luns"
+
+    groups: Sequence[LunGroup] = ()
+    guest_groups: Sequence[GuestGroup] = ()
+    obstacles_unknown: str = ""
+    guests_unknown: str = ""

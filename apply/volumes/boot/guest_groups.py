@@ -1,0 +1,77 @@
+"""Volume groups that are active on the host although they are inside a guest's disk on a LUN."""
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
+
+from apply.cells.audit.boot import GuestGroup
+from apply.host.sysfs import read_or_empty
+from apply.multipathd.topology import sanitize
+from apply.volumes.inventory.files import kernel_name
+from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
+from apply.volumes.inventory.reader import Inventory
+from apply.volumes.usage import classify_device
+
+_GROUP_ID_CHARS = len("LVM-") + 32
+"""A volume's device-mapper UUID begins with that of its group. A guest's group can have the same name as one of the host."""
+_GUEST_DISK = re.compile(r"(?:vm|base)-[0-9]+-disk-|volume-[0-9a-f-]{36}$")
+"""The names that Proxmox VE and Cinder give to the volumes of guests."""
+
+
+class ActiveGroup(NamedTuple):
+    """The volumes of a group, each before those that it is stacked on, and all other devices below them."""
+
+    volumes: Sequence[BlockDevice]
+    below: Sequence[BlockDevice]
+
+
+def active_groups(inventory: Inventory) -> list[ActiveGroup]:
+    """Return the active volume groups that are on LUNs with a map."""
+    by_id: dict[str, list[BlockDevice]] = defaultdict(list)
+    for device in inventory.mapper_devices():
+        if device.volume:
+            by_id[device.uuid[:_GROUP_ID_CHARS]].append(device)
+    groups = []
+    for volumes in by_id.values():
+        seen, pending = set(volumes), list(volumes)
+        while pending:
+            lower = set(_lower_devices(inventory, pending.pop())) - seen
+            seen |= lower
+            pending += lower
+        below = sorted(seen.difference(volumes))
+        if any(device.wwid for device in below):
+            groups.append(ActiveGroup(sorted(volumes, key=lambda volume: len(inventory.above([volume]))), below))
+    return groups
+
+
+def guest_groups(inventory: Inventory, groups: Sequence[ActiveGroup], configured: Collection[str]) -> list[GuestGroup]:
+    """Return the groups that are inside a guest's disk. `configured` are the device nodes in the guests' configurations."""
+    configured_names = {kernel_name(node, inventory.root) for node in configured}
+
+    def is_guest_disk(device: BlockDevice) -> bool:
+        if device.kernel in configured_names or _GUEST_DISK.match(device.volume):
+            return True
+        openers = inventory.processes.openers(device.number)
+        return any(process.name and process.may_be_guest and process.name != "qemu-img" for process in openers)
+
+    inside = []
+    for group in groups:
+        if disks := [sanitize(device.name) for device in group.below if device.name and is_guest_disk(device)]:
+            volumes = [sanitize(volume.name) for volume in group.volumes]
+            luns = sorted({sanitize(device.wwid) for device in group.below if device.wwid})
+            inside.append(GuestGroup(vg_in_dm_name(volumes[0]), volumes, sorted(disks), luns))
+    return inside
+
+
+def _lower_devices(inventory: Inventory, device: BlockDevice) -> Iterator[BlockDevice]:
+    """Yield the devices directly below one. A path stands for its map, because LVM can activate a group before the map exists."""
+    if device.is_map:
+        return
+    for name in inventory.below(device.kernel):
+        if name.startswith(("dm-", "md")):
+            yield inventory.device(name)
+            continue
+        number = read_or_empty(inventory.root / device.directory / "slaves" / name / "dev")
+        if wwid := classify_device(number, inventory.root)[1]:
+            yield from (mpath for mpath in inventory.mapper_devices() if mpath.is_map and mpath.wwid == wwid)

@@ -1,0 +1,53 @@
+"""The physical network interfaces through which the iSCSI sessions of each LUN leave the host."""
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from apply.cells.audit.boot import Uplink
+from apply.host.iscsi_sessions import SOFTWARE_DRIVER, SessionDetail
+from apply.host.port_sysfs import PortSysfs
+from apply.multipathd.topology import sanitize
+
+
+class _Exit(NamedTuple):
+    """The physical interfaces of one session, or the reason why they are unknown."""
+
+    working: frozenset[str] = frozenset()
+    down: frozenset[str] = frozenset()
+    unknown: str = ""
+
+
+class SessionInterfaces:
+    """The routes of a host's sessions at one moment. The constructor blocks."""
+
+    def __init__(self, sessions: Sequence[SessionDetail], ports: PortSysfs) -> None:
+        self._by_disk: dict[str, _Exit] = {}
+        for session in sessions:
+            self._by_disk |= dict.fromkeys(session.disks, _exit_of(session, ports))
+
+    def single_uplink(self, disks: Collection[str]) -> Uplink | None:
+        """Return the interface on which all these paths depend or may depend. Return None if there are several, or without iSCSI."""
+        if not disks or any(disk not in self._by_disk for disk in disks):
+            return None
+        exits = {self._by_disk[disk] for disk in disks}
+        working = {nic for route in exits for nic in route.working}
+        if len(working) > 1:
+            return None
+        if unknown := max(route.unknown for route in exits):
+            return Uplink(unknown=sanitize(unknown))
+        down = {sanitize(nic) for route in exits for nic in route.down}
+        return Uplink(sanitize(working.pop()), tuple(sorted(down)))
+
+
+def _exit_of(session: SessionDetail, ports: PortSysfs) -> _Exit:
+    if session.driver != SOFTWARE_DRIVER:
+        return _Exit(unknown=f"the sessions of the driver {session.driver} do not use the kernel's TCP")
+    name = ports.routes(session.connection) if session.connection is not None else ""
+    if not name:
+        return _Exit(unknown="a session is not connected, or has no route")
+    nics = frozenset(ports.interface(name).nics)
+    if not nics:
+        return _Exit(unknown=f"the kernel shows no physical interface below {name}")
+    # Without any link, the path has failed. The status reports that, and it is no weakness of the setup.
+    working = {nic for nic in nics if ports.interface_link(nic) != "down"} or nics
+    return _Exit(frozenset(ports.interface(nic).carrier or nic for nic in working), nics - working)

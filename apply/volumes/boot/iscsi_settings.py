@@ -1,0 +1,119 @@
+"""The settings of open-iscsi and of the kernel that decide what starts and logs in at boot.
+
+Their files can contain CHAP secrets. grep selects the wanted lines, so that no secret enters this process. iscsiadm is not used,
+because it creates lock files and can start iscsid.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from apply.host.iscsi_records import ISCSI_RECORD_DIRS
+from apply.host.iscsi_sessions import portal_text
+from apply.host.run_command import ProgramRunner
+from apply.host.sysfs import read_bytes_or_empty
+from apply.options.portals import DEFAULT_INTERFACE
+from store.codes.host import PROGRAM_FAILED
+from store.errors import UnavailableError
+from store.limits import limit
+from store.threads import run_in_thread
+
+_READ_SECONDS = 5.0
+_INITIATOR, _DAEMON_COMMAND, _DISCOVERY = "InitiatorName", "iscsid.startup", "discovery.sendtargets.use_discoveryd"
+_TARGET, _ADDRESS, _PORT, _LEADING = "node.name", "node.conn[0].address", "node.conn[0].port", "node.leading_login"
+_INTERFACE, _INTERFACE_INITIATOR = "iface.iscsi_ifacename", "iface.initiatorname"
+STARTUP_SETTINGS = ("node.startup", "node.conn[0].startup")
+"""`iscsiadm --loginall` selects a record if either has the wanted value."""
+_NAMES = (_INITIATOR, _DAEMON_COMMAND, _DISCOVERY, _TARGET, _ADDRESS, _PORT, _LEADING, _INTERFACE, _INTERFACE_INITIATOR, *STARTUP_SETTINGS)
+_WANTED_LINE = rf"^\s*({'|'.join(map(re.escape, _NAMES))})\s*="
+NO_MULTIPATH_OPTIONS = ("nompath", "multipath=off")
+ISCSI_BOOT_OPTIONS = ("netroot=iscsi", "root=iscsi", "iscsi_target_name", "iscsi_auto", "rd.iscsi.firmware")
+
+
+class NodeRecord(NamedTuple):
+    """One of open-iscsi's node records. With `leading`, only one record of the target logs in."""
+
+    target: str
+    portal: str
+    interface: str
+    startup: frozenset[str]
+    leading: bool
+
+
+class IscsiSettings(NamedTuple):
+    """The settings of one host."""
+
+    records: Sequence[NodeRecord] = ()
+    initiator: str = ""
+    interface_initiators: Mapping[str, str] = {}
+    """The initiator names of the interface records that have their own."""
+    daemon_command: str = ""
+    """The command with which iscsiadm starts a stopped iscsid."""
+    discovers: bool = False
+    """Whether iscsid logs in to the targets that it discovers."""
+
+
+async def read_iscsi_settings(root: Path, programs: ProgramRunner) -> IscsiSettings:
+    """Return the settings of the host below `root`. Raises UnavailableError if a file cannot be read."""
+    sources = await run_in_thread(_sources, root)
+    if not sources:
+        return IscsiSettings()
+    lines = await _grep(programs, "--recursive", "--with-filename", "--null", _WANTED_LINE, *map(str, sources))
+    return await run_in_thread(_parse, lines)
+
+
+async def read_kernel_options(root: Path, programs: ProgramRunner) -> list[str]:
+    """Return which of the `NO_MULTIPATH_OPTIONS` and `ISCSI_BOOT_OPTIONS` the kernel has. Raises UnavailableError."""
+    file = root / "proc/cmdline"
+    if not file.exists():
+        return []
+    pattern = "|".join(map(re.escape, (*NO_MULTIPATH_OPTIONS, *ISCSI_BOOT_OPTIONS)))
+    matches = await _grep(programs, "--only-matching", rf"(^| )({pattern})\b", str(file))
+    return [match.strip() for match in matches]
+
+
+def _sources(root: Path) -> list[Path]:
+    if not any((root / directory).exists() for directory in ISCSI_RECORD_DIRS):
+        return []
+    # An upgrade can leave records in a directory that iscsiadm no longer reads. Its directory is fixed at build time.
+    program = read_bytes_or_empty(root / "usr/sbin/iscsiadm") or read_bytes_or_empty(root / "sbin/iscsiadm")
+    in_use = [directory for directory in ISCSI_RECORD_DIRS if f"/{directory}/nodes".encode() in program]
+    sources = [root / "etc/iscsi/initiatorname.iscsi", root / "etc/iscsi/iscsid.conf"]
+    for directory in in_use or ISCSI_RECORD_DIRS:
+        sources += [root / directory / name for name in ("nodes", "ifaces", "send_targets")]
+    return sources
+
+
+async def _grep(programs: ProgramRunner, *arguments: str) -> list[str]:
+    output = await programs.run("grep", "--text", "--extended-regexp", *arguments, seconds=_READ_SECONDS)
+    errors = [line for line in output.stderr.splitlines() if not line.endswith("No such file or directory")]
+    if errors:
+        raise UnavailableError(errors[0].removeprefix("grep: "), code=PROGRAM_FAILED)
+    if output.status < 0 or len(output.stdout.encode()) >= limit("program_output_bytes"):
+        raise UnavailableError("the output of grep is incomplete", code=PROGRAM_FAILED)
+    return output.stdout.splitlines()
+
+
+def _parse(lines: Sequence[str]) -> IscsiSettings:
+    files: dict[str, dict[str, str]] = defaultdict(dict)
+    for line in lines:
+        file, _, setting = line.partition("\0")
+        name, _, value = map(str.strip, setting.partition("="))
+        if value and value != "<empty>":
+            files[file][name] = value
+    records, initiators = [], {}
+    general: dict[str, str] = {}
+    for file, values in sorted(files.items()):
+        general |= values
+        interface = Path(file).name if "/ifaces/" in file else values.get(_INTERFACE, DEFAULT_INTERFACE)
+        if _INTERFACE_INITIATOR in values:
+            initiators[interface] = values[_INTERFACE_INITIATOR]
+        if _TARGET in values and "/nodes/" in file:
+            portal = portal_text(values.get(_ADDRESS, ""), values.get(_PORT, ""))
+            startup = frozenset(values.get(name, "manual") for name in STARTUP_SETTINGS)
+            records.append(NodeRecord(values[_TARGET], portal, interface, startup, values.get(_LEADING) == "Yes"))
+    discovers = any(values.get(_DISCOVERY) == "Yes" for values in files.values())
+    initiator = re.split(r"\s", general.get(_INITIATOR, ""))[0]
+    return IscsiSettings(records, initiator, initiators, general.get(_DAEMON_COMMAND, ""), discovers)
