@@ -49,6 +49,7 @@ nav:
       - how-to/monitoring.md
       - how-to/web-page.md
       - how-to/reboot-a-host.md
+      - how-to/audit.md
       - how-to/san-maintenance.md
       - how-to/replace-an-adapter.md
       - how-to/nodes.md
@@ -78,6 +79,7 @@ nav:
       - reference/tasks.md
       - reference/storages.md
       - reference/nvme.md
+      - reference/audit.md
       - reference/san.md
       - reference/demo-setups.md
       - reference/cluster.md

@@ -15,3 +15,19 @@ class Records(Protocol):
 
     async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
         """Write and remove records of one kind in one transaction."""
+
+
+class MemoryRecords:
+    """An in-memory implementation of `Records`, which is not durable."""
+
+    def __init__(self) -> None:
+        self._records: dict[str, dict[str, bytes]] = {}
+
+    async def load(self, kind: str) -> dict[str, bytes]:
+        return dict(self._records.get(kind, {}))
+
+    async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
+        records = self._records.setdefault(kind, {})
+        for name in delete:
+            records.pop(name, None)
+        records.update(put)

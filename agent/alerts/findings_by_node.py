@@ -16,6 +16,7 @@ from agent.diagnosis.outages import Outages
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.diagnosis.rows.nvme import affected_namespaces
 from agent.node import Node
+from agent.reports.audit_problems import audit_problems
 from agent.reports.diagnose import collect_evidence, direct_uses
 from agent.view.matrix.cell_json import failed_paths
 from apply.cells.nvme_subsystem import SubsystemDetail
@@ -70,6 +71,7 @@ class ProblemCollector:
         problems += [problem for _, row_problems in self._row_cache.values() for problem in row_problems if problem.key not in general_keys]
         problems += [problem for problem in self._agent_problems(epochs) if problem.key not in general_keys]
         problems += _san_problems(evidence)
+        problems += map(AlertProblem, audit_problems(view, set(view.fresh_nodes()).difference(view.maintenance())).luns)
         problems = self._with_direct_uses(problems)
         if evidence.setups.ids:
             problems = [problem._replace(finding=item) for problem in problems for item in evidence.setups.findings([problem.finding])]

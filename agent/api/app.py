@@ -21,6 +21,7 @@ from agent.api.errors import handle_http_error, handle_pathmesh_error, handle_un
 from agent.api.openapi import openapi_document
 from agent.api.operations import (
     alerts,
+    audit,
     cluster,
     config,
     config_entries,
@@ -60,6 +61,7 @@ OPERATIONS: tuple[Operation, ...] = (
     *cluster.OPERATIONS,
     *dump.OPERATIONS,
     *matrix.OPERATIONS,
+    *audit.OPERATIONS,
     *monitoring.OPERATIONS,
     *luns.OPERATIONS,
     *TASK_OPERATIONS,

@@ -2,12 +2,19 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 from agent.view.config_view import ConfigView
 from agent.view.reported_cells import ReportedCells
 from apply.cells.audit.facts import FactsT, Reading, read_facts
+from store.codes.finding import Finding
 from store.health.cells import AUDIT_FACTS
+
+_DAEMON_STATES = {
+    "not-installed": "multipath-tools is not installed",
+    "down": "multipathd is not running",
+}
 
 
 @dataclass(frozen=True, eq=False)
@@ -23,7 +30,21 @@ class AuditEvidence:
     """The cluster's configuration, or None for `pathmesh audit --local`."""
     name_of: Callable[[str], str] = str
     """Returns the display name of a LUN."""
+    problems: Sequence[Finding] = ()
+    """The diagnosed problems of the hosts that no other check reports."""
     _readings: dict[tuple[str, str], Reading[Any]] = field(default_factory=dict, init=False)
+
+    @cached_property
+    def map_gaps(self) -> Mapping[str, str]:
+        """The nodes whose maps are not all known, each with the reason."""
+        gaps = {}
+        for node in self.nodes:
+            facts = self.cells.node_facts(node)
+            if facts.daemon != "running":
+                gaps[node] = _DAEMON_STATES.get(facts.daemon, "multipathd does not answer, or refuses this user")
+            elif facts.omits_maps or not self.cells.maps(node).complete:
+                gaps[node] = "the node does not report all of its maps"
+        return gaps
 
     def reading(self, node: str, facts_type: type[FactsT]) -> Reading[FactsT]:
         """Return a node's facts of one subject, with the reason if they are missing or out of date."""

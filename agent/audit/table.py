@@ -2,5 +2,6 @@
 
 from agent.audit.check import Check
 from agent.audit.checks import boot, files, paths, peers, usable
+from agent.audit.checks.diagnosed import DOCTOR_CHECK, SAN_CHECK
 
-CHECKS: tuple[Check, ...] = (*peers.CHECKS, *files.CHECKS, *boot.CHECKS, *paths.CHECKS, *usable.CHECKS)
+CHECKS: tuple[Check, ...] = (*peers.CHECKS, *files.CHECKS, *boot.CHECKS, *paths.CHECKS, *usable.CHECKS, SAN_CHECK, DOCTOR_CHECK)

@@ -7,6 +7,7 @@ from agent.cli.base import RootGroup, global_options, show_full_help
 COMMAND_SECTIONS = {
     "Status and monitoring": {
         "status": "agent.cli.commands.status:status",
+        "audit": "agent.cli.commands.audit.group:audit",
         "explain": "agent.cli.commands.explain:explain",
         "check": "agent.cli.commands.check:check",
         "metrics": "agent.cli.commands.metrics:metrics",
@@ -54,7 +55,7 @@ COMMAND_SECTIONS = {
 }
 
 EVERYDAY_COMMANDS = frozenset(
-    {"status", "explain", "matrix", "node", "san", "events"}
+    {"status", "audit", "explain", "matrix", "node", "san", "events"}
     | {"lun", "defaults", "storage", "config"}
     | {"doctor", "backup", "web-login"}
     | {"init", "join", "token"}

@@ -135,6 +135,14 @@ class ReportedHostFacts:
         """Return the array models that are attached to this node."""
         return self._daemon.arrays
 
+    def visible_models(self) -> Collection[tuple[str, str]]:
+        """Return the vendor and product of each LUN that has a map or several paths on any node."""
+        models = set()
+        for node in self._reports.node_names():
+            models |= {(cell.inventory.vendor, cell.inventory.product) for cell in self._reports.maps(node).cells.values()}
+            models |= {(lun.vendor, lun.product) for lun in self._reports.visible_luns(node) if lun.paths > 1}
+        return models
+
     def array_of(self, wwid: str) -> ArrayModel | None:
         """Return the array model of a LUN. The LUN itself may be visible only on other nodes."""
         model = self._daemon.array_model_of(wwid) or next(((report.vendor, report.product) for report in self.lun_reports(wwid)), None)

@@ -7,8 +7,10 @@ from msgspec import UNSET
 
 from agent.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.diagnosis.direct_use import DirectUses, single_path_uses
+from agent.diagnosis.grouping import group_findings
 from agent.diagnosis.impact.collect import StoragesOn
 from agent.node import Node
+from agent.reports.audit_problems import audit_problems
 from agent.reports.node_findings import persistent_findings, recent_alarms
 from agent.reports.san_audit import audit_findings, current_setups
 from agent.reports.san_errors import san_errors
@@ -24,7 +26,7 @@ from store.codes.cluster import LEVEL_ABOVE
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import decode_note, encode_note
 from store.codes.host import ALERT_FAILED
-from store.health.cells import MULTIPATH_APPLY
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP
 from store.health.matrix import Freshness
 
 _MAX_PROBLEMS_PER_CHECK = 20
@@ -49,7 +51,9 @@ def collect_evidence(node: Node, *, include_self: bool = False) -> Evidence:
     fresh = [name for name, freshness in reporters.items() if freshness is Freshness.FRESH]
     rows = view.matrix.rows_including(node.identity.name) if forced else {kind: view.matrix.rows(kind) for kind in ROW_KINDS}
     direct = direct_uses(node, fresh)
-    setups = current_setups(view, rows, direct)
+    audit = audit_problems(view, fresh)
+    setups = audit.extend(current_setups(view, rows, direct))
+    rows = {**rows, MULTIPATH_MAP: audit.added_to(rows[MULTIPATH_MAP])}
     return Evidence(
         rows={kind: setups.rows(by_id) for kind, by_id in rows.items()},
         reporters=reporters,
@@ -69,7 +73,7 @@ def collect_evidence(node: Node, *, include_self: bool = False) -> Evidence:
         direct=direct,
         setups=setups,
         outages=view.outages(),
-        single_points=tuple(audit_findings(view, fresh)),
+        single_points=(*audit_findings(view, fresh), *group_findings(audit.nodes, str)),
         san_errors=san_errors(view, fresh),
         dead_luns=tuple(dead_lun_findings(view, fresh)),
         distributions=other_distributions(view),

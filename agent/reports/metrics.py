@@ -9,10 +9,13 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from agent import __version__
+from agent.audit.acceptances import Place
+from agent.audit.results import Outcome
 from agent.diagnosis.cluster import Evidence
 from agent.diagnosis.nagios import PluginStatus, check_lun_health, diagnose_current, plugin_status
 from agent.diagnosis.scope import evidence_per_lun, scope_to_node
 from agent.node import Node
+from agent.reports.audit.cluster import run_audit
 from agent.reports.causes import PortCounts, port_counts
 from agent.reports.check import scope_to_storage, snapshot_evidence, stale_view_reason
 from agent.reports.status import node_json
@@ -76,6 +79,8 @@ METRICS = {
     "cluster_nodes_silent": "Nodes that are not in maintenance and from which this node has no current report.",
     "cluster_conflicts": "Sections of the configuration that have conflicting changes.",
     "cluster_findings": "Problems with the configuration, by code.",
+    "audit_warnings": "Warnings of the audit on this node that have not been accepted, by check.",
+    "audit_not_checked": "Whether the check of the audit could not check this node completely.",
 }
 """The help text of every gauge, by its name without the `pathmesh_` prefix."""
 
@@ -115,6 +120,7 @@ async def metrics_text(node: Node) -> bytes:
         _add_host_samples(scrape, node_json(node, name))
     if not scrape.stale:
         _add_port_samples(scrape, port_counts(node.view, name))
+        _add_audit_samples(scrape, (await run_audit(node.view, whole)).outcomes)
     storages = [entry for entry in storages_json(node) if name in entry["status"]]
     return await run_in_thread(_render, scrape, whole, node.view.config.model, storages, node.host.path_io)
 
@@ -164,6 +170,16 @@ def _add_host_samples(scrape: _Scrape, report: NodeJson) -> None:
     for cell_state in CellState:
         if cell_state is not CellState.ABSENT:
             scrape.add("node_luns", report["cells"].get(cell_state, 0), state=cell_state.value)
+
+
+def _add_audit_samples(scrape: _Scrape, outcomes: Iterable[Outcome]) -> None:
+    def is_here(places: list[Place]) -> bool:
+        return not places or any(scrape.node in place.nodes for place in places)
+
+    for outcome in outcomes:
+        warnings = [item for item in outcome.warnings if item.acceptance is None and is_here(item.places)]
+        scrape.add("audit_warnings", len(warnings), code=outcome.check.code)
+        scrape.add("audit_not_checked", any(map(is_here, outcome.not_checked.values())), code=outcome.check.code)
 
 
 def _add_port_samples(scrape: _Scrape, ports: Iterable[PortCounts]) -> None:

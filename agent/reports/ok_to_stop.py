@@ -60,7 +60,7 @@ async def ok_to_stop_json(node: Node, request: StopRequest) -> OkToStopJson:
     await view.matrix.refresh_in_batches()  # the names of LUNs are read from the rows
     body, losses = evaluate(view, await view.prepare_san(), request, None)
     if request.confirm:  # the first evaluation has rejected unknown parts
-        confirmed_by = await _poll_all_nodes(node)
+        confirmed_by = await poll_all_nodes(node)
         body, losses = evaluate(view, await view.prepare_san(), request, confirmed_by)
     return body | {"would_lose": await _losses_json(view, losses)}
 
@@ -164,7 +164,7 @@ def _maintenance_state(view: ClusterView, san: San, part: Part) -> str:
     return "expired" if entries.isdisjoint(view.san_maintenance()) else "on"
 
 
-async def _poll_all_nodes(node: Node) -> set[str]:
+async def poll_all_nodes(node: Node) -> set[str]:
     """Ask all nodes for a new poll, and return those whose current report comes from such a poll."""
     view, deadline = node.view, time.monotonic() + CONFIRM_SECONDS
     first = node.host.request_polls()

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 from weakref import WeakKeyDictionary
 
+from agent.audit.acceptances import CHECK_OPTION
 from agent.diagnosis.accepted_setups import Setups
 from agent.diagnosis.direct_use import DirectUses, direct_use_findings, single_path_uses
 from agent.diagnosis.outages import Rows
@@ -88,6 +89,7 @@ async def audit_json(view: ClusterView) -> AuditJson:
     """Return the report. `unused_acceptances` are those whose weakness does not exist now."""
     weaknesses = await all_weaknesses(view)
     stored, used = view.config.san, {key for weakness in weaknesses for key in weakness.keys}
+    used |= {key for key in stored if CHECK_OPTION in stored[key]}  # `pathmesh audit` lists its own
     unused = {key.removeprefix(ACCEPTED_PREFIX): stored[key] for key in sorted(stored.keys() - used) if key.startswith(ACCEPTED_PREFIX)}
     return {
         "findings": [_weakness_json(weakness, weakness.accepted_reason(stored)) for weakness in weaknesses],

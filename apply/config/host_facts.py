@@ -74,6 +74,9 @@ class HostFacts(Protocol):
     def arrays(self) -> Sequence[ArrayModel]:
         """Return this node's array models, sorted by name. The result is empty until its multipathd has answered."""
 
+    def visible_models(self) -> Collection[tuple[str, str]]:
+        """Return the vendor and product of each LUN that has a map or several paths on any node."""
+
     def array_of(self, wwid: str) -> ArrayModel | None:
         """Return the array model of a LUN, or None if this node has no LUN of that model."""
 
@@ -106,6 +109,9 @@ class NoHostFacts:
         return ()
 
     def arrays(self) -> Sequence[ArrayModel]:
+        return ()
+
+    def visible_models(self) -> Collection[tuple[str, str]]:
         return ()
 
     def array_of(self, wwid: str) -> ArrayModel | None:

@@ -6,6 +6,9 @@ from pathlib import Path
 
 from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN
 
+_MAX_FILE_BYTES = 2**20
+"""Several times the size of a file with the maximum number of LUNs."""
+
 
 @dataclass(frozen=True)
 class HostPaths:
@@ -67,6 +70,23 @@ class HostPaths:
     def foreign_files(self) -> dict[str, str]:
         """Return the text, by path, of every foreign file that multipathd reads, in reading order."""
         return {str(path): read_or_empty(path) for path in (self.main_conf, *self._drop_ins()) if path.name not in DROP_IN_NAMES}
+
+    def read_all(self) -> tuple[dict[str, str], list[str]]:
+        """Return the text, by path, of every file that multipathd reads, and a message for each one that cannot be read."""
+        texts, errors = {}, []
+        for path in (self.conf_dir, self.main_conf, *self._drop_ins()):
+            try:
+                if path == self.conf_dir:
+                    next(path.iterdir(), None)  # `_drop_ins` ignores errors
+                elif path.stat().st_size > _MAX_FILE_BYTES:
+                    errors.append(f"{path} is too large")
+                elif path.is_file():
+                    texts[str(path)] = path.read_text("utf-8", "surrogateescape")
+            except FileNotFoundError:
+                continue
+            except OSError as error:
+                errors.append(f"cannot read {path}: {error.strerror}")
+        return texts, errors
 
     def fingerprint(self) -> str:
         """Return a hash of all files that multipathd reads. While it is unchanged, rereading them would change nothing."""

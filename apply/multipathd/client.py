@@ -127,7 +127,8 @@ class MultipathdClient:
     `daemon_timeout` returns the seconds after which the daemon itself replies that it is too busy, or 0 if that is not configured.
     The client waits for this reply even if `timeout` is shorter.
 
-    A `read_only` client raises MonitorModeError instead of sending any command but `READ_COMMANDS`.
+    A `read_only` client raises MonitorModeError instead of sending any command but `READ_COMMANDS`. For `must_see_daemon`, see
+    `ActivationProbe`.
     """
 
     def __init__(
@@ -138,13 +139,14 @@ class MultipathdClient:
         *,
         daemon_timeout: Callable[[], float] = lambda: 0.0,
         read_only: bool = False,
+        must_see_daemon: bool = False,
     ) -> None:
         self.read_only = read_only
         self.socket = socket
         self.program = program
         self._timeout = timeout
         self._daemon_timeout = daemon_timeout
-        self._listener = ActivationProbe(socket)
+        self._listener = ActivationProbe(socket, must_see_daemon=must_see_daemon)
         self._reply_cache: dict[bytes, str] = {}
 
     @property

@@ -22,7 +22,9 @@ _HOST_PID_NAMESPACE = "pid:[4026531836]"
 class ActivationProbe:
     """Checks which process is behind one socket address. `root` is the directory that contains `proc` and `run`."""
 
-    def __init__(self, address: str, root: Path = Path("/")) -> None:
+    def __init__(self, address: str, root: Path = Path("/"), *, must_see_daemon: bool = False) -> None:
+        """Create the probe. With `must_see_daemon`, a daemon also counts as stopped if the host's processes are hidden."""
+        self._must_see_daemon = must_see_daemon
         self._address = address
         self._proc = root / "proc"
         self._pid_file = root / "run" / "multipathd.pid"
@@ -35,7 +37,7 @@ class ActivationProbe:
         if self._address not in ADDRESSES or (cached is not None and self._daemon_process(cached[0]) == cached):
             return False
         self._cached_process = next((process for pid in self._candidates() if (process := self._daemon_process(pid)) is not None), None)
-        return self._cached_process is None and self._in_host_pid_namespace() and self._is_listening()
+        return self._cached_process is None and (self._must_see_daemon or self._in_host_pid_namespace()) and self._is_listening()
 
     def _candidates(self) -> Iterator[str]:
         """Yield the pids that may belong to the daemon, starting with the one in its pid file."""

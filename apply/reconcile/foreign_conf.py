@@ -21,19 +21,18 @@ MAX_ERRORS_PER_FILE = 3
 def check_foreign_files(files: Mapping[str, str]) -> Iterator[Finding]:
     """Yield a note for each of the first errors in each file. `files` maps paths to texts. Implausibly large files are skipped."""
     for path, text in files.items():
-        errors = _file_errors(text) if len(text) <= MAX_OVERRIDES_BYTES else ()
-        for message in errors[:MAX_ERRORS_PER_FILE]:
-            yield Finding(LOCAL_FILE_BROKEN, f"{path}, {message}", correction_hint(path))
+        errors = file_errors(text) if len(text) <= MAX_OVERRIDES_BYTES else ()
+        for line, column, message in errors[:MAX_ERRORS_PER_FILE]:
+            yield Finding(LOCAL_FILE_BROKEN, f"{path}, line {line}, column {column}: {message}", correction_hint(path))
         if len(errors) > MAX_ERRORS_PER_FILE:
             yield Finding(LOCAL_FILE_BROKEN, f"{path}: {len(errors) - MAX_ERRORS_PER_FILE} more errors", correction_hint(path))
 
 
 @lru_cache(maxsize=64)
-def _file_errors(text: str) -> tuple[str, ...]:
+def file_errors(text: str) -> tuple[ConfSyntaxError, ...]:
+    """Return the syntax errors and the invalid values of a file, sorted by position."""
     root, errors = parse_conf(text)
-    return tuple(
-        f"line {line}, column {column}: {message}" for line, column, message in sorted([*errors, *_value_errors(FILE_GRAMMAR, root)])
-    )
+    return tuple(sorted([*errors, *_value_errors(FILE_GRAMMAR, root)]))
 
 
 def _value_errors(grammar: SectionGrammar, section: Statement) -> Iterator[ConfSyntaxError]:

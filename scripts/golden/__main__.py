@@ -56,6 +56,7 @@ from scripts.golden.frames import frame_files
 from scripts.golden.grouped_maps import grouped_map_files
 from scripts.golden.health_rows import health_row_files
 from scripts.golden.host.attachments import attachment_files
+from scripts.golden.host.audit import audit_files
 from scripts.golden.host.audit_boot import boot_fact_files
 from scripts.golden.host.direct_disks import direct_disk_files
 from scripts.golden.host.disks import disk_files
@@ -141,7 +142,10 @@ def main(arguments: Sequence[str]) -> None:
         case ["disks"] | ["disks", _]:
             create_files(directory, {"disks-1": disk_files})
         case ["links"] | ["links", _]:
-            create_files(directory, {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files})
+            create_files(
+                directory,
+                {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files, "audit-files-1": audit_files},
+            )
         case ["direct"] | ["direct", _]:
             create_files(directory, {"direct-1": direct_disk_files})
         case ["ports"] | ["ports", _]:

@@ -5,6 +5,7 @@ from functools import cache, partial
 
 from apply.config.backports import oldest_without_backport
 from apply.config.checks.blacklist import unverifiable_rules
+from apply.config.checks.missed_luns import missed_models
 from apply.config.host_facts import HostFacts
 from apply.config.model import Model
 from apply.config.option_conflicts import fast_io_fail_conflict
@@ -13,6 +14,7 @@ from apply.options.tables import OPTIONS_BY_KEYWORD
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, first_release
 from apply.syntax.overrides import check_overrides_text, limit_problems, problem_at
 from apply.syntax.reader import Statement, read_conf
+from store.codes.audit.files import SETTING_MISSES_LUN
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.shell import shell_command
@@ -27,6 +29,9 @@ def advise_overrides(model: Model, hosts: HostFacts) -> list[Finding]:
     problems = [problem for problem in check_overrides_text(model.overrides) if problem.severity is not Severity.ERROR]
     problems += [*_check_precedence(statements, model), *_check_timeouts(root, model), *unverifiable_rules(statements)]
     problems += _check_unsupported(FILE_GRAMMAR, statements, cache(partial(oldest_without_backport, hosts)))
+    if devices := root.devices():
+        for miss in missed_models(devices, devices, hosts.visible_models()):
+            problems.append(problem_at(SETTING_MISSES_LUN, miss.statement, miss.message, miss.hint, Severity.WARNING))
     return list(limit_problems(problems))
 
 

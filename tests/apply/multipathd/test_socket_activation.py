@@ -65,6 +65,7 @@ def test_where_the_hosts_processes_are_not_seen_the_daemon_is_asked(tmp_path: Pa
     assert ActivationProbe(ADDRESS, tmp_path).is_stopped()
     host.in_namespace(4026533001)
     assert not ActivationProbe(ADDRESS, tmp_path).is_stopped(), "a container has its own"
+    assert ActivationProbe(ADDRESS, tmp_path, must_see_daemon=True).is_stopped()
     (tmp_path / "proc" / "self" / "ns" / "pid").unlink()
     assert not ActivationProbe(ADDRESS, tmp_path).is_stopped()
 

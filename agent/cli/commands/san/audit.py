@@ -76,7 +76,12 @@ def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOpt
     """
     if not revoke and not (write.reason or "").strip():
         raise CliUsageError("specify why the single point of failure is acceptable, with --reason TEXT")
-    answer: AuditChangeJson = write.send(checked_client(console, write), "POST", f"{AUDIT_ROUTE}/accept", ids=list(ids), revoke=revoke)
+    send_acceptance(console, f"{AUDIT_ROUTE}/accept", ids, revoke, write)
+
+
+def send_acceptance(console: Console, route: str, ids: tuple[str, ...], revoke: bool, write: WriteOptions) -> None:
+    """Accept warnings or revoke their acceptance, and print the result."""
+    answer: AuditChangeJson = write.send(checked_client(console, write), "POST", route, ids=list(ids), revoke=revoke)
     if console.output == "json":
         console.json(answer)
     elif not answer["ids"]:

@@ -1,0 +1,43 @@
+"""API operations of the audit. The report's code is imported on first use."""
+
+from starlette.requests import Request
+
+from agent.api.operations.san.checks import AuditAcceptBody
+from agent.api.requests import JsonResponse, body_as, json_response, query_flag
+from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
+from agent.node import Node
+from agent.responses.audit import AuditReportJson
+from agent.responses.san import AuditChangeJson
+from store.errors import UsageError
+
+
+async def get_audit_report(node: Node, request: Request) -> JsonResponse[AuditReportJson]:
+    """With `refresh`, all nodes first read their facts again. That is the default in a cluster of up to 2,000 maps."""
+    from agent.reports.audit.cluster import audit_report_json
+
+    refresh = query_flag(request, "refresh") if "refresh" in request.query_params else None
+    return json_response(await audit_report_json(node, refresh=refresh))
+
+
+async def post_audit_accept(node: Node, request: Request) -> JsonResponse[AuditChangeJson]:
+    from agent.reports.audit.cluster import accept_warnings
+
+    body, dry_run = await body_as(request, AuditAcceptBody), query_flag(request, "dry_run")
+    if not body.revoke and not body.reason.strip():
+        raise UsageError("a reason is required to accept a warning", code="malformed", hint="Add --reason TEXT")
+    changed, edit = await accept_warnings(node, body.ids, reason=body.reason, revoke=body.revoke, dry_run=dry_run)
+    return json_response({"ids": changed, "accepted": not body.revoke, "edit": str(edit) if edit else None, "dry_run": dry_run})
+
+
+OPERATIONS = (
+    Operation(
+        "GET",
+        "/v1/audit",
+        get_audit_report,
+        "Whether failover and a reboot will work on every host",
+        query=(QueryParam("refresh", ParameterKind.FLAG),),
+    ),
+    Operation(
+        "POST", "/v1/audit/accept", post_audit_accept, "Accept warnings of the audit, or revoke that", WRITE, AuditAcceptBody, query=DRY_RUN
+    ),
+)

@@ -1,0 +1,1 @@
+"""The `pathmesh audit` command and its output."""

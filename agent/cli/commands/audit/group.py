@@ -1,0 +1,114 @@
+"""The `pathmesh audit` and `pathmesh audit accept` commands."""
+
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from agent.cli.base import CliUsageError, CommandGroup, exit_with
+from agent.cli.commands.audit.text import RECORD_FIELDS, records, report_lines
+from agent.cli.commands.san.audit import send_acceptance
+from agent.cli.console import Console
+from agent.cli.errors import EXIT_FAILED, AgentUnreachable
+from agent.cli.writes import WriteOptions, write_options
+from store.errors import PathmeshError, UsageError
+
+if TYPE_CHECKING:
+    from agent.responses.audit import AuditReportJson
+
+
+@click.group(cls=CommandGroup, invoke_without_command=True, subcommand_metavar="[COMMAND]")
+@click.option("--local", is_flag=True, help="Check only this host. This needs no agent and no settings.")
+@click.option("--html", type=click.Path(path_type=Path), metavar="FILE", help="Also write the report as one self-contained page.")
+@click.option("--refresh/--no-refresh", default=None, help="Have all nodes read their facts again. This is the default up to 2,000 maps.")
+@click.pass_context
+def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | None) -> None:
+    """Check whether failover and a reboot will work on every host.
+
+    Each check has passed, has a warning, or was not checked. The command changes nothing.
+
+    The exit status is 1 if there is a warning that has not been accepted.
+
+    \b
+    Examples:
+      pathmesh audit --local
+      pathmesh audit --html audit.html
+    """
+    if ctx.invoked_subcommand is not None:
+        if local or html or refresh is not None:
+            raise CliUsageError("--local, --html and --refresh apply only to the report")
+        return
+    console: Console = ctx.obj
+    report = _local_report(console) if local else _cluster_report(console, refresh)
+    if html is not None:
+        _write_page(html, report)
+    if console.output == "json":
+        console.json(report)
+    elif console.output == "tsv":
+        console.table(RECORD_FIELDS, list(records(report)))
+    else:
+        console.lines(report_lines(report, console))
+    if html is not None:
+        console.info(f"Saved the report to {html}.")
+    if report["summary"]["warning"]:
+        exit_with(EXIT_FAILED)
+
+
+@audit.command("accept")
+@click.argument("ids", nargs=-1, required=True, metavar="ID...")
+@click.option("--revoke", is_flag=True, help="Remove the acceptance, so that the warning is shown again.")
+@write_options
+@click.pass_obj
+def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOptions) -> None:
+    """Accept a warning that describes an intended setup.
+
+    ID is shown by `pathmesh audit`. The option --reason is required. The same fault on another node is a new warning.
+
+    \b
+    Example:
+      pathmesh audit accept 5f0c2a91 --reason "test node with one cable"
+    """
+    if not revoke and not (write.reason or "").strip():
+        raise CliUsageError("specify why the warning is acceptable, with --reason TEXT")
+    send_acceptance(console, "/v1/audit/accept", ids, revoke, write)
+
+
+def _cluster_report(console: Console, refresh: bool | None) -> "AuditReportJson":
+    try:
+        report: AuditReportJson = console.get("/v1/audit", {"refresh": None if refresh is None else str(int(refresh))})
+    except AgentUnreachable as error:
+        error.hint = ". ".join(filter(None, (error.hint, "To check this host without an agent, run `pathmesh audit --local`")))
+        raise
+    return report
+
+
+def _local_report(console: Console) -> "AuditReportJson":
+    sys.dont_write_bytecode = True  # the command promises to write no file
+    import asyncio
+    from contextlib import redirect_stdout
+
+    from agent.reports.audit.local import local_report_json
+    from agent.settings.file import check_settings
+    from agent.settings.schema import Settings
+
+    settings = Settings()
+    if console.config:
+        settings = console.settings()
+    else:
+        with suppress(PathmeshError):  # settings are not needed, but they may turn off the probe
+            settings, _ = check_settings()
+    with redirect_stdout(sys.stderr):  # the readers' log must not mix with the report
+        return asyncio.run(local_report_json(settings))
+
+
+def _write_page(file: Path, report: "AuditReportJson") -> None:
+    from agent.cli.commands.audit.page import report_page
+
+    if file.is_block_device():
+        raise CliUsageError(f"{file} is a block device")
+    try:
+        file.write_text(report_page(report), "utf-8", "backslashreplace")
+    except OSError as error:
+        raise UsageError(f"cannot write {file}: {error.strerror}", code="file-unwritable", hint="Choose a different location") from None

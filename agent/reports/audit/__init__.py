@@ -1,0 +1,1 @@
+"""The report of `pathmesh audit`, for the cluster or for one host without an agent."""

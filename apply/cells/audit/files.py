@@ -1,0 +1,28 @@
+"""The faults in a host's multipath files. The host finds them itself, so the files are never sent."""
+
+from collections.abc import Sequence
+
+from apply.cells.audit.facts import Facts
+from store.health.detail import Detail
+
+
+class FileFault(Detail, frozen=True):
+    """One fault. `key` identifies it without a line number, so that an acceptance survives other changes of the file."""
+
+    key: str = ""
+    evidence: str = ""
+    cure: str = ""
+
+
+class FileFacts(Facts, frozen=True):
+    """The faults of one host, by check."""
+
+    SUBJECT = "files"
+
+    errors: Sequence[FileFault] = ()
+    missed_settings: Sequence[FileFault] = ()
+    claimed_disks: Sequence[FileFault] = ()
+    unread: Sequence[str] = ()
+    """The reasons why files were not checked."""
+    daemon_error: str = ""
+    """The reason why multipathd's version, settings and LUNs are unknown."""

@@ -1,0 +1,100 @@
+"""Folding, acceptances, and the rule that missing facts never pass."""
+
+import asyncio
+import json
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from agent.audit.acceptances import Acceptances, Place, acceptance_value
+from agent.audit.check import Check, Warn
+from agent.audit.results import run_check
+from agent.audit.table import CHECKS
+from agent.loops.audit.loop import SubjectLoop
+from agent.loops.audit.source import Source
+from agent.reports.audit.document import status_of
+from apply.cells.audit.facts import facts_cell, read_facts
+from apply.cells.audit.files import FileFacts
+from scripts.golden.host.audit import FILE_FACTS, WARNING
+from store.codes.audit.files import HOST_PROBLEM
+from store.codes.table import CONDITIONS
+from store.health.cells import AUDIT_FACTS, Cell
+from tests.agent.audit.evidence import evidence_of
+
+CHECK = Check(HOST_PROBLEM, "", "", "", lambda _: (), needs=(FileFacts,))
+
+
+def outcome(*results, stored=None):
+    return run_check(CHECK._replace(run=lambda _: results), evidence_of(n1=[FileFacts()]), Acceptances(stored or {}))
+
+
+def accepting(*warnings):
+    return {
+        f"san/accepted/{item.id}": acceptance_value(CHECK.code, item.warning, item.places, "why") for item in outcome(*warnings).warnings
+    }
+
+
+def test_each_check_has_its_own_code():
+    assert len({check.code for check in CHECKS} & CONDITIONS.keys()) == len(CHECKS)
+
+
+def test_equal_warnings_are_folded_without_mixing_their_luns():
+    [folded] = outcome(Warn("n1", "x", luns="ab"), Warn("n2", "x", luns="ba"), Warn("n3", "x", luns="c")).warnings
+    assert folded.places == [Place(("n1", "n2"), ("a", "b")), Place(("n3",), ("c",))]
+
+
+def test_an_acceptance_covers_only_the_nodes_and_luns_that_were_shown():
+    stored = accepting(Warn("n1", "x", luns="a"), Warn("n2", "x", luns="b"))
+    assert status_of(outcome(Warn("n2", "x", luns="b"), stored=stored)) == "accepted"
+    new, accepted = outcome(Warn("n1", "x", luns="ab"), Warn("n3", "x", luns="a"), stored=stored).warnings
+    assert (new.acceptance, new.places) == (None, [Place(("n1",), ("b",)), Place(("n3",), ("a",))])
+    assert accepted.acceptance.reason == "why" and accepted.id != new.id
+
+
+def test_an_accepted_weakness_of_an_interface_covers_new_luns_until_it_breaks():
+    warning = Warn("n1", "x", luns="a", key="eth0")
+    for change, status in (({"luns": "ab"}, "accepted"), ({"key": "eth1"}, "warning"), ({"broken": True}, "warning")):
+        assert status_of(outcome(warning._replace(**change), stored=accepting(warning))) == status
+
+
+@pytest.mark.parametrize(
+    "cells",
+    [
+        [],
+        [facts_cell("files", FileFacts(), "out of date")],
+        [Cell(AUDIT_FACTS, "files", "healthy", ("truncated",))],
+        [Cell(AUDIT_FACTS, "files", "healthy", (), {"facts": {"errors": [5]}})],
+    ],
+)
+def test_a_node_without_valid_facts_is_not_checked(cells):
+    result = run_check(CHECK, evidence_of(n1=[FileFacts()], n2=cells), Acceptances({}))
+    assert status_of(result) == "not-checked" and list(result.not_checked.values()) == [[Place(("n2",), ())]]
+
+
+def test_no_check_passes_with_an_unreachable_or_a_silent_node():
+    for evidence in (replace(evidence_of(n1=[FileFacts()]), skipped={"n2": "unreachable"}), evidence_of(n1=[])):
+        assert [check.code for check in CHECKS if status_of(run_check(check, evidence, Acceptances({}))) != "not-checked"] == []
+
+
+def test_a_check_that_raises_is_not_checked():
+    assert status_of(run_check(CHECK._replace(run=lambda _: 1 / 0), evidence_of(n1=[FileFacts()]), Acceptances({}))) == "not-checked"
+
+
+@pytest.mark.anyio
+async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_hangs():
+    answers, sent = asyncio.Queue(), []
+    loop = SubjectLoop(Source(FileFacts, lambda _: SimpleNamespace(read=lambda _: answers.get())), None, lambda: sent.append(loop.cell))
+    for _ in range(2):
+        answers.put_nowait(FILE_FACTS)
+        await loop.read(10, requested=False)
+    await loop.read(0, requested=True)
+    assert [read_facts(cell, FileFacts) for cell in sent] == [(FILE_FACTS, ""), (FILE_FACTS, "reading the facts takes too long")]
+
+
+def test_the_golden_files_are_read():
+    golden = Path(__file__).parents[2] / "data/golden/audit-files-1"
+    assert read_facts(msgspec.msgpack.decode((golden / "files.cell").read_bytes(), type=Cell), FileFacts) == (FILE_FACTS, "")
+    assert status_of(outcome(WARNING, stored=json.loads((golden / "accepted.json").read_text()))) == "accepted"
