@@ -24,10 +24,12 @@ from agent.san.patterns import direct_pattern
 from agent.view.cluster_view import ClusterView
 from agent.view.display_names import display_names
 from agent.view.lun_names import resolve_lun
+from apply.cells.audit.facts import read_facts
+from apply.cells.audit.paths import PathFacts
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
 from store.document import SAN_PREFIX
 from store.errors import UsageError, quote_for_message
-from store.health.cells import MULTIPATH_MAP
+from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP
 from store.replica.feature_level import MAX_LEVEL
 
 CONFIRM_SECONDS = 10.0
@@ -128,6 +130,7 @@ def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: C
         ignored_nodes=request.ignore_nodes,
         ignored_luns=_ignored_luns(view, san, request.ignore_luns),
         level=view.config.level,
+        probes={name: read_facts(view.cell(name, AUDIT_FACTS, PathFacts.SUBJECT), PathFacts) for name in view.fresh_nodes()},
     )
 
 

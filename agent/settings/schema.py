@@ -217,6 +217,12 @@ class MultipathSettings:
     iscsi_portals: tuple[str, ...] = _setting(
         (), Networks(), "Trusted networks. This node logs in to any configured iSCSI portal in these networks without an admin's approval."
     )
+    mtu_probe: bool = _setting(
+        True,
+        BoolType(),
+        "Whether the agent pings the peers of iSCSI sessions that use jumbo frames, to find paths that lose large frames.",
+        "If this is off, such paths are reported as not checked.",
+    )
     flap_failures: int = _setting(
         3,
         IntRange(2, 100),

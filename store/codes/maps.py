@@ -211,7 +211,8 @@ FLAPPING = MAP_CODES.warning(
     "flapping",
     "a path is flapping (repeated failures within ten minutes)",
     "ein Pfad ist instabil (wiederholte Ausfälle innerhalb von zehn Minuten)",
-    "Check the cable, the optics and the ports of this path. The warning ends after ten minutes without a failure",
+    "Check the cable, the optics and the ports of this path. For iSCSI, also check the MTU with `pathmesh audit`. "
+    "The warning ends after ten minutes without a failure",
 )
 
 NO_MAP_CODES = CodeGroup("Problems of a LUN that has no map")

@@ -1,5 +1,6 @@
 """The list of what an answer does not cover. These facts could only have contradicted a label, or hosts cannot see them at all."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
@@ -9,6 +10,7 @@ from agent.san.checks.exposure import Exposures
 from agent.san.checks.question import Question
 from agent.san.graph import San
 from agent.san.parts import Link, PartKind
+from agent.san.probes import Probes
 from store.errors import abbreviate_list
 
 
@@ -34,6 +36,18 @@ def unchecked_facts(san: San, question: Question, exposures: Exposures) -> Itera
         yield from _unverified_labels(san)
     if any(map(san.ports_move, san.parts)):
         yield Unchecked("moved-ports", "whether a controller is down already: its ports may have moved to its partner")
+
+
+def unproven_paths(san: San, probes: Probes, links: Iterable[Link]) -> Iterator[Unchecked]:
+    """Yield those of the links that an answer relies on although they may lose large frames."""
+    by_reason = defaultdict(list)
+    for link in sorted(links):
+        if probes.has_failed(link):
+            by_reason["large-pings", link.array_port, "large pings are lost, but the array may ignore them on all paths"].append(link)
+        elif reason := probes.why_unchecked(link):
+            by_reason["mtu-probe", link.array_port, reason].append(link)
+    for (code, port, reason), unproven in by_reason.items():
+        yield Unchecked(code, f"whether the paths from {_nodes(unproven)} to {san.port_name(port)} carry large frames: {reason}")
 
 
 def _unverified_labels(san: San) -> Iterator[Unchecked]:

@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from agent.san.checks.dependence import WAIT, Dependence, Doubt
-from agent.san.checks.not_checked import Unchecked, unchecked_facts
+from agent.san.checks.not_checked import Unchecked, unchecked_facts, unproven_paths
 from agent.san.checks.other_disks import may_carry_ip, pathless_links, unrelated_luns
 from agent.san.checks.path_doubts import PathDoubts
 from agent.san.checks.question import Question
@@ -83,6 +83,7 @@ class _Check:
         self._paths = PathDoubts(san, question)
         self._objections, self._doubts, self._warnings, self._unrelated = _Statements(), _Statements(), _Statements(), _Statements()
         self._lost: dict[str, list[Group]] = defaultdict(list)
+        self._counted_links: set[Link] = set()
         self._assumes_fabrics = False
         self._needed_level = question.level
 
@@ -119,6 +120,7 @@ class _Check:
             (
                 *(Unchecked("local-disks", text) for text in self._unrelated.texts(name_of)),
                 *unchecked_facts(self._san, question, self._paths.exposures),
+                *unproven_paths(self._san, self._paths.probes, self._counted_links),
             ),
         )
 
@@ -211,6 +213,10 @@ class _Check:
                 template = f"a remaining path of {{luns}} does not count, because {self._explain(doubt)}"
                 self._doubts.add(template, node, group, offers_ignore=is_single_disk)
             return
+        self._counted_links.update(link for link, _ in counted)
+        for link, _ in remaining:
+            if self._paths.probes.loses_large_frames(link):
+                self._warnings.add(f"a path of {{luns}} to {self._san.port_name(link.array_port)} loses large frames", node, group)
         proven = [(link, path) for link, path in counted if self._paths.exposure(link).dependence is Dependence.NO]
         self._assumes_fabrics |= _count_links(proven) < self._question.min_paths
         if is_affected and len(counted) < group.pattern.min_paths:

@@ -9,6 +9,7 @@ from agent.san.checks.question import DEFAULT_SETTLE_SECONDS, Question
 from agent.san.graph import LinkState, San
 from agent.san.parts import Link
 from agent.san.paths import PathState, SanPath
+from agent.san.probes import Probes
 
 _REPAIR = "Repair the path (see `pathmesh status`), and add `--wait`"
 _STATE_DOUBTS = {
@@ -24,6 +25,7 @@ class PathDoubts:
         self._san = san
         self._question = question
         self.exposures = Exposures(san)
+        self.probes = Probes(question.probes, san.arrays)
         self._exposure_cache: dict[Link, Exposure] = {}
         self._failure_ages = self._find_failures()
         self._endangered = endangered_ports(san, question)
@@ -38,6 +40,9 @@ class PathDoubts:
         """Return why the path does not count, or None if it counts."""
         if doubt := self.exposure(link).doubt or self._maintenance_doubt(link):
             return doubt
+        if self.probes.loses_large_frames(link):
+            why = f"it loses large frames on the way to {self._san.port_name(link.array_port)}"
+            return Doubt(why, "Correct the MTU of its switch ports, and run `pathmesh audit`")
         if path.state not in (PathState.WORKING, PathState.STANDBY):
             return _STATE_DOUBTS.get(path.state, Doubt(f"it is {path.state}", _REPAIR))
         if self.exposures.host_facts(link).link == "down":

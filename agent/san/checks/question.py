@@ -8,6 +8,8 @@ from typing import NamedTuple
 from agent.san.checks.dependence import Doubt
 from agent.san.parts import Link, Part
 from agent.san.paths import SanNode
+from apply.cells.audit.facts import Reading
+from apply.cells.audit.paths import PathFacts
 from apply.cells.direct_disks import PathlessStorage
 from store.replica.feature_level import MAX_LEVEL
 
@@ -51,6 +53,8 @@ class Question:
     """WWIDs, and names of storages without paths."""
     level: int = MAX_LEVEL
     """The cluster's feature level."""
+    probes: Mapping[str, Reading[PathFacts]] = field(default_factory=dict)
+    """The results of the MTU probe on the nodes that have a current report."""
 
     def leaves_out(self, node: SanNode) -> bool:
         """Return whether the answer does not depend on the node. A reachable node is never left out."""

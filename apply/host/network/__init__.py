@@ -1,0 +1,1 @@
+"""The network below iSCSI sessions: TCP figures and pings."""
