@@ -81,6 +81,7 @@ nav:
       - reference/nvme.md
       - reference/audit.md
       - reference/san.md
+      - reference/link-checks.md
       - reference/demo-setups.md
       - reference/cluster.md
       - reference/alerts.md

@@ -1,7 +1,9 @@
 """The checks that each path can carry data, and their effect on `ok-to-stop`."""
 
+from pathlib import Path
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 
 from agent.audit.check import NotChecked, Note, Warn
@@ -9,8 +11,9 @@ from agent.audit.checks.paths import CHECKS
 from agent.loops.audit.paths import PathReader
 from agent.san.labels import PortLabel
 from agent.settings.schema import MultipathSettings
-from apply.cells.audit.facts import Reading
+from apply.cells.audit.facts import Reading, read_facts
 from apply.cells.audit.paths import CounterGrowth, PathFacts, ProbedLink
+from scripts.golden.host.audit_paths import PATH_FACTS
 from store.health.cells import MULTIPATH_MAP, Cell
 from tests.agent.audit.evidence import evidence_of
 from tests.agent.san.checks.test_ok_to_stop import ask, one_node, working
@@ -92,3 +95,8 @@ async def test_a_simulated_host_does_not_look_for_the_sessions_of_the_machine():
     access = SimpleNamespace(is_real=False, has_tools=True)
     host = SimpleNamespace(access=access, settings=SimpleNamespace(multipath=MultipathSettings()))
     assert await PathReader(host).read(requested=True) == PathFacts(simulated=True)
+
+
+def test_the_golden_cell_is_readable():
+    file = Path(__file__).parents[2] / "data/golden/audit-paths-1/paths.cell"
+    assert read_facts(msgspec.msgpack.decode(file.read_bytes(), type=Cell), PathFacts) == Reading(PATH_FACTS)
