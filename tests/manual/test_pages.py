@@ -22,6 +22,7 @@ FIRST_DAY = ("docs/getting-started/set-up-a-cluster.md", "docs/getting-started/t
 MONITORING_FIRST = ("docs/getting-started/monitor.md",)
 SHARING_A_CLUSTER = (
     "docs/how-to/alerts.md",
+    "docs/how-to/audit.md",
     "docs/how-to/find-new-luns.md",
     "docs/how-to/grow-a-lun.md",
     "docs/how-to/keys.md",

@@ -94,9 +94,9 @@ function etagOf(response) {
   return (response.headers.get("etag") || "").replace(/^W\//, "").replaceAll('"', "");
 }
 
-/** GET a JSON document. */
-export function get(path) {
-  return request("GET", path, (response) => response.json());
+/** GET a JSON document. `waitsMs` is how long the agent may wait for other nodes. */
+export function get(path, { waitsMs } = {}) {
+  return request("GET", path, (response) => response.json(), { waitsMs });
 }
 
 /** GET JSON or text. Return `{body, digest}`. A write that is based on this body must send the digest. */

@@ -53,7 +53,21 @@ def status_rows(title: str, node: Node, lun: str, change: Callable[[int], None],
         ResultRow(f"{title}: one cell changed", "ms", changed, CPU_TARGET, note=note),
         ResultRow(f"{title}: the loop stands still", "ms", tuple(stalls), CPU_TARGET),
         ResultRow(f"{title}: a write while {POLLERS} poll", "ms", tuple(polled), Target(Statistic.RATIO, 3), tuple(alone), waited),
+        _audit_row(title, node, max(1, rounds // 4)),
     ]
+
+
+def _audit_row(title: str, node: Node, rounds: int) -> ResultRow:
+    """Compare the two commands. `--no-refresh` is the default at full size."""
+
+    def milliseconds(*words: str) -> float:
+        began = time.perf_counter()
+        if not node.run(*words, check=False).stdout:
+            raise AssertionError(f"pathmesh {words[0]} printed no report")
+        return 1000 * (time.perf_counter() - began)
+
+    audit, status = zip(*((milliseconds("audit", "--no-refresh"), milliseconds("status")) for _ in range(rounds)), strict=True)
+    return ResultRow(f"{title}: pathmesh audit", "ms", audit, Target(Statistic.RATIO, 2), status, "the limit is pathmesh status")
 
 
 def _write(wire: TimedClient, lun: str, comment: str) -> float:

@@ -354,6 +354,27 @@ export default {
   "history.revert.stale": "Die Konfiguration hat sich geändert. Prüfen Sie die aktualisierte Vorschau und bestätigen Sie dann.",
   "history.revert.done": "Durch Änderung {edit} zurückgenommen.",
 
+  // -- audit
+  "nav.audit": "Audit",
+  "audit.summary": "{passed} bestanden, {warning} mit Warnungen, {accepted} akzeptiert, {unchecked} nicht geprüft",
+  "audit.help": "Funktionieren Failover und Neustart auf jedem Host? Manche Angaben können einige Minuten alt sein.",
+  "audit.refresh": "Erneut prüfen",
+  "audit.refreshing": "Die Knoten lesen ihre Angaben …",
+  "audit.refreshed": "Geprüft: {time}",
+  "audit.expected": "Erwartet: {title}",
+  "audit.status.warning": "Warnung",
+  "audit.status.not-checked": "nicht geprüft",
+  "audit.status.accepted": "akzeptiert",
+  "audit.status.passed": "bestanden",
+  "audit.evidence": "Befund",
+  "audit.where": "Betrifft",
+  "audit.consequence": "Folge",
+  "audit.cure": "Abhilfe",
+  "audit.accept": "Falls gewollt",
+  "audit.accepted": "Akzeptiert",
+  "audit.unchecked": "Nicht geprüft",
+  "audit.note": "Hinweis",
+
   // -- tasks
   "nav.tasks": "Aufträge",
   "tasks.summary": { one: "{n} Auftrag, {active} in Arbeit", other: "{n} Aufträge, {active} in Arbeit" },

@@ -354,6 +354,27 @@ export default {
   "history.revert.stale": "The configuration has changed. Review the updated preview above, then confirm.",
   "history.revert.done": "Reverted by change {edit}.",
 
+  // -- audit
+  "nav.audit": "Audit",
+  "audit.summary": "{passed} passed, {warning} with warnings, {accepted} accepted, {unchecked} not checked",
+  "audit.help": "Will failover and a reboot work on every host? Some facts can be several minutes old.",
+  "audit.refresh": "Check again",
+  "audit.refreshing": "The nodes are reading their facts…",
+  "audit.refreshed": "Checked: {time}",
+  "audit.expected": "Expected: {title}",
+  "audit.status.warning": "warning",
+  "audit.status.not-checked": "not checked",
+  "audit.status.accepted": "accepted",
+  "audit.status.passed": "passed",
+  "audit.evidence": "Evidence",
+  "audit.where": "Where",
+  "audit.consequence": "Consequence",
+  "audit.cure": "Cure",
+  "audit.accept": "If intended",
+  "audit.accepted": "Accepted",
+  "audit.unchecked": "Not checked",
+  "audit.note": "Note",
+
   // -- tasks
   "nav.tasks": "Tasks",
   "tasks.summary": { one: "{n} task, {active} in progress", other: "{n} tasks, {active} in progress" },

@@ -1,0 +1,28 @@
+"""The Audit panel."""
+
+from playwright.sync_api import expect
+
+from scripts.cluster.nodes import Cluster, running
+from scripts.cluster.sample import write_hand_made_lun
+
+
+def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory, visit, axe, accessible, screenshot):
+    cluster = Cluster(tmp_path_factory.mktemp("a"), 1, web=True)
+    [node] = cluster.nodes
+    write_hand_made_lun(node, 4)
+    with running(cluster):
+        page = visit(node, "#/audit", loses=True, viewport={"width": 1280, "height": 720}).page
+        expect(page.get_by_text("0 with warnings")).to_be_visible()
+        (node.etc / "conf.d/vendor.conf").write_text("defaults {\n no_path_retrys 18\n}\n")
+        page.get_by_role("button", name="Check again").click()
+        first = page.locator(".audit-checks > li").first
+        expect(first).to_contain_text("did you mean no_path_retry?", timeout=30_000)
+        screenshot(page, "audit")
+        axe(page, "audit")
+
+        node.run(*first.locator("code").last.inner_text().split()[1:-1], "<b>intended</b>")
+        german = visit(node, "#/audit", loses=True, locale="de-DE", viewport={"width": 360, "height": 740}).page
+        check = german.locator("[data-code=local-file-broken]")
+        for text in ("akzeptiert", "multipathd versteht jede Zeile", "<b>intended</b>"):
+            expect(check).to_contain_text(text)
+        accessible(german)
