@@ -6,7 +6,7 @@ from scripts.cluster.nodes import Cluster, running
 from scripts.cluster.sample import write_hand_made_lun
 
 
-def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory, visit, axe, accessible, screenshot):
+def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory, visit, axe, accessible):
     cluster = Cluster(tmp_path_factory.mktemp("a"), 1, web=True)
     [node] = cluster.nodes
     write_hand_made_lun(node, 4)
@@ -17,7 +17,6 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
         page.get_by_role("button", name="Check again").click()
         first = page.locator(".audit-checks > li").first
         expect(first).to_contain_text("did you mean no_path_retry?", timeout=30_000)
-        screenshot(page, "audit")
         axe(page, "audit")
 
         node.run(*first.locator("code").last.inner_text().split()[1:-1], "<b>intended</b>")

@@ -25,6 +25,7 @@ class Audit {
 
   constructor(root, app) {
     this.#app = app;
+    root.classList.add("audit");
     this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
     this.refresh = button(t("audit.refresh"), () => this.#refresh(), { class: "primary" });
     this.help = h("p", { class: "muted prose" }, t("audit.help"));
