@@ -62,6 +62,7 @@ from scripts.golden.host.audit_paths import path_fact_files
 from scripts.golden.host.direct_disks import direct_disk_files
 from scripts.golden.host.disks import disk_files
 from scripts.golden.host.link_ages import acceptance_files, link_age_files, restart_files
+from scripts.golden.host.map_settings import map_settings_files
 from scripts.golden.host.namespaces import namespace_files
 from scripts.golden.host.ownership_file import ownership_files
 from scripts.golden.host.ports import port_files
@@ -135,7 +136,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["frames"] | ["frames", _]:
             create_files(directory, DIRECTORIES)
         case ["cells"] | ["cells", _]:
-            create_files(directory, {CELLS: cell_files})
+            create_files(directory, {CELLS: cell_files, "map-settings-1": map_settings_files})
         case ["alerts"] | ["alerts", _]:
             create_files(directory, {"alerts-1": alert_files})
         case ["attachments"] | ["attachments", _]:

@@ -1,16 +1,20 @@
 """The checks that the nodes agree."""
 
+from pathlib import Path
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 
 from agent.audit.check import NotChecked, Warn
 from agent.audit.checks.peers import CHECKS
 from agent.loops.audit.peers import peer_facts
+from apply.cells.audit.peers import PeerFacts
 from apply.cells.multipath_map import no_paths
 from apply.config.expected_nodes import ExpectedNodes
 from apply.multipathd.topology import DaemonSnapshot, Map, Topology
 from apply.syntax.reader import read_conf
+from scripts.golden.host.map_settings import MAP_SETTINGS
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.audit.evidence import evidence_of
 
@@ -111,3 +115,8 @@ def test_unknown_facts_do_not_pass():
     assert results(NotChecked, n1=[lun(state="unknown"), sees()]) == {(check.code, "n1") for check in CHECKS}
     assert ("mixed-path-group", "n1") in results(NotChecked, n1=[lun((50, -10))])
     assert results(NotChecked, n1=[lun((50,), product="new"), settings()]) == {("map-settings-differ", "n1")}
+
+
+def test_the_golden_facts_are_readable():
+    cell = msgspec.msgpack.decode((Path(__file__).parents[2] / "data/golden/map-settings-1/facts.cell").read_bytes(), type=Cell)
+    assert evidence_of(n1=[cell]).facts(PeerFacts) == {"n1": MAP_SETTINGS}

@@ -15,6 +15,7 @@ from agent.san.patterns import map_pattern
 from agent.san.ports import path_ends
 from agent.view.matrix.cell_json import cell_json
 from apply.cells.map_reports import MapWriter
+from apply.cells.multipath_map import no_paths
 from apply.cells.node_maps import MapReader, NodeMaps
 from apply.cells.situations import split_cell
 from store.health.cells import MULTIPATH_MAP, Cell
@@ -83,3 +84,13 @@ def test_paths_that_fail_in_another_order_on_each_node_need_few_diagnoses(monkey
     maps = {f"n{node}": NodeMaps({str(lun): split_cell(cell(node, lun)) for lun in range(64)}) for node in range(6)}
     rows = MapRowBuilder(RowInputs({}, dict.fromkeys(maps, Freshness.FRESH)), maps, {}).rows(map(str, range(64)))
     assert (len(rows), len(diagnosed), len(maps["n1"].groups)) == (64, 3, 2)
+
+
+def test_luns_with_the_same_path_counts_but_another_majority_do_not_share_a_diagnosis() -> None:
+    def cell(wwid: str, count: int) -> Any:
+        paths = no_paths() | {"usable": count, "visible": count, "expected": count, "expected_source": "learned"}
+        return split_cell(Cell(MULTIPATH_MAP, wwid, "healthy", (), {"allowed": True, "paths": paths}))
+
+    maps = {node: NodeMaps({"a": cell("a", a), "b": cell("b", b)}) for node, a, b in (("n1", 4, 4), ("n2", 4, 2), ("n3", 2, 2))}
+    rows = MapRowBuilder(RowInputs({}, dict.fromkeys(maps, Freshness.FRESH)), maps, {}).rows("ab")
+    assert [[problem.nodes for problem in row.findings] for row in rows] == [[("n3",)], []]
