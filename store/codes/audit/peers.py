@@ -48,5 +48,5 @@ MAP_SETTINGS_DIFFER = AUDIT_PEERS_CODES.warning(
     "map-settings-differ",
     "different settings are in effect for a LUN on its nodes",
     "für eine LUN gelten auf ihren Knoten verschiedene Einstellungen",
-    "Compare `multipathd show config local` between the nodes. Set the same value on all of them, then run `multipathd reconfigure`",
+    "Run `multipathd show config local` to find the section that sets the value. Correct it, then run `multipathd reconfigure`",
 )
