@@ -16,6 +16,7 @@ from apply.files.allow_list_file import WwidsError
 from apply.host.iscsi_sessions import SessionDetail, session_details
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
+from apply.reconcile.maps.persistence import has_users, map_obstacles, queue_seconds
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.volumes.boot.guest_groups import active_groups, guest_groups
 from apply.volumes.boot.interfaces import SessionInterfaces
@@ -26,8 +27,7 @@ from apply.volumes.boot.iscsi_settings import (
     read_iscsi_settings,
     read_kernel_options,
 )
-from apply.volumes.boot.logins import FIRMWARE_DRIVER, LoginScan
-from apply.volumes.boot.maps import has_users, map_obstacles, queue_seconds
+from apply.volumes.boot.logins import FIRMWARE_DRIVER, LoginScan, volume_platform
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.usage import can_run_guests
@@ -154,7 +154,7 @@ class BootLunReader:
         obstacles, unknown = self._obstacles(snapshot)
         seconds = queue_seconds(snapshot)
         ports = port_sysfs(None if self._host.access.is_real else self._root)
-        interfaces = SessionInterfaces(session_details(self._root / "sys"), ports)
+        interfaces = SessionInterfaces(session_details(self._root / "sys"), ports, volume_platform(self._root))
         luns: dict[LunGroup, list[str]] = defaultdict(list)
         for wwid, mpath in sorted(snapshot.maps.items()):
             uplink = interfaces.single_uplink([path.dev for _, path in mpath.paths()])

@@ -18,9 +18,10 @@ class _Exit(NamedTuple):
 
 
 class SessionInterfaces:
-    """The routes of a host's sessions at one moment. The constructor blocks."""
+    """The routes of a host's sessions at one moment. `platform` attaches its volumes, if any does. The constructor blocks."""
 
-    def __init__(self, sessions: Sequence[SessionDetail], ports: PortSysfs) -> None:
+    def __init__(self, sessions: Sequence[SessionDetail], ports: PortSysfs, platform: str) -> None:
+        self._platform = platform
         self._by_disk: dict[str, _Exit] = {}
         for session in sessions:
             self._by_disk |= dict.fromkeys(session.disks, _exit_of(session, ports))
@@ -29,6 +30,8 @@ class SessionInterfaces:
         """Return the interface on which all these paths depend or may depend. Return None if there are several, or without iSCSI."""
         if not disks or any(disk not in self._by_disk for disk in disks):
             return None
+        if self._platform and len(disks) == 1:
+            return Uplink(unknown=f"the LUN has one path, and {self._platform} may be attaching or detaching it")
         exits = {self._by_disk[disk] for disk in disks}
         working = {nic for route in exits for nic in route.working}
         if len(working) > 1:

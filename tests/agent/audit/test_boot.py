@@ -146,6 +146,13 @@ async def test_the_routes_decide_about_the_interfaces(host, routes, files, verdi
     assert await host.verdict() == ""
 
 
+async def test_a_single_session_is_no_warning_where_volumes_come_and_go(host):
+    host.disks.pop()
+    assert await host.verdict() == "single-interface"
+    host.change(KUBERNETES)
+    assert await host.verdict() == "single-interface?"
+
+
 @pytest.mark.parametrize(("volume", "verdict"), [("vm--100--disk--0", "guest-vg-active"), ("backing", "")])
 async def test_a_group_inside_a_volume(host, volume, verdict):
     host.device(1, f"pve-{volume}", f"LVM-{'a' * 64}", "dm-0")
