@@ -39,6 +39,7 @@ def test_a_sound_cluster_is_ok_and_gets_its_yeses(setup):
             admin = Admin(cluster, hosts.wiring)
             admin.accept_warnings()
             cluster.run("check")
+            cluster.run("audit")
             check_answers(admin, hosts)
             admin.accept_warnings()
             cluster.run("check")
