@@ -64,7 +64,7 @@ def _failure(evidence: AuditEvidence, node: str, link: ProbedLink, *, is_broken:
     ping = shell_command("ping", "-c", 3, "-M", "do", "-s", payload, "-I", link.device or link.source, link.peer)
     text = f"the path from {link.source} to {link.portal} answers small pings, but not those of {link.packet_bytes} bytes"
     cure = f"Allow an MTU of {link.packet_bytes} on every switch port of this path. Test it on the node with `{ping}`, "
-    cure += "then run `pathmesh audit`"
+    cure += "then run `pathmesh audit --refresh`"
     key = f"{link.source}>{link.portal}"
     if is_broken:
         return Warn(node, f"{text}, unlike another path to the array", cure, sorted(luns), key, broken=bool(luns))

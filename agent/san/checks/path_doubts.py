@@ -42,7 +42,7 @@ class PathDoubts:
             return doubt
         if self.probes.loses_large_frames(link):
             why = f"it loses large frames on the way to {self._san.port_name(link.array_port)}"
-            return Doubt(why, "Correct the MTU of its switch ports, and run `pathmesh audit`")
+            return Doubt(why, "Correct the MTU of its switch ports, and run `pathmesh audit --refresh`")
         if path.state not in (PathState.WORKING, PathState.STANDBY):
             return _STATE_DOUBTS.get(path.state, Doubt(f"it is {path.state}", _REPAIR))
         if self.exposures.host_facts(link).link == "down":
