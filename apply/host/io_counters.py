@@ -85,3 +85,11 @@ class KernelIoCounters:
             return int(read_attribute(f"{device}/ioerr_cnt"), 16), int(read_attribute(f"{device}/iotmo_cnt") or "0", 16)
         except ValueError:
             return None
+
+    def command_counts(self, dev: str) -> tuple[int, int] | None:
+        """Return the commands that a SCSI device has completed and those of them with an error, or None. Both wrap at 32 bits."""
+        device = f"{self._block_dir}/{dev}/device"
+        try:
+            return int(read_attribute(f"{device}/iodone_cnt"), 16), int(read_attribute(f"{device}/ioerr_cnt"), 16)
+        except ValueError:
+            return None

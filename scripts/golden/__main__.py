@@ -18,10 +18,12 @@
     python -m scripts.golden retirement [DIRECTORY]
     python -m scripts.golden attachments [DIRECTORY]
     python -m scripts.golden tasks [DIRECTORY]
+    python -m scripts.golden usable [DIRECTORY]
 
 DIRECTORY defaults to tests/data/golden. The commands create:
 
 - `database`: `database-REVISION`, a node's database in the current schema.
+- `usable`: the cell and the record of unusable LUNs.
 - `frames`: the frames, edits, health heads and snapshots of this protocol version.
 - `cells`: health cells and the documents that users see for them.
 - `notes`: the files by which a node recognizes its own changes to its host.
@@ -70,6 +72,7 @@ from scripts.golden.host.proxmox import proxmox_files
 from scripts.golden.host.reconfigure import reconfigure_files
 from scripts.golden.host.retirement import retirement_files
 from scripts.golden.host.task_journal import task_journal_files
+from scripts.golden.host.usable import usable_files
 from scripts.golden.revocation import revocation_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
 from scripts.golden.tasks import task_files
@@ -148,6 +151,8 @@ def main(arguments: Sequence[str]) -> None:
                 directory,
                 {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files, "audit-files-1": audit_files},
             )
+        case ["usable"] | ["usable", _]:
+            create_files(directory, {"usable-1": usable_files})
         case ["direct"] | ["direct", _]:
             create_files(directory, {"direct-1": direct_disk_files})
         case ["ports"] | ["ports", _]:

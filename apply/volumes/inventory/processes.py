@@ -55,7 +55,12 @@ class Processes:
     @cached_property
     def mounted(self) -> frozenset[str]:
         """The numbers of the devices that are mounted in the namespace of any process."""
-        return frozenset(mount.number for mount in self._mounts)
+        return frozenset(self.mount_types)
+
+    @cached_property
+    def mount_types(self) -> dict[str, str]:
+        """The file system type of each device in `mounted`."""
+        return {mount.number: mount.kind for mount in self._mounts}
 
     @cached_property
     def _mounts(self) -> set[Mount]:

@@ -12,9 +12,11 @@ A device is unused only if all three are empty, and `unread` is empty afterwards
 from collections.abc import Collection, Iterable
 from functools import cached_property
 from pathlib import Path
+from typing import NamedTuple
 
 from apply.host.zfs_pools import imported_pools
 from apply.volumes.inventory.claims import kernel_claims
+from apply.volumes.inventory.ext4 import Ext4Mounts
 from apply.volumes.inventory.files import KernelFiles, kernel_name
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind
 from apply.volumes.inventory.mounts import Mount, parse_mounts, unescaped
@@ -25,6 +27,11 @@ _WITHOUT_DEVICES = frozenset({"bpf", "cgroup", "fuse", "pstore", "resctrl", "sel
 _ZFS_STATE = "proc/spl/kstat/zfs"
 
 
+class _FileSystem(NamedTuple):
+    kind: str
+    members: list[str]
+
+
 class Inventory:
     """One scan of the host below `root`. Facts are read on first use and then cached, so create an instance per scan. All calls block."""
 
@@ -33,6 +40,7 @@ class Inventory:
         self._files = KernelFiles(root)
         self._devices: dict[str, BlockDevice] = {}
         self.processes = Processes(self._files)
+        self.ext4 = Ext4Mounts(self._files)
 
     @property
     def unread(self) -> tuple[str, ...]:
@@ -139,11 +147,20 @@ class Inventory:
     @property
     def mounted(self) -> frozenset[str]:
         """The numbers of the devices that are mounted in the agent's namespace."""
-        return frozenset(mount.number for mount in self._mounts)
+        return frozenset(self._mount_types)
+
+    def file_system_type(self, device: BlockDevice) -> str:
+        """Return the driver of the file system that is mounted from a device in any namespace, or an empty string."""
+        if device.kernel in self._file_systems:
+            return self._file_systems[device.kernel].kind
+        if self.pool(device):
+            return "zfs"
+        return self._mount_types.get(device.number) or self.processes.mount_types.get(device.number, "")
 
     def members(self, device: BlockDevice) -> list[str]:
         """Return the kernel names of all devices of the file system on a device. For Btrfs, mountinfo shows only one of them."""
-        return self._file_systems.get(device.kernel, [device.kernel])
+        file_system = self._file_systems.get(device.kernel)
+        return file_system.members if file_system else [device.kernel]
 
     def pool(self, device: BlockDevice) -> str:
         """Return the imported ZFS pool whose label the device has, or an empty string. Every path of a LUN shows the same label.
@@ -174,6 +191,10 @@ class Inventory:
         return list(parse_mounts(self._files.text("proc/self/mountinfo", required=True)))
 
     @cached_property
+    def _mount_types(self) -> dict[str, str]:
+        return {mount.number: mount.kind for mount in self._mounts}
+
+    @cached_property
     def _mount_index(self) -> dict[str, list[str]]:
         """The mount points by device number, and by the kernel name of their source."""
         index: dict[str, list[str]] = {}
@@ -185,13 +206,13 @@ class Inventory:
         return index
 
     @cached_property
-    def _file_systems(self) -> dict[str, list[str]]:
-        """The members of each mounted file system that sysfs shows, by the kernel name of each member."""
-        members: dict[str, list[str]] = {}
+    def _file_systems(self) -> dict[str, _FileSystem]:
+        """Each mounted file system that sysfs shows, by the kernel name of each member."""
+        members: dict[str, _FileSystem] = {}
         for kind in set(self._files.names("sys/fs")) - _WITHOUT_DEVICES:
             for name in self._files.names(f"sys/fs/{kind}"):
                 devices = self._files.names(f"sys/fs/btrfs/{name}/devices") if kind == "btrfs" else [name]
-                members |= dict.fromkeys(devices, devices)
+                members |= dict.fromkeys(devices, _FileSystem(kind, devices))
         return members
 
     @cached_property

@@ -1,0 +1,31 @@
+"""The facts that show whether a node can use the LUNs whose paths are up."""
+
+from collections.abc import Mapping, Sequence
+
+from apply.cells.audit.facts import Facts
+from store.health.detail import Detail
+
+READS, WRITES = "reads", "writes"
+
+
+class FailedFileSystem(Detail, frozen=True):
+    """An ext4 file system that has had errors since it was mounted."""
+
+    device: str = ""
+    """The path of its device node."""
+    mount_points: Sequence[str] = ()
+    """Empty if it is mounted only in other namespaces."""
+    luns: Sequence[str] = ()
+
+
+class UsableFacts(Facts, frozen=True):
+    """One node's failing I/O and failed file systems."""
+
+    SUBJECT = "usable"
+
+    failing_io: Mapping[str, Sequence[str]] = {}
+    """The WWIDs whose `READS` or `WRITES` fail."""
+    failed_file_systems: Sequence[FailedFileSystem] = ()
+    unchecked_io: Mapping[str, Sequence[str]] = {}
+    unchecked_file_systems: Mapping[str, Sequence[str]] = {}
+    """The WWIDs by the reason why they are not checked. A reason that concerns the whole node, or very many LUNs, has none."""

@@ -1,0 +1,28 @@
+"""The cell and the record of a node's failing I/O and failed file systems."""
+
+from collections.abc import Iterator
+
+import msgspec
+
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.usable import READS, WRITES, FailedFileSystem, UsableFacts
+from apply.volumes.usable.file_systems import MountRecord
+from apply.volumes.usable.memory import Memory
+
+USABLE_FACTS = UsableFacts(
+    {WRITES: ["36001"], READS: ["36002"]},
+    [FailedFileSystem("/dev/mapper/data", ["/srv"], ["36001"])],
+    {"no path is known to be up": ["36003"]},
+    {"the error count of ext4 cannot be read": ["36004"]},
+)
+USABLE_MEMORY = Memory(
+    "boot-1",
+    {"36001": WRITES},
+    {"dm-0": MountRecord(100, 2, "failed"), "dm-1": MountRecord(200, 0, "sound"), "dm-2": MountRecord(300, 1, "undated")},
+)
+
+
+def usable_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of each file."""
+    yield "usable.cell", msgspec.msgpack.encode(facts_cell(USABLE_FACTS.SUBJECT, USABLE_FACTS))
+    yield "memory.json", msgspec.json.encode(USABLE_MEMORY)
