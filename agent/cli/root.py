@@ -55,7 +55,7 @@ COMMAND_SECTIONS = {
 }
 
 EVERYDAY_COMMANDS = frozenset(
-    {"status", "audit", "explain", "matrix", "node", "san", "events"}
+    {"status", "explain", "matrix", "node", "san", "events"}
     | {"lun", "defaults", "storage", "config"}
     | {"doctor", "backup", "web-login"}
     | {"init", "join", "token"}
@@ -121,6 +121,7 @@ root = _Program(
     \b
     pathmesh status                    Show the health of the cluster.
     pathmesh doctor                    Check this node for problems.
+    pathmesh audit                     Check failover and reboot on all hosts.
     pathmesh lun scan                  List LUNs that are not configured yet.
     pathmesh lun add WWID --alias A    Add a LUN as /dev/mapper/A.
     pathmesh COMMAND --help            Show a command's options and examples.

@@ -20,12 +20,13 @@ class AuditReasonJson(TypedDict):
 
 
 class AuditWarningJson(AuditPlaceJson):
-    """A warning. Its `id` is for accepting it."""
+    """A warning. `accept_command` accepts it by its `id`."""
 
     id: str
     evidence: str
     consequence: str
     cure: str
+    accept_command: str
     accepted: AuditReasonJson | None
 
 

@@ -149,14 +149,14 @@ def main(arguments: Sequence[str]) -> None:
         case ["links"] | ["links", _]:
             create_files(
                 directory,
-                {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files, "audit-files-1": audit_files},
+                {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files, "audit_files-1": audit_files},
             )
         case ["usable"] | ["usable", _]:
             create_files(directory, {"usable-1": usable_files})
         case ["direct"] | ["direct", _]:
             create_files(directory, {"direct-1": direct_disk_files})
         case ["ports"] | ["ports", _]:
-            create_files(directory, {"ports-1": port_files, "audit-boot-1": boot_fact_files, "audit-paths-1": path_fact_files})
+            create_files(directory, {"ports-1": port_files, "audit_boot-1": boot_fact_files, "audit_paths-1": path_fact_files})
         case ["health"] | ["health", _]:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files})
         case ["namespaces"] | ["namespaces", _]:

@@ -185,7 +185,6 @@ USUAL_CAUSES: Mapping[str, str] = {
     "login-failed": "The agent cannot read or write open-iscsi's records, or iscsiadm returned an error that has no code of its own.",
     "proxmox-lun-degraded": "The LUN has a problem of its own on this node, typically a failed or lost path.",
     "proxmox-lun-lost": "The LUN has no map on this node, or all its paths have failed.",
-    "proxmox-lun-awaited": "The storage was just added, and Proxmox VE has not logged in or scanned on this node yet.",
     "proxmox-missing": "storage.cfg enables the storage on a node that does not have its volume group or device.",
     "proxmox-no-session": "The portal is unreachable, or the target refused the login.",
     "device-missing": "The LUN is not visible here, the configuration has not been applied yet, or udev has not created the link.",

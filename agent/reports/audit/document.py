@@ -12,6 +12,7 @@ from agent.audit.results import FoldedWarning, Outcome
 from agent.responses.audit import AuditCheckJson, AuditPlaceJson, AuditReportJson, AuditWarningJson, CheckStatus
 from store.codes.finding import Subject, finding
 from store.errors import abbreviate_list
+from store.shell import shell_command
 
 _MAX_LISTED_LUNS = 3
 _MAX_LISTED_NODES = 6
@@ -69,6 +70,7 @@ def _warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) ->
         **_place_json(item.places, evidence),
         "consequence": item.warning.consequence or check.consequence,
         "cure": advice.instructions(),
+        "accept_command": shell_command("pathmesh", "audit", "accept", item.id, "--reason", "TEXT"),
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
     }
 

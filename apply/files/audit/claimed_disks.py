@@ -42,11 +42,11 @@ def claimed_disks(maps: Collection[Map]) -> Iterator[FileFault]:
         claimed = by_owner[software, pattern]
         vendor, product = claimed[0].device
         if pattern:
-            rule = f'the line `devnode "{pattern}"`'
+            rule = f'the line devnode "{pattern}"'
         elif vendor and product and (vendor, product) not in other_models:
-            rule = f'a device section with `vendor "^{vendor}$"` and `product "^{product}$"`'
+            rule = f'a device section with vendor "^{vendor}$" and product "^{product}$"'
         else:
-            rule = f'a line such as `wwid "^{claimed[0].uuid}$"` for each disk'
+            rule = f'a line such as wwid "^{claimed[0].uuid}$" for each disk'
         names = abbreviate_list(sorted(mpath.name for mpath in claimed), 3)
         cure = f"Add {rule} to the blacklist section of /etc/multipath.conf. Then, while all paths are up, run `multipathd reconfigure`"
         yield FileFault(software, f"multipathd has created maps on disks of {software}: {names}", cure)

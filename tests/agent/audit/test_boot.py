@@ -188,6 +188,6 @@ async def test_the_outage_tolerance_follows_the_queueing_in_effect(host, queuein
 
 @pytest.mark.parametrize("facts", BOOT_FACTS)
 def test_the_golden_cells_are_readable(facts):
-    file = Path(__file__).parents[2] / f"data/golden/audit-boot-1/{facts.SUBJECT}.cell"
+    file = Path(__file__).parents[2] / f"data/golden/audit_boot-1/{facts.SUBJECT}.cell"
     reading = read_facts(msgspec.msgpack.decode(file.read_bytes(), type=Cell), type(facts))
     assert msgspec.json.encode(reading.facts) == msgspec.json.encode(facts)

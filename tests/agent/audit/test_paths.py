@@ -98,5 +98,5 @@ async def test_a_simulated_host_does_not_look_for_the_sessions_of_the_machine():
 
 
 def test_the_golden_cell_is_readable():
-    file = Path(__file__).parents[2] / "data/golden/audit-paths-1/paths.cell"
+    file = Path(__file__).parents[2] / "data/golden/audit_paths-1/paths.cell"
     assert read_facts(msgspec.msgpack.decode(file.read_bytes(), type=Cell), PathFacts) == Reading(PATH_FACTS)

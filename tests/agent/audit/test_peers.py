@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from agent.audit.check import NotChecked, Warn
-from agent.audit.checks.peers import CHECKS
+from agent.audit.checks.peers.table import CHECKS
 from agent.loops.audit.peers import peer_facts
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.multipath_map import no_paths

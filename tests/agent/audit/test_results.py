@@ -95,6 +95,6 @@ async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_ha
 
 
 def test_the_golden_files_are_read():
-    golden = Path(__file__).parents[2] / "data/golden/audit-files-1"
+    golden = Path(__file__).parents[2] / "data/golden/audit_files-1"
     assert read_facts(msgspec.msgpack.decode((golden / "files.cell").read_bytes(), type=Cell), FileFacts) == (FILE_FACTS, "")
     assert status_of(outcome(WARNING, stored=json.loads((golden / "accepted.json").read_text()))) == "accepted"

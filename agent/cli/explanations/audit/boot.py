@@ -8,5 +8,4 @@ CAUSES: dict[str, str] = {
     "map-not-persistent": "The WWID was removed from the allow-list, or a blacklist rule was added, after the map had been created.",
     "guest-vg-active": "The guest uses LVM on a LUN that is passed through, and the host's LVM activated the group automatically.",
     "single-interface": "Two interfaces are in one subnet, two VLANs share an interface, or a bond has lost a member.",
-    "outage-tolerance": "The time is `no_path_retry` multiplied by `polling_interval`. Many arrays have a built-in value.",
 }

@@ -79,10 +79,10 @@ function checkItem(check) {
     ...check.notes.map((note) => details([t("audit.note"), located(note.where, note.text)])));
 }
 
-function warningDetails({ id, evidence, where, consequence, cure, accepted }) {
+function warningDetails({ accept_command: command, evidence, where, consequence, cure, accepted }) {
   const facts = [[t("audit.evidence"), evidence], [t("audit.where"), where]];
   if (accepted) return details(...facts, [t("audit.accepted"), accepted.reason]);
-  return details(...facts, [t("audit.consequence"), consequence], [t("audit.cure"), cure], [t("audit.accept"), `\`pathmesh audit accept ${id} --reason TEXT\``]);
+  return details(...facts, [t("audit.consequence"), consequence], [t("audit.cure"), cure], [t("audit.accept"), `\`${command}\``]);
 }
 
 function details(...entries) {
