@@ -1,6 +1,6 @@
 """The checks that LUNs with working paths are usable."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from agent.audit.check import Check, NotChecked, Result, Warn
 from agent.audit.evidence import AuditEvidence
@@ -14,15 +14,16 @@ def _failing_io(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(UsableFacts).items():
         for direction, luns in facts.failing_io.items():
             text = f"{direction} fail on every path in use; a likely cause is another host's reservation"
-            yield Warn(node, text, _io_cure(luns[0]), luns, broken=True)
+            yield Warn(node, text, _io_cure(luns), luns, broken=True)
         for reason, luns in facts.unchecked_io.items():
             yield NotChecked(node, reason, luns)
 
 
-def _io_cure(wwid: str) -> str:
-    show = shell_command("mpathpersist", "--in", "--read-reservation", f"/dev/disk/by-id/dm-uuid-mpath-{wwid}")
+def _io_cure(luns: Sequence[str]) -> str:
+    scope = "the reservation" if len(luns) == 1 else "the reservation of each LUN, for example"
+    show = shell_command("mpathpersist", "--in", "--read-reservation", f"/dev/disk/by-id/dm-uuid-mpath-{luns[0]}")
     return (
-        f"On this node, check the kernel log, and show the reservation with `{show}`. Release a reservation only if its holder no longer "
+        f"On this node, check the kernel log, and show {scope} with `{show}`. Release a reservation only if its holder no longer "
         "uses the LUN. The problem ends when such I/O succeeds again. For a passive node of a failover cluster, accept the warning of "
         "`pathmesh audit`"
     )

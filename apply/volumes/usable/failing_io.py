@@ -18,6 +18,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from msgspec import msgpack
+
 from apply.cells.audit.usable import READS, WRITES
 from apply.host.io_counters import KernelIoCounters
 from apply.volumes.inventory.model import BlockDevice
@@ -72,6 +74,9 @@ class _PathSample(NamedTuple):
     after: _Requests
 
 
+_SAMPLES = msgpack.Decoder(list[_PathSample])
+
+
 class _PathWindow(NamedTuple):
     requests: _Requests
     errors: int
@@ -82,7 +87,8 @@ class _PathWindow(NamedTuple):
 @dataclass(slots=True)
 class _MapSample:
     requests: _Requests
-    paths: list[_PathSample]
+    paths: bytes
+    """The encoded list of `_PathSample`. As objects, the samples of 4,000 paths would take more than a megabyte."""
     idle_turns: int = 0
 
 
@@ -172,9 +178,9 @@ class FailingIoMonitor:
                 return
             paths.append(_PathSample(before, *commands, _read_requests(inventory, dev)))
         self._gaps.pop(wwid, None)
-        self._samples[wwid] = _MapSample(requests, paths)
+        self._samples[wwid] = _MapSample(requests, msgpack.encode(paths))
         if last is not None:
-            windows = list(map(_window, last.paths, paths))
+            windows = list(map(_window, _SAMPLES.decode(last.paths), paths))
             for direction in (WRITES, READS):
                 # Tools also read single paths, which says nothing about the map.
                 if requests.since(last.requests).of(direction):
@@ -184,12 +190,16 @@ class FailingIoMonitor:
         carrying = [path for path in windows if path.requests.of(direction)]
         fault = self._faults.get(wwid)
         # Failed writes take precedence. Reads can succeed meanwhile, and the errors do not show their direction.
-        if not carrying or (fault is not None and fault.direction == WRITES and direction == READS):
+        writes_fail = fault is not None and fault.direction == WRITES and (fault.confirmed or fault.failures > 0)
+        if not carrying or (writes_fail and direction == READS):
             return
         if any(path.errors < MIN_ERROR_SHARE * path.requests.of(direction) for path in carrying):
             if direction == WRITES:
                 self.written.add(wwid)
-            if fault is not None and fault.direction == direction:
+            if fault is None and all(path.failures for path in carrying):
+                # The failures may have come last, and stopped the application.
+                self._faults[wwid] = _Fault(direction, now)
+            elif fault is not None and fault.direction == direction:
                 del self._faults[wwid]
             return
         failures = sum(path.failures for path in carrying)

@@ -129,6 +129,20 @@ async def test_only_a_successful_write_ends_failing_writes(node):
     assert await node.scan() == []
 
 
+async def test_failures_after_successful_writes_do_not_pass(node):
+    await node.scan()
+    node.io(writes=105, good=100, bad=5)
+    assert await node.scan() == await node.scan() == [NotChecked("n1", failing_io.SUSPECT, [WWID])]
+    assert await node.load(writes=1, good=1) == []
+
+
+async def test_a_retried_write_does_not_hide_failing_reads(node):
+    await node.scan()
+    node.io(writes=1, good=1, bad=1)
+    (warning,) = await node.load(reads=5, bad=5)
+    assert warning.evidence.startswith("reads fail")
+
+
 async def test_missing_counters_are_not_checked(node):
     (node.root / "sys/block/sdb/device/iodone_cnt").unlink()
     assert await node.scan() == [NotChecked("n1", failing_io.NO_COUNTERS, [WWID])]
