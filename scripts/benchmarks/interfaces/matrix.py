@@ -42,6 +42,7 @@ def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[ResultRow]
         write_many_luns(node, luns)
         with running(cluster):
             allow_luns(node, luns)
+            node.get("/v1/audit?refresh=1")  # the other members copy these facts
             with other_members(node, luns, nodes - 1) as change:
                 wire = TimedClient(node.socket)
                 whole = _wait_for_full_matrix(wire, luns, nodes)

@@ -66,6 +66,8 @@ def _audit_row(title: str, node: Node, rounds: int) -> ResultRow:
             raise AssertionError(f"pathmesh {words[0]} printed no report")
         return 1000 * (time.perf_counter() - began)
 
+    if not node.get("/v1/audit?refresh=0")["summary"]["passed"]:
+        raise AssertionError("the audit skips nodes, so its time would mean nothing")
     audit, status = zip(*((milliseconds("audit", "--no-refresh"), milliseconds("status")) for _ in range(rounds)), strict=True)
     return ResultRow(f"{title}: pathmesh audit", "ms", audit, Target(Statistic.RATIO, 2), status, "the limit is pathmesh status")
 

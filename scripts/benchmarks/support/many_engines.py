@@ -25,7 +25,7 @@ from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
 from gossip.wire.transport import TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
-from store.health.cells import Cell
+from store.health.cells import AUDIT_FACTS, NODE_FACTS, Cell
 from store.replica.auth.members import Member, MemberState, Role
 from store.replica.clocks import ACTOR_BYTES
 from store.replica.edits import SignedEdit
@@ -91,6 +91,8 @@ async def _run_members(pipe: Connection, token: JoinToken, listens: list[str], p
         for member in members:
             member.cells = [cell.decoded() for cell in await _wait_for_maps(member, pattern, maps)]
         for member in members:
+            entries = member.runner.engine.health.streams[pattern].entries
+            member.cells += [entry.cell.decoded() for (kind, _), entry in entries.items() if kind in (NODE_FACTS, AUDIT_FACTS)]
             member.report()
         for member in members:
             for number in range(1, len(members) + 1):
