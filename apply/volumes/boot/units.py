@@ -3,6 +3,7 @@
 Units in /run are ignored, because they do not survive a reboot.
 """
 
+import os
 import re
 from functools import cached_property
 from pathlib import Path
@@ -12,6 +13,8 @@ from apply.host.sysfs import read_or_empty
 
 _DIRECTORIES = ("etc/systemd/system", "usr/local/lib/systemd/system", "usr/lib/systemd/system", "lib/systemd/system")
 """In order of precedence."""
+_USUAL_TARGETS = ("sysinit", "sockets", "multi-user")
+"""The targets that are tried first, which saves listing all units on a sound host."""
 _DEPENDENCIES = re.compile(r"^(?:Wants|Requires|BindsTo) *=(.*)", re.MULTILINE)
 _REQUIRED_FILE = re.compile(r"^ConditionPathExists *= *(/.*)", re.MULTILINE)
 
@@ -21,7 +24,7 @@ class Units:
 
     def __init__(self, root: Path) -> None:
         self._root = root
-        self._directories = [root / directory for directory in _DIRECTORIES]
+        self._directories = list(dict.fromkeys((root / directory).resolve() for directory in _DIRECTORIES))
 
     def service(self, unit: str, *activators: str) -> Service:
         """Return whether a service starts at boot, either itself or through one of the `activators`, such as its socket."""
@@ -31,7 +34,8 @@ class Units:
         if self.is_masked(unit):
             return Service(unit, Start.MASKED)
         starters = {name for name in (unit, *activators) if not self.is_masked(name)}
-        if starters.isdisjoint(self._enabled) and starters.isdisjoint(self._pulled_in):
+        usual_links = (f"{self._directories[0]}/{target}.target.wants/{name}" for target in _USUAL_TARGETS for name in starters)
+        if not any(map(os.path.lexists, usual_links)) and starters.isdisjoint(self._enabled) and starters.isdisjoint(self._pulled_in):
             return Service(unit, Start.DISABLED)
         for required in _REQUIRED_FILE.findall(read_or_empty(file)):
             if _is_absent(self._root / required.lstrip("/")):
@@ -46,12 +50,23 @@ class Units:
     def _file(self, unit: str) -> Path | None:
         return next((directory / unit for directory in self._directories if (directory / unit).exists()), None)
 
-    def _entries(self, *patterns: str) -> list[Path]:
-        return [entry for directory in self._directories for pattern in patterns for entry in directory.glob(pattern)]
+    def _entries(self, *names: str) -> list[Path]:
+        """Return the contents of all subdirectories with these names."""
+        return [entry for name in names for directory in self._subdirectories.get(name, ()) for entry in directory.glob("*")]
+
+    @cached_property
+    def _subdirectories(self) -> dict[str, list[Path]]:
+        by_name: dict[str, list[Path]] = {}
+        for directory in self._directories:
+            for entry in directory.glob("*"):
+                if entry.suffix in (".wants", ".requires", ".d"):
+                    by_name.setdefault(entry.name, []).append(entry)
+        return by_name
 
     @cached_property
     def _enabled(self) -> set[str]:
-        return {link.name for link in self._entries("*.target.wants/*", "*.target.requires/*")}
+        names = [name for name in self._subdirectories if name.endswith((".target.wants", ".target.requires"))]
+        return {link.name for link in self._entries(*names)}
 
     @cached_property
     def _pulled_in(self) -> set[str]:
@@ -60,11 +75,11 @@ class Units:
         while pending:
             unit = pending.pop()
             file = self._file(unit)
-            if file is None or self.is_masked(unit):
+            if file is None or file.is_char_device():
                 continue
-            text = "\n".join(map(read_or_empty, (file, *self._entries(f"{unit}.d/*.conf"))))
+            text = "\n".join(map(read_or_empty, (file, *(entry for entry in self._entries(f"{unit}.d") if entry.suffix == ".conf"))))
             wanted = set(" ".join(_DEPENDENCIES.findall(text)).split())
-            wanted.update(link.name for link in self._entries(f"{unit}.wants/*", f"{unit}.requires/*"))
+            wanted.update(link.name for link in self._entries(f"{unit}.wants", f"{unit}.requires"))
             pending += wanted - units
             units |= wanted
         return units
