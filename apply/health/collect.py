@@ -152,6 +152,11 @@ class HealthCollector:
         async with self._lock:
             return await self._poll(self._context())
 
+    def expire_port_facts(self) -> None:
+        """Make the next poll read the ports and their routes again."""
+        if self._ports is not None:
+            self._ports.expire()
+
     async def finish_poll(self) -> None:
         """Wait for the end of a poll that is in progress."""
         async with self._lock:

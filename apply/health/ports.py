@@ -83,6 +83,10 @@ class PortCollector:
                 self._facts = self._stored = decode_ports((await self._records.load(PORTS)).get("node", b""))
                 self._scanned_at = -inf
 
+    def expire(self) -> None:
+        """Make the next scan read all facts again."""
+        self._scanned_at = -inf
+
     def scan(self, maps: Mapping[str, MapView], subsystems: Sequence[Subsystem], baselines: Mapping[str, Baseline], now: float) -> None:
         """Update the facts from the maps and NVMe subsystems of one poll. `now` is in monotonic seconds."""
         controllers = {_nvme_sighting(subsystem, controller) for subsystem in subsystems for controller in subsystem.controllers}

@@ -160,6 +160,7 @@ class PollLoop:
         self._has_no_devices = has_no_devices
         self.backports = BackportProbe(client, lambda: self.collector.facts.pid)
         self._check_interval = CheckIntervalProbe(client)
+        self._last_requests: Mapping[str, int] = {}
         self._last_duration = 0.0
         self._follow_up_polls = 0
         """How many more polls follow quickly. After a path's first check, the hold-down needs `GOOD_POLLS` of them."""
@@ -262,6 +263,9 @@ class PollLoop:
         if not self._recovery.done:
             await self._recover_baselines()
         requests, observed = self.link_ages.open_requests(self._state.name), False
+        if requests != self._last_requests:  # a confirmed answer must not depend on an outdated route
+            self._last_requests = requests
+            self.collector.expire_port_facts()
         task_cells = self._state.tasks.cells
         try:
             self._cells = await self.collector.poll()

@@ -317,3 +317,12 @@ async def test_two_sas_cards_behind_one_pcie_port_have_no_known_adapter(host: Ho
     host.write("class/sas_host/host1", bridge / "0000:af:01.0/host1/sas_host/host1")
     facts = await host.poll({}, now=RESCAN_SECONDS)
     assert facts.host_ports[1:] == [HostPort("sas:0000:ae:00.0", former_ids=["sas:0000:af:00.0", "sas:0000:af:01.0"])]
+
+
+async def test_expired_facts_are_read_again(host):
+    maps = {"a": lun(("sda", FC_PATH))}
+    await host.poll(maps)
+    host.write("class/fc_host/host3/fabric_name", "0x100000051e000002")
+    assert (await host.poll(maps)).host_ports[0].fabric_name == HOST.fabric_name
+    host.collector.expire()
+    assert (await host.poll(maps)).host_ports[0].fabric_name == "100000051e000002"
