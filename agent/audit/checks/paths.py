@@ -96,6 +96,8 @@ def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:
     by_portal: dict[str, set[tuple[str, str, int]]] = defaultdict(set)
     for node, facts in evidence.facts(PathFacts).items():
         for link in facts.links:
+            if link.interface == "lo":
+                continue  # the node is its own target
             if link.mtu:
                 by_portal[link.portal].add((node, link.interface, link.mtu))
             else:

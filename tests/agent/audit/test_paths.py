@@ -61,6 +61,11 @@ def test_the_node_with_the_unusual_mtu_is_named(mtus, nodes):
     assert [result.node for result in results(**reports)] == nodes
 
 
+def test_the_loopback_interface_is_not_compared():
+    own_target = PathFacts([ProbedLink("10.0.1.10", "10.0.1.10:3260", "10.0.1.10", "", "lo", 65536, 65536, "passed")])
+    assert results(n1=[facts("standard", mtu=1500)], n2=[own_target]) == []
+
+
 @pytest.mark.parametrize(("serious", "kind"), [(True, Warn), (False, Note)])
 def test_only_serious_growth_warns(serious, kind):
     report = PathFacts(growing=[CounterGrowth("crc", "eth1", serious)], unchecked_counters=["no counters"])
@@ -87,7 +92,7 @@ def test_ok_to_stop_does_not_rely_on_a_broken_path_and_names_unproven_ones(readi
     san = one_node(working(*((f"iscsi:10.0.{net}.11", f"iscsi:10.0.{net}.10:3260") for net in (1, 2))), labels=labels)
     verdict = ask(san, "10.0.1.10", probes={"n1": reading})
     assert verdict.answer == answer
-    assert [entry.code for entry in verdict.not_checked if "from n1 to 10.0.2.10:3260" in entry.message] == codes
+    assert [entry.topic for entry in verdict.not_checked if "from n1 to 10.0.2.10:3260" in entry.message] == codes
 
 
 @pytest.mark.anyio
