@@ -25,6 +25,7 @@ WITH_PATHS = {
     "POST /v1/adapters/accept",
     "POST /v1/san/forget",
     "PUT /v1/san/maintenance",
+    "POST /v1/audit/accept",  # see tests/agent/audit/test_command.py
     "POST /v1/san/audit/accept",
     "POST /v1/san/confirmations",
 }
