@@ -139,7 +139,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["frames"] | ["frames", _]:
             create_files(directory, DIRECTORIES)
         case ["cells"] | ["cells", _]:
-            create_files(directory, {CELLS: cell_files, "map-settings-1": map_settings_files})
+            create_files(directory, {CELLS: cell_files, "audit_peers-1": map_settings_files})
         case ["alerts"] | ["alerts", _]:
             create_files(directory, {"alerts-1": alert_files})
         case ["attachments"] | ["attachments", _]:

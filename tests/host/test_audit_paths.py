@@ -73,7 +73,7 @@ def ask_to_stop(node, number):
     report = json.loads(node.run("san", "ok-to-stop", PORTALS[number], "--settle", "0", "-o", "json", check=False).out)
     print(report)
     assert report["confirmed"]
-    return report["answer"], {entry["code"] for entry in report["not_checked"]} & {"mtu-probe", "large-pings"}
+    return report["answer"], {entry["topic"] for entry in report["not_checked"]} & {"mtu-probe", "large-pings"}
 
 
 def check_repair(node):

@@ -51,7 +51,8 @@ class LoginScan:
     def logins(self) -> list[Logins]:
         """Return the sessions and the records without one. A platform's are left out, because they come and go with its volumes."""
         targets: dict[Logins, set[str]] = defaultdict(set)
-        for entry, state in (*self._session_states(), *self._idle_records()):
+        states: list[tuple[SessionDetail | NodeRecord, Login]] = [*self._session_states(), *self._idle_records()]
+        for entry, state in states:
             group = entry.portal_group if state is Login.NO_RECORD and isinstance(entry, SessionDetail) else ""
             targets[Logins(sanitize(entry.portal), sanitize(entry.interface), state, group)].add(sanitize(entry.target))
         return [replace(logins, targets=sorted(names)) for logins, names in targets.items()]

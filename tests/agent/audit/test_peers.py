@@ -118,5 +118,5 @@ def test_unknown_facts_do_not_pass():
 
 
 def test_the_golden_facts_are_readable():
-    cell = msgspec.msgpack.decode((Path(__file__).parents[2] / "data/golden/map-settings-1/facts.cell").read_bytes(), type=Cell)
+    cell = msgspec.msgpack.decode((Path(__file__).parents[2] / "data/golden/audit_peers-1/facts.cell").read_bytes(), type=Cell)
     assert evidence_of(n1=[cell]).facts(PeerFacts) == {"n1": MAP_SETTINGS}
