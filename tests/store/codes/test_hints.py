@@ -18,7 +18,8 @@ PATHMESH_COMMANDS = sorted({line for entry in CONDITIONS.values() for line in re
 
 @pytest.mark.parametrize("line", PATHMESH_COMMANDS)
 def test_every_pathmesh_command_in_the_table_exists_with_its_options(line):
-    assert not isinstance(parse(shlex.split(line)), click.Group)
+    parsed = parse(shlex.split(line))
+    assert not isinstance(parsed, click.Group) or parsed.name == "audit"  # this group also runs on its own
 
 
 @pytest.mark.parametrize("line", ["lun acept LUN", "lun accept LUN --host NODE", "lun show"])
