@@ -59,6 +59,7 @@ def _carried_maintenance(view: ClusterView, san: San, relabelled: San) -> dict[s
     added: dict[str, dict[str, str] | None] = {}
     active, now = view.san_maintenance(), time.time()
     for part_id, window in active.items():
+        _require_successors(part_id, san.find_all(part_id), relabelled)
         successors = {new.id for old in san.find_all(part_id) for new in relabelled.parts if _succeeds(new, old)}
         covered = {part.id for part in relabelled.find_all(part_id)}
         if not successors:
@@ -70,6 +71,14 @@ def _carried_maintenance(view: ClusterView, san: San, relabelled: San) -> dict[s
         added |= {SAN_MAINTENANCE_PREFIX + new_id: value for new_id in successors - covered}
     kept = {SAN_MAINTENANCE_PREFIX + part_id for part_id in active} - removed.keys()
     return removed | {key: value for key, value in added.items() if key not in kept}
+
+
+def _require_successors(part_id: str, parts: Sequence[Part], relabelled: San) -> None:
+    """Raise UsageError if links of a part in maintenance would belong to no part of its kind, which would end their watch."""
+    for part in parts:
+        if not all(relabelled.parts_of(link, part.kind) for link in part.links):
+            hint = f"Give it another name, or first run `{shell_command('pathmesh', 'san', 'maintenance', part_id, 'off')}`"
+            raise UsageError(f"the label cannot be removed while {part.title} is in maintenance", code="bad-label", hint=hint)
 
 
 def _succeeds(new: Part, old: Part) -> bool:

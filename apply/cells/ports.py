@@ -30,7 +30,7 @@ class HostPort(Detail, frozen=True, omit_defaults=True):
     interface: str = ""
     """The network interface that has the port's IP address."""
     nics: Sequence[str] = ()
-    """The physical network interfaces that `interface` consists of, and those through which the port's iSCSI sessions are routed."""
+    """The physical network interfaces that `interface` consists of, and those that routes or ARP may send the port's traffic through."""
     physical: str = ""
     """For a virtual port (NPIV, SR-IOV), the ID or name of the physical port that carries it, or `AMBIGUOUS` if the host cannot see it."""
     former_ids: Sequence[str] = ()

@@ -177,7 +177,8 @@ class PortCollector:
         routed = self._sysfs.routed_interfaces()
         for port, address in addresses.items():
             if len(interfaces[address]) == 1:
-                interface = self._sysfs.interface(next(iter(interfaces[address])), routed.get(address, ()))
+                carriers = {*routed.get(address, ()), *self._sysfs.answering_interfaces(address)}
+                interface = self._sysfs.interface(next(iter(interfaces[address])), carriers)
                 nics = tuple(map(sanitize, interface.nics[:MAX_NICS]))
                 physical = "" if interface.carrier is None else sanitize(interface.carrier) or AMBIGUOUS
                 ports[port] = HostPort(port, interface.adapter, interface=sanitize(interface.name), nics=nics, physical=physical)

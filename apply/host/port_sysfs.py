@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from apply.host.adapters import LocalDisk, card_of, device_location, link_name, local_disk, pci_function, sas_adapter_name
 from apply.host.iscsi_sessions import SOFTWARE_DRIVER, session_details
+from apply.host.network.arp import answering_interfaces
 from apply.host.path_facts import NvmeAddress, nvme_address
 from apply.host.routes import Routes, no_routes
 from apply.host.sysfs import read_or_empty
@@ -96,7 +97,7 @@ class PortSysfs:
     def interface(self, name: str, routed: Iterable[str] = ()) -> Interface:
         """Return a network interface. An address label such as `eth0:1` stands for its interface.
 
-        The result also covers the `routed` interfaces, through which the traffic from its address really leaves.
+        The result also covers the `routed` interfaces, through which the traffic of its address really passes.
         """
         name = name.partition(":")[0]
         members = [set(self._physical(interface, MAX_INTERFACE_DEPTH)) for interface in {name, *routed}]
@@ -124,6 +125,10 @@ class PortSysfs:
             if (name := self.routes(session.connection)) not in ("", "lo"):
                 interfaces.setdefault(session.connection.source, set()).add(name)
         return interfaces
+
+    def answering_interfaces(self, address: str) -> set[str]:
+        """Return the further interfaces at which traffic for a local address may arrive."""
+        return answering_interfaces(self._root.with_name("proc"), address)
 
     def nvme_sources(self) -> Iterator[tuple[NvmeAddress, str]]:
         """Yield each NVMe connection that was made without a host address, with the address that the kernel chose, if it is known."""

@@ -13,6 +13,7 @@ from apply.cells.ports import AMBIGUOUS, HostPort
 
 _RECONNECT = "Reconnect the path, and add `--wait`"
 _ADD_PATH = "Add a path through another physical port"
+_SEPARATE_INTERFACES = f"{_ADD_PATH}. Two interfaces in one subnet need bound sessions, and the sysctls arp_ignore=1 and arp_announce=2"
 
 
 class Exposures:
@@ -90,8 +91,8 @@ class Exposures:
         own = self._port_names(link)
         if all(own.isdisjoint(self._port_names(other)) for other in part.links if other.node == link.node):
             return None
-        shared = "a network interface" if medium(link) == "ip" else "a physical port"
-        return Doubt(f"host port {self._san.port_name(link.host_port)} shares {shared} with {part.title}", _ADD_PATH)
+        shared, remedy = ("a network interface", _SEPARATE_INTERFACES) if medium(link) == "ip" else ("a physical port", _ADD_PATH)
+        return Doubt(f"host port {self._san.port_name(link.host_port)} shares {shared} with {part.title}", remedy)
 
     def _port_names(self, link: Link) -> set[str]:
         facts = self.host_facts(link)

@@ -124,6 +124,8 @@ async def test_an_array_is_renamed_by_its_name_and_splitting_it_warns(site):
 async def test_a_new_label_carries_the_maintenance_along(site):
     await set_part_maintenance(site.view, site.node.writer, "C0", on=True, reason="firmware", expires_seconds=3600)
     [before] = site.view.san_maintenance().values()
+    with pytest.raises(UsageError, match="while controller C0 is in maintenance"):
+        await site.label(A0, controller="")
     await site.label(A0, controller="left")
     assert set(site.view.san_maintenance()) == {"controller:C0", "controller:left"}
     await site.label(B0, controller="left")

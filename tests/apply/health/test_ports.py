@@ -1,6 +1,7 @@
 """The facts about ports: what is read from sysfs, what an unchanged poll reads, and what is remembered of lost ports."""
 
 import shutil
+import sys
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
@@ -326,3 +327,22 @@ async def test_expired_facts_are_read_again(host):
     assert (await host.poll(maps)).host_ports[0].fabric_name == HOST.fabric_name
     host.collector.expire()
     assert (await host.poll(maps)).host_ports[0].fabric_name == "100000051e000002"
+
+
+@pytest.mark.parametrize(
+    ("second_subnet", "setting", "nics"),
+    [(1, "ens1/arp_ignore", ["ens1", "ens2"]), (1, "ens2/arp_ignore", ["ens1"]), (1, "all/arp_filter", ["ens1"]), (2, "x", ["ens1"])],
+)
+async def test_a_port_covers_the_interfaces_that_answer_for_its_address(tmp_path, second_subnet, setting, nics):
+    def route(name, subnet):
+        network, mask = (int.from_bytes(bytes(octets), sys.byteorder) for octets in ((10, 0, subnet, 0), (255, 255, 255, 0)))
+        return f"{name} {network:08X} 00000000 0001 0 0 0 {mask:08X} 0 0 0"
+
+    IscsiTree(tmp_path).session(1)
+    host = Host(tmp_path / "sys")
+    host.addresses = [("10.0.1.11", "ens1")]
+    for name in ("ens1", "ens2"):
+        host.write(f"class/net/{name}/device", Path("devices", name))
+    host.write("../proc/net/route", "\n".join(["Iface Destination", route("ens1", 1), route("ens2", second_subnet)]))
+    host.write(f"../proc/sys/net/ipv4/conf/{setting}", "1")
+    assert (await host.poll({})).host_ports[0].nics == nics

@@ -1,0 +1,35 @@
+"""The interfaces that answer ARP requests for an address.
+
+By default, Linux answers for every local address on every interface. With two interfaces in one subnet, an array may therefore send the
+traffic of both addresses to one of them.
+"""
+
+import sys
+from contextlib import suppress
+from ipaddress import IPv4Address
+from pathlib import Path
+
+from apply.host.sysfs import read_or_empty
+
+_OWN_ADDRESSES_ONLY = ("1", "2", "8")
+"""The values of `arp_ignore` with which an interface does not answer for another interface's address."""
+
+
+def answering_interfaces(proc: Path, address: str) -> set[str]:
+    """Return the interfaces in the subnet of a local IPv4 address that answer for it, even if it is not their own."""
+    in_subnet = set()
+    for line in read_or_empty(proc / "net/route").splitlines():
+        with suppress(ValueError):  # the header, or an IPv6 address, for which only its own interface answers
+            name, network, gateway, _flags, _references, _uses, _metric, mask, *_ = line.split()
+            number = int.from_bytes(IPv4Address(address).packed, sys.byteorder)
+            if int(mask, 16) and not int(gateway, 16) and number & int(mask, 16) == int(network, 16):
+                in_subnet.add(name)
+    return {name for name in in_subnet if _answers_for_others(proc / "sys/net/ipv4/conf", name)}
+
+
+def _answers_for_others(settings: Path, name: str) -> bool:
+    def effective(setting: str) -> str:
+        return max(read_or_empty(settings / scope / setting) for scope in ("all", name))
+
+    # With `arp_filter`, only the interface of the route answers, and the caller knows that one.
+    return effective("arp_ignore") not in _OWN_ADDRESSES_ONLY and effective("arp_filter") != "1"
