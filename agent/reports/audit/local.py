@@ -1,7 +1,10 @@
 """The audit of one host without an agent. It uses the agent's readers once, in monitor mode, and keeps their records in memory."""
 
+import time
+from asyncio import sleep
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 from agent.audit.acceptances import Acceptances
 from agent.audit.checks.diagnosed import DOCTOR_CHECK
@@ -21,7 +24,7 @@ from agent.san.ports import path_ends
 from agent.settings.schema import Settings
 from agent.view.matrix.rows import ROW_KINDS
 from agent.view.reported_cells import GivenCells
-from apply.cells.direct_disks import DirectDiskReport
+from apply.cells.direct_disks import DirectDiskReport, direct_disk_cells
 from apply.config.model import Model
 from apply.health.collect import HealthCollector
 from apply.health.identify_paths import identify_path
@@ -29,7 +32,7 @@ from apply.health.maps.inputs import PollContext
 from apply.health.nvme.sysfs import NvmeSysfs
 from apply.health.ports import PortCollector
 from apply.multipathd.client import MultipathdClient
-from apply.volumes.direct.scan import DirectDiskScanner
+from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
 from store.codes.finding import Finding, Subject, decode_note, finding
 from store.codes.host import DAEMON_DOWN
 from store.codes.table import lookup_condition
@@ -38,6 +41,9 @@ from store.health.cells import NVME_SUBSYSTEM
 from store.kv import MemoryRecords
 from store.shell import shell_command
 from store.threads import run_in_thread
+
+_CONFIRM_SECONDS = 3.0
+"""How long the use of a path device must last. A shorter one may be a probe, or part of attaching a volume."""
 
 
 async def local_report_json(settings: Settings) -> AuditReportJson:
@@ -60,7 +66,8 @@ async def local_report_json(settings: Settings) -> AuditReportJson:
     readers = AuditLoop(SOURCES, host, lambda: None)
     await readers.refresh(READ_TIMEOUT_SECONDS)
 
-    cells = GivenCells({name: [*polled, *readers.cells()]})
+    disks = direct_disk_cells(direct.disks, time.time(), unread=direct.unread) if direct is not None else []
+    cells = GivenCells({name: [*polled, *disks, *readers.cells()]})
     aliases = {wwid: cell.inventory.alias for wwid, cell in cells.maps(name).cells.items()}
     evidence = AuditEvidence(cells, [name], name_of=lambda wwid: aliases.get(wwid) or wwid, problems=list(_problems(cells, name, direct)))
     outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]
@@ -73,7 +80,13 @@ async def _scan_direct_disks(access: HostAccess, collector: HealthCollector) -> 
     root = access.polled_root
     if root is None or not (root / "sys/block").is_dir():
         return None
-    return await run_in_thread(lambda: DirectDiskScanner(root, identify_path).scan(collector.mapped_paths(), frozenset(), full=True))
+    scan = partial(DirectDiskScanner(root, identify_path).scan, collector.mapped_paths(), full=True)
+    first = await run_in_thread(scan)
+    if not any(disk.paths > 1 for disk in first.disks):
+        return first
+    await sleep(_CONFIRM_SECONDS)
+    second = await run_in_thread(scan)
+    return second._replace(disks=confirm_uses(second.disks, first.disks))
 
 
 def _problems(cells: GivenCells, name: str, direct: DirectDiskReport | None) -> Iterator[Finding]:

@@ -9,11 +9,13 @@ from agent.alerts.findings_by_node import ProblemCollector
 from agent.audit.check import Check, Warn
 from agent.audit.table import CHECKS
 from agent.cli.root import root
+from agent.reports.audit import local
 from agent.statedir.bootstrap import init_cluster
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED
 from tests.agent.audit.test_files import WWID, device, section
 from tests.agent.cli.conftest import runner
 from tests.agent.conftest import LiveNode, make_settings
+from tests.apply.volumes.test_direct_scan import Host
 
 LUNS = f'[[lun]]\nwwid = "{WWID}"\nvendor = "DellEMC"\nproduct = "ME5"\nsize_bytes = 67108864\n' + "".join(
     f'[[lun.path]]\ndev = "sd{port}"\nhost_wwpn = "0x2100000e1e00010{port}"\nhost_adapter = "0000:3{port}:00.0"\n'
@@ -127,3 +129,18 @@ def test_without_multipath_tools_the_files_are_still_read_and_no_map_passes(tmp_
     assert "internal error" not in str(report)
     (tmp_path / "etc.conf").write_text(TYPO)
     assert checks(settings, "--local", status=1)["local-file-broken"]["status"] == "warning"
+
+
+@pytest.mark.parametrize("lasts", [True, False])
+def test_the_local_audit_reports_a_lasting_use_of_one_path(tmp_path, monkeypatch, lasts):
+    settings = make_settings(tmp_path)
+    host = Host(settings.simulated_root)
+    host.disks("sda sdb")
+    host.write("proc/self/mountinfo", "30 1 8:0 / /srv rw - ext4 /dev/sda rw\n")
+
+    async def pause(seconds):
+        if not lasts:
+            host.mount()
+
+    monkeypatch.setattr(local, "sleep", pause)
+    assert ("sda (mounted on /srv) without a map" in run(settings, "audit", "--local", status=int(lasts))) == lasts
