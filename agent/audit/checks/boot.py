@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from agent.audit.check import Check, NotChecked, Note, Result, Warn
 from agent.audit.checks import boot_logins
 from agent.audit.evidence import AuditEvidence
-from apply.cells.audit.boot import NOT_ALLOWED, UNLIMITED, BootFacts, BootLunFacts, LunGroup
+from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, UNLIMITED, BootFacts, BootLunFacts, LunGroup
 from store.codes.audit import boot as codes
 from store.shell import shell_command
 
@@ -25,6 +25,20 @@ def _maps(evidence: AuditEvidence) -> Iterator[Result]:
             commands = ", ".join(f"`{shell_command('multipath', '-a', '--', wwid)}`" for wwid in group.luns[:_MAX_COMMANDS])
             others = ", and the same for the other LUNs" if len(group.luns) > _MAX_COMMANDS else ""
             yield Warn(node, "the map is in use, but its WWID is not in /etc/multipath/wwids", f"Run {commands}{others}", group.luns)
+        elif group.obstacle == RENAMED:
+            cure = (
+                "Undo the change of `alias`, `user_friendly_names` or /etc/multipath/bindings, or set the current name as the LUN's alias. "
+                "If you want a new name, first make /etc/fstab and the guests independent of the old one"
+            )
+            problem = "the map is in use, but the files on disk no longer assign its current name"
+            yield Warn(
+                node,
+                problem,
+                cure,
+                group.luns,
+                "name",
+                consequence="After a reboot, users that refer to the map by this name may not start",
+            )
         elif group.obstacle:
             cure = "Narrow the rule, or add a rule of the same kind to `blacklist_exceptions`. Do not reconfigure multipathd before that"
             yield Warn(node, f"the map is in use, but the rule at {group.obstacle} blacklists its paths", cure, group.luns, "blacklist")
@@ -40,8 +54,9 @@ def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
             rules = ", ".join(f'"r|^/dev/mapper/{disk}(-part[0-9]+)?$|"' for disk in group.disks)
             cure = (
                 f"Add {rules} at the start of `global_filter` in /etc/lvm/lvm.conf. "
+                'Remove or narrow patterns that accept another name of the disk. A final "a|.*|" is not needed. '
                 "If the group has thin, cached or RAID volumes, or the host has mounted one, shut down the guest and unmount them. "
-                f"Then run `{remove}`, which deletes no data"
+                f"Then run `{remove}`, which deletes no data, and check that `pvs` no longer lists the disk"
             )
             problem = f"volume group {group.name} is active, but is inside a guest's disk ({', '.join(group.disks)})"
             yield Warn(node, problem, cure, group.luns, group.name)

@@ -91,6 +91,9 @@ def _pathmesh_logins(evidence: AuditEvidence, node: str) -> set[tuple[str, str, 
 
 def _manual_session(node: str, logins: Logins, target: str) -> Warn:
     name = _describe(logins, target)
+    if logins.state is Login.LEADING:
+        cure = f"Run `{_iscsiadm(logins, target, '-o', 'update', '-n', 'node.leading_login', '-v', 'No')}`"
+        return Warn(node, f"the session to {name} has node.leading_login = Yes, so open-iscsi may skip it at boot", cure, key=name)
     update = _iscsiadm(logins, target, "-o", "update", "-n", "node.startup", "-v", "automatic")
     if logins.state is Login.NO_RECORD:
         cure = f"Run `{_iscsiadm(logins, target, '-o', 'new')}` and `{update}`. If the target requires CHAP, add the credentials too"

@@ -11,6 +11,7 @@ from store.health.detail import Detail
 
 UNLIMITED = -1
 NOT_ALLOWED = "wwids"
+RENAMED = "renamed"
 
 
 class Start(StrEnum):
@@ -46,6 +47,8 @@ class Login(StrEnum):
     MANAGED = "managed"
     """Proxmox VE, libvirt or the firmware logs in."""
     AUTOMATIC = "automatic"
+    LEADING = "leading"
+    """The record is automatic, but `node.leading_login` may prevent its login."""
     ON_BOOT = "onboot"
     MANUAL = "manual"
     NO_RECORD = "no-record"
@@ -104,7 +107,7 @@ class LunGroup(Detail, frozen=True):
     queue_seconds: int | None = None
     """How long I/O is queued without a path: 0, a number of seconds, `UNLIMITED`, or None if that is unknown."""
     obstacle: str = ""
-    """Why a map in use would not be created again: `NOT_ALLOWED`, or the file and line of a blacklist rule."""
+    """Why a map in use would not be created again as it is: `NOT_ALLOWED`, `RENAMED`, or the file and line of a blacklist rule."""
     uplink: Uplink | None = None
     luns: Sequence[str] = ()
 

@@ -10,7 +10,16 @@ from apply.syntax.reader import Statement
 
 _TIMEOUTS = ("no_path_retry", "fast_io_fail_tmo", "dev_loss_tmo")
 """The defaults that are reported if a built-in entry hides them. For grouping and priorities, that entry is usually the better one."""
-_COMPARED = (*_TIMEOUTS, "path_grouping_policy", "path_selector", "failback", "prio")
+_COMPARED = (
+    *_TIMEOUTS,
+    "path_grouping_policy",
+    "path_selector",
+    "failback",
+    "prio",
+    "path_checker",
+    "polling_interval",
+    "user_friendly_names",
+)
 
 
 def _last_settings(sections: Collection[Statement]) -> Iterator[tuple[Statement, str]]:
@@ -39,6 +48,8 @@ def unloaded_settings(files: Statement, daemon: DaemonSnapshot) -> Iterator[Miss
     pairs += [(sections, dict(daemon.luns.get(wwid, {}))) for wwid, sections in by_wwid.items() if wwid in daemon.maps]
     for sections, loaded in pairs:
         for statement, value in _last_settings(sections):
+            if statement.keyword == "polling_interval" and loaded.get("polling_interval", "") == loaded.get("max_polling_interval"):
+                continue  # multipathd may have capped the value
             if not same_value(statement.keyword, value, loaded.get(statement.keyword)):
                 yield Miss(statement, f"the running multipathd has not read {statement.keyword} {value}", "Check that you want this value")
 

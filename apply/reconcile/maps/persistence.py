@@ -1,15 +1,19 @@
-"""The maps that multipathd would not create again, and the time for which each map queues I/O."""
+"""The maps that multipathd would not create again under the same name, and the time for which each map queues I/O."""
 
+import errno
+from collections.abc import Iterator
 from pathlib import Path
 
-from apply.cells.audit.boot import NOT_ALLOWED, UNLIMITED
+from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, UNLIMITED
 from apply.config.checks.blacklist import blacklisted_unmanaged_maps
 from apply.config.host_facts import ReportedLun
 from apply.files.allow_list_file import read_allow_list
 from apply.files.find_multipaths import host_value
+from apply.files.friendly_names import parse_bindings, uses_friendly_names
 from apply.files.host_paths import HostPaths
 from apply.multipathd.topology import DaemonSnapshot, sanitize
-from apply.syntax.reader import read_conf
+from apply.syntax.effective_value import array_settings, effective_lun_settings
+from apply.syntax.reader import Statement, read_conf
 from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import Inventory
 
@@ -24,17 +28,52 @@ def map_obstacles(snapshot: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
     reports = {
         wwid: [ReportedLun("", *mpath.device, tuple(path.dev for _, path in mpath.paths()))] for wwid, mpath in snapshot.maps.items()
     }
-    obstacles = {}
+    statements = {file: read_conf(text).children for file, text in files.items()}
+    everything = [statement for of_file in statements.values() for statement in of_file]
+    obstacles = dict.fromkeys(_renamed_maps(snapshot, Statement("", None, children=everything), paths), RENAMED)
     if mode not in ("no", "off", "greedy"):
         for wwid in reports.keys() - read_allow_list(paths.wwids).active:
             if mode == "strict" or len(reports[wwid][0].devnodes) == 1:
                 obstacles[wwid] = NOT_ALLOWED
-    statements = {file: read_conf(text).children for file, text in files.items() if "blacklist" in text}
-    everything = [statement for of_file in statements.values() for statement in of_file]
     for file, of_file in statements.items():
+        if "blacklist" not in files[file]:
+            continue
         for match in blacklisted_unmanaged_maps(of_file, reports, everything).values():
             obstacles |= dict.fromkeys(match.luns, sanitize(f"{file}:{match.rule.statement.line}"))
     return obstacles
+
+
+def _renamed_maps(snapshot: DaemonSnapshot, files: Statement, paths: HostPaths) -> Iterator[str]:
+    """Yield the WWIDs of the maps whose current names the files do not assign. `files` has the sections of all files."""
+    defaults, sections = files.merged("defaults"), files.luns()
+    if Path(defaults.get("config_dir") or paths.conf_dir) != paths.conf_dir:
+        raise OSError(errno.ENOTSUP, "the audit does not read a custom config_dir", defaults["config_dir"])
+    by_model = {}
+    for model in {mpath.device for mpath in snapshot.maps.values()}:
+        # Only multipathd knows the built-in entries, some of which turn friendly names off.
+        by_model[model] = effective_lun_settings(files, array_settings(snapshot.config, *model) | array_settings(files, *model), {})
+    bindings: dict[str, str] | None = None
+    for wwid, mpath in snapshot.maps.items():
+        own, name = sections.get(wwid, {}), snapshot.names[wwid]
+        if "alias" in own:
+            # If multipathd has read the alias and could not use it, the same happens after a reboot.
+            keeps_name = own["alias"] in (name, snapshot.luns.get(wwid, {}).get("alias"))
+        elif uses_friendly_names({**by_model[mpath.device], **own}):
+            if bindings is None:
+                bindings = _read_bindings(paths, snapshot.config.merged("defaults").get("bindings_file", ""))
+            keeps_name = bindings.get(wwid) == name
+        else:
+            keeps_name = name == wwid or "\\x" in name  # device-mapper escapes the unusual characters of a WWID
+        if not keeps_name:
+            yield wwid
+
+
+def _read_bindings(paths: HostPaths, configured: str) -> dict[str, str]:
+    file = paths.bindings if configured in ("", "/etc/multipath/bindings") else Path(configured)
+    try:
+        return parse_bindings(file.read_text("utf-8", "surrogateescape"))
+    except FileNotFoundError:
+        return {}
 
 
 def _read_files(paths: HostPaths) -> dict[str, str]:

@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
@@ -12,6 +12,7 @@ from apply.cells.audit.boot import Login, Logins
 from apply.host.iscsi_sessions import SessionDetail
 from apply.host.sysfs import read_or_empty
 from apply.multipathd.topology import sanitize
+from apply.options.portals import DEFAULT_INTERFACE
 from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord
 from apply.volumes.inventory.reader import Inventory
 
@@ -67,6 +68,7 @@ class LoginScan:
         return sorted(names)
 
     def _session_states(self) -> Iterator[tuple[SessionDetail, Login]]:
+        session_counts = Counter(session.target.lower() for session in self._sessions)
         for session in self._sessions:
             record = self._records.get(_key(session))
             if self._is_from_firmware(session) or session.target.lower() in self._hypervisor_targets:
@@ -76,7 +78,9 @@ class LoginScan:
             elif record is None:
                 yield session, Login.NO_RECORD
             elif "automatic" in record.startup:
-                yield session, Login.AUTOMATIC
+                # Leading logins try only the named interfaces, and skip a target that already has a session.
+                can_lead = session.interface != DEFAULT_INTERFACE and session_counts[session.target.lower()] == 1
+                yield session, Login.LEADING if record.leading and not can_lead else Login.AUTOMATIC
             else:
                 yield session, Login.ON_BOOT if "onboot" in record.startup else Login.MANUAL
 

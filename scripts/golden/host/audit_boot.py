@@ -6,6 +6,7 @@ import msgspec
 
 from apply.cells.audit.boot import (
     NOT_ALLOWED,
+    RENAMED,
     UNLIMITED,
     BootFacts,
     BootLunFacts,
@@ -23,7 +24,9 @@ BOOT_FACTS = (
     BootFacts(
         daemons=[Service("multipathd.service", start) for start in Start],
         login_service=Service("open-iscsi.service", Start.ENABLED),
-        logins=[Logins("10.0.1.10:3260", "default", state, "1", ["iqn.2001-05.com.example:a"]) for state in Login],
+        logins=[
+            Logins("10.0.1.10:3260", "default", state, "1", ["iqn.2001-05.com.example:a"]) for state in Login if state is not Login.LEADING
+        ],
         initiator="iqn.2001-05.com.example:new",
         other_initiators=["iqn.2001-05.com.example:old"],
     ),
@@ -32,9 +35,15 @@ BOOT_FACTS = (
         guest_groups=[GuestGroup("vg", ["vg-root"], ["data"], ["3600a"])],
     ),
 )
+LEADING_AND_RENAMED = (
+    BootFacts(logins=[Logins("10.0.1.10:3260", "default", Login.LEADING, targets=["iqn.2001-05.com.example:a"])]),
+    BootLunFacts(groups=[LunGroup(60, RENAMED, luns=["3600a"])]),
+)
 
 
 def boot_fact_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     for facts in BOOT_FACTS:
         yield f"{facts.SUBJECT}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))
+    for facts in LEADING_AND_RENAMED:
+        yield f"more-{facts.SUBJECT}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))

@@ -16,6 +16,7 @@ from tests.apply.host.iscsi_tree import INITIATOR, TARGET, IscsiTree
 WWID = "36001405000000000000000000000000a"
 SECRET = "a-chap-secret"
 WANTS = "etc/systemd/system/sysinit.target.wants"
+ALIAS_FILE = "etc/multipath/conf.d/names.conf"
 UNITS = "usr/lib/systemd/system"
 
 
@@ -38,6 +39,7 @@ class BootHost(IscsiTree):
         super().__init__(root)
         self.programs = RecordingPrograms()
         self.routes = {"10.0.1.10": "eth1", "10.0.2.10": "eth2"}
+        self.loaded = "defaults {\npolling_interval 5\nfind_multipaths strict\n}\n"
         self.queueing, self.features, self.disks = "12 chk", "1 queue_if_no_path", ["sda", "sdb"]
         for number, disk in enumerate(self.disks, start=1):
             self.session(number, disk)
@@ -47,6 +49,7 @@ class BootHost(IscsiTree):
             self.change({f"{UNITS}/{unit}": "", f"{WANTS}/{unit}": ""})
         self.change({"etc/iscsi/initiatorname.iscsi": f"#InitiatorName=iqn.old\nInitiatorName={INITIATOR}"})
         self.change({"etc/multipath/wwids": f"/{WWID}/", "proc/self/mountinfo": "", "sys/block/sda/dev": "8:0"})
+        self.change({ALIAS_FILE: f"multipaths {{\nmultipath {{\nwwid {WWID}\nalias data\n}}\n}}"})
         self.device(0, "data", f"mpath-{WWID}", "sda")
 
     def change(self, files):
@@ -74,7 +77,7 @@ class BootHost(IscsiTree):
     async def snapshot(self):
         group = PathGroup(paths=tuple(map(DaemonPath, self.disks)))
         mpath = Map(WWID, "data", queueing=self.queueing, features=self.features, vend="LIO", prod="disk", path_groups=(group,))
-        return DaemonSnapshot(1, read_conf("defaults {\npolling_interval 5\nfind_multipaths strict\n}\n"), Topology((mpath,)), {})
+        return DaemonSnapshot(1, read_conf(self.loaded), Topology((mpath,)), {})
 
     async def facts(self):
         root = self.root

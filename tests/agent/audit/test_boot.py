@@ -10,9 +10,9 @@ from agent.loops.audit import boot
 from apply.cells.audit.facts import read_facts
 from apply.config.model import Storage
 from apply.host.port_sysfs import PortSysfs
-from scripts.golden.host.audit_boot import BOOT_FACTS
+from scripts.golden.host.audit_boot import BOOT_FACTS, LEADING_AND_RENAMED
 from store.health.cells import NODE_FACTS, Cell
-from tests.agent.audit.boot_host import SECRET, UNITS, WANTS, WWID, BootHost
+from tests.agent.audit.boot_host import ALIAS_FILE, SECRET, UNITS, WANTS, WWID, BootHost
 from tests.apply.host.iscsi_tree import INITIATOR, TARGET
 
 pytestmark = pytest.mark.anyio
@@ -23,6 +23,8 @@ NO_MULTIPATHD, NO_ISCSID = {f"{WANTS}/multipathd.service": None}, {f"{WANTS}/isc
 MOUNTED = {"proc/self/mountinfo": "30 1 253:0 / /srv rw - ext4 /dev/mapper/data rw"}
 UNLISTED = {"etc/multipath/wwids": f"#{WWID}/"}
 BLACKLIST = {"etc/multipath.conf": 'blacklist {\nwwid ".*"\n}'}
+BINDINGS = "etc/multipath/bindings"
+FRIENDLY = {ALIAS_FILE: "defaults {\nuser_friendly_names yes\n}", BINDINGS: f"data {WWID}"}
 KUBERNETES = {"var/lib/kubelet/config.yaml": ""}
 NODE = {"var/lib/pathmesh/pathmesh.db": ""}
 STORAGE = f"iscsi: san\n\tportal 10.0.1.10\n\ttarget {TARGET}"
@@ -64,6 +66,14 @@ def host(tmp_path, monkeypatch):
         (UNLISTED | MOUNTED, MAP),
         (UNLISTED | {"proc/self/mountinfo": None}, f"{MAP}?"),
         (UNLISTED | MOUNTED | {"etc/multipath.conf": "defaults {\nfind_multipaths yes\n}"}, ""),
+        ({ALIAS_FILE: None}, ""),
+        (MOUNTED | {ALIAS_FILE: None}, MAP),
+        (MOUNTED | {ALIAS_FILE: f"multipaths {{\nmultipath {{\nwwid {WWID}\nalias other\n}}\n}}"}, MAP),
+        (MOUNTED | FRIENDLY, ""),
+        (MOUNTED | FRIENDLY | {ALIAS_FILE: "defaults {\nuser_friendly_names no\n}"}, MAP),
+        (MOUNTED | FRIENDLY | {BINDINGS: None}, MAP),
+        (MOUNTED | FRIENDLY | {BINDINGS: Path(BINDINGS)}, f"{MAP}?"),
+        (MOUNTED | {ALIAS_FILE: "defaults {\nconfig_dir /elsewhere\n}"}, f"{MAP}?"),
         (BLACKLIST | MOUNTED, MAP),
         (BLACKLIST | MOUNTED | {"etc/multipath/conf.d/a.conf": f"blacklist_exceptions {{\nwwid {WWID}\n}}"}, ""),
     ],
@@ -108,6 +118,22 @@ async def test_pathmesh_logs_in_only_if_it_is_told_to_and_starts(host):
     assert await host.verdict(config=config("yes"), cells=[Cell(NODE_FACTS, "node", "healthy", detail={"mode": "monitor"})]) == SESSION
     host.change({f"{WANTS}/pathmesh.service": None})
     assert await host.verdict(config=config("yes")) == SESSION
+
+
+async def test_a_built_in_entry_takes_precedence_for_friendly_names(host):
+    host.change(MOUNTED | FRIENDLY | {ALIAS_FILE: None})
+    host.loaded += "devices {\ndevice {\nvendor LIO\nproduct disk\nuser_friendly_names yes\n}\n}\n"
+    assert await host.verdict() == ""
+
+
+@pytest.mark.parametrize(("interface", "is_alone", "warns"), [("default", True, True), ("if1", False, True), ("if1", True, False)])
+async def test_a_leading_login_restores_one_session_through_a_named_interface(host, interface, is_alone, warns):
+    host.record(1, "automatic", "node.leading_login = Yes", f"iface.iscsi_ifacename = {interface}")
+    host.write("sys/class/iscsi_session/session1", ifacename=interface)
+    if is_alone:
+        host.write("sys/class/iscsi_session/session2", targetname=f"{TARGET}-other")
+    cures = [result.cure for code, result in await host.results() if code == SESSION and "10.0.1.10" in result.key]
+    assert ["-n node.leading_login -v No" in cure for cure in cures] == [True] * warns
 
 
 async def test_a_record_needs_a_session_if_it_is_automatic_or_another_node_has_one(host, tmp_path):
@@ -159,6 +185,7 @@ async def test_a_group_inside_a_volume(host, volume, verdict):
     assert await host.verdict() == ""
     host.device(2, "pve-root", f"LVM-{'b' * 64}", "dm-1")
     assert await host.verdict() == verdict
+    assert all('"a|.*|"' in result.cure and "`pvs`" in result.cure for code, result in await host.results() if code == verdict)
 
 
 @pytest.mark.parametrize("below", ["dm-0", "sda"])
@@ -186,8 +213,9 @@ async def test_the_outage_tolerance_follows_the_queueing_in_effect(host, queuein
     assert (code, [*luns]) == ("outage-tolerance", [WWID]) and words in text
 
 
-@pytest.mark.parametrize("facts", BOOT_FACTS)
+@pytest.mark.parametrize("facts", [*BOOT_FACTS, *LEADING_AND_RENAMED])
 def test_the_golden_cells_are_readable(facts):
-    file = Path(__file__).parents[2] / f"data/golden/audit_boot-1/{facts.SUBJECT}.cell"
+    prefix = "" if facts in BOOT_FACTS else "more-"
+    file = Path(__file__).parents[2] / f"data/golden/audit_boot-1/{prefix}{facts.SUBJECT}.cell"
     reading = read_facts(msgspec.msgpack.decode(file.read_bytes(), type=Cell), type(facts))
     assert msgspec.json.encode(reading.facts) == msgspec.json.encode(facts)

@@ -126,6 +126,20 @@ def test_a_change_that_multipathd_has_not_read_is_reported(check, text):
     assert not check(text.replace("18", "0"), loaded=text.replace("18", "fail")).missed_settings
 
 
+@pytest.mark.parametrize(
+    ("keyword", "old", "new"), [("polling_interval", 5, 10), ("path_checker", "tur", "directio"), ("user_friendly_names", "yes", "no")]
+)
+def test_unread_changes_of_path_checks_and_names_are_reported(check, keyword, old, new):
+    text = section("defaults", f"{keyword} {new}")
+    assert check(text, loaded=section("defaults", f"{keyword} {old}")).missed_settings
+    assert not check(text).missed_settings
+
+
+def test_a_polling_interval_that_multipathd_has_capped_was_read(check):
+    loaded = section("defaults", "polling_interval 8", "max_polling_interval 8")
+    assert not check(section("defaults", "polling_interval 10"), loaded=loaded).missed_settings
+
+
 def test_the_rule_for_a_claimed_disk_excludes_no_other_lun():
     def tgt_map(name, **path):
         return Map(name, name, vend="IET", prod="VIRTUAL-DISK", path_groups=(PathGroup(paths=(DaemonPath(**path),)),))

@@ -5,7 +5,7 @@ CAUSES: dict[str, str] = {
     "record-without-session": "The portal was unreachable at boot, or a discovery returned a portal that this host cannot reach.",
     "initiator-name-changed": "The file was edited or replaced after iscsid had started, for example on a cloned host.",
     "service-not-enabled": "The service was started manually, or was disabled or masked for maintenance.",
-    "map-not-persistent": "The WWID was removed from the allow-list, or a blacklist rule was added, after the map had been created.",
+    "map-not-persistent": "The allow-list, the blacklist or the settings for map names were changed after the map had been created.",
     "guest-vg-active": "The guest uses LVM on a LUN that is passed through, and the host's LVM activated the group automatically.",
     "single-interface": "Two interfaces are in one subnet, two VLANs share an interface, or a bond has lost a member.",
 }
