@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 
 from agent.loops.audit.source import AuditHost, Source
-from apply.cells.audit.peers import MapSettings, PeerFacts
+from apply.cells.audit.peers import QUEUEING_DISABLED, MapSettings, PeerFacts
 from apply.health.maps.same_disk import array_name
 from apply.multipathd.topology import DaemonSnapshot, Map, sanitize
 from apply.syntax.effective_value import array_settings, effective_lun_settings
@@ -49,6 +49,10 @@ def _values(mpath: Map, configured: Mapping[str, str]) -> dict[str, str]:
     """Return the compared settings. Those that multipathd may detect itself are read from the map."""
     values = {keyword: configured.get(keyword, default) for keyword, default in _DEFAULTS.items()}
     values["no_path_retry"] = configured.get("no_path_retry", "queue" if mpath.queues else "fail")
+    is_off = mpath.queueing == "off" and not mpath.queues and values["no_path_retry"] not in ("fail", "0")
+    # Without an active path, the retries may have run out instead.
+    if is_off and any(path.dm_st == "active" for _, path in mpath.paths()):
+        values["no_path_retry"] = QUEUEING_DISABLED
     values["hardware_handler"] = mpath.hwhandler
     if mpath.path_groups:
         values["path_selector"] = mpath.path_groups[0].selector

@@ -5,6 +5,9 @@ from collections.abc import Mapping, Sequence
 from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
 
+QUEUEING_DISABLED = "disabled"
+"""The value of `no_path_retry` after `multipathd disablequeueing`."""
+
 
 class MapSettings(Detail, frozen=True):
     """The settings of some maps of one array model."""

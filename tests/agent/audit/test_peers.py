@@ -12,7 +12,7 @@ from agent.loops.audit.peers import peer_facts
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.multipath_map import no_paths
 from apply.config.expected_nodes import ExpectedNodes
-from apply.multipathd.topology import DaemonSnapshot, Map, Topology
+from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.syntax.reader import read_conf
 from scripts.golden.host.map_settings import MAP_SETTINGS
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
@@ -38,8 +38,8 @@ def sees(**more):
     return Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "visible": [{"wwid": A, "paths": 4, **more}]})
 
 
-def settings(conf="", handler="1 alua"):
-    maps = tuple(Map(wwid, vend="ACME", prod="X", hwhandler=handler) for wwid in (A, B, C))
+def settings(conf="", handler="1 alua", **state):
+    maps = tuple(Map(wwid, vend="ACME", prod="X", hwhandler=handler, **state) for wwid in (A, B, C))
     return peer_facts(DaemonSnapshot(1, read_conf(conf), Topology(maps), {}))
 
 
@@ -82,6 +82,13 @@ SOUND = lun((50, 50), (10, 10))
 )
 def test_a_node_is_compared_with_two_sound_nodes(third, code):
     assert results(n1=[SOUND, settings()], n2=[SOUND, settings()], n3=third) == ({(code, "n3")} if code else set())
+
+
+@pytest.mark.parametrize(("retries", "path", "warns"), [("18", "active", True), ("18", "failed", False), ("fail", "active", False)])
+def test_disabled_queueing_differs_unless_the_retries_may_have_run_out(retries, path, warns):
+    conf = f"overrides {{\n no_path_retry {retries}\n}}\n"
+    off = settings(conf, queueing="off", path_groups=(PathGroup(paths=(DaemonPath(dm_st=path),)),))
+    assert results(n1=[SOUND, off], n2=[SOUND, settings(conf)]) == ({("map-settings-differ", "n1")} if warns else set())
 
 
 def test_without_a_majority_both_nodes_are_named():

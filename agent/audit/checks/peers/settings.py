@@ -5,8 +5,10 @@ from collections.abc import Iterator, Mapping
 from agent.audit.check import NotChecked, Result, Warn
 from agent.audit.checks.peers.compare import has_map, outliers, shared_luns, unsettled_maps, values_by_node
 from agent.audit.evidence import AuditEvidence
-from apply.cells.audit.peers import PeerFacts
+from apply.cells.audit.peers import QUEUEING_DISABLED, PeerFacts
 from apply.cells.node_maps import NodeMaps
+
+_RESTORE_QUEUEING = "Unless you are removing a LUN from the node, run `multipathd restorequeueing maps`"
 
 
 def settings_positions(facts: PeerFacts, maps: NodeMaps) -> dict[str, int | None]:
@@ -28,6 +30,9 @@ def different_settings(evidence: AuditEvidence) -> Iterator[Result]:
         columns[node] = {wwid: positions[wwid] for wwid in mapped[node]}
         if unread := [wwid for wwid, position in columns[node].items() if position is None]:
             yield NotChecked(node, "the node has not read the settings of the map yet", unread)
+        disabled = {position for position, entry in enumerate(own.settings) if entry.values.get("no_path_retry") == QUEUEING_DISABLED}
+        if disabled and (affected := [wwid for wwid, position in columns[node].items() if position in disabled]):
+            yield Warn(node, "queueing is configured, but was disabled at run time", _RESTORE_QUEUEING, affected)
     for entries, luns in shared_luns(columns):
         yield from _differences({node: facts[node].settings[position].values for node, position in entries.items()}, luns)
 
@@ -37,6 +42,6 @@ def _differences(settings: Mapping[str, Mapping[str, str]], luns: list[str]) -> 
     if all(other == first for other in others):
         return
     for keyword in sorted(set[str]().union(*settings.values())):
-        values = {node: own[keyword] for node, own in settings.items() if keyword in own}
-        for node, usual in outliers(values):
+        values = {node: own[keyword] for node, own in settings.items() if own.get(keyword) not in (None, QUEUEING_DISABLED)}
+        for node, usual in outliers(values) if values else ():
             yield Warn(node, f'{keyword} is "{values[node]}", but "{usual}" on another node', luns=luns, key=f"{keyword}={values[node]}")
