@@ -70,6 +70,9 @@ def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
         problem = f"all sessions leave through {uplink.nic}"
         if uplink.unknown:
             yield NotChecked(node, uplink.unknown, group.luns)
+        elif uplink.unused:
+            problem = f"all paths use {uplink.nic}, because the sessions through {', '.join(uplink.unused)} provide no path to the LUN"
+            yield Warn(node, problem, "Run `iscsiadm -m session --rescan`, and check the LUN masking on the array", group.luns)
         elif uplink.down:
             down = ", ".join(uplink.down)
             yield Warn(node, f"{problem}, because there is no link on {down}", f"Restore the link of {down}", group.luns, uplink.nic)

@@ -10,7 +10,7 @@ from agent.audit.evidence import AuditEvidence
 from apply.cells.audit.boot import BootFacts, Login, Logins, Service, Start
 from apply.config.expected_portals import is_enabled_on, target_of
 from apply.options.portals import DEFAULT_INTERFACE, TARGET_NAME
-from apply.volumes.boot.iscsi_settings import STARTUP_SETTINGS
+from apply.volumes.boot.iscsi_settings import DEVICE_SETTING, STARTUP_SETTINGS
 from store.shell import shell_command
 
 _NAME_FILE = "/etc/iscsi/initiatorname.iscsi"
@@ -63,7 +63,11 @@ def _node_sessions(evidence: AuditEvidence, node: str, facts: BootFacts) -> Iter
         is_automatic = logins.state is Login.AUTOMATIC
         if not logins.has_session or logins.state is Login.MANAGED or (is_automatic and facts.login_service.start is Start.ENABLED):
             continue
-        if (target.lower(), logins.portal, logins.interface) in configured:
+        if logins.state is Login.NO_DEVICE:
+            show = shell_command("iscsiadm", "-m", "iface", "-I", logins.interface)
+            problem = f"the interface record {logins.interface} is bound to a network interface that does not exist"
+            yield Warn(node, problem, f"Show the record with `{show}`, and correct its `{DEVICE_SETTING}`", key=logins.interface)
+        elif (target.lower(), logins.portal, logins.interface) in configured:
             if facts.agent is not None and facts.agent.stays_stopped:
                 yield _service_warning(node, facts.agent, ", which logs in to the configured storages,")
         elif unknown:

@@ -63,7 +63,7 @@ def _failure(evidence: AuditEvidence, node: str, link: ProbedLink, *, is_broken:
     payload = link.packet_bytes - (_PING_HEADER_BYTES_IPV6 if ":" in link.peer else _PING_HEADER_BYTES_IPV4)
     ping = shell_command("ping", "-c", 3, "-M", "do", "-s", payload, "-I", link.device or link.source, link.peer)
     text = f"the path from {link.source} to {link.portal} answers small pings, but not those of {link.packet_bytes} bytes"
-    cure = f"Allow an MTU of {link.packet_bytes} on every switch port of this path. Test it on the node with `{ping}`, "
+    cure = f"Allow an MTU of {link.packet_bytes} on every switch port of this path. Test it with `{ping}`, "
     cure += "then run `pathmesh audit --refresh`"
     key = f"{link.source}>{link.portal}"
     if is_broken:

@@ -20,7 +20,7 @@ from agent.reports.ok_to_stop import poll_all_nodes
 from agent.reports.san_audit import all_weaknesses, audit_json
 from agent.responses.audit import AuditReportJson
 from agent.responses.san import AuditJson
-from agent.san.checks.audit import ACCEPTED_PREFIX
+from agent.san.checks.audit import ACCEPTED_PREFIX, WITHOUT_MAP
 from agent.san.checks.setups import PATH_COUNT_CODES
 from agent.view.cluster_view import ClusterView
 from agent.view.reported_cells import CellsSnapshot
@@ -33,6 +33,7 @@ from store.threads import run_in_thread
 
 MAX_REFRESHED_MAPS = 2000
 """Up to this many maps in the cluster, the nodes read their facts again by default. With more, that takes seconds."""
+_LATE = "the node did not read its facts again in time, or runs an older version of Pathmesh, so its warnings may be out of date"
 _REPORTED_ELSEWHERE = frozenset({SINGLE_FAILURE_DOMAIN, PATH_USED_DIRECTLY, *PATH_COUNT_CODES, *(check.code for check in CHECKS)})
 """The codes of the status that another check of the audit reports."""
 
@@ -67,7 +68,7 @@ async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] =
     """Run all checks. `status` is the input of the diagnosis. The `late` nodes keep their warnings, but pass no check."""
     san = await audit_json(view)
     nodes = sorted(name for name, freshness in status.reporters.items() if freshness is Freshness.FRESH)
-    skipped = dict.fromkeys(late, "the node did not read its facts again in time, or runs an older version of Pathmesh")
+    skipped = dict.fromkeys(late, _LATE)
     skipped |= dict.fromkeys(status.reporters.keys() - set(nodes), "the node has no current report")
     skipped |= dict.fromkeys(view.maintenance(), "the node is in maintenance")
     if reason := stale_view_reason(status):
@@ -98,9 +99,10 @@ def _add_san_findings(outcome: Outcome, san: AuditJson) -> None:
         places = [Place(tuple(item["nodes"]), tuple(item["luns"]))]
         acceptance = Acceptance(item["id"], item["accepted"]["reason"]) if item["accepted"] else None
         if acceptance or item["severity"] == "warning":
-            outcome.warnings.append(
-                FoldedWarning(item["id"], Warn("", item["message"], item["hint"] or "Add paths that avoid it"), places, acceptance)
-            )
+            cure = item["hint"] or "Add paths that avoid it"
+            if item["message"].endswith(WITHOUT_MAP):
+                cure = "Stop using the path device, and use the LUN through a multipath map. If the LUN has only one path, add another"
+            outcome.warnings.append(FoldedWarning(item["id"], Warn("", item["message"], cure), places, acceptance))
         else:
             outcome.notes.setdefault(item["message"], places)
     outcome.not_checked.update({text: [] for text in san["not_checked"]})

@@ -16,6 +16,8 @@ from store.errors import abbreviate_list, amount
 
 ACCEPTED_PREFIX = f"{SAN_PREFIX}accepted/"
 """The prefix of the keys that store the acceptances, by the ID of the weakness."""
+WITHOUT_MAP = " (used without a multipath map)"
+"""The end of the message if all affected LUNs are used through a path device."""
 _AUDITED_KINDS = (PartKind.HOST_PORT, PartKind.ARRAY_PORT, PartKind.ADAPTER, PartKind.CONTROLLER, PartKind.FABRIC)
 _MAX_STORED_MESSAGE_CHARS = 400
 _WIDE_KINDS = (PartKind.CONTROLLER, PartKind.FABRIC)
@@ -174,7 +176,7 @@ def _weakness(parts: list[Part], dependents: Sequence[_Use], peers: Mapping[Part
     if any(unlike.values()):
         message += ", while other nodes have an alternative"
     if all(use.group.pattern.attachment is Attachment.DIRECT for use in dependents):
-        message += " (used without a multipath map)"
+        message += WITHOUT_MAP
         is_warning = True
     weakness = Weakness(identify(parts[-1].id, nodes), tuple(parts), nodes, luns, is_warning, unlike_peers, message)
     former = _former_subject(parts)

@@ -52,6 +52,8 @@ class Login(StrEnum):
     ON_BOOT = "onboot"
     MANUAL = "manual"
     NO_RECORD = "no-record"
+    NO_DEVICE = "no-device"
+    """The interface record is bound to a network interface that does not exist."""
     IDLE_AUTOMATIC = "idle-automatic"
     IDLE_MANUAL = "idle-manual"
 
@@ -99,6 +101,8 @@ class Uplink(Detail, frozen=True):
     nic: str = ""
     down: Sequence[str] = ()
     unknown: str = ""
+    unused: Sequence[str] = ()
+    """The other interfaces with a session to the LUN's target, which provides no path to the LUN."""
 
 
 class LunGroup(Detail, frozen=True):

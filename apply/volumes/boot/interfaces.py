@@ -1,5 +1,6 @@
 """The physical network interfaces through which the iSCSI sessions of each LUN leave the host."""
 
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
@@ -23,8 +24,14 @@ class SessionInterfaces:
     def __init__(self, sessions: Sequence[SessionDetail], ports: PortSysfs, platform: str) -> None:
         self._platform = platform
         self._by_disk: dict[str, _Exit] = {}
+        self._targets: dict[str, str] = {}
+        self._nics_by_target: dict[str, set[str]] = defaultdict(set)
         for session in sessions:
-            self._by_disk |= dict.fromkeys(session.disks, _exit_of(session, ports))
+            route = _exit_of(session, ports)
+            self._by_disk |= dict.fromkeys(session.disks, route)
+            self._targets |= dict.fromkeys(session.disks, session.target)
+            if session.logged_in:
+                self._nics_by_target[session.target] |= route.working
 
     def single_uplink(self, disks: Collection[str]) -> Uplink | None:
         """Return the interface on which all these paths depend or may depend. Return None if there are several, or without iSCSI."""
@@ -39,7 +46,8 @@ class SessionInterfaces:
         if unknown := max(route.unknown for route in exits):
             return Uplink(unknown=sanitize(unknown))
         down = {sanitize(nic) for route in exits for nic in route.down}
-        return Uplink(sanitize(working.pop()), tuple(sorted(down)))
+        unused = {sanitize(nic) for disk in disks for nic in self._nics_by_target[self._targets[disk]] - working}
+        return Uplink(sanitize(working.pop()), tuple(sorted(down)), unused=tuple(sorted(unused)))
 
 
 def _exit_of(session: SessionDetail, ports: PortSysfs) -> _Exit:

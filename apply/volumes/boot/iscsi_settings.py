@@ -24,10 +24,11 @@ _READ_SECONDS = 5.0
 _INITIATOR, _DAEMON_COMMAND, _DISCOVERY = "InitiatorName", "iscsid.startup", "discovery.sendtargets.use_discoveryd"
 _TARGET, _ADDRESS, _PORT, _LEADING = "node.name", "node.conn[0].address", "node.conn[0].port", "node.leading_login"
 _INTERFACE, _INTERFACE_INITIATOR = "iface.iscsi_ifacename", "iface.initiatorname"
+DEVICE_SETTING = "iface.net_ifacename"
 STARTUP_SETTINGS = ("node.startup", "node.conn[0].startup")
 """`iscsiadm --loginall` selects a record if either has the wanted value."""
 _NAMES = (_INITIATOR, _DAEMON_COMMAND, _DISCOVERY, _TARGET, _ADDRESS, _PORT, _LEADING, _INTERFACE, _INTERFACE_INITIATOR, *STARTUP_SETTINGS)
-_WANTED_LINE = rf"^\s*({'|'.join(map(re.escape, _NAMES))})\s*="
+_WANTED_LINE = rf"^\s*({'|'.join(map(re.escape, (*_NAMES, DEVICE_SETTING)))})\s*="
 NO_MULTIPATH_OPTIONS = ("nompath", "multipath=off")
 ISCSI_BOOT_OPTIONS = ("netroot=iscsi", "root=iscsi", "iscsi_target_name", "iscsi_auto", "rd.iscsi.firmware")
 
@@ -53,6 +54,8 @@ class IscsiSettings(NamedTuple):
     """The command with which iscsiadm starts a stopped iscsid."""
     discovers: bool = False
     """Whether iscsid logs in to the targets that it discovers."""
+    interface_devices: Mapping[str, str] = {}
+    """The network interfaces to which the interface records are bound."""
 
 
 async def read_iscsi_settings(root: Path, programs: ProgramRunner) -> IscsiSettings:
@@ -103,17 +106,19 @@ def _parse(lines: Sequence[str]) -> IscsiSettings:
         name, _, value = map(str.strip, setting.partition("="))
         if value and value != "<empty>":
             files[file][name] = value
-    records, initiators = [], {}
+    records, initiators, devices = [], {}, {}
     general: dict[str, str] = {}
     for file, values in sorted(files.items()):
         general |= values
         interface = Path(file).name if "/ifaces/" in file else values.get(_INTERFACE, DEFAULT_INTERFACE)
         if _INTERFACE_INITIATOR in values:
             initiators[interface] = values[_INTERFACE_INITIATOR]
+        if DEVICE_SETTING in values and "/ifaces/" in file:  # takes precedence over the copy in a node record
+            devices[interface] = values[DEVICE_SETTING]
         if _TARGET in values and "/nodes/" in file:
             portal = portal_text(values.get(_ADDRESS, ""), values.get(_PORT, ""))
             startup = frozenset(values.get(name, "manual") for name in STARTUP_SETTINGS)
             records.append(NodeRecord(values[_TARGET], portal, interface, startup, values.get(_LEADING) == "Yes"))
     discovers = any(values.get(_DISCOVERY) == "Yes" for values in files.values())
     initiator = re.split(r"\s", general.get(_INITIATOR, ""))[0]
-    return IscsiSettings(records, initiator, initiators, general.get(_DAEMON_COMMAND, ""), discovers)
+    return IscsiSettings(records, initiator, initiators, general.get(_DAEMON_COMMAND, ""), discovers, devices)

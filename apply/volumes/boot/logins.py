@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from apply.cells.audit.boot import Login, Logins
-from apply.host.iscsi_sessions import SessionDetail
+from apply.host.iscsi_sessions import SOFTWARE_DRIVER, SessionDetail
 from apply.host.sysfs import read_or_empty
 from apply.multipathd.topology import sanitize
 from apply.options.portals import DEFAULT_INTERFACE
@@ -41,6 +41,7 @@ class LoginScan:
 
     def __init__(self, root: Path, sessions: Sequence[SessionDetail], settings: IscsiSettings, proxmox_targets: Collection[str]) -> None:
         self.platform = volume_platform(root)
+        self._root = root
         self._inventory = Inventory(root)
         self._sessions = sessions
         self._settings = settings
@@ -71,7 +72,9 @@ class LoginScan:
         session_counts = Counter(session.target.lower() for session in self._sessions)
         for session in self._sessions:
             record = self._records.get(_key(session))
-            if self._is_from_firmware(session) or session.target.lower() in self._hypervisor_targets:
+            if self._lacks_device(session):
+                yield session, Login.NO_DEVICE
+            elif self._is_from_firmware(session) or session.target.lower() in self._hypervisor_targets:
                 yield session, Login.MANAGED
             elif self.platform and not self._is_mounted_by_host(session):
                 continue
@@ -95,6 +98,15 @@ class LoginScan:
                 yield record, Login.IDLE_AUTOMATIC
             elif not self.platform and key[:2] not in portals:
                 yield record, Login.IDLE_MANUAL
+
+    def _lacks_device(self, session: SessionDetail) -> bool:
+        """Return whether the next login would be bound to a network interface that does not exist."""
+        device = self._settings.interface_devices.get(session.interface, "default")
+        if device == "default" or session.driver != SOFTWARE_DRIVER or self._is_from_firmware(session):
+            return False
+        if session.connection is not None and session.connection.device == device:
+            return False  # it may be an alternative name, which sysfs does not list
+        return not os.path.lexists(self._root / "sys/class/net" / device)
 
     def _is_from_firmware(self, session: SessionDetail) -> bool:
         return session.driver == FIRMWARE_DRIVER or session.target.lower() in self._firmware_targets

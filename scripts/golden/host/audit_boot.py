@@ -25,7 +25,9 @@ BOOT_FACTS = (
         daemons=[Service("multipathd.service", start) for start in Start],
         login_service=Service("open-iscsi.service", Start.ENABLED),
         logins=[
-            Logins("10.0.1.10:3260", "default", state, "1", ["iqn.2001-05.com.example:a"]) for state in Login if state is not Login.LEADING
+            Logins("10.0.1.10:3260", "default", state, "1", ["iqn.2001-05.com.example:a"])
+            for state in Login
+            if state not in (Login.LEADING, Login.NO_DEVICE)
         ],
         initiator="iqn.2001-05.com.example:new",
         other_initiators=["iqn.2001-05.com.example:old"],
@@ -35,15 +37,17 @@ BOOT_FACTS = (
         guest_groups=[GuestGroup("vg", ["vg-root"], ["data"], ["3600a"])],
     ),
 )
-LEADING_AND_RENAMED = (
-    BootFacts(logins=[Logins("10.0.1.10:3260", "default", Login.LEADING, targets=["iqn.2001-05.com.example:a"])]),
-    BootLunFacts(groups=[LunGroup(60, RENAMED, luns=["3600a"])]),
-)
+BOOT_SAMPLES: dict[str, BootFacts | BootLunFacts] = {
+    "boot": BOOT_FACTS[0],
+    "boot-luns": BOOT_FACTS[1],
+    "more-boot": BootFacts(logins=[Logins("10.0.1.10:3260", "default", Login.LEADING, targets=["iqn.2001-05.com.example:a"])]),
+    "more-boot-luns": BootLunFacts(groups=[LunGroup(60, RENAMED, luns=["3600a"])]),
+    "no-device": BootFacts(logins=[Logins("10.0.1.10:3260", "if1", Login.NO_DEVICE, targets=["iqn.2001-05.com.example:a"])]),
+    "unused-interface": BootLunFacts(groups=[LunGroup(60, uplink=Uplink("eth1", unused=["eth2"]), luns=["3600a"])]),
+}
 
 
 def boot_fact_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
-    for facts in BOOT_FACTS:
-        yield f"{facts.SUBJECT}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))
-    for facts in LEADING_AND_RENAMED:
-        yield f"more-{facts.SUBJECT}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))
+    for name, facts in BOOT_SAMPLES.items():
+        yield f"{name}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))

@@ -15,7 +15,7 @@ PATHS_WITHOUT_MAP = AUDIT_PEERS_CODES.warning(
     "paths-without-map",
     "a node sees a LUN but has no map for it, unlike other nodes",
     "ein Knoten sieht eine LUN, hat aber anders als andere Knoten keine Map dafür",
-    "Run `multipath -d -v3` on the node to see the reason. Usually, add the WWID with `multipath -a` or correct the blacklist, "
+    "Run `multipath -d -v3` to see the reason. Usually, add the WWID with `multipath -a` or correct the blacklist, "
     "then run `multipathd reconfigure`",
 )
 PATH_COUNTS_DIFFER = AUDIT_PEERS_CODES.warning(

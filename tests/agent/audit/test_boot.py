@@ -10,7 +10,7 @@ from agent.loops.audit import boot
 from apply.cells.audit.facts import read_facts
 from apply.config.model import Storage
 from apply.host.port_sysfs import PortSysfs
-from scripts.golden.host.audit_boot import BOOT_FACTS, LEADING_AND_RENAMED
+from scripts.golden.host.audit_boot import BOOT_SAMPLES
 from store.health.cells import NODE_FACTS, Cell
 from tests.agent.audit.boot_host import ALIAS_FILE, SECRET, UNITS, WANTS, WWID, BootHost
 from tests.apply.host.iscsi_tree import INITIATOR, TARGET
@@ -136,6 +136,31 @@ async def test_a_leading_login_restores_one_session_through_a_named_interface(ho
     assert ["-n node.leading_login -v No" in cure for cure in cures] == [True] * warns
 
 
+@pytest.mark.parametrize(
+    ("device", "files", "verdict"),
+    [
+        ("eth1", {}, ""),
+        ("eth7", {}, SESSION),
+        ("eth7", {"etc/pve/storage.cfg": STORAGE}, SESSION),
+        ("altname", {"sys/class/iscsi_host/host1/netdev": "altname"}, ""),
+    ],
+)
+async def test_the_network_interface_of_a_record_must_exist(host, device, files, verdict):
+    host.record(1, "automatic", "iface.iscsi_ifacename = if1", "iface.net_ifacename = eth1")
+    host.write("sys/class/iscsi_session/session1", ifacename="if1")
+    host.change({"etc/iscsi/ifaces/if1": f"iface.net_ifacename = {device}", **files})
+    assert await host.verdict() == verdict
+
+
+@pytest.mark.parametrize(("route", "target", "rescans"), [("eth2", TARGET, True), ("eth1", TARGET, False), ("eth2", "iqn.other", False)])
+async def test_a_rescan_is_the_cure_if_a_session_on_another_interface_lacks_the_lun(host, route, target, rescans):
+    host.disks.pop()
+    host.routes["10.0.2.10"] = route
+    host.write("sys/class/iscsi_session/session2", targetname=target)
+    [warning] = [result for code, result in await host.results() if code == "single-interface"]
+    assert ("--rescan" in warning.cure) == rescans
+
+
 async def test_a_record_needs_a_session_if_it_is_automatic_or_another_node_has_one(host, tmp_path):
     host.record(3, "manual", "node.conn[0].startup = automatic")
     assert await host.verdict() == RECORD
@@ -213,9 +238,8 @@ async def test_the_outage_tolerance_follows_the_queueing_in_effect(host, queuein
     assert (code, [*luns]) == ("outage-tolerance", [WWID]) and words in text
 
 
-@pytest.mark.parametrize("facts", [*BOOT_FACTS, *LEADING_AND_RENAMED])
-def test_the_golden_cells_are_readable(facts):
-    prefix = "" if facts in BOOT_FACTS else "more-"
-    file = Path(__file__).parents[2] / f"data/golden/audit_boot-1/{prefix}{facts.SUBJECT}.cell"
+@pytest.mark.parametrize(("name", "facts"), BOOT_SAMPLES.items())
+def test_the_golden_cells_are_readable(name, facts):
+    file = Path(__file__).parents[2] / f"data/golden/audit_boot-1/{name}.cell"
     reading = read_facts(msgspec.msgpack.decode(file.read_bytes(), type=Cell), type(facts))
     assert msgspec.json.encode(reading.facts) == msgspec.json.encode(facts)

@@ -15,7 +15,8 @@ from agent.audit.results import run_check
 from agent.audit.table import CHECKS
 from agent.loops.audit.loop import SubjectLoop
 from agent.loops.audit.source import Source
-from agent.reports.audit.document import status_of
+from agent.reports.audit.cluster import _add_san_findings
+from agent.reports.audit.document import report_json, status_of
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.files import FileFacts
 from scripts.golden.host.audit import FILE_FACTS, WARNING
@@ -39,6 +40,20 @@ def accepting(*warnings):
 
 def test_each_check_has_its_own_code():
     assert len({check.code for check in CHECKS} & CONDITIONS.keys()) == len(CHECKS)
+
+
+@pytest.mark.parametrize("cure", ["`sed -i x`", "`umount x`", "`ping x`", "`e2fsck x` on this node"])
+def test_a_cure_names_the_node_that_must_run_it(cure):
+    report = report_json([outcome(Warn("n1", "x", cure))], evidence_of(n1=[]), cluster="san", refreshed=True)
+    assert report["checks"][0]["warnings"][0]["cure"].endswith("x` (on n1)")
+
+
+def test_a_lun_without_a_map_needs_a_map_before_more_paths():
+    result = outcome()
+    item = {"id": "1", "nodes": ["n1"], "luns": ["a"], "accepted": None, "severity": "warning", "hint": "Add paths"}
+    findings = [item | {"message": message} for message in ("x", "x (used without a multipath map)")]
+    _add_san_findings(result, {"findings": findings, "not_checked": []})
+    assert ["multipath map" in item.warning.cure for item in result.warnings] == [False, True]
 
 
 def test_equal_warnings_are_folded_without_mixing_their_luns():
