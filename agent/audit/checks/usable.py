@@ -23,7 +23,7 @@ def _io_cure(luns: Sequence[str]) -> str:
     scope = "the reservation" if len(luns) == 1 else "the reservation of each LUN, for example"
     show = shell_command("mpathpersist", "--in", "--read-reservation", f"/dev/disk/by-id/dm-uuid-mpath-{luns[0]}")
     return (
-        f"On this node, check the kernel log, and show {scope} with `{show}`. Release a reservation only if its holder no longer "
+        f"Check the kernel log, and show {scope} with `{show}`. Release a reservation only if its holder no longer "
         "uses the LUN. The problem ends when such I/O succeeds again. For a passive node of a failover cluster, accept the warning of "
         "`pathmesh audit`"
     )
@@ -41,12 +41,12 @@ def _file_system_errors(evidence: AuditEvidence) -> Iterator[Result]:
 
 def _file_system_cure(failed: FailedFileSystem) -> str:
     if "/" in failed.mount_points:
-        return "When the paths are up, reboot this node, so that its root file system is checked"
+        return "When the paths are up, reboot the node, so that its root file system is checked"
     repair = shell_command("e2fsck", "-p", failed.device)
     if not failed.mount_points:
-        return f"When the paths are up, stop the container or process that uses it, run `{repair}` on this node, and start it again"
+        return f"When the paths are up, stop the container or process that uses it, run `{repair}`, and start it again"
     unmount = shell_command("umount", "--all-targets", failed.device)
-    return f"When the paths are up, stop the programs that use it. On this node, run `{unmount}` and `{repair}`, then mount it again"
+    return f"When the paths are up, stop the programs that use it. Run `{unmount}` and `{repair}`, then mount it again"
 
 
 CHECKS = (
