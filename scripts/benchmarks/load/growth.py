@@ -21,8 +21,8 @@ TASKS_PER_ROUND = 3
 CHANGES_PER_ROUND = COMMENTS_PER_ROUND + LABELS_PER_ROUND + TASKS_PER_ROUND + 2
 """The other two are an option, and a fault or its end."""
 READ_ROUTES = ("matrix", "san", "san/audit", "tasks", "doctor", "events", "history")
-MAX_KB_PER_CHANGE = 1.0
-"""The growth that counts as level. It allows for the allocator's own variation, which is about 2 MB."""
+MAX_KB_PER_CHANGE = 0.4
+"""The growth that counts as level. It allows for the allocator's own variation."""
 
 
 def measure(quick: bool) -> list[ResultRow]:
