@@ -1,6 +1,7 @@
 """The valid failover settings of a host's files that the running multipathd does not use for its maps."""
 
-from collections.abc import Collection, Iterator
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
 
 from apply.config.checks.missed_luns import Miss, matches_model
 from apply.multipathd.topology import DaemonSnapshot
@@ -10,6 +11,10 @@ from apply.syntax.reader import Statement
 
 _TIMEOUTS = ("no_path_retry", "fast_io_fail_tmo", "dev_loss_tmo")
 """The defaults that are reported if a built-in entry hides them. For grouping and priorities, that entry is usually the better one."""
+_SIDE_EFFECTS = {
+    "user_friendly_names": ", because it can rename maps that /etc/fstab or guests refer to",
+    "skip_kpartx": ", because it decides whether the partitions of maps exist after a reboot",
+}
 _COMPARED = (
     *_TIMEOUTS,
     "path_grouping_policy",
@@ -18,7 +23,7 @@ _COMPARED = (
     "prio",
     "path_checker",
     "polling_interval",
-    "user_friendly_names",
+    *_SIDE_EFFECTS,
 )
 
 
@@ -51,7 +56,21 @@ def unloaded_settings(files: Statement, daemon: DaemonSnapshot) -> Iterator[Miss
             if statement.keyword == "polling_interval" and loaded.get("polling_interval", "") == loaded.get("max_polling_interval"):
                 continue  # multipathd may have capped the value
             if not same_value(statement.keyword, value, loaded.get(statement.keyword)):
-                yield Miss(statement, f"the running multipathd has not read {statement.keyword} {value}", "Check that you want this value")
+                advice = f"Check that you want this value{_SIDE_EFFECTS.get(statement.keyword, '')}"
+                yield Miss(statement, f"the running multipathd has not read {statement.keyword} {value}", advice)
+    yield from _duplicate_aliases(by_wwid, daemon)
+
+
+def _duplicate_aliases(by_wwid: Mapping[str, list[Statement]], daemon: DaemonSnapshot) -> Iterator[Miss]:
+    """Yield the aliases of maps that another WWID has too. multipathd keeps only one of them."""
+    aliases: dict[str, Statement] = {}
+    for wwid, sections in by_wwid.items():
+        for section in sections:
+            aliases.update((wwid, child) for child in section.children if child.keyword == "alias")
+    uses = Counter(statement.value for statement in aliases.values())
+    for wwid, statement in aliases.items():
+        if uses[statement.value] > 1 and wwid in daemon.maps and daemon.names[wwid] != statement.value:
+            yield Miss(statement, f"the alias {statement.value} is also given to another WWID", "Give each LUN an alias of its own")
 
 
 def hidden_defaults(files: Statement, daemon: DaemonSnapshot) -> Iterator[Miss]:

@@ -127,12 +127,20 @@ def test_a_change_that_multipathd_has_not_read_is_reported(check, text):
 
 
 @pytest.mark.parametrize(
-    ("keyword", "old", "new"), [("polling_interval", 5, 10), ("path_checker", "tur", "directio"), ("user_friendly_names", "yes", "no")]
+    ("keyword", "old", "new"),
+    [("polling_interval", 5, 10), ("path_checker", "tur", "directio"), ("user_friendly_names", "yes", "no"), ("skip_kpartx", "no", "yes")],
 )
 def test_unread_changes_of_path_checks_and_names_are_reported(check, keyword, old, new):
     text = section("defaults", f"{keyword} {new}")
     assert check(text, loaded=section("defaults", f"{keyword} {old}")).missed_settings
     assert not check(text).missed_settings
+
+
+def test_an_alias_that_two_luns_have_is_reported(check):
+    other = multipath("3600140500000000000000000000000ff", "alias shared")
+    [miss] = check(other + multipath(WWID, "alias shared")).missed_settings
+    assert "also given to another WWID" in miss.evidence
+    assert not check(other + multipath(WWID, "alias own")).missed_settings
 
 
 def test_a_polling_interval_that_multipathd_has_capped_was_read(check):
