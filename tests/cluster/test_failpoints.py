@@ -155,7 +155,12 @@ def in_sync(node: Node, luns: dict[str, str]) -> None:
         apply = status["nodes"][0]["apply"]
         return bool(apply["state"] == "in-sync" and apply["applied"] == apply["desired"] == wanted)
 
-    wait_for("the node is in sync", settled, 30)
+    def maps() -> dict[str, str]:
+        lines = [line.split() for line in node.ask_host('show maps raw format "%w %n"').splitlines()]
+        return dict(line for line in lines if len(line) == 2)
+
+    # After a crash, the stored outcome is already in sync while the interrupted removal of a map has not been resumed.
+    wait_for(f"the node is in sync and has the maps {luns}", lambda: settled() and maps() == luns, 30)
     assert configured(node) == luns
     assert allowed(node) == {HAND_MADE, *luns}, "exactly the managed lines and the foreign one"
     text = (node.etc / "wwids").read_text()
@@ -164,8 +169,6 @@ def in_sync(node: Node, luns: dict[str, str]) -> None:
     rendered = node.get("/v1/render")
     files = {path.name: path.read_text() for path in (node.etc / "conf.d").iterdir() if path.is_file()}
     assert files == rendered["files"] and rendered["diff"] == ""
-    lines = [line.split() for line in node.ask_host('show maps raw format "%w %n"').splitlines()]
-    assert dict(line for line in lines if len(line) == 2) == luns
 
 
 class Stored(NamedTuple):
