@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 _MIN_VENDOR_WWID_CHARS = 16
 """A WWID that consists of vendor text contains the vendor, the model and a serial number."""
-_TASK_COMMANDS = {name: f"agent.cli.commands.tasks.operations:{name}" for name in ("rescan", "resize", "retire")}
+_TASK_COMMANDS = {name: f"{__package__}.tasks.operations:{name}" for name in ("rescan", "resize", "retire")}
 
 
 @click.group(cls=CommandGroup, import_paths=_TASK_COMMANDS)
