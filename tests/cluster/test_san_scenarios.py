@@ -239,7 +239,10 @@ def test_a_node_whose_paths_do_not_return_after_a_controller_restart(new_array: 
 
 def test_a_silent_node_is_no_witness(new_array: Callable[..., Site]) -> None:
     site = new_array()
-    fabric, n3 = site.part("fabric", "CT0.FC0"), site.nodes[2]
+    for port, name in (("CT0.FC0", "red"), ("CT0.FC1", "blue")):
+        site.n1.run("san", "label", site.port(port), "--fabric", name)
+    site.expect(lambda node: {part["name"] for part in node.get("/v1/san")["parts"] if part["kind"] == "fabric"}, {"red", "blue"})
+    fabric, n3 = "red", site.nodes[2]
     n3.stop()
     try:
         assert "n3" in " ".join(site.ok_to_stop(fabric, "unknown")["reasons"])
