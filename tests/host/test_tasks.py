@@ -100,7 +100,7 @@ def check_that_the_agents_are_restricted(nodes: list[Node]) -> None:
     for node in nodes:
         status = dict(line.split(":\t", 1) for line in node.guest.read(f"/proc/{node.pid}/status").splitlines() if ":\t" in line)
         assert (status["NoNewPrivs"], status["Seccomp"], status["Umask"]) == ("1", "2", "0077"), status
-        assert int(status["CapBnd"], 16).bit_count() == 7, status
+        assert int(status["CapBnd"], 16).bit_count() == 8, status
         assert node.guest.run(f"findmnt --task {node.pid} --noheadings -o vfs-options /").out.startswith("ro,")
 
 
