@@ -11,6 +11,8 @@ from agent.api.openapi import response_types, schema_definitions
 from agent.san.checks.audit import ACCEPTED_PREFIX
 from agent.statedir.bootstrap import init_cluster
 from apply.cells.apply_outcome import ApplyDetail, ReportedError
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.paths import CounterGrowth, PathFacts
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.guests import Guest, Guests
 from apply.cells.multipath_map import UnknownMap, with_uses
@@ -80,6 +82,7 @@ def health(map_cell: Any, task_id: str) -> list[Cell]:
         (TASK_PROGRESS, task_id, "done", TaskProgress(found=[FoundLun(C, 2)])),
     ]
     others = [Cell(kind, name, state, (), detail.to_plain(), {}, 1.0) for kind, name, state, detail in details]
+    others.append(facts_cell(PathFacts.SUBJECT, PathFacts(growing=[CounterGrowth("crc", "eth1", False)])))
     return [*maps, *others, *direct_disk_cells([DirectDisk(C, "sdz", paths=2, confirmed=True, guests=guests)], 1.0)]
 
 
