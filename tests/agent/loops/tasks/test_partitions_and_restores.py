@@ -59,6 +59,7 @@ async def test_a_lun_that_was_added_again_is_remembered_through_compaction_and_r
     monkeypatch.setattr(entry, "_is_added_again", lambda *_: False)  # as after the next deletion was compacted
     await n1.node.writer.record({f"wwid/{A}": None})
     for restored, peer in ((n1, n2), (n2, n1)):
+        await until("each remembers the other's success", lambda: report_of("n1", n2, task_id).done and report_of("n2", n1, task_id).done)
         restored.disk = Disk()
         await restored.start(restored=True)
         assert (await restored.reports(task_id, "done", "task-done-before-restore")).lun_added_again
