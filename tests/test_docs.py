@@ -108,9 +108,15 @@ def test_documented_settings_exist() -> None:
     sections = "|".join({name.partition(".")[0] for name in known})
     named = {name for path in DOCUMENTS for name in re.findall(rf"`((?:{sections})\.[a-z_]+)(?: = [^`]*)?`", path.read_text())}
     assert len(named) > 10
-    assert named - known <= {"multipath.cfg", "multipath.conf", "multipath.map", "multipath.apply", "node.py", "node.startup"}, (
-        "these others are no settings"
-    )
+    assert named - known <= {
+        "multipath.cfg",
+        "multipath.conf",
+        "multipath.map",
+        "multipath.apply",
+        "node.py",
+        "node.leading_login",
+        "node.startup",
+    }, "these others are no settings"
 
 
 def test_formats_are_the_newest() -> None:
