@@ -13,6 +13,8 @@ from store.health.matrix import Freshness
 CONVERGENCE_TIMEOUT_MS = 90_000
 """The time limit for convergence after the last fault. Connections are retried every 5 s, and anti-entropy asks one peer per second."""
 ADMIN_CHECK_INTERVAL_MS = 5_000
+ADMIN_PATIENCE_MS = 45_000
+"""How long an admin lets a reverted node try to catch up. This is longer than the pause between two requests for a snapshot."""
 
 
 def end_faults(check: Checker) -> None:
@@ -82,32 +84,61 @@ def _retire_destroyed_members(world: World) -> None:
                 world.edit(admin, removal_changes(member, evicted=False))
 
 
+def _stop_blocking_newcomers(world: World) -> None:
+    """Stop the nodes that joined through a reverted node, if they keep it from trusting its only other peer. The manual has this step."""
+    for machine in list(world.participants):
+        if machine.gone or not machine.running.counters["restored"]:
+            continue
+        peers = [world.machines[peer.name] for peer in machine.running.mesh.open_peers if world.machines[peer.name].up]
+        clock = machine.running.replica.registers.clock
+        sources = [peer for peer in peers if peer.running.replica.needs_snapshot(clock)]
+        if len(sources) == 1:
+            for peer in peers:
+                if not sources[0].running.replica.was_admitted(peer.member.actor):
+                    world.destroy(peer)
+
+
+def _act_as_admin(check: Checker) -> None:
+    """Take the steps that the manual requires from an admin."""
+    world = check.world
+    for machine in _stranded_machines(check):
+        world.destroy(machine)  # the last actions ended its membership, or lost it
+    _retire_destroyed_members(world)
+    for machine in world.participants:
+        if machine.running.mesh.shut_out:  # its removal was revoked or lost, so it needs a restart
+            world.crash(machine)
+            world.start(machine)
+        # It may be waiting for a member that no node knows, so an admin must confirm.
+        if any(other.gone and not machine.running.replica.was_admitted(other.member.actor) for other in world.machines.values()):
+            apply_config(machine, check, accept_loss=True)
+
+
 def converge(check: Checker, within_ms: int = CONVERGENCE_TIMEOUT_MS) -> int:
     """End all faults, wait for convergence, and check that no edit was lost. Return the simulated milliseconds that it took."""
     end_faults(check)
     world = check.world
     started = world.now
-    while (reason := find_divergence(world)) is not None:
+    while (reason := find_divergence(world) or _unfinished_action(check)) is not None:
         if world.now - started >= within_ms:
             raise Violation(2, "", f"{within_ms / 1000:.0f} s after the last fault {reason}", world.now)
         world.run(250)
+        if world.now - started == ADMIN_PATIENCE_MS:
+            _stop_blocking_newcomers(world)
         if (world.now - started) % ADMIN_CHECK_INTERVAL_MS == 0:
-            for machine in _stranded_machines(check):
-                world.destroy(machine)  # the last actions ended its membership, or lost it
-            _retire_destroyed_members(world)
-            for machine in world.participants:
-                if machine.running.mesh.shut_out:  # its removal was revoked or lost, so it needs a restart
-                    world.crash(machine)
-                    world.start(machine)
-                if any(other.gone and not machine.running.replica.was_admitted(other.member.actor) for other in world.machines.values()):
-                    apply_config(
-                        machine, check, accept_loss=True
-                    )  # it may be waiting for a member that no node knows, so an admin must confirm
+            _act_as_admin(check)
     elapsed = world.now - started
     check.health.steady_since = world.now
     check_equal(world)
     check.check_final()
     return elapsed
+
+
+def _unfinished_action(check: Checker) -> str | None:
+    """Describe an effect of the last actions that is outstanding although all members are equal."""
+    for machine in check.world.participants:
+        if machine.writing is not None:
+            return f"{machine.label} is still writing"
+    return "a removed node is still running" if _stranded_machines(check) else None
 
 
 def find_divergence(world: World) -> str | None:

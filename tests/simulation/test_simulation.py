@@ -52,6 +52,18 @@ def test_a_few_seeds_under_every_fault() -> None:
     assert_no_violations(list(run_all([RunPlan(seed, churn=seed % 5 == 0, thorough=seed % 4 == 0) for seed in range(1, 41)], 1)))
 
 
+RARE_RUNS = {
+    "the last action retires a running node": RunPlan(177, thorough=True),
+    "a node joins through a reverted node": RunPlan(465, churn=True, thorough=True),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("situation", RARE_RUNS)
+def test_a_rare_situation(situation: str) -> None:
+    assert_no_violations(list(run_all([RARE_RUNS[situation]])))
+
+
 @pytest.mark.slow
 def test_a_cluster_beyond_a_full_mesh() -> None:
     assert_no_violations(list(run_all([RunPlan(2, nodes=2 * limit("full_mesh"), steps=15, seconds=8, churn=True)])))
@@ -112,8 +124,7 @@ def test_many_seeds_give_the_same_trace_with_any_number_of_workers() -> None:
 @pytest.mark.parametrize("churn", [False, True])
 def test_ten_thousand_seeds(churn: bool) -> None:
     happened: dict[str, int] = {}
-    for outcome in run_all([RunPlan(seed, churn=churn, thorough=True) for seed in range(1, 5_001)]):
-        assert_no_violations([outcome])
+    for outcome in assert_no_violations(list(run_all([RunPlan(seed, churn=churn, thorough=True) for seed in range(1, 5_001)]))):
         for name, count in outcome.coverage.items():
             happened[name] = happened.get(name, 0) + count
     if churn:
