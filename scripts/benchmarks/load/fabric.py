@@ -10,7 +10,7 @@ from typing import NamedTuple
 from scripts.benchmarks.interfaces.cli import demo_node, status_command, time_command
 from scripts.benchmarks.interfaces.status import polling_clients, require_ok
 from scripts.benchmarks.load.fabric_cluster import SETTLE_SECONDS, Scenario, healthy_cluster, stage_luns
-from scripts.benchmarks.support.baseline import Baseline, with_baseline
+from scripts.benchmarks.support.baseline import FABRIC_REVISION, Baseline, with_baseline
 from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TraceReader, cpu_seconds, log_progress, rss_mb
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import Node, wait_for
@@ -88,8 +88,9 @@ def _compared_rows(scenario: Scenario, targets: Targets, baseline: Baseline) -> 
     """Measure the scenario with the current agents and with those of the baseline."""
     rows = _rows(scenario, targets)
     log_progress(f"{scenario.title} at {baseline.revision} …")
+    awaits_event = baseline.revision != FABRIC_REVISION
     with baseline.activated():
-        medians = {row.name: row.median for row in _rows(replace(scenario, awaits_event=False), Targets())}
+        medians = {row.name: row.median for row in _rows(replace(scenario, awaits_event=awaits_event), Targets())}
     return with_baseline(rows, medians)
 
 

@@ -34,7 +34,7 @@ class Scenario:
     """Whether only the first node is a real agent."""
     poll_ms: int = 10_000
     awaits_event: bool = True
-    """Whether the measurement lasts until the cause is logged. The baseline can postpone that for minutes, which would add idle polls."""
+    """Whether the measurement lasts until the cause is logged. 79bceb6 can postpone that for minutes, which would add idle polls."""
 
     @property
     def title(self) -> str:
