@@ -38,6 +38,8 @@ SYMPTOM_CODES = frozenset(
 SICK_CODES = frozenset({PATH_SLOW, PATH_ERRORS})
 """The warnings that a cause of sick paths explains, on a LUN without down paths. Maintenance never silences them."""
 EXPLAINABLE_CODES = SYMPTOM_CODES | SICK_CODES | {FLAPPING}
+_GENERAL_HINTS = {code: hint_for(code) for code in ON_WORKING_LINKS}
+"""The hints that list every part that can fail."""
 
 Rows = Mapping[str, Mapping[str, Row]]
 Location = tuple[str, str]
@@ -165,7 +167,7 @@ class Outages:
 
     def with_hints(self, problem: Finding) -> Iterator[Finding]:
         """Yield an ungrouped finding, split by node so that no hint lists parts that are known to work. A special hint is kept."""
-        if problem.code not in ON_WORKING_LINKS or problem.hint != hint_for(problem.code) or not problem.nodes:
+        if problem.hint != _GENERAL_HINTS.get(problem.code) or not problem.nodes:
             yield problem
             return
         part_hint = BEHIND_FAILED_PART.get(problem.code, problem.hint)

@@ -70,15 +70,15 @@ class RowStateTimes:
         incident = self._incidents.pop(key, None)
         if not state_changed and incident is None and row.state not in _UNHEALTHY_ROLL_UPS:
             return
-        old_states, new_states = _observed_states(before), _observed_states(row)
-        if incident is not None and _has_ended(incident, row, old_states, new_states):
+        new_states = _observed_states(row)
+        if incident is not None and _has_ended(incident, before, row, new_states):
             incident = None
         continues = incident is not None and incident.state is row.state
         unhealthy = {node for node, state in new_states.items() if state in _UNHEALTHY_STATES}
         if state_changed and incident is not None and continues and not unhealthy.isdisjoint(incident.nodes):
             self._since[key] = incident.since
         elif state_changed:
-            self._since[key] = StateSince(now, before=before is None or not new_states.keys() <= old_states.keys())
+            self._since[key] = StateSince(now, before=before is None or not new_states.keys() <= _observed_states(before).keys())
         if unhealthy and row.state in _UNHEALTHY_ROLL_UPS and (incident is None or continues):
             unobserved = set(incident.nodes).difference(new_states) if incident is not None else ()
             incident = _Incident(row.state, self._since[key], tuple(sorted(unhealthy.union(unobserved))))
@@ -128,9 +128,12 @@ def _observed_states(row: Row | None) -> dict[str, CellState]:
     return {node: effective.state for node, effective in cells if effective.cell is not None and effective.state not in _UNKNOWN_STATES}
 
 
-def _has_ended(incident: _Incident, row: Row, old_states: dict[str, CellState], new_states: dict[str, CellState]) -> bool:
+def _has_ended(incident: _Incident, before: Row | None, row: Row, new_states: dict[str, CellState]) -> bool:
     """Return whether the incident ended: its nodes recovered, or the state changed for a reason other than unknown nodes."""
     if all(node in new_states and new_states[node] not in _UNHEALTHY_STATES for node in incident.nodes):
         return True
+    if row.state is incident.state:
+        return False
+    old_states = _observed_states(before)
     changed = any(old_states.get(node, state) is not state for node, state in new_states.items())
-    return row.state is not incident.state and (changed or new_states.keys() >= {*row.nodes, *incident.nodes})
+    return changed or new_states.keys() >= {*row.nodes, *incident.nodes}
