@@ -53,6 +53,7 @@ def test_a_few_seeds_under_every_fault() -> None:
 
 
 RARE_RUNS = {
+    "two concurrent deletions are compacted separately": RunPlan(403, thorough=True),
     "the last action retires a running node": RunPlan(177, thorough=True),
     "a node joins through a reverted node": RunPlan(465, churn=True, thorough=True),
 }

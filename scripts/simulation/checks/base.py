@@ -31,11 +31,10 @@ class CheckpointChecks(StateChecks):
         dropped = {key: numbers for key, numbers in state.siblings.items() if key not in checkpoint_keys}
         alive = {n for key, numbers in state.siblings.items() if key not in dropped for n in numbers}
         for key, numbers in dropped.items():
-            for number in numbers:
-                edit = self.oracle.edits[number]
-                if edit.bit & self.compacted:
-                    continue
-                if edit.changes[key] is not None or len(numbers) > 1:
+            # A deletion is alone on this node if a concurrent deletion was compacted before it arrived.
+            remaining = [self.oracle.edits[number] for number in numbers if not self.oracle.edits[number].bit & self.compacted]
+            for edit in remaining:
+                if edit.changes[key] is not None or len(remaining) > 1:
                     self.fail(1, machine, f"compaction drops {key}, which has a value")
                 self._check_stable(machine, edit, members)
                 self.compacted |= edit.bit
