@@ -184,13 +184,17 @@ class Observation:
 
     def _cause_fault(self, cause: Cause) -> Fault:
         part, down = cause.parts[0], cause.links | cause.failing_links
+        if part.kind is PartKind.NODE_CONTROLLER:
+            # A dead host port and one link of a dead array port also look like this, while only some nodes report the array port.
+            # Without the links of other causes, the fault fits into the array port's episode.
+            down = down.difference(*(other.links | other.failing_links for other in self._causes if other is not cause)) or down
         links = down or cause.sick_links
         suspects = _common_ports(links).union(other.id for other in cause.parts)
         if part.kind is PartKind.NODE_CONTROLLER:
             suspects |= {controller.id for controller in self._san.parts_of(min(links), PartKind.CONTROLLER)}
         family, condition = (ACCESS, "failing" if cause.failing_links else "down") if down else (SICK, "slow or erring")
         name = f"all ports of {part.name}" if part.kind is PartKind.HOST else part.title
-        weight = (len(links), len(cause.links))
+        weight = (len(links), len(cause.links & links))
         headline = Headline(family, Level.PART, maps.COMMON_CAUSE, condition, "part", part.id, name, weight, suspects)
         planned = bool(self._view.san_maintenance()) and any(item.id == cause.id and item.planned for item in self._view.outages().causes)
         return Fault(headline, cause.affected, cause.message, links, part.links | links, cause.paths_left, not cause.paths_left, planned)

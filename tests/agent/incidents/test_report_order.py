@@ -1,0 +1,79 @@
+"""The order in which the nodes report a failure and its recovery does not change the incidents."""
+
+from collections import defaultdict
+from itertools import permutations, product
+from types import SimpleNamespace
+
+import pytest
+
+from agent.incidents.faults import Observation
+from agent.incidents.model import TrackerState
+from agent.incidents.tracker import Tracker
+from agent.san.causes import find_causes
+from agent.san.paths import PathState
+from tests.agent.san.scenarios import scenario
+
+pytestmark = pytest.mark.slow
+ORDERS = list(permutations(("n1", "n2", "n3")))
+PORT, OTHER_PORT, CONTROLLER, FABRIC = {"target": "a0"}, {"target": "b1"}, {"target": ("a0", "b0")}, {"host": "h1"}
+HOST_PORT = {"node": "n2", "host": "h2"}
+
+
+class CausesOnly(Observation):
+    """An observation of the real causes of a SAN, without rows or guests."""
+
+    def __init__(self, san):
+        view = SimpleNamespace(
+            matrix=SimpleNamespace(rows_by_kind=lambda: defaultdict(dict)),
+            maintenance=dict,
+            excluded_nodes=set,
+            freshness_by_node=dict,
+            san=lambda: san,
+            san_causes=lambda: find_causes(san),
+            san_maintenance=dict,
+            cell=lambda *_: None,
+        )
+        super().__init__(view)
+
+    def _problems(self):
+        return {}
+
+    def describe(self, incident, node, luns):
+        pass
+
+
+def outcomes(stages, **labels):
+    """Return the distinct lists of incidents for all orders. Each stage fails some parts, and then all recover together."""
+    results, observations = set(), {}
+    for failing, recovering in product(ORDERS, ORDERS):
+        site, tracker = scenario(luns=2, **labels), Tracker(TrackerState(), str, [])
+        reports = [(node, stage, PathState.FAILED) for stage in stages for node in failing]
+        reports += [(node, [{}], PathState.WORKING) for node in recovering]
+        for number, (node, parts, state) in enumerate(reports, 1):
+            for part in parts:
+                if part.get("node", node) == node:
+                    site.set(state, **part | {"node": node})
+            states = tuple(path.state for path in site.paths)
+            if states not in observations:
+                observations[states] = CausesOnly(site.san())
+            tracker.update(observations[states], 3.0 * number, after_gap=False)
+        assert not tracker.state.episodes
+        results.add(tuple(sorted((incident.headline.name, incident.failures) for incident in tracker.incidents())))
+    return results
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "names"),
+    [
+        (PORT, HOST_PORT, ["array port a0", "host port h2 of n2"]),
+        (OTHER_PORT, HOST_PORT, ["array port b1", "host port h2 of n2"]),
+        (PORT, OTHER_PORT, ["array port a0", "array port b1"]),
+        (CONTROLLER, HOST_PORT, ["controller C0", "host port h2 of n2"]),
+        (FABRIC, HOST_PORT, ["all ports of n2", "fabric A"]),
+        (CONTROLLER, FABRIC, ["controller C0", "fabric A"]),
+    ],
+)
+@pytest.mark.parametrize("timing", ["in order", "reversed", "together"])
+def test_two_failures_are_two_incidents(first, second, names, timing):
+    stages = {"in order": [[first], [second]], "reversed": [[second], [first]], "together": [[first, second]]}[timing]
+    assert outcomes(stages) == {tuple((name, 1) for name in names)}
