@@ -4,14 +4,14 @@ This module only regroups the existing diagnosis. It handles the LUNs of a node 
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Set
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from functools import cached_property
 from typing import NamedTuple
 
 from agent.diagnosis.cluster import RESOURCE_KINDS
 from agent.diagnosis.impact.collect import bounded_guests
 from agent.diagnosis.outages import SYMPTOM_CODES
-from agent.incidents.model import ACCESS, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level
+from agent.incidents.model import ACCESS, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level, fewest
 from agent.incidents.unusable_luns import unusable_luns
 from agent.san.causes import Cause, CauseKind
 from agent.san.direct_paths import lost_direct_paths
@@ -92,7 +92,7 @@ class Observation:
             self._read_situations(node)
         problems = self._problems()
         of_nodes = list(self._node_faults(problems))
-        self.faults = [*map(self._cause_fault, self._causes), *of_nodes, *self._resource_faults(problems, of_nodes)]
+        self.faults = [*self._part_faults(), *of_nodes, *self._resource_faults(problems, of_nodes)]
         for node in self._maintenance:
             if self._freshness.get(node) is Freshness.FRESH:
                 self.faults += self._stranded_guests(node)
@@ -181,6 +181,19 @@ class Observation:
         for code, stopped in ((maps.IO_HANGS, self.queued[node]), (maps.ALL_PATHS_FAILED, self.failed[node])):
             if luns := used & stopped:
                 yield _problem(ACCESS, Level.UNUSABLE, "lun", code, node, luns)
+
+    def _part_faults(self) -> list[Fault]:
+        """Return a fault for each cause. The down ports of a controller that is only proposed have a cause each, but share a fault."""
+        faults = list(map(self._cause_fault, self._causes))
+        for proposal in self._san.proposals if faults else ():
+            # A port in maintenance is down for a reason of its own.
+            down = {fault.headline.id: fault for fault in faults if fault.headline.family == ACCESS and not fault.planned}
+            ports = sorted(down.keys() & proposal.ports)
+            if len(ports) > 1:
+                members = [down[port] for port in ports]
+                faults = [fault for fault in faults if fault not in members]
+                faults.append(_joined_ports(members, sorted(map(self._san.port_name, ports))))
+        return faults
 
     def _cause_fault(self, cause: Cause) -> Fault:
         part, down = cause.parts[0], cause.links | cause.failing_links
@@ -311,6 +324,27 @@ def guest_disks(view: ClusterView, node: str, luns: Set[str]) -> tuple[list[Gues
                 GuestDisk("" if guest.id is None else str(guest.id), guest.name or "", guest.type, node, lun) for guest in guests.running
             ]
     return disks, is_complete
+
+
+def _joined_ports(faults: Sequence[Fault], names: Sequence[str]) -> Fault:
+    """Return one fault for those of several array ports. It names the ports, because their controller is not certain."""
+    affected: dict[str, set[str]] = defaultdict(set)
+    for fault in faults:
+        for node, luns in fault.affected.items():
+            affected[node].update(luns)
+    headlines = [fault.headline for fault in faults]
+    subject, name = "ports:" + "+".join(headline.id for headline in headlines), f"array ports {', '.join(names)}"
+    condition = "down" if all(headline.condition == "down" for headline in headlines) else "failing"
+    weight = tuple(map(sum, zip(*(headline.weight for headline in headlines), strict=True)))
+    return Fault(
+        Headline(ACCESS, Level.PART, maps.COMMON_CAUSE, condition, "part", subject, name, weight),
+        affected,
+        f"The paths to {name} are {condition}. These ports are probably on one controller.",
+        links=_NO_LINKS.union(*(fault.links for fault in faults)),
+        part_links=_NO_LINKS.union(*(fault.part_links for fault in faults)),
+        paths_left=fewest(fault.paths_left for fault in faults),
+        is_error=any(fault.is_error for fault in faults),
+    )
 
 
 def _problem(family: str, level: Level, kind: str, code: Code, node: str, ids: Set[str], links: frozenset[Link] = _NO_LINKS) -> Fault:

@@ -47,6 +47,7 @@ def outcomes(stages, **labels):
     results, observations = set(), {}
     for failing, recovering in product(ORDERS, ORDERS):
         site, tracker = scenario(luns=2, **labels), Tracker(TrackerState(), str, [])
+        site.describe("a0", "b0", port_groups=(1,)).describe("a1", "b1", port_groups=(2,))
         reports = [(node, stage, PathState.FAILED) for stage in stages for node in failing]
         reports += [(node, [{}], PathState.WORKING) for node in recovering]
         for number, (node, parts, state) in enumerate(reports, 1):
@@ -77,3 +78,16 @@ def outcomes(stages, **labels):
 def test_two_failures_are_two_incidents(first, second, names, timing):
     stages = {"in order": [[first], [second]], "reversed": [[second], [first]], "together": [[first, second]]}[timing]
     assert outcomes(stages) == {tuple((name, 1) for name in names)}
+
+
+@pytest.mark.parametrize(
+    ("stages", "names"),
+    [
+        ([[CONTROLLER]], ["array ports a0, b0"]),
+        ([[PORT], [CONTROLLER]], ["array ports a0, b0"]),
+        ([[CONTROLLER, HOST_PORT]], ["array ports a0, b0", "host port h2 of n2"]),
+        ([[PORT, OTHER_PORT]], ["array port a0", "array port b1"]),
+    ],
+)
+def test_the_ports_of_a_proposed_controller_share_an_incident(stages, names):
+    assert outcomes(stages, controllers=False) == {tuple((name, 1) for name in names)}

@@ -67,8 +67,8 @@ function detailView(app, incident) {
 }
 
 function subjectLink(app, { kind, id, name }) {
-  // The SAN panel cannot select a link or a node.
-  const part = /^(host|link|node-controller):/.test(id) ? "" : id;
+  // The SAN panel cannot select a link, a node or several ports.
+  const part = /^(host|link|node-controller|ports):/.test(id) ? "" : id;
   const targets = new Map([["part", ["san", { part }]], ["node", ["nodes", { node: id }]], ["lun", ["multipath", { q: id }]]]);
   return targets.has(kind) ? h("a", { href: app.address(...targets.get(kind)) }, name) : name;
 }
