@@ -5,6 +5,7 @@ import re
 import sys
 import time
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from datetime import datetime
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -92,10 +93,12 @@ def events(console: Console, /, follow: bool, since: str | None, limit: int, **s
     if follow:
         if "until" in filters:
             raise CliUsageError("--follow cannot be combined with --until")
-        _follow(console, cursor, filters)
+        with _explaining_older_agent(filters):
+            _follow(console, cursor, filters)
         return
     query = {"since": None if cursor is None else str(cursor), "limit": str(limit), **filters}
-    body: EventsJson = console.get(EVENTS_ROUTE, query)
+    with _explaining_older_agent(filters):
+        body: EventsJson = console.get(EVENTS_ROUTE, query)
     if filters and since is not None and console.output == "table":
         _fill_page(console, body, filters, limit)
     if body.get("gap") and cursor is None:
@@ -115,6 +118,20 @@ def events(console: Console, /, follow: bool, since: str | None, limit: int, **s
             console.info("no events")
     if filters and len(body["events"]) >= limit and body["next"] < body["newest"]:
         console.info(f"more events follow: repeat the command with --since {body['next']}")
+
+
+@contextmanager
+def _explaining_older_agent(filters: Mapping[str, str | None]) -> Iterator[None]:
+    """Reword the error with which an older agent rejects a time or a filter as an unknown query parameter."""
+    try:
+        yield
+    except ApiError as error:
+        if not any(error.message.startswith(f"query parameter {name!r}: expected") for name in filters):
+            raise
+        options = ", ".join("--since with a time" if name == "from" else f"--{name}" for name in sorted(filters))
+        message = f"this version of the agent does not support {options}"
+        hint = "Upgrade and restart the agent, or run `pathmesh events --limit 1000` to list the latest events without a filter"
+        raise ApiError(error.status, message, code=error.code, hint=hint, problems=[]) from None
 
 
 def _fill_page(console: Console, body: "EventsJson", filters: Mapping[str, str | None], limit: int) -> None:
