@@ -81,3 +81,17 @@ def test_from_a_guest_to_the_incident_of_last_night(
     expect(page.locator(".timeline-label")).to_have_text(["array port CT1.FC1 2 times"])
     page.get_by_role("searchbox").fill("bd1")
     expect(page.locator(".incidents .panel-head")).to_contain_text("check the spelling")
+
+
+def test_no_axis_label_is_clipped_when_the_screen_narrows(site: tuple[Cluster, SimulatedSan], visit: Any) -> None:
+    page = visit(site[0].nodes[0], loses=True, timezone_id="UTC").page
+    ticks_near_both_edges = {"since": "2026-03-01T09:57:00Z", "until": "2026-03-01T11:03:00Z"}
+    page.route("**/v1/incidents?*", lambda route: route.fulfill(json=route.fetch().json() | ticks_near_both_edges))
+    page.locator("#nav a", has_text="Incidents").click()
+    expect(page.locator(".timeline-axis > span")).to_have_count(7)
+    page.set_viewport_size(PHONE["viewport"])
+    clipped = """(axis) => [...axis.children].filter((label) => {
+        const [inner, outer] = [label.getBoundingClientRect(), axis.getBoundingClientRect()];
+        return inner.width && (inner.left < outer.left - 0.5 || inner.left + label.scrollWidth > outer.right + 1);
+    }).map((label) => label.textContent)"""
+    assert page.locator(".timeline-axis").evaluate(clipped) == []
