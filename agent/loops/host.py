@@ -98,6 +98,9 @@ class Host:
         self._state = HostState(name, multipath)
         self._view = view
         self._paths = access.paths
+        self.root = access.guarded_root
+        """The host's root directory, which is not / in the demo."""
+        self.ports = access.ports
         reconciler = Reconciler(
             access.paths,
             access.daemon_control(reply_cache),
@@ -162,6 +165,7 @@ class Host:
             storages=self._add_storage_cells,
             usage=self._storage_loop,
             io_counters=access.io_counters(),
+            notes=access.notes,
             ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
             monitored=self._proxmox.requested.monitored if self._proxmox is not None else None,
             checks=_periodic_checks(self._paths, real=access.has_tools),

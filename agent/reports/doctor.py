@@ -211,7 +211,7 @@ def _check_directories(node: Node) -> Iterator[Finding]:
             needed += LVM_DIRECTORIES
         elif storage.options.get("login") == "yes":
             needed += ISCSI_DIRECTORIES
-    if blocked := blocked_directories(needed):
+    if blocked := blocked_directories(needed, node.host.root):
         yield finding(DIRECTORY_BLOCKED, describe_blocked(blocked))
 
 

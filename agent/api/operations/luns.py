@@ -16,7 +16,6 @@ from agent.edits.accept.adapter import accept_adapter
 from agent.edits.accept.disks import accept_size, confirm_disk
 from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
 from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
-from agent.loops.health.hba_ports import host_ports
 from agent.node import Node
 from agent.reports.diagnose import direct_uses, other_distributions
 from agent.reports.drift import lun_drift
@@ -258,7 +257,7 @@ def _acceptance_json(accepted: AcceptedPaths, node: str, lun_name: str) -> NodeA
 async def post_accept_adapter(node: Node, request: Request) -> JsonResponse[AcceptedAdapterJson]:
     """Accept a replaced adapter. The response lists each affected LUN under `accepted`, or under `left_out` with the reason."""
     body, dry_run = await body_as(request, AdapterBody), query_flag(request, "dry_run")
-    ports, baselines = await run_in_thread(host_ports), await node.host.baselines()
+    ports, baselines = await run_in_thread(node.host.ports), await node.host.baselines()
     labels = path_labels(node.view, sample_cells(node.view, [node.identity.name]))
     result = await accept_adapter(node.view, node.writer, baselines, ports, reason=body.reason, shown=body.shown, dry_run=dry_run)
     luns = node.view.config.model.luns

@@ -9,14 +9,17 @@ from apply.host.sysfs import read_or_empty
 from store.errors import UsageError
 
 
-def host_ports(sysfs: Path = Path("/sys")) -> set[str]:
-    """Return the host's WWPNs, IP addresses and PCI addresses.
+def host_ports(simulated_root: Path | None) -> set[str]:
+    """Return the WWPNs, IP addresses and PCI addresses of the real host, or of a simulated one.
 
     Raises UsageError if a port's name cannot be read, because that port might be the one that appears to be gone.
     """
-    from agent.settings.own_addresses import interface_addresses  # imported lazily, because it loads ctypes
-
-    ports = {str(local.ip) for local in interface_addresses(include_down=True)}
+    if simulated_root is None:
+        sysfs, addresses = Path("/sys"), _real_addresses()
+    else:
+        root = simulated_root.with_suffix(".ports")
+        sysfs, addresses = root / "sys", _simulated_addresses(root)
+    ports = {address for address, _ in addresses}
     ports.update(device.name for device in sysfs.glob("bus/pci/devices/*"))
     for host in sysfs.glob("class/fc_host/*"):
         try:
@@ -35,7 +38,11 @@ def port_sysfs(simulated_root: Path | None) -> PortSysfs:
     if simulated_root is None:
         return PortSysfs(Path("/sys"), _real_addresses, outgoing_interface)
     root = simulated_root.with_suffix(".ports")
-    return PortSysfs(root / "sys", lambda: [line.partition(" ")[::2] for line in read_or_empty(root / "addresses").splitlines()])
+    return PortSysfs(root / "sys", lambda: _simulated_addresses(root))
+
+
+def _simulated_addresses(root: Path) -> list[tuple[str, str]]:
+    return [line.partition(" ")[::2] for line in read_or_empty(root / "addresses").splitlines()]
 
 
 def _real_addresses() -> list[tuple[str, str]]:

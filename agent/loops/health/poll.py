@@ -105,6 +105,7 @@ class PollLoop:
         usage: UsageSource | None = None,
         io_counters: IoCounters | None = None,
         ports: PortCollector | None = None,
+        notes: Callable[[], tuple[str, ...]] = tuple,
         checks: Sequence[Callable[[], Sequence[str]]] = (),
         initiators: DuplicateIqnCheck | None = None,
         monitored: Callable[[], Monitored] | None = None,
@@ -129,6 +130,7 @@ class PollLoop:
             nvme=NvmeSysfs(devices.root).scan,
             io_counters=io_counters,
             ports=ports,
+            notes=notes,
             conversation=client.conversation,
             reply_cache=reply_cache,
         )

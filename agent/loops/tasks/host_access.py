@@ -14,6 +14,7 @@ from collections.abc import Collection, Mapping
 from functools import cached_property, partial
 from pathlib import Path
 
+from agent.loops.health.hba_ports import host_ports
 from agent.settings.schema import Settings
 from apply.files.host_paths import HostPaths
 from apply.host.io_counters import KernelIoCounters
@@ -23,6 +24,7 @@ from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.multipathd.facts import host_notes
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.socket_activation import ADDRESSES
 from apply.reconcile.host import ReconcileHost
@@ -51,13 +53,23 @@ class HostAccess:
         has_own_devices = not self.is_real and self.sysfs.root != Path("/sys")
         self.guarded_root = root = simulated_root if simulated_root and has_own_devices else Path("/")
         """The directory whose /dev, /sys, /proc and /etc the guards read."""
-        self.paths = HostPaths(multipath.etc_dir, settings.node.state_dir, root / "dev/mapper", root / "sys", root / "etc/fstab")
+        self.paths = HostPaths(
+            multipath.etc_dir, settings.node.state_dir, root / "dev/mapper", root / "sys", root / "etc/fstab", root / "etc/machine-id"
+        )
         self.programs = HostProgramRunner(read_only=multipath.monitor_only)
         self.in_use: UsageCheck = HostUsageCheck(programs=self.programs)
         if has_own_devices:
             from apply.tasks.inspection.stack import StackUsageCheck
 
             self.in_use = StackUsageCheck(root)
+
+    def ports(self) -> set[str]:
+        """Return the host's ports (see `host_ports`)."""
+        return host_ports(None if self.guarded_root == Path("/") else self.guarded_root)
+
+    def notes(self) -> tuple[str, ...]:
+        """Return the codes of the host's conditions that may prevent multipathd from running."""
+        return host_notes(self.guarded_root)
 
     def io_counters(self) -> KernelIoCounters | None:
         """Return the I/O counters of this machine, or those of a simulated host (see `apply.simulated.tree.io_counters`)."""

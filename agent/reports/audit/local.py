@@ -59,6 +59,7 @@ async def local_report_json(settings: Settings) -> AuditReportJson:
         devices=access.sysfs,
         nvme=NvmeSysfs(access.sysfs.root).scan,
         ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
+        notes=access.notes,
     )
     polled = await collector.poll()
     direct = await _scan_direct_disks(access, collector)

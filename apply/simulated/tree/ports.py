@@ -66,7 +66,11 @@ def _adapter_entries(path: PathSpec) -> Entries:
     number = int(re.sub(r"\W", "", path.host_adapter), 16)  # a LUN file may give several adapters one SCSI host
     card, host = f"devices/{path.host_adapter}", f"host{number}"
     if path.protocol == "scsi:sas":
-        return {f"sys/{card}/{host}/uevent": "", f"sys/class/sas_host/{host}": Path("../..", card, host)}
+        return {
+            f"sys/{card}/{host}/uevent": "",
+            f"sys/class/sas_host/{host}": Path("../..", card, host),
+            f"sys/bus/pci/{card}": Path("../../..", card),
+        }
     if path.port_group is not None:
         return {}  # a LUN of an array
     if path.protocol == "scsi:ata":

@@ -18,6 +18,8 @@ from agent.reports.ok_to_stop import CONFIRM_SECONDS
 from agent.settings.file import load_settings
 from agent.settings.schema import effective_settings
 from agent.settings.value_types import is_loopback
+from apply.simulated.lun_file import parse_host
+from apply.simulated.tree.ports import PortTree
 from apply.tasks.inspection.stack import StackUsageCheck
 from scripts.cluster.nodes import PATHMESH, START_SECONDS, wait_for
 from store.errors import UsageError
@@ -43,6 +45,21 @@ def test_a_node_uses_nothing_of_this_machine(directory, monkeypatch):
     assert isinstance(guards.in_use, StackUsageCheck) and not access.has_tools
     roots = [access.sysfs.root, access.task_host.root, guards.in_use.root, guards.sizes.root, guards.direct_use.keywords["root"]]
     assert all(path.is_relative_to(directory) for path in (*roots, paths.mapper, paths.sysfs, paths.fstab, paths.main_conf))
+    assert paths.machine_id.is_relative_to(directory)
+    assert access.notes() == ()
+    (access.guarded_root / "proc").mkdir(parents=True)
+    (access.guarded_root / "proc/cmdline").write_text("nompath\n")
+    assert access.notes() == ("disabled-cmdline",)
+
+
+@pytest.mark.parametrize("setup", ["", "me5-iscsi", "direct-sas"])
+def test_a_node_has_only_its_simulated_ports(directory, setup):
+    san = SimulatedSan(directory, 1, setup=setup)
+    [node] = prepare_cluster(san, ()).nodes
+    luns, _, ports = parse_host(san.lun_file("n1").encode(), Path("luns.toml"))
+    PortTree(Path(f"{node.host_socket}.ports")).update(ports, luns)
+    access = HostAccess("n1", load_settings(node.directory / "pathmesh.toml"), Mock())
+    assert {port.removeprefix("0x") for port in access.ports()} == {port.address for port in san.host_ports("n1")}
 
 
 @pytest.mark.parametrize(
