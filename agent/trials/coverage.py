@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator
 from msgspec import UNSET
 
 from agent.edits.host_facts import ReportedHostFacts
-from agent.trials.scope import affected_luns, changed_keys, hardware_handler, options_for_new_maps
+from agent.trials.scope import affected_luns, hardware_handler, options_for_new_maps
 from agent.view.cluster_view import ClusterView
 from agent.view.display_names import display_names
 from apply.cells.audit.facts import read_facts
@@ -15,7 +15,7 @@ from apply.config.checks.shadowed_options import ignores_default
 from apply.config.expected_nodes import expected_nodes
 from apply.config.expected_portals import is_enabled_on
 from apply.config.model import Storage
-from store.document import STORAGE_PREFIX, Document
+from store.document import STORAGE_PREFIX, Document, changed_keys
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.health.cells import AUDIT_FACTS
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Mapping
 from apply.options.multipath import Precedence, precedence_of
 from apply.syntax.effective_value import array_settings
 from apply.syntax.reader import Statement, read_conf
-from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document
+from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, changed_keys
 from store.errors import UsageError
 
 Arrays = Mapping[str, tuple[str, str]]
@@ -23,11 +23,6 @@ _MUST_BE_EQUAL = {
 _FOR_NEW_MAPS = {"max-sectors-kb", "ghost-delay", "retain-attached-hw-handler"}
 
 
-def changed_keys(before: Document, after: Document) -> list[str]:
-    """Return the sorted keys of the sections that differ."""
-    return sorted(key for key in {*before, *after} if before.get(key) != after.get(key))
-
-
 def check_triable(before: Document, after: Document) -> None:
     """Raise UsageError `not-triable` if the change must be equal on all nodes at once."""
     if unequal := unequal_option(before, after):
@@ -38,7 +33,7 @@ def check_triable(before: Document, after: Document) -> None:
 
 def unequal_option(before: Document, after: Document) -> tuple[str, str, str] | None:
     """Return the section and the name of a changed option that must be equal on all nodes, and the reason."""
-    for key in changed_keys(before, after):
+    for key in sorted(changed_keys(before, after)):
         options = _changed_options(key, before, after)
         if key.startswith((WWID_PREFIX, STORAGE_PREFIX)) and not (key in before and key in after):
             # A take-over adds LUNs with their names. A host refuses to rename an unmanaged map that is in use.

@@ -12,14 +12,14 @@ from agent.reports.ok_to_stop import poll_all_nodes
 from agent.responses.trials import TrialRecoveryJson, TrialVerdictJson
 from agent.trials.coverage import Coverage
 from agent.trials.evidence import UNKNOWN_HEALTH, HealthSnapshot, health_snapshot, observe
-from agent.trials.scope import changed_keys, check_triable
+from agent.trials.scope import check_triable
 from agent.trials.verdict import Assessment, Observation, Verdict, assess
 from agent.view.cluster_view import ClusterView
 from agent.view.display_names import display_names
 from agent.view.trials import trial_json
 from store.codes.finding import Finding
 from store.codes.finding_json import FindingJson
-from store.document import Document
+from store.document import Document, changed_keys
 from store.errors import UsageError
 from store.replica.clocks import Dot
 from store.replica.trials import Trial
@@ -90,7 +90,7 @@ class TrialWatch:
             seen = replace(seen, obstacles=[self.coverage.unprovable])
         if silent and not seen.obstacles:
             seen = replace(seen, obstacles=[f"{name} has not confirmed its report" for name in sorted(silent)])
-        if config.hold is not None and set(changed_keys(config.held.document, config.document)) - config.hold.tried_keys:
+        if config.hold is not None and changed_keys(config.held.document, config.document) - config.hold.tried_keys:
             seen = replace(seen, doubt="a later change may be the cause, and an abort would release that change to the held nodes")
         return seen
 

@@ -41,11 +41,11 @@ def rollout_json(engine: Engine, view: ClusterView, dot: Dot) -> RolloutJson:
     # Assume that a compacted edit affects hosts.
     hosts = signed is None or any(in_document(key) or key == TRIAL_KEY for key in signed.edit.changes)
     freshness = view.freshness_by_node()
-    nodes = [_member_status(engine, view, member.name, dot, freshness, hosts=hosts) for member in engine.replica.registry.active]
-    if signed is None or TRIAL_KEY not in signed.edit.changes:
-        for node in nodes:  # only the end of a trial reports the maps that it leaves behind
-            if node["state"] == ROLLOUT_APPLIED:
-                node["code"] = node["message"] = None
+    of_trial = signed is not None and TRIAL_KEY in signed.edit.changes
+    nodes = [
+        _member_status(engine, view, member.name, dot, freshness, hosts=hosts, of_trial=of_trial)
+        for member in engine.replica.registry.active
+    ]
     final_states = {ROLLOUT_APPLIED, ROLLOUT_NOT_APPLICABLE} if hosts else {ROLLOUT_COMMITTED}
     rollout: RolloutJson = {
         "edit": str(dot),
@@ -77,7 +77,7 @@ async def newest_config_edit(history: EditHistory) -> Dot:
 
 
 def _member_status(
-    engine: Engine, view: ClusterView, name: str, dot: Dot, freshness: Mapping[str, Freshness], *, hosts: bool
+    engine: Engine, view: ClusterView, name: str, dot: Dot, freshness: Mapping[str, Freshness], *, hosts: bool, of_trial: bool
 ) -> NodeRolloutJson:
     """Return the rollout status of one member.
 
@@ -103,6 +103,10 @@ def _member_status(
             if hosts
             else (ROLLOUT_COMMITTED, "", "")
         )
+        # Only the end of a trial reports the maps that it leaves behind.
+        if of_trial and state == ROLLOUT_APPLIED and reachable and apply is not None:
+            postponed = next((error for error in apply.errors if error.code == PRUNE_DEFERRED), ReportedError())
+            code, message = postponed.code, postponed.message
     elif clock is not None and reachable:
         state, message = ROLLOUT_WAITING, "has not received the change"
     else:
@@ -125,15 +129,14 @@ def _unknown_reason(freshness: Freshness | None, age: float | None) -> str:
 
 
 def _committed_status(apply: ApplyDetail | None, dot: Dot, digest: str, *, reachable: bool, is_held: bool) -> tuple[str, str, str]:
-    """Return the state of a member that has committed the edit, with the code and message of a failure or a postponed removal."""
+    """Return the state of a member that has committed the edit, with the code and message of a failure."""
     if apply is None:
         return ROLLOUT_COMMITTED, "", ""
     if apply.state == ApplyState.NOT_APPLICABLE:
         return ROLLOUT_NOT_APPLICABLE, "", ""
     # A held node's clock stops at the trial, although the node applies the edits that are exempt from the hold.
     if _is_applied(apply, dot, digest) or (is_held and apply.applied == digest):
-        postponed = next((error for error in apply.errors if reachable and error.code == PRUNE_DEFERRED), ReportedError())
-        return ROLLOUT_APPLIED, postponed.code, postponed.message
+        return ROLLOUT_APPLIED, "", ""
     if reachable and apply.state == ApplyState.FAILED and apply.desired == digest:
         error = next(iter(apply.errors), ReportedError())
         return ROLLOUT_FAILED, error.code or "failed", error.message
