@@ -6,7 +6,7 @@ from typing import NamedTuple
 from agent.view.cluster_view import ClusterView
 from apply.cells.storage import PROXMOX_PREFIX
 from apply.config.model import Model, Storage
-from store.errors import abbreviate_list
+from store.errors import list_nodes
 from store.shell import shell_command
 
 
@@ -30,7 +30,7 @@ def dependents(view: ClusterView, wwid: str, volume_groups: Collection[str], out
     for name in sorted({user.storage.removeprefix(PROXMOX_PREFIX) for user, nodes in consumers.items() if nodes.reporting - {*outdated}}):
         found.append(Dependent(f"the Proxmox VE storage {name}", f"remove the storage {name} in Proxmox VE"))
     if nodes := [node for node in view.config.nodes_requesting(wwid) if node not in outdated]:
-        title = f"the multipath configuration of Proxmox VE on {abbreviate_list(nodes, 5)}"
+        title = f"the multipath configuration of Proxmox VE on {list_nodes(nodes, len(view.config.members), 5)}"
         found.append(Dependent(title, "remove the LUN there, because Proxmox VE would create its map again"))
     return found
 

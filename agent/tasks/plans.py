@@ -11,7 +11,7 @@ from agent.view.lun_names import lun_names, resolve_lun
 from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import LunInspection, StepState
 from apply.tasks.task import Operation, Task
-from store.errors import ConflictError, UsageError, abbreviate_list, quote_for_message
+from store.errors import ConflictError, UsageError, abbreviate_list, list_nodes, quote_for_message
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS
 from store.shell import shell_command
 
@@ -89,7 +89,7 @@ def plan_resize(
         steps = ["Wait until all paths are up, and rescan them.", "Grow the map if all paths report the same larger size."]
         steps += [pvresize_action(with_map[name])] if name == runner else []
         actions[name] = actions_on(view, name, steps if name in with_map else ["Nothing, unless the node has a map of the LUN by then."])
-    warnings = [*_unreachable_warnings(view, task), *activation_warnings(with_map)]
+    warnings = [*_unreachable_warnings(view, task), *activation_warnings(with_map, len(view.config.members))]
     if runner:
         check_no_other_pvresize(view, runner, with_map[runner].volume_group)
         expected = view.config.expected[wwid].nodes if wwid in view.config.expected else ()
@@ -161,7 +161,7 @@ def check_no_active_task(view: ClusterView, wwid: str, *, dead: bool = False) ->
             subject = f"{entry.task.operation} {entry.task.name or wwid}"
             show, cancel = (shell_command("pathmesh", "task", verb, entry.id) for verb in ("show", "cancel"))
             raise ConflictError(
-                f"task {entry.id} ({subject}) has not finished on {abbreviate_list(active, MAX_NAMED)}",
+                f"task {entry.id} ({subject}) has not finished on {list_nodes(active, len(view.config.members), MAX_NAMED)}",
                 code="task-open",
                 hint=f"Run `{show}` to see why, or cancel it with `{cancel}`",
             )

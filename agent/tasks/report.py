@@ -117,7 +117,7 @@ def build_report(
             message = "The LUN was retired, but all reachable nodes were restored since then, so it may have been added again."
             summary = Summary(message, f"Do not unmap the LUN because of this task. To check, run `{repeat_command(task)}` again")
         elif found_on:
-            summary = found_again(task, found_on)
+            summary = found_again(task, found_on, len(reports))
     # A restored node has lost the result of its scan, which must not count as 0 paths.
     scanned = [node["node"] for node in nodes if node["state"] == StepState.DONE and node["code"] != TASK_DONE_BEFORE_RESTORE]
     luns = _found_luns({name: reports[name].progress for name in scanned}, configured)

@@ -7,7 +7,7 @@ from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import LunInspection, StepState
 from store.codes.resize import PVRESIZE_FAILED
-from store.errors import ConflictError, UsageError, abbreviate_list
+from store.errors import ConflictError, UsageError, abbreviate_list, list_nodes
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES
 from store.shell import shell_command
 
@@ -84,7 +84,7 @@ def pvresize_warnings(inspected: Inspected, runner: str, *, shared: bool) -> Ite
         )
 
 
-def activation_warnings(inspected: Inspected) -> Iterator[str]:
+def activation_warnings(inspected: Inspected, node_count: int) -> Iterator[str]:
     """Yield a warning for each group that LVM may activate when a map grows, and one for the nodes where that is unknown."""
     nodes_by_group: dict[str, list[str]] = {}
     for name, inspection in inspected.items():
@@ -95,11 +95,11 @@ def activation_warnings(inspected: Inspected) -> Iterator[str]:
             nodes_by_group.setdefault(group, []).append(name)
     for group, nodes in sorted(nodes_by_group.items()):
         yield (
-            f"the resize can make LVM activate the volumes of group {group} on {abbreviate_list(nodes, _MAX_NAMED)}, even those that "
-            f"another node uses. To prevent that, first run `{shell_command('vgchange', '--setautoactivation', 'n', group)}` on one "
+            f"the resize can make LVM activate the volumes of group {group} on {list_nodes(nodes, node_count, _MAX_NAMED)}, even those "
+            f"that another node uses. To prevent that, first run `{shell_command('vgchange', '--setautoactivation', 'n', group)}` on one "
             "node, while no node changes the group"
         )
     unknown = [name for name, inspection in inspected.items() if not inspection.lvm_known]
     has_no_group = len(unknown) < len(inspected) and not any(inspection.volume_group for inspection in inspected.values())
     if unknown and not has_no_group:
-        yield f"it is unknown whether the resize makes LVM activate volumes on {abbreviate_list(unknown, _MAX_NAMED)}"
+        yield f"it is unknown whether the resize makes LVM activate volumes on {list_nodes(unknown, node_count, _MAX_NAMED)}"

@@ -18,7 +18,7 @@ from apply.tasks.retire.refusals import may_be_dead, refusals, rescan_advice, wi
 from apply.tasks.task import CONTENT_PREFIX, Operation, Task
 from store.codes.finding import Finding, finding_at
 from store.codes.retire import RETIRE_HAS_VOLUMES, RETIRE_MAYBE_OUTAGE, RETIRE_UNKNOWN
-from store.errors import UsageError, abbreviate_list, amount, quote_for_message
+from store.errors import UsageError, abbreviate_list, amount, list_nodes, quote_for_message
 from store.health.cells import MULTIPATH_MAP
 from store.limits import limit
 from store.shell import shell_command
@@ -155,7 +155,10 @@ def _node_problems(task: Task, found: Mapping[str, Sequence[Finding]], excused: 
             options = [word for name in names for word in ("--ignore-node", name)]
             hint = f"Fix the cause and try again. If you are sure that the LUN is not used there, add `{shell_command(*options)}`"
         yield finding_at(
-            problem.code, "", f"on {abbreviate_list(names, MAX_NAMED)}: {problem.message[: limit('task_report_chars')]}", hint=hint
+            problem.code,
+            "",
+            f"on {list_nodes(names, len(task.nodes), MAX_NAMED)}: {problem.message[: limit('task_report_chars')]}",
+            hint=hint,
         )
 
 
@@ -191,27 +194,30 @@ def _warnings(view: ClusterView, task: Task, *, needs_override: bool) -> Iterato
         if users := _map_detail(view, name, task.wwid).used_by:
             yield f"{name} is ignored, but its last report lists users of the LUN: {abbreviate_list(_bounded(users), MAX_NAMED)}"
     if task.ignored_nodes and task.operation is Operation.RETIRE:
-        yield f"keep the LUN mapped on the array until it is also retired on {abbreviate_list(task.ignored_nodes, MAX_NAMED)}"
+        yield f"keep the LUN mapped on the array until it is also retired on {list_nodes(task.ignored_nodes, len(task.nodes), MAX_NAMED)}"
 
 
 def _dead_warnings(view: ClusterView, inspections: Mapping[str, LunInspection]) -> Iterator[str]:
+    node_count = len(view.config.members)
     advice = "do not reuse the LUN's number on the array until the task is done"
     older = [name for name, item in inspections.items() if item.contents is None and not view.node_facts(name).guarded_tasks]
     if older:
-        yield f"the older agent on {abbreviate_list(older, MAX_NAMED)} can let writes reach another disk: upgrade it first, or {advice}"
+        nodes = list_nodes(older, node_count, MAX_NAMED)
+        yield f"the older agent on {nodes} can let writes reach another disk: upgrade it first, or {advice}"
     if unprotected := [name for name, item in inspections.items() if item.map_name and item.silent_paths and not item.rechecks_wwid]:
-        yield f"recheck_wwid is not in effect on {abbreviate_list(unprotected, MAX_NAMED)}, so nothing protects the silent paths: {advice}"
+        nodes = list_nodes(unprotected, node_count, MAX_NAMED)
+        yield f"recheck_wwid is not in effect on {nodes}, so nothing protects the silent paths: {advice}"
     nodes_by_entry: dict[str, list[str]] = {}
     for name, inspection in inspections.items():
         for entry in _bounded(inspection.listed_in):
             nodes_by_entry.setdefault(entry, []).append(name)
     for entry, names in nodes_by_entry.items():
-        yield f"on {abbreviate_list(names, MAX_NAMED)}, the LUN stays listed in {entry}"
+        yield f"on {list_nodes(names, node_count, MAX_NAMED)}, the LUN stays listed in {entry}"
 
 
 def _plain_warnings(task: Task, inspections: Mapping[str, LunInspection]) -> Iterator[str]:
     if older := [name for name, item in inspections.items() if item.complete and item.contents is None]:
-        yield f"the older agent on {abbreviate_list(older, MAX_NAMED)} has not checked the configurations of stopped guests"
+        yield f"the older agent on {list_nodes(older, len(task.nodes), MAX_NAMED)} has not checked the configurations of stopped guests"
     if storages := sorted({storage for item in inspections.values() for storage in _bounded(item.rescanned_by)}):
         yield rescan_advice(task, storages)
 

@@ -46,9 +46,9 @@ def summarize(entry: TaskEntry, task: Task, state: str, nodes: _Nodes, members: 
     return Summary(" ".join(sentences), _next_step(task, state, nodes))
 
 
-def found_again(task: Task, nodes: Sequence[str]) -> Summary:
+def found_again(task: Task, nodes: Sequence[str], node_count: int) -> Summary:
     """Describe a completed retirement whose devices a later scan has brought back on these nodes."""
-    message = f"The LUN was retired, but a later scan has found it again on {abbreviate_list(nodes, _MAX_NAMED)}."
+    message = f"The LUN was retired, but a later scan has found it again on {list_nodes(nodes, node_count, _MAX_NAMED)}."
     return Summary(message, f"Run `{shell_command('pathmesh', 'lun', 'retire', task.wwid)}` again before you unmap the LUN")
 
 

@@ -257,3 +257,11 @@ async def test_a_rescan_accepts_only_the_names_of_nodes(site: Site) -> None:
     assert plan_rescan(site.view, ID, ["n2", "n2"]).task.nodes == ("n2",)
     with pytest.raises(PathmeshError, match="no node 'n9'"):
         plan_rescan(site.view, ID, ["n9"])
+
+
+async def test_a_retirement_says_when_a_problem_is_on_all_nodes(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("agent.tasks.retirement.MAX_NAMED", 1)
+    listed = free(unmapped=True, listed_in=["/etc/fstab"])
+    assert "on all 2 nodes, the LUN stays listed in /etc/fstab" in site.retire(listed, first=listed, dead=True).warnings
+    used = free(users=["mount:/srv"], usable_paths=["sdb"])
+    assert "on all 2 nodes: " in site.refusal(used, first=used)[0]

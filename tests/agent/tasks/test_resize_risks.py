@@ -6,6 +6,7 @@ import pytest
 
 from agent.edits.tasks import create_task
 from agent.tasks.plans import plan_resize
+from agent.tasks.resize_risks import activation_warnings
 from apply.cells.tasks import TASK_PROGRESS
 from store.errors import PathmeshError
 from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
@@ -63,3 +64,10 @@ async def test_groups_that_may_be_activated_are_named_with_the_cure(site):
         assert "group vms on n2," in warning and "`vgchange --setautoactivation n vms`" in warning
     assert plan(site, free(inactive_volumes=["vms/a"], autoactivated_groups=[]), pvresize=False).warnings == []
     assert "unknown" in plan(site, "it did not answer", pvresize=False).warnings[0]
+
+
+@pytest.mark.parametrize(("node_count", "nodes"), [(9, "on all 9 nodes"), (10, "n8 and 1 more")])
+@pytest.mark.parametrize("inspection", [free(autoactivated_groups=["vms"]), free(lvm_known=False)])
+def test_a_warning_says_when_it_applies_to_all_nodes(inspection, node_count, nodes):
+    [warning] = activation_warnings({f"n{number}": inspection for number in range(1, 10)}, node_count)
+    assert nodes in warning
