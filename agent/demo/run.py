@@ -35,7 +35,7 @@ def invalid_option(setup: str, nodes: int) -> str:
 
 def run_demo(directory: Path, nodes: int, setup: str, program: tuple[str, ...]) -> None:
     """Run the demo until a signal ends it. `program` is the command line that runs pathmesh. Raises NotReached or OSError."""
-    san = SimulatedSan(directory, nodes, guests=True, setup=setup)
+    san = SimulatedSan(directory, nodes, guests=True, iops=50, setup=setup)
     cluster = prepare_cluster(san, program)
     with until_interrupted(cluster), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as marker:
         cluster.start()

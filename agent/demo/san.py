@@ -31,6 +31,8 @@ class SimulatedSan:
     luns: int = 12
     guests: bool = False
     """Whether virtual machines and containers run on the LUNs."""
+    iops: int = 0
+    """The reads per second on each working path to a LUN's optimized ports."""
     vendor: str = "PURE"
     product: str = "FlashArray"
     iscsi: bool = False
@@ -196,6 +198,8 @@ class SimulatedSan:
             yield from path_end_lines(transport, link, lun)
             if owners and link.array.owner not in owners:
                 yield "prio = 10"
+            elif self.iops:
+                yield f"iops = {self.iops}"
 
     def _write_namespaces(self, node: str) -> None:
         """Show the LUNs as NVMe namespaces. An NVMe array announces its changes, so they need no rescan."""

@@ -93,3 +93,9 @@ def test_an_unknown_name_lists_the_setups(monkeypatch, capsys):
 def test_the_case_of_a_part_is_ignored(tmp_path):
     written(tmp_path, "pure-fc")
     assert changes.change_san(tmp_path, "fail", ["N1+ct0"]) == ["down: n1+CT0"]
+
+
+@pytest.mark.parametrize("setup", ["", "me5-iscsi"])
+def test_only_optimized_paths_carry_traffic(tmp_path, setup):
+    [lun] = tomllib.loads(SimulatedSan(tmp_path, 1, luns=1, iops=50, setup=setup).lun_file("n1"))["lun"]
+    assert [path.get("iops") for path in lun["path"]] == [None if "prio" in path else 50 for path in lun["path"]]
