@@ -4,6 +4,7 @@ The first node is also the array, which saves booting a third guest. Each step s
 """
 
 import json
+import re
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Any
@@ -243,7 +244,7 @@ def retire_a_hanging_lun(nodes: list[Node], array: SharedArray) -> None:
     pid = n2.guest.start(["dd", "if=/dev/zero", "of=/dev/mapper/dead", "bs=4k", "count=1", "oflag=direct"], "/tmp/blocked.log")
     wait_for("the writer is blocked", lambda: n2.guest.read(f"/proc/{pid}/stat").startswith(f"{pid} (dd) D"))
     plan = n1.run("lun", "retire", "dead", "--dead", "--yes", seconds=TASK_SECONDS).err
-    assert "n2: dead is open by dd" in plan, plan
+    assert re.search(r"n2: dead is open by (.*, )?dd\b", plan), plan  # udev may hang on the LUN too
     assert not n2.guest.exists(f"/proc/{pid}") and "Input/output error" in n2.guest.read("/tmp/blocked.log")
     for node in nodes:
         assert_nothing_left(node, DEAD)

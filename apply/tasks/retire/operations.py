@@ -179,6 +179,8 @@ class _Retirement:
             )
             raise _Stop(StepState.WAITING, problem(self._task, RETIRE_DEVICE_REUSED, message), commands)
         if inspection.map_name and await self._steps.daemon_map() is None:
+            if not await self._steps.has_map():  # its users ended with their I/O, and multipathd removed it with its last path
+                raise self._stop(StepState.WAITING, RETIRE_UNKNOWN, f"the map of {self._name} was just removed, so the check is repeated")
             message = f"multipathd does not know map {inspection.map_name}, so you must end its queueing with `dmsetup message`"
             raise self._stop(StepState.WAITING, RETIRE_MAP_REMAINS, message)
         message = f"I/O to {self._name} now fails, but it is still in use: {users}"

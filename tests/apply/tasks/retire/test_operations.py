@@ -280,6 +280,19 @@ async def test_queueing_is_ended_again_after_the_new_table(node: Node) -> None:
     assert (node.changes[-2:], await node.queueing()) == (["delete sda sdb", 'disablequeueing map "old"'], "off")
 
 
+async def test_a_map_that_disappears_with_its_last_path_needs_no_admin(node: Node) -> None:
+    async def close_and_flush() -> None:
+        node.change(open=False)
+        await node.client.ask("del map old")
+
+    node.change(unmapped=True, open=True)
+    node.after["delete"] = close_and_flush
+    outcome = await node.run(DEAD)
+    assert result(outcome) == (StepState.WAITING, "retire-unknown") and "dmsetup" not in outcome.progress.message
+    node.after.clear()
+    assert ((await node.run(DEAD)).state, await node.state()) == (StepState.DONE, RETIRED)
+
+
 async def test_no_deletion_activates_a_failed_path_to_another_disk(node: Node) -> None:
     node.change(unmapped=True, open=True)
     node.reused, node.holders = {"sdb"}, {"sdb": ("LVM-new",)}
