@@ -116,7 +116,7 @@ class RetirementNotices:
         admission = state.replica.signed(state.replica.authors[actor][0].by)
         edits = (*reversed(proof), *filter(None, [admission]))
         member = next((m for signed in edits for m in registered_members(signed.edit.changes) if m.actor == actor), None)
-        if member is None or not proof:
+        if member is None or not proof or any(signed.dot in state.damaged for signed in proof):
             return False
         retired = state.replica.removals[actor].state is MemberState.RETIRED
         peer = Peer(member.curve_key, member.name, self._address(member), member.name, actor)

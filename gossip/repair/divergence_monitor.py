@@ -130,7 +130,7 @@ class DivergenceMonitor:
     def _send_peer_its_edits(self, peer: Peer, keys: Iterable[str]) -> None:
         """Send a peer its own edits of these keys. If it has different edits with the same dots, that proves to it that it was cloned."""
         replica = self._state.replica
-        dots = sorted({s.dot for key in keys for s in replica.registers.siblings(key)})[: limit("repair_ranges")]
+        dots = sorted({s.dot for key in keys for s in replica.registers.siblings(key)} - self._state.damaged)[: limit("repair_ranges")]
         raws = [signed.raw for signed in map(replica.signed, dots) if signed is not None and signed.edit.owner == peer.actor]
         for portion in islice(batch_by_size(raws, limit("delta_bytes")), 1):
             self._state.send((peer.key,), Delta(edits=portion))

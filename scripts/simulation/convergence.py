@@ -12,6 +12,8 @@ from store.health.matrix import Freshness
 
 CONVERGENCE_TIMEOUT_MS = 90_000
 """The time limit for convergence after the last fault. Connections are retried every 5 s, and anti-entropy asks one peer per second."""
+THROTTLED_TIMEOUT_MS = 180_000
+"""The time limit if a node serves only one slow snapshot at a time. A peer that has waited in vain asks again after 45 s."""
 ADMIN_CHECK_INTERVAL_MS = 5_000
 ADMIN_PATIENCE_MS = 45_000
 """How long an admin lets a reverted node try to catch up. This is longer than the pause between two requests for a snapshot."""
@@ -48,7 +50,7 @@ def _stranded_machines(check: Checker) -> list[Machine]:
 
     For example, a sponsor may be lost before it announced a node that it admitted, or all peers that a node knows may have been
     retired. Machines that accept each other form a connected component. The largest component survives, and a tie goes to the
-    component with the most edits.
+    component with the most edits. It does not survive if all its databases are empty.
     """
     world = check.world
     departed = check.departed()
@@ -72,7 +74,8 @@ def _stranded_machines(check: Checker) -> list[Machine]:
             mutual = [o.label for o in unvisited.values() if o.member.actor in accepts[label] and machine.member.actor in accepts[o.label]]
             queue += [other for other in mutual if other not in queue]
         best = max(best, component, key=weight)
-    return [m for m in world.members if m.label not in best]
+    has_edits = weight(best)[1] > 0
+    return [m for m in world.members if m.label not in best or not has_edits]
 
 
 def _retire_destroyed_members(world: World) -> None:
@@ -89,13 +92,28 @@ def _stop_blocking_newcomers(world: World) -> None:
     for machine in list(world.participants):
         if machine.gone or not machine.running.counters["restored"]:
             continue
-        peers = [world.machines[peer.name] for peer in machine.running.mesh.open_peers if world.machines[peer.name].up]
-        clock = machine.running.replica.registers.clock
-        sources = [peer for peer in peers if peer.running.replica.needs_snapshot(clock)]
+        peers = _connected_machines(world, machine)
+        sources = [peer for peer in peers if _needs_snapshot(machine, peer)]
         if len(sources) == 1:
             for peer in peers:
                 if not sources[0].running.replica.was_admitted(peer.member.actor):
                     world.destroy(peer)
+
+
+def _stop_irreparable_machines(world: World) -> None:
+    """Stop the machines with a damaged edit whose peers have all lost edits too. Neither side can serve the other a snapshot."""
+    for machine in [machine for machine in world.participants if machine.disk.damaged]:
+        peers = _connected_machines(world, machine)
+        if peers and all(_needs_snapshot(peer, machine) for peer in peers):
+            world.destroy(machine)
+
+
+def _connected_machines(world: World, machine: Machine) -> list[Machine]:
+    return [world.machines[peer.name] for peer in machine.running.mesh.open_peers if world.machines[peer.name].up]
+
+
+def _needs_snapshot(machine: Machine, source: Machine) -> bool:
+    return source.running.replica.needs_snapshot(machine.running.replica.registers.clock)
 
 
 def _act_as_admin(check: Checker) -> None:
@@ -124,6 +142,7 @@ def converge(check: Checker, within_ms: int = CONVERGENCE_TIMEOUT_MS) -> int:
         world.run(250)
         if world.now - started == ADMIN_PATIENCE_MS:
             _stop_blocking_newcomers(world)
+            _stop_irreparable_machines(world)
         if (world.now - started) % ADMIN_CHECK_INTERVAL_MS == 0:
             _act_as_admin(check)
     elapsed = world.now - started

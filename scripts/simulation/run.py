@@ -10,7 +10,7 @@ from random import Random
 from scripts.simulation.checks.checker import Checker
 from scripts.simulation.checks.health import STEADY_MS
 from scripts.simulation.checks.sometimes import collect_coverage
-from scripts.simulation.convergence import converge
+from scripts.simulation.convergence import CONVERGENCE_TIMEOUT_MS, THROTTLED_TIMEOUT_MS, converge
 from scripts.simulation.faults import FAULTS
 from scripts.simulation.tasks.actions import TaskActions
 from scripts.simulation.tasks.loop import TaskLoops
@@ -132,7 +132,7 @@ def simulate(plan: RunPlan) -> RunResult:
         gc.disable()  # a run creates almost no cyclic garbage, and scanning for it takes a fifth of the time
         try:
             _run_fault_phase(world, plan, mix, random)
-            outcome.convergence_ms = converge(check)
+            outcome.convergence_ms = converge(check, THROTTLED_TIMEOUT_MS if "snapshots_served" in mix.limits else CONVERGENCE_TIMEOUT_MS)
             if plan.trials:
                 finish_trials(check)
             if loops is not None:

@@ -53,6 +53,10 @@ def test_a_few_seeds_under_every_fault() -> None:
 
 
 RARE_RUNS = {
+    "the proof of a retirement is damaged": RunPlan(1363, thorough=True),
+    "five nodes queue for a slow snapshot": RunPlan(1347, churn=True, thorough=True),
+    "only empty databases remain": RunPlan(1359, churn=True, thorough=True),
+    "the only peer of a damaged node has lost its database": RunPlan(1926, churn=True, thorough=True),
     "two concurrent deletions are compacted separately": RunPlan(403, thorough=True),
     "the last action retires a running node": RunPlan(177, thorough=True),
     "a node joins through a reverted node": RunPlan(465, churn=True, thorough=True),
