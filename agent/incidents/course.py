@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence, Set
 from agent.incidents.faults import Fault, Observation
 from agent.incidents.model import ACCESS, Episode, Incident, Level, Step, fewest
 from store.codes.audit.usable import IO_FAILING
-from store.errors import abbreviate_list, amount
+from store.errors import abbreviate_list, amount, list_nodes
 
 GUEST_REFRESH_SECONDS = 30.0
 """How often the guests of all affected LUNs are read again. In between, only newly affected LUNs are visited."""
@@ -47,7 +47,7 @@ class Course:
             self._add(fault, seen, now)
         paths_left = fewest(fault.paths_left for fault in faults)
         incident.fewest_paths = fewest([incident.fewest_paths, paths_left])
-        message = self._message(main, faults)
+        message = self._message(main, faults, seen.node_count)
         extent = sum(len(ids) for fault in faults for ids in fault.affected.values())
         harm = (len(self._failed), len(self._queued), main.headline.level, -(paths_left or 0), *main.headline.weight, extent)
         if incident.worst is None or harm > incident.worst[0]:
@@ -111,11 +111,11 @@ class Course:
         elif fault.headline.code == IO_FAILING:
             self._failed |= _note_stopped(incident, fault, fault.affected)
 
-    def _message(self, main: Fault, faults: Sequence[Fault]) -> str:
+    def _message(self, main: Fault, faults: Sequence[Fault], node_count: int) -> str:
         sentences = [main.message]
         if not main.message:
             alike = [fault for fault in faults if fault.headline.code == main.headline.code]
-            nodes = abbreviate_list(sorted({node for fault in alike for node in fault.affected}), _MAX_NAMED)
+            nodes = list_nodes(sorted({node for fault in alike for node in fault.affected}), node_count, _MAX_NAMED)
             ids = set().union(*(fault.resources for fault in alike))
             names = abbreviate_list([self._episode.incident.luns.get(name, name) for name in sorted(ids)], _MAX_NAMED)
             sentences = [f"{names} on {nodes}: {main.headline.condition}."]

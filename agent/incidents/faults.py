@@ -78,6 +78,7 @@ class Observation:
         self._maintenance = view.maintenance()
         left = view.excluded_nodes().difference(self._maintenance)
         self._freshness = {node: state for node, state in view.freshness_by_node().items() if node not in left}
+        self.node_count = len(self._freshness)
         self._watched = {node for node, state in self._freshness.items() if state is Freshness.FRESH and node not in self._maintenance}
         self._causes = [cause for cause in view.san_causes() if cause.links or cause.failing_links or cause.kind is CauseKind.SICK]
         self.down_links = _NO_LINKS.union(*(cause.links | cause.failing_links for cause in self._causes))

@@ -1,45 +1,19 @@
 """The order in which the nodes report a failure and its recovery does not change the incidents."""
 
-from collections import defaultdict
 from itertools import permutations, product
-from types import SimpleNamespace
 
 import pytest
 
-from agent.incidents.faults import Observation
 from agent.incidents.model import TrackerState
 from agent.incidents.tracker import Tracker
-from agent.san.causes import find_causes
 from agent.san.paths import PathState
+from tests.agent.incidents.causes_only import CausesOnly
 from tests.agent.san.scenarios import scenario
 
 pytestmark = pytest.mark.slow
 ORDERS = list(permutations(("n1", "n2", "n3")))
 PORT, OTHER_PORT, CONTROLLER, FABRIC = {"target": "a0"}, {"target": "b1"}, {"target": ("a0", "b0")}, {"host": "h1"}
 HOST_PORT = {"node": "n2", "host": "h2"}
-
-
-class CausesOnly(Observation):
-    """An observation of the real causes of a SAN, without rows or guests."""
-
-    def __init__(self, san):
-        view = SimpleNamespace(
-            matrix=SimpleNamespace(rows_by_kind=lambda: defaultdict(dict)),
-            maintenance=dict,
-            excluded_nodes=set,
-            freshness_by_node=dict,
-            san=lambda: san,
-            san_causes=lambda: find_causes(san),
-            san_maintenance=dict,
-            cell=lambda *_: None,
-        )
-        super().__init__(view)
-
-    def _problems(self):
-        return {}
-
-    def describe(self, incident, node, luns):
-        pass
 
 
 def outcomes(stages, **labels):
