@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from click.testing import CliRunner
 from structlog.testing import capture_logs
 
 from agent.cli.client import AgentClient, _ResponseReader
@@ -29,6 +28,7 @@ from scripts.cluster.seed_database import seed_database
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.database.sqlite import Database
 from store.replica.auth.members import Role
+from tests.agent.cli.conftest import runner
 from tests.agent.conftest import make_settings
 from tests.agent.san.setups.virtual_time import virtual_loop
 
@@ -95,7 +95,7 @@ class VirtualCluster:
 
     def run(self, *arguments: str, check: bool = True, stdin: str | None = None) -> "subprocess.CompletedProcess[str]":
         """Run a pathmesh command, as `scripts.cluster.nodes.Node.run` does."""
-        result = CliRunner().invoke(root, ["--socket", str(self._settings["n1"].api.socket), *arguments], stdin, catch_exceptions=False)
+        result = runner().invoke(root, ["--socket", str(self._settings["n1"].api.socket), *arguments], stdin, catch_exceptions=False)
         assert not (check and result.exit_code), f"pathmesh {' '.join(arguments)}: {result.output}"
         return subprocess.CompletedProcess(arguments, result.exit_code, result.stdout, result.stderr)
 
