@@ -49,7 +49,19 @@ class PathDoubts:
             return Doubt(f"host port {self._san.port_name(link.host_port)} reports that its link is down", _REPAIR)
         if (status := self._san.links.get(link)) is not None and status.state is LinkState.DOWN:
             return Doubt("all checked paths on its link are down", _REPAIR)  # nothing checks the path of a disk without a map
+        if self._may_be_a_down_link(link):
+            return Doubt("one of its ports is unknown, so it may use a link that is down", _REPAIR)
         return self._recent_change(link) or self._endangered.get(link.array_port)
+
+    def _may_be_a_down_link(self, link: Link) -> bool:
+        """Return whether a link has an unknown end, and its known ends fit a link of its node that is down."""
+        if link.host_port and link.array_port:
+            return False
+        for other, status in self._san.links.items():
+            fits = other.node == link.node and link.host_port in ("", other.host_port) and link.array_port in ("", other.array_port)
+            if fits and status.state is LinkState.DOWN:
+                return True
+        return False
 
     def _maintenance_doubt(self, link: Link) -> Doubt | None:
         for part in self._question.maintenance:

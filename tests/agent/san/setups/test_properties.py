@@ -44,9 +44,12 @@ EXAMPLES = {
     "unknown NVMe portals": Scenario("nvme-tcp", [Round(["n2+B"])], unreadable={"n2": "NVMe addresses"}),
     "unknown NVMe subsystem": Scenario("nvme-tcp", [Round(["n2+B"])], unreadable={"n2": "NVMe names"}),
     "one port name": Scenario("pure-fc", [Round(["n2+B"], vanish=True)], ["fabric"], unreadable={"n2": "array addresses"}),
+    "mount on a dead path": Scenario(
+        "pure-fc", [Round(["CT1.FC1"])], users={"n2": {0: User("mount", 3)}}, maps_first=True, unreadable={"n2": "host ports"}
+    ),
     "dead SAS LUN": Scenario("direct-sas", [Round(["n2"])], (), users={"n2": {0: User("vm")}}),
 }
-ORDINARY_EXAMPLES = ("one port name", "dead SAS LUN", "guest beside the map", "wrong controller")
+ORDINARY_EXAMPLES = ("one port name", "dead SAS LUN", "guest beside the map", "wrong controller", "mount on a dead path")
 
 
 @pytest.fixture(scope="module")
