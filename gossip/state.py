@@ -56,6 +56,8 @@ class EngineState:
     """The source of ping nonces."""
     damaged: frozenset[Dot] = frozenset()
     """Stored edits that do not match their signatures. While there are any, nothing is written, applied or forwarded."""
+    is_replacing_log: bool = False
+    """Whether another log is being written. A local edit would depend on the old log, but be committed to the new one."""
     has_duplicate_dot: bool = False
     """Whether another process has signed an edit with this node's key, using a dot that this process has also used."""
 

@@ -35,8 +35,8 @@ class CheckpointWriter:
 
     @property
     def may_begin(self) -> bool:
-        """Whether neither a checkpoint nor a batch of edits is being written."""
-        return not self.busy and not self._holdback.in_flight
+        """Whether neither a checkpoint nor a batch of edits is being written, and no local edit is waiting."""
+        return not self.busy and not self._holdback.in_flight and not self._holdback.own_count
 
     def begin(self, effect: InstallCheckpoint, finish: Callable[[], None]) -> None:
         """Start writing a checkpoint. `finish` is called once it is durable."""
@@ -47,11 +47,13 @@ class CheckpointWriter:
         """Complete the operation whose checkpoint is now durable."""
         assert self._finish is not None
         finish, self._finish = self._finish, None
+        self._state.is_replacing_log = False
         finish()
 
     def on_failed(self) -> None:
         """Abandon the operation whose checkpoint could not be written. Its late edits are not durable, and must never be pushed."""
         self._finish, self.late_edits = None, []
+        self._state.is_replacing_log = False
 
     def replace(self, replica: Replica, on_replaced: Callable[[], None]) -> None:
         """Write another replica to disk. Once it is durable, switch to it and call `on_replaced`."""
@@ -63,6 +65,7 @@ class CheckpointWriter:
             self.size_after_compaction = (0, 0)
             on_replaced()
 
+        self._state.is_replacing_log = True
         self.begin(InstallCheckpoint(encode_checkpoint(replica.checkpoint), (), tuple(signed.raw for signed in replica.edits())), finish)
 
     def switch_to(self, replica: Replica) -> None:

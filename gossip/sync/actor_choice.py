@@ -139,6 +139,8 @@ class EditAuthor:
             return LEFT, "this node is read-only because it has left the cluster"
         if continuity is Continuity.CLONED:
             return CLONED, "this agent is read-only because the cluster is connected to another process with this node's keys"
+        if state.is_replacing_log:
+            return "busy", "this node is storing the state that it has received from another node (try again shortly)"
         if self._holdback.own_count + preceding >= limit("pending_local_edits"):
             return "busy", "too many changes are waiting to be written to disk (try again shortly)"
         if state.replica.unknown_kinds and event.kind != RESOLVE and any(in_document(key) for key in event.changes):

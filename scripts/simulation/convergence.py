@@ -101,10 +101,15 @@ def _stop_blocking_newcomers(world: World) -> None:
 
 
 def _stop_irreparable_machines(world: World) -> None:
-    """Stop the machines with a damaged edit whose peers have all lost edits too. Neither side can serve the other a snapshot."""
+    """Stop the machines with a damaged edit that no peer can help.
+
+    Either all peers need a snapshot themselves, or the machine waits for a destroyed member that no peer knows and can retire.
+    """
     for machine in [machine for machine in world.participants if machine.disk.damaged]:
         peers = _connected_machines(world, machine)
-        if peers and all(_needs_snapshot(peer, machine) for peer in peers):
+        destroyed = [member.actor for member in machine.running.replica.registry.active if world.machines[member.name].gone]
+        waits_forever = any(not any(peer.running.replica.was_admitted(actor) for peer in peers) for actor in destroyed)
+        if peers and (waits_forever or all(_needs_snapshot(peer, machine) for peer in peers)):
             world.destroy(machine)
 
 

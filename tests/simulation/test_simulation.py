@@ -53,6 +53,9 @@ def test_a_few_seeds_under_every_fault() -> None:
 
 
 RARE_RUNS = {
+    "a damaged node waits for a member that only it knows": RunPlan(2477, thorough=True),
+    "a write arrives while the log is replaced": RunPlan(3011, thorough=True),
+    "a late edit replaces a deletion that its original had seen": RunPlan(3547, thorough=True),
     "the proof of a retirement is damaged": RunPlan(1363, thorough=True),
     "five nodes queue for a slow snapshot": RunPlan(1347, churn=True, thorough=True),
     "only empty databases remain": RunPlan(1359, churn=True, thorough=True),

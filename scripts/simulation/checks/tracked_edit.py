@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from store.document import Options
 from store.replica.clocks import Dot
-from store.replica.edits import CHANGE, RESOLVE
+from store.replica.edits import CHANGE, LATE, RESOLVE
 
 EditSet = int
 """A set of edits, as a bit mask of their numbers."""
@@ -47,6 +47,6 @@ class TrackedEdit:
             return False
         if self.kind == CHANGE:
             return True
-        if self.kind == RESOLVE and key not in self.covers:
+        if self.kind in (RESOLVE, LATE) and key not in self.covers:
             return True
         return earlier.dot in self.covers.get(key, ())
