@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -151,7 +152,9 @@ async def test_the_doctor_lists_the_causes_that_affect_its_node(san: San, tmp_pa
     settings = settings_in(tmp_path, gossip={"advertise": san.n1.engine.member.endpoint})
     settings.node.state_dir.mkdir()
     node = san.n1.shown(
-        settings=settings, host=SimpleNamespace(connectivity=Connectivity(), monitor_only=False), clock_skew=SimpleNamespace(offsets=dict)
+        settings=settings,
+        host=SimpleNamespace(connectivity=Connectivity(), monitor_only=False, root=Path("/")),
+        clock_skew=SimpleNamespace(offsets=dict),
     )
     await san.report(ports(A0))
     cause, symptom, *_ = doctor_findings(node)

@@ -2,6 +2,7 @@
 
 import dataclasses
 import shutil
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -36,7 +37,9 @@ pytestmark = pytest.mark.anyio
 def doctor_node(node: Any, settings: Any) -> Any:
     """Return an in-memory node with the attributes that the doctor reads."""
     return node.shown(
-        settings=settings, host=SimpleNamespace(connectivity=Connectivity(), monitor_only=False), clock_skew=SimpleNamespace(offsets=dict)
+        settings=settings,
+        host=SimpleNamespace(connectivity=Connectivity(), monitor_only=False, root=Path("/")),
+        clock_skew=SimpleNamespace(offsets=dict),
     )
 
 

@@ -155,6 +155,7 @@ class Agent:
             uptime=lambda: 86_400,
         )
         self.host, self.clock_skew, self.port_errors = self, SimpleNamespace(offsets=dict), {}
+        self.root = host.root
         self.path_io = dict
         self.logins, self.key_rotation = SimpleNamespace(server_error=""), SimpleNamespace(awaits_signature=False)
         with patch("agent.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
