@@ -67,7 +67,8 @@ def test_standby_paths_are_a_failure_only_if_no_other_path_is_left(guests: Calla
     with guests("n1") as nodes:
         (n1,) = nodes
         n1.san.up(1)
-        begin(nodes, ("lun", "add", A))
+        # If udev probes the map while both paths are on standby, they fail and are reinstated once a second. That is real flapping.
+        begin(nodes, ("lun", "add", A), flap_failures=100)
         wait_cells(nodes, A, "healthy")
         n1.san.alua(1, 2, 2)
         cell = wait_for("a path is on standby", lambda: (c := n1.lun(A)["nodes"]["n1"])["paths"]["standby"] == 1 and c, 30)
