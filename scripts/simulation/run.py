@@ -111,6 +111,17 @@ class SwarmConfig:
 
 def simulate(plan: RunPlan) -> RunResult:
     """Execute a run. A failure of the product is returned in the result instead of being raised."""
+    # A run creates almost no cyclic garbage, and scanning for it takes a fifth of the time. The finished world is still in the
+    # youngest generation, so the next collection frees it without scanning the rest of the process.
+    gc.disable()
+    try:
+        return _simulate(plan)
+    finally:
+        gc.enable()
+        gc.collect(0)
+
+
+def _simulate(plan: RunPlan) -> RunResult:
     started = time.perf_counter()
     random = Random(f"{plan.seed}/plan")
     mix = SwarmConfig.choose(plan, random)
@@ -128,8 +139,6 @@ def simulate(plan: RunPlan) -> RunResult:
         if plan.trials:
             actions, weights = zip(*TRIAL_ACTIONS, strict=True)
             mix = replace(mix, actions=mix.actions + actions, weights=mix.weights + weights)
-        gc.collect()
-        gc.disable()  # a run creates almost no cyclic garbage, and scanning for it takes a fifth of the time
         try:
             _run_fault_phase(world, plan, mix, random)
             outcome.convergence_ms = converge(check, THROTTLED_TIMEOUT_MS if "snapshots_served" in mix.limits else CONVERGENCE_TIMEOUT_MS)
@@ -146,8 +155,6 @@ def simulate(plan: RunPlan) -> RunResult:
             outcome.violation = f"the simulation fails at {world.now} ms: {type(error).__name__}: {error}"
             if plan.log is not None:
                 raise
-        finally:
-            gc.enable()
     outcome.trace = trace.hexdigest
     outcome.events = trace.events
     outcome.simulated_ms = world.now
