@@ -58,6 +58,8 @@ class EngineState:
     """Stored edits that do not match their signatures. While there are any, nothing is written, applied or forwarded."""
     is_replacing_log: bool = False
     """Whether another log is being written. A local edit would depend on the old log, but be committed to the new one."""
+    clone_seen_ms: int = -(10**9)
+    """When this node last had evidence that two processes run with a peer's identity."""
     has_duplicate_dot: bool = False
     """Whether another process has signed an edit with this node's key, using a dot that this process has also used."""
 

@@ -203,6 +203,7 @@ class Mesh:
                 return True
             case SessionVerdict.CLONE:
                 self._state.counters["clones"] += 1
+                self._state.clone_seen_ms = now_ms
                 peer.end_session()
                 self._forget(peer.key)
                 self._state.alarm(CLONE, f"two processes are running as node {peer.name}, and the newer process is ignored")
@@ -216,6 +217,7 @@ class Mesh:
                 refused = peer.sessions.refuses(session)
                 self._state.counters["clone_messages" if refused else "messages_late"] += 1
                 if refused:
+                    self._state.clone_seen_ms = now_ms
                     self.resend_hello(peer, now_ms)
                 return False
 

@@ -2,6 +2,7 @@
 
 from gossip.causal_stability import Stability
 from gossip.events import InstallCheckpoint
+from gossip.peers.peer import SESSION_TAKEOVER_MS
 from gossip.repair.checkpoint_writer import CheckpointWriter
 from gossip.state import EngineState
 from gossip.sync.anti_entropy import AntiEntropy
@@ -38,6 +39,9 @@ class Compactor:
         edits, size = self._writer.size_after_compaction
         little_growth = len(replica) - edits < self._after_edits and replica.log_bytes - size < limit("collect_bytes")
         if little_growth and len(replica) < limit("unstable_edits") // 10 and replica.log_bytes < limit("unstable_bytes") // 10:
+            return
+        # A cloned member's clock speaks for one copy. The other may have accepted an edit that revokes the eviction.
+        if now_ms - self._state.clone_seen_ms < SESSION_TAKEOVER_MS and not replica.covers_evictions(replica.stable_clock):
             return
         stable = self.stability().stable_clock
         if dict(stable) == dict(replica.stable_clock):

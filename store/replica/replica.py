@@ -378,13 +378,17 @@ class Replica:
         Nothing is compacted while the log contains an edit of an unknown kind, because its effect is unknown. Compaction also waits
         until every eviction is stable and its revoked edits are confirmed, and until the end of a trial is stable.
         """
-        evictions = (revocation.edit.dot for revocation in self._authors.revocations.effective() if revocation.revokes_concurrent)
-        if self.unknown_kinds or self.unconfirmed or not all(covers(stable, dot) for dot in evictions):
+        if self.unknown_kinds or self.unconfirmed or not self.covers_evictions(stable):
             return None
         if self.hold is not None or not all(covers(stable, end.dot) for end in self.registers.siblings(TRIAL_KEY)):
             return None
         previous = self.checkpoint or Checkpoint()
         return plan_compaction(self.registers, self._log, self._authors, self._voids, self._revoked, previous, stable)
+
+    def covers_evictions(self, clock: Vector) -> bool:
+        """Return whether a clock covers every effective eviction and key rotation."""
+        effective = self._authors.revocations.effective()
+        return all(covers(clock, revocation.edit.dot) for revocation in effective if revocation.revokes_concurrent)
 
     def apply_compaction(self, compaction: Compaction) -> None:
         """Apply a planned compaction once it is durable. Raises ValueError if an edit was committed after the planning."""

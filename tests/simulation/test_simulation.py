@@ -53,6 +53,7 @@ def test_a_few_seeds_under_every_fault() -> None:
 
 
 RARE_RUNS = {
+    "a node and its clone accept opposite evictions": RunPlan(3916, thorough=True),
     "a damaged node waits for a member that only it knows": RunPlan(2477, thorough=True),
     "a write arrives while the log is replaced": RunPlan(3011, thorough=True),
     "a late edit replaces a deletion that its original had seen": RunPlan(3547, thorough=True),
