@@ -57,6 +57,9 @@ def _groups(findings: Sequence[Finding]) -> list[_Group]:
     Either the nodes with the same ids form a group, or the ids with the same nodes. The first way is preferred, because a failed port
     affects the LUNs of one node, and because it never gives more groups than there are nodes.
     """
+    if len({finding.nodes for finding in findings}) == 1:  # the usual case in a large outage, which need not visit each pair
+        names = dict.fromkeys(name for finding in findings for name in finding.ids)
+        return [(tuple(filter(None, names)), tuple(sorted(filter(None, set(findings[0].nodes)))))]
     ids_by_node: dict[str, dict[str, None]] = {}
     nodes_by_id: dict[str, dict[str, None]] = {}
     for finding in findings:

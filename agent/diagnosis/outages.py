@@ -4,6 +4,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import groupby
+from operator import itemgetter
 from typing import NamedTuple
 
 import msgspec
@@ -130,10 +132,12 @@ class Outages:
         locations: dict[str, dict[str, frozenset[str]]] = defaultdict(dict)
         shared: dict[frozenset[str], frozenset[str]] = {}  # a cause usually explains the same LUNs on all nodes
         for node, by_name in self.explained.items():
-            names_by_cause = defaultdict(list)
-            for name, explanation in by_name.items():
-                for cause in explanation.causes.values():
-                    names_by_cause[cause].append(name)
+            names_by_cause: dict[str, list[str]] = defaultdict(list)
+            # Long runs of LUNs share one explanation.
+            for _, run in groupby(zip(map(id, by_name.values()), by_name, strict=True), itemgetter(0)):
+                names = [name for _, name in run]
+                for cause in dict.fromkeys(by_name[names[0]].causes.values()):
+                    names_by_cause[cause] += names
             for cause, names in names_by_cause.items():
                 distinct = frozenset(names)
                 locations[cause][node] = shared.setdefault(distinct, distinct)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, ValuesView
 from typing import NamedTuple
 
 from agent.diagnosis.outages import EXPLAINABLE_CODES, SICK_CODES, SYMPTOM_CODES, Explanation, Rows
+from agent.diagnosis.rows.layouts import Layout, layout_of
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import MapCell, Situation, split_cell
 from apply.cells.storage import SessionsDetail
@@ -76,37 +77,45 @@ def explain_rows(
     return dict(explained)
 
 
-def _explainable_rows(rows: Iterable[Row]) -> dict[str, list[Row]]:
-    """Return, for each node, the rows with a finding on that node which an outage could explain."""
-    by_nodes, by_node = defaultdict(list), defaultdict(list)
+def _explainable_rows(rows: Iterable[Row]) -> dict[str, list[dict[str, Row]]]:
+    """Return, for each node, the rows with a finding on that node which an outage could explain. They are grouped by layout."""
+    groups: dict[tuple[tuple[tuple[str, ...], ...], Layout], dict[str, Row]] = defaultdict(dict)
     for row in rows:
-        by_nodes[tuple([problem.nodes for problem in row.findings if problem.code in EXPLAINABLE_CODES])].append(row)
-    for nodes, alike in by_nodes.items():
+        if nodes := tuple([problem.nodes for problem in row.findings if problem.code in EXPLAINABLE_CODES]):
+            groups[nodes, layout_of(row)][row.id] = row
+    by_node = defaultdict(list)
+    for (nodes, _), alike in groups.items():
         for node in set().union(*nodes):
-            by_node[node].extend(alike)
+            by_node[node].append(alike)
     return by_node
 
 
-def _explain_on_node(node: str, rows: Iterable[Row], blame: Callable[[str, str], Blame]) -> dict[str, Explanation]:
-    explained, degraded = {}, CellState.DEGRADED
+def _explain_on_node(node: str, groups: Iterable[Mapping[str, Row]], blame: Callable[[str, str], Blame]) -> dict[str, Explanation]:
+    explained: dict[str, Explanation] = {}
     shared: dict[Situation, Explanation | None] = {}
-    for row in rows:
-        effective = row.nodes.get(node)
-        if effective is None or effective.state is not degraded or (cell := effective.cell) is None:
+    for rows in groups:
+        sample = next(iter(rows.values()))
+        effective = sample.nodes.get(node)
+        if effective is None or effective.state is not CellState.DEGRADED or (cell := effective.cell) is None:
             continue
-        if row.kind == STORAGE:
+        if sample.kind == STORAGE:
             explanation = _explain(node, _Paths((), tuple(cell.read(SessionsDetail).missing)), RECOVERING in cell.reasons, blame)
+            has_target = False
         else:
             lun = split_cell(cell)
             if lun.situation not in shared:
                 paths = _paths(lun.situation.detail)
                 shared[lun.situation] = _explain(node, paths, RECOVERING in cell.reasons, blame) if paths.working else None
-            explanation = shared[lun.situation]
-            if explanation is not None and lun.inventory.target:
-                explanation = Explanation(_CausesOfLun(explanation.causes, lun), explanation.planned, explanation.codes)
+            explanation, has_target = shared[lun.situation], bool(lun.inventory.target)
         if explanation is not None:
-            explained[row.id] = explanation
+            explained.update(_with_targets(explanation, node, rows) if has_target else dict.fromkeys(rows, explanation))
     return explained
+
+
+def _with_targets(shared: Explanation, node: str, rows: Mapping[str, Row]) -> dict[str, Explanation]:
+    """Return the explanation of each iSCSI LUN, with its own target in the paths."""
+    cells = {wwid: cell for wwid, row in rows.items() if (cell := row.nodes[node].cell) is not None}
+    return {wwid: Explanation(_CausesOfLun(shared.causes, split_cell(cell)), shared.planned, shared.codes) for wwid, cell in cells.items()}
 
 
 def _explain(node: str, paths: _Paths, recovering: bool, blame: Callable[[str, str], Blame]) -> Explanation | None:

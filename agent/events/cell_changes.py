@@ -1,9 +1,10 @@
 """Grouping of the changed cells (one resource on one node), so that the events of many LUNs need only one comparison."""
 
 from collections import defaultdict
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from operator import attrgetter
 
+from agent.diagnosis.rows.layouts import inventories_of, layout_of
 from agent.view.matrix.change_tracking import RowKey
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import MapCell
@@ -25,16 +26,45 @@ _ABSENT = EffectiveCell(CellState.ABSENT, (), None)
 
 
 def group_cell_changes(changes: RowPairs) -> Iterator[tuple[str, str, list[str]]]:
-    """Yield the kind, the node and the ids of each group of cells that produce the same events. The ids keep their order."""
+    """Yield the kind, the node and the sorted ids of each group of cells that produce the same events."""
     groups: dict[tuple[str, str, Hashable], list[str]] = defaultdict(list)
-    for (kind, name), (before, after) in changes.items():
+    for kind, names in _rows_changed_alike(changes):
+        before, after = changes[kind, names[0]]
         old_cells, new_cells = before.nodes if before else {}, after.nodes if after else {}
         for node in new_cells | old_cells:
             old, new = old_cells.get(node, _ABSENT), new_cells.get(node, _ABSENT)
-            if old != new:
-                groups[kind, node, _change_key(old, new) if kind == MULTIPATH_MAP else name].append(name)
+            if old == new:
+                continue
+            if not _has_same_content(old.cell, new.cell):
+                groups[kind, node, _change_key(old, new) if kind == MULTIPATH_MAP else names[0]] += names
+            elif (old.state, old.reasons) != (new.state, new.reasons):
+                for name in names:  # the events depend on whether each cell was reported again
+                    old, new = (row.nodes[node] for row in changes[kind, name] if row)
+                    groups[kind, node, _change_key(old, new)].append(name)
     for (kind, node, _), names in groups.items():
-        yield kind, node, names
+        yield kind, node, sorted(names)
+
+
+def _rows_changed_alike(changes: RowPairs) -> Iterable[tuple[str, list[str]]]:
+    """Group the LUNs that kept their inventories by their old and new layout. Any other row is a group of its own."""
+    groups: dict[tuple[str, Hashable], list[str]] = defaultdict(list)
+    for (kind, name), (before, after) in changes.items():
+        if kind == MULTIPATH_MAP and before and after and _keeps_inventories(before, after):
+            groups[kind, (layout_of(before), layout_of(after))].append(name)
+        else:
+            groups[kind, name].append(name)
+    return [(kind, names) for (kind, _), names in groups.items()]
+
+
+def _keeps_inventories(before: Row, after: Row) -> bool:
+    return layout_of(before).reporting_nodes == layout_of(after).reporting_nodes and inventories_of(before) == inventories_of(after)
+
+
+def _has_same_content(before: CellView | None, after: CellView | None) -> bool:
+    """Return whether two cells of a map differ at most in their devices and times."""
+    if not isinstance(before, MapCell) or not isinstance(after, MapCell):
+        return False
+    return before.situation is after.situation and before.inventory is after.inventory
 
 
 def _change_key(old: EffectiveCell, new: EffectiveCell) -> Hashable:

@@ -18,7 +18,7 @@ class Course:
 
     def __init__(self, episode: Episode) -> None:
         self._episode = episode
-        self._described: dict[str, set[str]] = defaultdict(set)
+        self._described: dict[str, frozenset[str]] = defaultdict(frozenset)
         self._described_seconds = 0.0
         self._queued: set[str] = set()
         self._failed: set[str] = set()
@@ -102,9 +102,10 @@ class Course:
         for node, luns in fault.affected.items():
             if not incident.luns and not seen.has_reported(node):
                 incident.guests_complete = incident.luns_complete = False
-            if new := luns - self._described[node]:
+            described = self._described[node]
+            if luns is not described and (new := luns - described):
                 seen.describe(incident, node, new)
-                self._described[node] |= new
+                self._described[node] = described.union(new) if described else frozenset(luns)  # shares the set of a cause
         if fault.headline.family == ACCESS:
             self._queued |= _note_stopped(incident, fault, seen.queued)
             self._failed |= _note_stopped(incident, fault, seen.failed)

@@ -3,9 +3,9 @@
 Drift is information. It is kept out of the cluster's diagnosis, so it cannot affect a state, an alert or an exit status.
 """
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
+from agent.diagnosis.rows.layouts import Layout, inventories_of, layout_of
 from agent.view.cluster_view import ClusterView
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.cells.situations import split_cell
@@ -29,20 +29,20 @@ Differences = tuple[tuple[Code, Mapping[str, str]], ...]
 def status_drift(view: ClusterView) -> list[FindingJson]:
     """Return the drift for the status."""
     cache, rows = view.json_cache, view.matrix.rows(MULTIPATH_MAP)
-    differences = [(wwid, found) for wwid in _drift_candidates(view) if wwid in rows and (found := map_differences(rows[wwid]))][
-        : limit("drift_luns")
-    ]
+    differences = [(row.id, found) for row in _drift_candidates(rows.values()) if (found := map_differences(row))][: limit("drift_luns")]
     findings = list(drift_findings(differences, changing_nodes(view), view.maintenance(), cache.shown_drift)) if differences else []
     cache.shown_drift = frozenset((item.wwid, item.code) for item in findings)
     return [item._replace(message=f"{view.config.model.alias_or_wwid(item.wwid)}: {item.message}").json() for item in findings]
 
 
-def _drift_candidates(view: ClusterView) -> list[str]:
-    """Return the sorted WWIDs for which the nodes report more than one name or queueing mode. Usually there is none."""
-    settings: set[tuple[str, str | None, str]] = set()
-    for node in view.node_names():
-        settings |= {(wwid, cell.inventory.alias, cell.situation.detail.queueing) for wwid, cell in view.maps(node).cells.items()}
-    return sorted(wwid for wwid, count in Counter(wwid for wwid, _, _ in settings).items() if count > 1)
+def _drift_candidates(rows: Iterable[Row]) -> Iterator[Row]:
+    """Yield the LUNs for which the nodes report more than one name or queueing mode. Usually there is none."""
+    modes: dict[Layout, set[str]] = {}
+    for row in rows:
+        if (layout := layout_of(row)) not in modes:
+            modes[layout] = {split_cell(item.cell).situation.detail.queueing for item in row.nodes.values() if item.cell is not None}
+        if len(modes[layout]) > 1 or len({inventory.alias for inventory in inventories_of(row)}) > 1:
+            yield row
 
 
 def lun_drift(view: ClusterView, row: Row) -> list[Finding]:

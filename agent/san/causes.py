@@ -184,7 +184,7 @@ def _by_node(losses: Iterable[_Loss], direct: Iterable[DirectPath] = ()) -> dict
         luns[loss.node].append(loss.group.luns)
     for path in direct:
         luns[path.link.node].append(path.luns)
-    return {node: frozenset().union(*sets) for node, sets in luns.items()}
+    return {node: sets[0] if len(sets) == 1 else frozenset().union(*sets) for node, sets in luns.items()}
 
 
 class _PartCauses:

@@ -23,7 +23,7 @@ from agent.cli.screens.filters import NO_FILTER, StatusFilter, apply_state, is_n
 from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
 from agent.cli.screens.sort_order import lun_rank
-from agent.cli.screens.status_causes import cause_lines, explained_cells, is_folded
+from agent.cli.screens.status_causes import cause_lines, explained_nodes, is_folded
 from agent.cli.screens.status_groups import fetch_status, once_per_group, path_name
 from agent.cli.screens.status_luns import lun_name, lun_section
 from agent.diagnosis.impact.text import describe_impact
@@ -184,24 +184,24 @@ def _problem_section(console: Console, document: Mapping[str, Any]) -> Iterator[
     impact_lines = [f"  {printable_line(impact)}"] if impact else []
     max_paths = max(1, PATHS_SHOWN - len(list(wrap_lines(console, impact_lines))))  # the two share their part of the screen
     if not console.verbose:
-        lines += _broken_paths(console, document.get("luns") or (), max_paths, explained_cells(findings), labeller_of(document))
+        lines += _broken_paths(console, document.get("luns") or (), max_paths, explained_nodes(findings), labeller_of(document))
     lines += impact_lines
     if lines:
         yield from ("", console.paint("PROBLEMS", "bold"), *lines)
 
 
 def _broken_paths(
-    console: Console, luns: Collection[Mapping[str, Any]], max_paths: int, explained: Collection[tuple[str, str]], label: Labeller
+    console: Console, luns: Collection[Mapping[str, Any]], max_paths: int, explained: Mapping[str, set[str]], label: Labeller
 ) -> list[str]:
     """Return a line per failed or lost path, worst LUN first. A path that several LUNs share, as behind one port, is listed once.
 
-    `explained` has the WWIDs and nodes whose paths a cause covers. They are left out.
+    `explained` has, by WWID, the nodes whose paths a cause covers. They are left out.
     """
     names_by_path: dict[tuple[str, str, str], list[str]] = {}
     for lun in sorted((lun for lun in luns if lun.get("state") not in ("healthy", "unused")), key=once_per_group(lun_rank)):
-        for node, cell in sorted((lun.get("nodes") or {}).items()):
-            if (lun.get("wwid"), node) in explained:
-                continue
+        cells = lun.get("nodes") or {}
+        for node in sorted(cells.keys() - explained.get(lun.get("wwid", ""), set())):
+            cell = cells[node]
             for kind, field in (("failed", "failed_paths"), ("lost", "missing_paths")):
                 for path in cell.get(field) or () if cell.get("state") in ("degraded", "failed", "missing") else ():
                     names_by_path.setdefault((kind, node, label(path_name(lun, path))), []).append(lun_name(lun))

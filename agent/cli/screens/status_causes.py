@@ -32,7 +32,11 @@ def cause_lines(console: Console, findings: "Sequence[FindingJson]") -> Iterator
         yield f"  and {len(causes) - len(shown)} more causes: run `pathmesh status -v` to list all"
 
 
-def explained_cells(findings: "Sequence[FindingJson]") -> set[tuple[str, str]]:
-    """Return the pairs of WWID and node whose down paths all belong to causes."""
-    symptoms = (finding for finding in findings if is_folded(finding) and finding.get("code") != COMMON_CAUSE)
-    return {(wwid, node) for finding in symptoms for wwid in finding.get("ids") or () for node in finding.get("nodes") or ()}
+def explained_nodes(findings: "Sequence[FindingJson]") -> dict[str, set[str]]:
+    """Return, by WWID, the nodes on which the LUN's down paths all belong to causes."""
+    nodes: dict[str, set[str]] = {}
+    for finding in findings:
+        if is_folded(finding) and finding.get("code") != COMMON_CAUSE:
+            for wwid in finding.get("ids") or ():
+                nodes.setdefault(wwid, set()).update(finding.get("nodes") or ())
+    return nodes

@@ -6,6 +6,7 @@ from itertools import chain, groupby
 
 from msgspec import UNSET
 
+from agent.diagnosis.rows.layouts import layout_of
 from agent.responses.cells import GuestsJson, ImpactJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.guests import Guest, Guests
@@ -86,20 +87,17 @@ def impact_json(rows: Iterable[Row], storages_on: StoragesOn) -> list[ImpactJson
     """Return the impact on each node where one of these LUNs has a warning or an error. Those of the worst LUN come first."""
     rows_by_node: dict[str, list[Row]] = {}
     ranked = sorted((row for row in rows if row.findings and row.kind == MULTIPATH_MAP), key=lambda row: (row.rank, row.id))
-    # In an outage, long runs of rows have problems on the same nodes.
-    for node_lists, group in groupby(ranked, lambda row: [item.nodes for item in row.findings if item.severity is not Severity.INFO]):
-        run = list(group)
-        known = {}
-        for node in set(chain(*node_lists)):
-            if affected := [row for row in run if node in row.nodes and row.nodes[node].state not in _UNKNOWN_STATES]:
-                known[node] = affected
-        for node, affected in sorted(known.items(), key=lambda item: _worst_first(item[0], item[1][0])):
-            rows_by_node.setdefault(node, []).extend(affected)
+    # In an outage, long runs of rows have the same layout, and problems on the same nodes.
+    for (layout, node_lists), group in groupby(ranked, lambda row: (layout_of(row), _troubled_nodes(row))):
+        run, cells = list(group), layout.cells
+        known = [node for node in set(chain(*node_lists)) if node in cells and cells[node].state not in _UNKNOWN_STATES]
+        for node in sorted(known, key=lambda node: (cells[node].state is not CellState.FAILED, node)):
+            rows_by_node.setdefault(node, []).extend(run)
     return [impact_on_node(node, affected, storages_on) for node, affected in rows_by_node.items()]
 
 
-def _worst_first(node: str, row: Row) -> tuple[float, str, bool, str]:
-    return row.rank, row.id, row.nodes[node].state is not CellState.FAILED, node
+def _troubled_nodes(row: Row) -> list[tuple[str, ...]]:
+    return [item.nodes for item in row.findings if item.severity is not Severity.INFO]
 
 
 def _current_guests(cells: Iterable[EffectiveCell]) -> Iterable[Guests | None]:

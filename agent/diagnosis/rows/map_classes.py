@@ -20,6 +20,7 @@ import msgspec
 from agent.diagnosis.redundancy import established_paths, learned_paths
 from agent.diagnosis.rows.builder import diagnosed_rows
 from agent.diagnosis.rows.cell_findings import lun_arguments
+from agent.diagnosis.rows.layouts import LaidOutCells, Layout
 from agent.diagnosis.rows.maps import has_data_risk, names_paths
 from apply.cells.node_maps import NodeMaps
 from apply.cells.situations import Inventory, MapCell
@@ -42,6 +43,29 @@ class _Template(NamedTuple):
     """The name, the position, the state and the reasons of each node in the row."""
     findings: list[Finding]
     rank: float
+
+
+class _Stencil(NamedTuple):
+    """A template for the rows of one layout, with its verdicts as columns."""
+
+    template: _Template
+    layout: Layout
+    positions: list[int]
+    states: list[CellState]
+    reasons: list[tuple[Code, ...]]
+
+    @classmethod
+    def of(cls, template: _Template, cells: _Cells) -> "_Stencil":
+        nodes = {node: EffectiveCell(state, reasons, cells[position]) for node, position, state, reasons in template.verdicts}
+        positions = [position for _, position, _, _ in template.verdicts]
+        return cls(template, Layout(nodes), positions, [cell.state for cell in nodes.values()], [cell.reasons for cell in nodes.values()])
+
+    def fill(self, cells: _Cells, inventories: tuple[Inventory, ...]) -> LaidOutCells:
+        # `map` runs no Python code for each of the cluster's cells.
+        effective = map(EffectiveCell, self.states, self.reasons, map(cells.__getitem__, self.positions))
+        nodes = LaidOutCells(zip(self.layout.cells, effective, strict=True))
+        nodes.layout, nodes.inventories = self.layout, inventories
+        return nodes
 
 
 class _Sample(NamedTuple):
@@ -74,6 +98,7 @@ class MapRowBuilder:
         }
         self._samples: dict[Hashable, _Sample] = {}
         self._templates: dict[Hashable, _Template] = {}
+        self._stencils: dict[Hashable, _Stencil] = {}
 
     def rows(self, wwids: Iterable[str]) -> list[Row]:
         """Return the rows of those LUNs that are expected or reported."""
@@ -81,23 +106,33 @@ class MapRowBuilder:
 
     def _row(self, wwid: str) -> Row | None:
         cells, expectation = [column.get(wwid) for column in self._columns], self._expectations.get(wwid)
-        inventories = {cell.inventory for cell in cells if cell}
+        inventories = tuple([cell.inventory for cell in cells if cell])
         if expectation is None and not inventories:
             return None
-        shapes = tuple([cell.situation.shape if cell else None for cell in cells])
-        if self._standing.unpolled and any(cells[self._positions[node]] for node in self._standing.unpolled):
-            return self._diagnose(wwid, cells)  # the row hides this cell
-        if not self._at_risk.isdisjoint(shapes) or not _is_one_disk(inventories):
+        if not _is_one_disk(set(inventories)):
             return self._diagnose(wwid, cells)
+        situations = tuple([cell.situation if cell else None for cell in cells])
+        if (stencil := self._stencils.get((situations, expectation))) is None:
+            shapes = tuple([situation.shape if situation else None for situation in situations])
+            hides_a_cell = any(cells[self._positions[node]] for node in self._standing.unpolled)
+            if hides_a_cell or not self._at_risk.isdisjoint(shapes):
+                return self._diagnose(wwid, cells)
+            names_targets = not self._naming_paths.isdisjoint(shapes) and any(inventory.target for inventory in inventories)
+            stencil = _Stencil.of(self._template(wwid, cells, shapes), cells)
+            if not names_targets:
+                self._stencils[situations, expectation] = stencil
+        template = stencil.template
+        findings = tuple([self._finding_for(problem, wwid, cells) for problem in template.findings])
+        return Row(MULTIPATH_MAP, wwid, template.state, stencil.fill(cells, inventories), findings, template.rank)
+
+    def _template(self, wwid: str, cells: _Cells, shapes: tuple[bytes | None, ...]) -> _Template:
         targets = () if self._naming_paths.isdisjoint(shapes) else tuple(cell and cell.inventory.target for cell in cells)
-        key = (shapes, expectation, targets)
+        key = (shapes, self._expectations.get(wwid), targets)
         if (template := self._templates.get(key)) is None:
             is_positional = bool(targets) or not self._learning.isdisjoint(shapes) or self._has_fewer_paths(shapes)
             template = self._as_template(self._diagnose(wwid, cells)) if is_positional else self._from_class(wwid, cells, shapes)
             self._templates[key] = template
-        nodes = {node: EffectiveCell(state, reasons, cells[position]) for node, position, state, reasons in template.verdicts}
-        findings = tuple([self._finding_for(problem, wwid, cells) for problem in template.findings])
-        return Row(MULTIPATH_MAP, wwid, template.state, nodes, findings, template.rank)
+        return template
 
     def _has_fewer_paths(self, shapes: Iterable[bytes | None]) -> bool:
         """Return whether a node has learned fewer paths than another has. The diagnosis then depends on the majority."""

@@ -6,12 +6,13 @@ affected rows, and `_refresh` rebuilds them.
 
 import asyncio
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Protocol
 
 from agent.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
+from agent.diagnosis.rows.layouts import layout_of
 from agent.diagnosis.rows.map_classes import MapRowBuilder
 from agent.view.config_view import ConfigView
 from agent.view.matrix.change_tracking import DirtyRows, RowChanges, RowKey, RowVersions
@@ -65,7 +66,7 @@ class Matrix:
         """The nodes without a cell, by row. Only these rows depend on whether a node has applied the configuration."""
         self._map_builder: MapRowBuilder | None = None
         """The builder of the pass in progress, so that its batches share their classes. Any change discards it."""
-        self._map_counts: dict[str, Counter[CellState]] = {}
+        self._map_counts: dict[str, Counter[CellState]] = defaultdict(Counter)
         self._newest_cache: dict[str, float] = {}
         self._needs_sort = False
         """Whether rows were added or removed since the last sort."""
@@ -135,8 +136,10 @@ class Matrix:
     def map_counts(self, node: str) -> dict[str, int]:
         """Return the number of the node's maps in each state, in order of increasing severity. Zero counts are omitted."""
         rows = self.rows(MULTIPATH_MAP).values()
-        if node not in self._map_counts:
-            self._map_counts[node] = Counter([row.nodes[node].state for row in rows if node in row.nodes])
+        if not self._map_counts:
+            for layout, count in Counter(map(layout_of, rows)).items():
+                for name, effective in layout.cells.items():
+                    self._map_counts[name][effective.state] += count
         return {state.value: count for state in CellState if (count := self._map_counts[node][state])}
 
     def observed_at(self, node: str) -> float:
@@ -262,7 +265,7 @@ class Matrix:
             return
         self._rows[kind][name] = row
         self._versions.mark_changed([key], self._version)
-        if lacking := [node for node, effective in row.nodes.items() if effective.cell is None]:
+        if lacking := layout_of(row).nodes_without_cell:
             self._nodes_without_cell[key] = lacking
         self.state_times.update(before, row, time.time())
 

@@ -5,6 +5,7 @@ from typing import Any
 
 import msgspec
 
+from agent.diagnosis.rows.layouts import Layout, inventories_of, layout_of
 from agent.view.matrix.cell_json import cell_json
 from agent.view.reported_cells import ReportedCells
 from apply.cells.situations import MapCell, fill_target, shared_inventory
@@ -57,9 +58,18 @@ class CellGroups:
         """For each group, the position in `cells` of each node's cell."""
         self._cell_numbers: dict[Hashable, int] = {}
         self._group_numbers: dict[Hashable, int] = {}
+        self._by_layout: dict[Layout, int] = {}
 
     def add(self, row: Row) -> tuple[int, str]:
         """Return the position of a LUN's group, and the iSCSI target that `ANY_TARGET` stands for in its cells."""
+        layout, targets = layout_of(row), {inventory.target for inventory in inventories_of(row)}
+        if len(targets) != 1:
+            return self._add_cells(row)
+        if layout not in self._by_layout:
+            self._by_layout[layout], _ = self._add_cells(row)
+        return self._by_layout[layout], targets.pop()
+
+    def _add_cells(self, row: Row) -> tuple[int, str]:
         target, numbers = "", {}
         for node, effective in row.nodes.items():
             cell = effective.cell

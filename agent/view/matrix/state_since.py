@@ -7,11 +7,13 @@ import asyncio
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from functools import lru_cache
 from typing import NamedTuple
 
 import msgspec
 import structlog
 
+from agent.diagnosis.rows.layouts import Layout, layout_of
 from agent.responses.cells import SinceJson
 from agent.view.matrix.change_tracking import RowKey
 from agent.view.time_format import format_timestamp
@@ -70,18 +72,17 @@ class RowStateTimes:
         incident = self._incidents.pop(key, None)
         if not state_changed and incident is None and row.state not in _UNHEALTHY_ROLL_UPS:
             return
-        new_states = _observed_states(row)
+        new_states, unhealthy = _observe(layout_of(row))
         if incident is not None and _has_ended(incident, before, row, new_states):
             incident = None
         continues = incident is not None and incident.state is row.state
-        unhealthy = {node for node, state in new_states.items() if state in _UNHEALTHY_STATES}
-        if state_changed and incident is not None and continues and not unhealthy.isdisjoint(incident.nodes):
+        if state_changed and incident is not None and continues and not set(unhealthy).isdisjoint(incident.nodes):
             self._since[key] = incident.since
         elif state_changed:
             self._since[key] = StateSince(now, before=before is None or not new_states.keys() <= _observed_states(before).keys())
         if unhealthy and row.state in _UNHEALTHY_ROLL_UPS and (incident is None or continues):
-            unobserved = set(incident.nodes).difference(new_states) if incident is not None else ()
-            incident = _Incident(row.state, self._since[key], tuple(sorted(unhealthy.union(unobserved))))
+            unobserved = [node for node in incident.nodes if node not in new_states] if incident is not None else []
+            incident = _Incident(row.state, self._since[key], tuple(sorted([*unhealthy, *unobserved])) if unobserved else unhealthy)
         if incident is not None:
             self._incidents[key] = incident
 
@@ -122,10 +123,15 @@ class RowStateTimes:
             self._saved = incidents
 
 
+@lru_cache(maxsize=16)
+def _observe(layout: Layout) -> tuple[dict[str, CellState], tuple[str, ...]]:
+    """Return the cell states of the nodes that are reachable and have polled, and the sorted names of the unhealthy ones."""
+    states = {node: item.state for node, item in layout.cells.items() if item.cell is not None and item.state not in _UNKNOWN_STATES}
+    return states, tuple(sorted(node for node, state in states.items() if state in _UNHEALTHY_STATES))
+
+
 def _observed_states(row: Row | None) -> dict[str, CellState]:
-    """Return the cell states of the nodes that are reachable and have polled."""
-    cells = row.nodes.items() if row is not None else ()
-    return {node: effective.state for node, effective in cells if effective.cell is not None and effective.state not in _UNKNOWN_STATES}
+    return _observe(layout_of(row))[0] if row is not None else {}
 
 
 def _has_ended(incident: _Incident, before: Row | None, row: Row, new_states: dict[str, CellState]) -> bool:

@@ -6,6 +6,7 @@ all LUNs in its situation, and a node whose reports did not change keeps its gro
 
 from collections import defaultdict
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Protocol
 
 from agent.san.causes import Cause, find_causes
@@ -137,7 +138,13 @@ class _NodeIndex:
         sources = nvme_sources(self._ports)
         for wwid, pattern in (*self._direct, *(item for patterns, _ in self._subsystems.values() for item in patterns.items())):
             luns[with_sources(pattern, sources)].append(wwid)
-        return tuple(Group(pattern, frozenset(luns[pattern])) for pattern in sorted(luns))
+        return tuple(Group(pattern, _shared_luns(frozenset(luns[pattern]))) for pattern in sorted(luns))
+
+
+@lru_cache(maxsize=16)
+def _shared_luns(luns: frozenset[str]) -> frozenset[str]:
+    """Return an equal set if one was used recently. Most nodes have the same groups, and a set of 2,000 LUNs takes 128 kB."""
+    return luns
 
 
 class SanIndex:

@@ -25,6 +25,7 @@ _CONDITIONS: dict[str, list[Any]] = {
     "acked": [{"id": "a:1", "reason": "100%b"}],
     "later_field": [{"a": [1.5]}],
 }
+_HEALTHY = ("healthy", (), ["active"] * 3, {})
 _ODDITIES: list[dict[str, Any]] = [
     {"serials": ["other"]},
     {"serials": ["a", "b"]},
@@ -61,6 +62,18 @@ class RandomMaps:
                 elif rng.random() < share:
                     cells[wwid] = self._cell(node, wwid, wall)
 
+    def change_alike(self, wall: float) -> None:
+        """Give most LUNs of some nodes the same fault, as a failed port does."""
+        rng = self._rng
+        port_down = ("degraded", ("path-failed",), ["active", "failed", "active"], {})
+        for node, cells in self.cells.items():
+            if cells and rng.random() < 0.3:
+                continue
+            fault = rng.choice([_HEALTHY, port_down, port_down, *self._faults])
+            for wwid in WWIDS:
+                if rng.random() < 0.95:
+                    cells[wwid] = self._cell(node, wwid, wall, fault)
+
     def _fault(self) -> tuple[str, tuple[Any, ...], list[str], dict[str, Any]]:
         rng = self._rng
         state = rng.choice(["healthy", "healthy", "degraded", "degraded", "failed", "missing", "unexpected", "unknown", "pending"])
@@ -68,9 +81,9 @@ class RandomMaps:
         conditions = {name: rng.choice(values) for name, values in _CONDITIONS.items() if rng.random() < 0.25}
         return state, tuple(reasons), rng.choices(["active", "failed", "lost"], k=3), conditions
 
-    def _cell(self, node: str, wwid: str, wall: float) -> Cell:
+    def _cell(self, node: str, wwid: str, wall: float, fault: Any = None) -> Cell:
         rng, number = self._rng, WWIDS.index(wwid)
-        state, reasons, classes, conditions = rng.choice([("healthy", (), ["active"] * 3, {}), *self._faults])
+        state, reasons, classes, conditions = fault or rng.choice([_HEALTHY, *self._faults])
         ids = [self._path(node, number, port) for port in range(3)]
         listed = {path: cls for path, cls in zip(ids, classes, strict=True) if cls != "lost"}
         detail: dict[str, Any] = {
