@@ -1,5 +1,6 @@
 """The reasons why a path that may survive a stop does not count."""
 
+from collections import defaultdict
 from math import inf
 
 from agent.san.checks.dependence import WAIT, Dependence, Doubt, Exposure, needs_end_of_maintenance
@@ -29,6 +30,10 @@ class PathDoubts:
         self._exposure_cache: dict[Link, Exposure] = {}
         self._failure_ages = self._find_failures()
         self._endangered = endangered_ports(san, question)
+        self._down_links: dict[str, list[Link]] = defaultdict(list)
+        for link, status in san.links.items():
+            if status.state is LinkState.DOWN:
+                self._down_links[link.node].append(link)
 
     def exposure(self, link: Link) -> Exposure:
         """Return the link's dependence on the parts to stop."""
@@ -57,11 +62,8 @@ class PathDoubts:
         """Return whether a link has an unknown end, and its known ends fit a link of its node that is down."""
         if link.host_port and link.array_port:
             return False
-        for other, status in self._san.links.items():
-            fits = other.node == link.node and link.host_port in ("", other.host_port) and link.array_port in ("", other.array_port)
-            if fits and status.state is LinkState.DOWN:
-                return True
-        return False
+        down = self._down_links[link.node]
+        return any(link.host_port in ("", other.host_port) and link.array_port in ("", other.array_port) for other in down)
 
     def _maintenance_doubt(self, link: Link) -> Doubt | None:
         for part in self._question.maintenance:
