@@ -12,7 +12,7 @@ from agent.san.parts import KIND_ORDER, Link, Part, PartKind
 from agent.san.paths import UP_STATES, Attachment, Group, SanNode
 from store.codes.entry import MaybeCode
 from store.document import SAN_PREFIX, Options
-from store.errors import abbreviate_list, amount
+from store.errors import abbreviate_list, amount, list_nodes
 
 ACCEPTED_PREFIX = f"{SAN_PREFIX}accepted/"
 """The prefix of the keys that store the acceptances, by the ID of the weakness."""
@@ -134,7 +134,8 @@ def audit(san: San) -> Audit:
         parts_by_cost[tuple(indices)].append(san.by_id[part_id])
     kinds = {san.by_id[part_id].kind for part_id in dependents}
     peers = {kind: _Peers(san, kind, uses) for kind in kinds}
-    weaknesses = [_weakness(parts, [uses[index] for index in indices], peers) for indices, parts in parts_by_cost.items()]
+    node_count = sum(not node.left for node in san.nodes.values())
+    weaknesses = [_weakness(parts, [uses[index] for index in indices], peers, node_count) for indices, parts in parts_by_cost.items()]
     weaknesses += _single_controllers(san, uses)
     weaknesses += _contradictions(san)
     weaknesses.sort(key=lambda item: (not item.unlike_peers, not item.is_warning, item.nodes, item.id))
@@ -164,14 +165,14 @@ def _use(san: San, node: SanNode, group: Group) -> _Use:
     return _Use(node, group, links, frozenset(set.intersection(*parts)))
 
 
-def _weakness(parts: list[Part], dependents: Sequence[_Use], peers: Mapping[PartKind, _Peers]) -> Weakness:
+def _weakness(parts: list[Part], dependents: Sequence[_Use], peers: Mapping[PartKind, _Peers], node_count: int) -> Weakness:
     parts.sort(key=lambda part: (KIND_ORDER[part.kind], part.id))
     nodes = tuple(sorted({use.node.name for use in dependents}))
     luns = frozenset().union(*(use.group.luns for use in dependents))
     unlike = {kind: peers[kind].worse_off(dependents) for kind in {part.kind for part in parts}}
     unlike_peers = tuple(sorted(set().union(*(names for kind, names in unlike.items() if kind in _WIDE_KINDS))))
     is_warning = bool(unlike_peers) or any(unlike[part.kind] and not _is_minor(part) for part in parts)
-    subject = f"{abbreviate_list(nodes, 6)} {'depends' if len(nodes) == 1 else 'depend'}"
+    subject = f"{list_nodes(nodes, node_count, 6)} {'depends' if len(nodes) == 1 else 'depend'}"
     message = f"{subject} on {', and on '.join(part.title for part in reversed(parts))} for {amount(len(luns), 'LUN')}"
     if any(unlike.values()):
         message += ", while other nodes have an alternative"
