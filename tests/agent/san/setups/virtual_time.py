@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import selectors
+import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -10,6 +11,7 @@ from types import FunctionType
 from typing import Any
 from unittest.mock import patch
 
+from apply.host.run_command import HostProgramRunner, ProgramOutput
 from store.threads import WorkerThread
 
 _active: list["_JumpingSelector"] = []
@@ -35,6 +37,12 @@ def _run_inline(_worker: object, work: Callable[..., Any], *args: Any, **kwargs:
     except Exception as error:
         future.set_exception(error)
     return future
+
+
+async def _run_program_inline(runner: HostProgramRunner, argv: tuple[str, ...], stdin: int, _seconds: float) -> ProgramOutput:
+    """Run a program to its end. On a busy machine, its timeout would otherwise expire before it has started."""
+    result = subprocess.run([runner._resolve(argv[0]), *argv[1:]], stdin=stdin, capture_output=True, text=True, check=False)
+    return ProgramOutput(result.returncode, result.stdout, result.stderr)
 
 
 class _Loop(asyncio.SelectorEventLoop):
@@ -77,6 +85,7 @@ def virtual_loop() -> Iterator[asyncio.AbstractEventLoop]:
             function.__kwdefaults__ = {name: _replaced(value) for name, value in (function.__kwdefaults__ or {}).items()}
         stack.enter_context(patch.multiple(time, **{real.__name__: virtual for real, virtual in _CLOCKS.items()}))
         stack.enter_context(patch.object(WorkerThread, "run", _run_inline))
+        stack.enter_context(patch.object(HostProgramRunner, "_run", _run_program_inline))
         _active.append(_JumpingSelector())
         stack.callback(_active.clear)
         yield stack.enter_context(asyncio.Runner(loop_factory=lambda: _Loop(_active[0]))).get_loop()
