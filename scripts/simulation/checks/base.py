@@ -97,6 +97,8 @@ class CheckpointChecks(StateChecks):
     def _check_late_edit(self, machine: Machine, orphan: TrackedEdit, late_edit: TrackedEdit, key: str, present: list[TrackedEdit]) -> None:
         """Check that a late edit only overwrites values that the original edit had seen."""
         for sibling in present:
+            if sibling.bit & self.compacted and sibling.changes[key] is None and not self._writes(sibling.past, key):
+                continue  # it deleted a key that had never existed, so compaction leaves no trace of it
             if late_edit.replaces(sibling, key) and not orphan.past >> sibling.number & 1:
                 self.fail(1, machine, f"{key}: the late edit for {orphan.dot} replaces {sibling.dot}, which the original had not seen")
 
