@@ -13,16 +13,20 @@ import re
 from functools import lru_cache
 from ipaddress import ip_address
 
-from apply.host.path_identity import ANY_ENDPOINT, UNKNOWN_ENDPOINT, UNREADABLE_PORT, PathKind, parse_path_identity
+from apply.host.path_identity import ANY_ENDPOINT, UNKNOWN_ENDPOINT, UNREADABLE_PORT, PathKind, parse_path_identity, with_any_target
 from apply.options.portals import canonical_portal
 
 _TRANSPORTS = ("fc", "iscsi", "sas", "nvme")
 _WWN = re.compile(r"(?:nn-(?:0x)?[0-9a-f]{16}:)?(?:pn-|naa\.|wwpn[.:-]?)?(?:0x)?((?:[0-9a-f]{2}[:. -]?){7}[0-9a-f]{2})")
 
 
-@lru_cache(maxsize=1024)  # the LUNs of an array share their path identities
 def path_ends(identity: str) -> tuple[str, str]:
     """Return the IDs of the host port and the array port of a path identity (`apply.host.path_identity`)."""
+    return _path_ends(with_any_target(identity))
+
+
+@lru_cache(maxsize=1024)  # the LUNs of an array share their ports
+def _path_ends(identity: str) -> tuple[str, str]:
     path = parse_path_identity(identity)
     match path.kind:
         case PathKind.FC | PathKind.SAS:

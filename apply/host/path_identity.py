@@ -142,6 +142,16 @@ def parse_path_identity(text: str) -> PathIdentity:
     return PathIdentity(PathKind.FOREIGN, target=plain, count=count)
 
 
+def with_any_target(text: str) -> str:
+    """Return an identity with the same ports that all iSCSI targets behind one portal share. Any other identity is unchanged.
+
+    Some arrays have a target for each LUN. This saves parsing thousands of identities to find a few links.
+    """
+    ports, _, target = text.rpartition(",")
+    has_portal = ports.startswith("iscsi:") and ">" in ports
+    return f"{ports},{ANY_ENDPOINT}" if has_portal and target.startswith("iqn.") else text
+
+
 def with_count_suffix(text: str, count: int) -> str:
     """Return the text of the `count`-th of several equal identities."""
     return text if count == 1 else f"{text}#{count}"

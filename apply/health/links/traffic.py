@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from apply.health.observation import MapObservations
 from apply.host.io_counters import DiskTable
-from apply.host.path_identity import parse_path_identity
+from apply.host.path_identity import parse_path_identity, with_any_target
 from store.limits import limit
 
 HISTORY_SECONDS = 3600
@@ -97,7 +97,7 @@ def _devices_by_link(observed: MapObservations) -> dict[str, Devices]:
     by_path: dict[str, list[str]] = defaultdict(list)
     for mpath in observed.maps.values():
         for view in mpath.paths:
-            by_path[view.id].append(view.path.dev)
+            by_path[with_any_target(view.id)].append(view.path.dev)
     by_link: dict[str, list[str]] = defaultdict(list)
     for path, devs in by_path.items():
         identity = parse_path_identity(path)

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.host.path_facts import IscsiPortal, NvmeAddress
-from apply.host.path_identity import PHANTOM, PathIdentity, PathKind, iscsi_identity, nvme_identity, parse_path_identity
+from apply.host.path_identity import PHANTOM, PathIdentity, PathKind, iscsi_identity, nvme_identity, parse_path_identity, with_any_target
 
 IQN = "iqn.2001-05.com.example:a"
 
@@ -94,3 +94,10 @@ def test_the_protocol_name_matches_multipathd(text: str, protocol: str) -> None:
 )
 def test_a_partial_iscsi_identity_is_matched(part: str, whole: str, fits: bool) -> None:
     assert parse_path_identity(part).is_part_of(parse_path_identity(whole)) is fits
+
+
+def test_only_the_targets_behind_one_portal_share_an_identity():
+    link = "iscsi:10.0.0.1>10.0.0.9:3260,1"
+    assert with_any_target(f"{link},iqn.2001-05.com.example:a") == with_any_target(f"{link},iqn.2001-05.com.example:b#2") == f"{link},*"
+    for text in (f"{link},-", "iscsi:10.0.0.1>iqn.2001-05.com.example:a", "iscsi:a,iqn.b>c", "other:a>b,iqn.c"):
+        assert with_any_target(text) == text
