@@ -25,6 +25,8 @@ from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
 from gossip.wire.transport import TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
+from store.codes.node_lifecycle import JOIN_BUSY
+from store.errors import UnavailableError
 from store.health.cells import AUDIT_FACTS, NODE_FACTS, Cell
 from store.replica.auth.members import Member, MemberState, Role
 from store.replica.clocks import ACTOR_BYTES
@@ -156,7 +158,15 @@ async def join_member(token: JoinToken, name: str, listen: str, *, only_peer: st
     """Join the cluster and return the member, which is not running yet. With `only_peer`, it connects only to the node of that name."""
     keys, actor = NodeKeys.generate(), secrets.token_bytes(ACTOR_BYTES)
     request = build_join_request(token, name, actor, keys, advertised_endpoint(listen, None))
-    reply = await request_join(token, request, JOIN_SECONDS)
+    deadline = time.monotonic() + JOIN_SECONDS
+    while True:
+        try:
+            reply = await request_join(token, request, JOIN_SECONDS)
+            break
+        except UnavailableError as error:
+            if error.code != JOIN_BUSY or time.monotonic() > deadline:
+                raise
+            await asyncio.sleep(1)  # on a fast machine, dozens of joins from one address exceed the limit of the join port
     peers = tuple(Member(m.name, m.actor, m.curve_key, m.signing_key, m.endpoint, Role.OBSERVER, MemberState.JOINED) for m in reply.members)
     engine = Engine(
         EngineIdentity(name, actor, 1, secrets.token_bytes(16), keys.sign, verify_signature, peers),
