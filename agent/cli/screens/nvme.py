@@ -21,7 +21,7 @@ from agent.cli.output import (
 from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.sort_order import cell_rank, lun_rank
 from agent.diagnosis.path_text import labeller_of
-from store.errors import abbreviate_list
+from store.errors import list_nodes
 
 if TYPE_CHECKING:
     from agent.responses.status import NamespaceCellJson, NamespaceJson, SubsystemCellJson, SubsystemDetailsJson, SubsystemJson
@@ -31,7 +31,7 @@ NAMESPACES_SHOWN = 8
 """How many subsystems, and namespaces per subsystem, fit the status screen. With --verbose, all are shown."""
 
 
-def nvme_status_lines(console: Console, subsystems: "Sequence[SubsystemJson]") -> Iterator[str]:
+def nvme_status_lines(console: Console, subsystems: "Sequence[SubsystemJson]", node_count: int) -> Iterator[str]:
     """Yield the NVMe section of the status screen, worst first. A cluster without subsystems has no such section."""
     if not subsystems:
         return
@@ -53,7 +53,7 @@ def nvme_status_lines(console: Console, subsystems: "Sequence[SubsystemJson]") -
                 f"namespace {entry['nsid']}",
                 entry["wwid"],
                 format_size(entry["size_bytes"]),
-                _unhealthy_summary(entry),
+                _unhealthy_summary(entry, node_count),
             ]
             for entry in listed_namespaces
         ]
@@ -177,8 +177,8 @@ def _unhealthy(entry: "SubsystemJson | NamespaceJson") -> list[tuple[str, str]]:
     return sorted((name, cell["state"]) for name, cell in entry["nodes"].items() if cell["state"] != "healthy")
 
 
-def _unhealthy_summary(namespace: "NamespaceJson") -> str:
+def _unhealthy_summary(namespace: "NamespaceJson", node_count: int) -> str:
     nodes: dict[str, list[str]] = {}
     for name, state in _unhealthy(namespace):
         nodes.setdefault(state, []).append(name)
-    return "; ".join(f"{state} on {abbreviate_list(names, 3)}" for state, names in nodes.items())
+    return "; ".join(f"{state} on {list_nodes(names, node_count, 3)}" for state, names in nodes.items())

@@ -81,7 +81,7 @@ def status_screen(console: Console, selection: StatusFilter, status: Mapping[str
     above = [*wrap_lines(console, _header_lines(console, status)), *problems, *drift, "", *nodes, ""]
     yield from above
     yield from lun_section(console, document, selection, (max_lines or SCREEN_LINES) - len(above))
-    yield from wrap_lines(console, nvme_status_lines(console, document.get("subsystems") or ()))
+    yield from wrap_lines(console, nvme_status_lines(console, document.get("subsystems") or (), len(status.get("nodes") or ())))
 
 
 def _node_section(console: Console, nodes: "Sequence[NodeJson]", *, has_problems: bool, max_lines: int | None) -> list[str]:

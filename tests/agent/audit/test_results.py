@@ -113,3 +113,11 @@ def test_the_golden_files_are_read():
     golden = Path(__file__).parents[2] / "data/golden/audit_files-1"
     assert read_facts(msgspec.msgpack.decode((golden / "files.cell").read_bytes(), type=Cell), FileFacts) == (FILE_FACTS, "")
     assert status_of(outcome(WARNING, stored=json.loads((golden / "accepted.json").read_text()))) == "accepted"
+
+
+@pytest.mark.parametrize(("node_count", "expected"), [(7, "all 7 nodes"), (8, "n1, n2, n3, n4, n5, n6 and 1 more")])
+def test_a_warning_says_when_it_applies_to_all_nodes(node_count, expected):
+    names = [f"n{number + 1}" for number in range(node_count)]
+    result = outcome(*(Warn(name, "x") for name in names[:7]))
+    report = report_json([result], evidence_of(**{name: [] for name in names}), cluster="san", refreshed=True)
+    assert report["checks"][0]["warnings"][0]["where"] == expected

@@ -10,6 +10,9 @@ from typing import Any
 
 import pytest
 
+from agent.cli.console import Console
+from agent.cli.screens.filters import NO_FILTER
+from agent.cli.screens.status import status_screen
 from agent.statedir.bootstrap import init_cluster
 from apply.health.nvme.sysfs import NvmeSysfs
 from scripts.cluster.nodes import wait_for
@@ -122,3 +125,13 @@ def test_an_outage_reports_queued_io_and_a_missing_subsystem_can_be_accepted(she
     wait_for("both controllers are lost", lambda: len(shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["missing_paths"]) == 2, 30)
     shelf.paste_hint("controller-lost")
     shelf.wait_for_namespaces()
+
+
+@pytest.mark.parametrize(("node_count", "expected"), [(4, "missing on all 4 nodes"), (5, "missing on n1, n2, n3 and 1 more")])
+def test_the_status_says_when_all_nodes_miss_a_namespace(shelf, node_count, expected):
+    status = shelf.json("status")
+    names = [f"n{number + 1}" for number in range(node_count)]
+    status["nodes"] = [status["nodes"][0] | {"node": name} for name in names]
+    namespace = status["subsystems"][0]["namespaces"][0]
+    namespace["nodes"] = dict.fromkeys(names[:4], namespace["nodes"]["n1"] | {"state": "missing"})
+    assert expected in " ".join(" ".join(status_screen(Console(), NO_FILTER, status)).split())
