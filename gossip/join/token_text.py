@@ -64,7 +64,7 @@ def decode_token_text(text: str) -> bytes:
     if (cut or len(payload) > size) and raw[2:_HEADER_BYTES] == _checksum(payload[:size]):
         hint = "Copy only the token. To set the node's name, use --name"
         raise UsageError("the join token is followed by extra characters", code=TokenCode.CHECKSUM, hint=hint)
-    if cut or raw[2:_HEADER_BYTES] != _checksum(payload):
+    if cut or len(payload) != size or raw[2:_HEADER_BYTES] != _checksum(payload):
         raise _damaged("the checksum does not match")
     return payload
 

@@ -136,6 +136,11 @@ def test_every_truncation_is_reported_as_such() -> None:
         assert code_of(text[:length]) == TokenCode.TRUNCATED
 
 
+def test_a_mistyped_length_is_noticed():
+    text = FIXED.text()
+    assert code_of("pmj1.AA" + text[len("pmj1.AA") :]) == TokenCode.CHECKSUM
+
+
 @given(st.data())
 def test_every_mistyped_character_is_noticed(data: st.DataObject) -> None:
     text = FIXED.text()
