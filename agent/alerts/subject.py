@@ -9,6 +9,7 @@ _MAX_CLUSTER_CHARS = 24
 """A longer cluster name is shortened, so that it leaves room for the problem."""
 _MAX_LISTED_NAMES = 3
 _ELLIPSIS = "..."
+_MIN_PROBLEM_CHARS = len("one path left" + _ELLIPSIS)
 
 
 def plain_subject(cluster: str, text: str) -> str:
@@ -22,7 +23,7 @@ def problem_subject(
     """Return a subject such as `[pathmesh demo] WARNING: a path has failed: vm-01 on n3 (and 2 more problems)`.
 
     `names` are the affected LUNs or storages, and `more` is the number of other problems. If the subject is too long, the problem and
-    its location are each guaranteed half of the available space.
+    its location each get half of the available space, but the problem always keeps its first words.
     """
     if len(nodes) == node_count > _MAX_LISTED_NAMES:
         nodes = [f"all {node_count} nodes"]
@@ -31,7 +32,8 @@ def problem_subject(
     room = MAX_SUBJECT_CHARS - len(head) - len(tail)
     if len(problem) + len(_location(names, nodes, MAX_SUBJECT_CHARS)) + len(": ") > room and more:
         room, tail = room + len(tail) - len(f" (+{more})"), f" (+{more})"
-    location = _location(names, nodes, max(room - len(problem) - len(": "), room // 2))
+    location_share = min(room // 2, room - _MIN_PROBLEM_CHARS - len(": "))
+    location = _location(names, nodes, max(room - len(problem) - len(": "), location_share))
     suffix = f": {location}" if location else ""
     return f"{head}{_shorten(problem, room - len(suffix))}{suffix}{tail}"
 

@@ -58,6 +58,11 @@ def test_a_long_subject_keeps_the_problem_the_node_and_the_counts() -> None:
     assert subject == f"[pathmesh demo] ERROR: all paths have failed: {'0' * 36}... +4 on n3 (+12)"
 
 
+def test_long_names_leave_room_for_the_first_words_of_the_problem():
+    subject = problem_subject("c" * 40, "improved, but still WARNING", "one path left (1 of 4)", ["v" * 40], [], 1)
+    assert subject.endswith("WARNING: one path left...: vvvvvvvvv... (+1)")
+
+
 names = st.text(min_size=1, max_size=5) | st.text(min_size=40, max_size=130)
 any_problem = st.builds(
     lambda text, about, name, node, usable: AlertProblem(
