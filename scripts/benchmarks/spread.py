@@ -3,12 +3,14 @@
 from scripts.benchmarks.support.harness import log_progress
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.simulation.measures import connected_world, idle_traffic, measure_propagation
+from scripts.simulation.run import garbage_collector_paused
 
 P99_MS = {100: 50.0, 1_000: 150.0}
 LOSSY_MS = 1_000.0
 KILOBYTES = {100: 10.0, 1_000: 60.0}
 
 
+@garbage_collector_paused()
 def measure(quick: bool) -> list[ResultRow]:
     """Simulate 100 nodes, and also 1,000 unless `quick` is set. Link latency is 1 to 5 ms and disk latency is 1 to 3 ms."""
     rows = []
@@ -16,7 +18,11 @@ def measure(quick: bool) -> list[ResultRow]:
         log_progress(f"spread: {nodes} nodes")
         edits = 100 if nodes == 100 else 30
         world = connected_world(nodes)
-        clean, lossy = measure_propagation(nodes, edits=edits, world=world), measure_propagation(nodes, edits=edits, loss=0.2, world=world)
+        log_progress(f"spread: {edits} edits")
+        clean = measure_propagation(nodes, edits=edits, world=world)
+        log_progress(f"spread: {edits} edits with packet loss")
+        lossy = measure_propagation(nodes, edits=edits, loss=0.2, world=world)
+        log_progress("spread: idle traffic")
         traffic = idle_traffic(nodes, seconds=20 if nodes == 100 else 10, world=world)
         links = "1 to 5 ms links, simulated"
         rows += [

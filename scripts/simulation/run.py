@@ -3,7 +3,8 @@
 import gc
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from random import Random
 
@@ -109,16 +110,24 @@ class SwarmConfig:
         return cls(tuple(a for a, _ in chosen.values()), tuple(w for _, w in chosen.values()), bounds, collect_edits, look_ms, roles, old)
 
 
-def simulate(plan: RunPlan) -> RunResult:
-    """Execute a run. A failure of the product is returned in the result instead of being raised."""
-    # A run creates almost no cyclic garbage, and scanning for it takes a fifth of the time. The finished world is still in the
-    # youngest generation, so the next collection frees it without scanning the rest of the process.
+@contextmanager
+def garbage_collector_paused() -> Iterator[None]:
+    """Pause the collector while a world exists. A run creates almost no cyclic garbage, and scanning for it takes a fifth of the time.
+
+    The finished world is still in the youngest generation, so the final collection frees it without scanning the rest of the process.
+    """
     gc.disable()
     try:
-        return _simulate(plan)
+        yield
     finally:
         gc.enable()
         gc.collect(0)
+
+
+def simulate(plan: RunPlan) -> RunResult:
+    """Execute a run. A failure of the product is returned in the result instead of being raised."""
+    with garbage_collector_paused():
+        return _simulate(plan)
 
 
 def _simulate(plan: RunPlan) -> RunResult:
