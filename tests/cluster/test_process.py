@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from scripts.cluster.client import Client
-from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.nodes import START_SECONDS, Node, wait_for
 from scripts.cluster.sample import LUN_A
 
 pytestmark = pytest.mark.slow
@@ -29,12 +29,19 @@ def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Node:
     return node
 
 
+@pytest.fixture(autouse=True)
+def no_agent_left_running(node):
+    """Stop the agent of a failed test. It would lock the state directory, and the following tests would fail too."""
+    yield
+    node.stop("agent", signal.SIGKILL)
+
+
 @pytest.fixture
 def manager(tmp_path: Path) -> Iterator[socket.socket]:
     """The service manager's socket."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:
         listening.bind(str(tmp_path / "notify"))
-        listening.settimeout(20)
+        listening.settimeout(START_SECONDS)
         yield listening
 
 
