@@ -53,6 +53,7 @@ def test_a_few_seeds_under_every_fault() -> None:
 
 
 RARE_RUNS = {
+    "a late edit creates a key that the others have created, deleted and compacted": RunPlan(1931, thorough=True),
     "a late edit follows the compacted deletion of a key that never existed": RunPlan(4981, thorough=True),
     "a node and its clone accept opposite evictions": RunPlan(3916, thorough=True),
     "a damaged node waits for a member that only it knows": RunPlan(2477, thorough=True),

@@ -97,10 +97,15 @@ class CheckpointChecks(StateChecks):
     def _check_late_edit(self, machine: Machine, orphan: TrackedEdit, late_edit: TrackedEdit, key: str, present: list[TrackedEdit]) -> None:
         """Check that a late edit only overwrites values that the original edit had seen."""
         for sibling in present:
-            if sibling.bit & self.compacted and sibling.changes[key] is None and not self._writes(sibling.past, key):
-                continue  # it deleted a key that had never existed, so compaction leaves no trace of it
+            is_compacted_deletion = sibling.bit & self.compacted and sibling.changes[key] is None
+            if is_compacted_deletion and not self._has_value(sibling.past & orphan.past, key):
+                continue  # the only trace of a compacted deletion is the absence of a value that the original had seen
             if late_edit.replaces(sibling, key) and not orphan.past >> sibling.number & 1:
                 self.fail(1, machine, f"{key}: the late edit for {orphan.dot} replaces {sibling.dot}, which the original had not seen")
+
+    def _has_value(self, edits: EditSet, key: str) -> bool:
+        siblings = self.oracle.state(edits).siblings.get(key, ())
+        return any(self.oracle.edits[number].changes[key] is not None for number in siblings)
 
     def _may_write(self, machine: Machine, state: ExpectedState, key: str) -> bool:
         """Return whether the machine is a member in `state` that may write the key. If not, no node can rewrite its orphaned edits."""

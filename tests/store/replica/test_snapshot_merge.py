@@ -181,6 +181,16 @@ def test_a_new_section_causes_no_conflict(scribe: Any, case: Case) -> None:
     assert values(absorbed.replica, "wwid/7") == [{"alias": "new"}]
 
 
+def test_a_section_that_came_and_went_unseen_causes_no_conflict(scribe: Any, case: Case) -> None:
+    case.write_locally({"wwid/7": {"alias": "mine"}})
+    case.write_in_cluster({"wwid/7": {"alias": "theirs"}})
+    case.write_in_cluster({"wwid/7": None})
+    absorbed = case.merge()
+    assert case.cluster.registers.siblings("wwid/7") == ()
+    rewrite_late_changes(scribe, absorbed)
+    assert values(absorbed.replica, "wwid/7") == [{"alias": "mine"}]
+
+
 def test_a_section_recreated_after_a_seen_deletion_causes_no_conflict(scribe: Any, case: Case) -> None:
     case.write_in_cluster({"wwid/1": None})
     case.old = case.cluster.copy()
