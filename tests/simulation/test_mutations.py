@@ -8,6 +8,7 @@ import pytest
 
 import agent.statedir.recovery
 import store.replica.registers
+import store.replica.snapshot_merge
 from gossip.causal_stability import Stability
 from gossip.engine import Engine
 from gossip.events import Accepted, Commit, Send
@@ -165,6 +166,11 @@ def late_edits_forgotten(patch: Patch) -> None:
     patch.setattr(SnapshotInstaller, "_rewrite_late", lambda installer, replica, changes: [])
 
 
+def deletion_not_rewritten(patch: Patch) -> None:
+    """A late edit restores a deleted section without a conflict."""
+    patch.setattr(store.replica.snapshot_merge, "_had_value", lambda edit, key, past: False)
+
+
 def digest_outgrows_a_message(patch: Patch) -> None:
     """A digest lists every edit."""
     ask = AntiEntropy.request
@@ -247,7 +253,7 @@ def stopped(seed: int) -> str:
     return ""
 
 
-def behind_the_stable_clock(seed: int) -> str:
+def behind_the_stable_clock(seed: int, *, deleted: bool = False) -> str:
     """Restore a node from a backup and let it write in isolation, after the others have compacted the edits that it is missing."""
     with product_hooks.override_limits({}, compaction_check_ms=500):
         story = SimulatedCluster(4, seed=seed)
@@ -257,6 +263,8 @@ def behind_the_stable_clock(seed: int) -> str:
             story.backup("n4")
             for number in range(5):
                 story.write("n2", LUN_KEY, {"alias": f"later-{number}"})
+            if deleted:
+                story.write("n2", LUN_KEY, None)
             story.wait(5)
             story.kill("n4")
             story.world.restore(story["n4"], whole=True)
@@ -334,6 +342,7 @@ MUTANTS = {
     "always caught up": Mutant(always_caught_up, rejoined, (9,)),
     "age is not carried": Mutant(age_is_not_carried, random_run, (6,)),
     "late edits forgotten": Mutant(late_edits_forgotten, behind_the_stable_clock, (1,)),
+    "deletion not rewritten": Mutant(deletion_not_rewritten, lambda seed: behind_the_stable_clock(seed, deleted=True), (1,)),
     "digest outgrows a message": Mutant(digest_outgrows_a_message, many_edits, (7,)),
     "stopped observer accuses": Mutant(stopped_observer_accuses, stopped, (6,)),
     "retired authors believed": Mutant(retired_authors_believed, only("traitor"), (5,)),
