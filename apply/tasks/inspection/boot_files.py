@@ -22,6 +22,7 @@ _LINK_PROPERTIES = {
     "ID_PART_ENTRY_UUID": "by-partuuid",
     "ID_PART_ENTRY_NAME": "by-partlabel",
 }
+_WORD = re.compile(r"""[^\s,="']+""")
 _HEX_ESCAPE = re.compile(r"\\x([0-7][0-9a-f])")
 
 
@@ -31,6 +32,8 @@ class Reference(NamedTuple):
     device: str
     text: str
     boot: bool = False
+    guest: str = ""
+    """The guest whose configuration has the entry, such as `VM 101`."""
 
 
 @dataclass(frozen=True)
@@ -98,6 +101,11 @@ def system_mounts(stack: LunStack) -> list[str]:
 def links_for(properties: dict[str, str]) -> Iterator[str]:
     """Yield the paths in /dev/disk that udev creates for a device with these properties."""
     return (_path(f"/dev/disk/{directory}/{properties[key]}") for key, directory in _LINK_PROPERTIES.items() if properties.get(key))
+
+
+def words_of(value: str) -> list[str]:
+    """Split a value of a guest's configuration, such as `file=/dev/sdb,if=none`, so that each device path is one word."""
+    return _WORD.findall(value)
 
 
 def _path(spec: str) -> str:

@@ -4,24 +4,28 @@ Proxmox VE's files are on pmxcfs, which can hang, so a subprocess reads them. It
 configuration can contain secrets.
 """
 
+import asyncio
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
-from xml.etree import ElementTree
 
-from apply.host.run_command import ProgramRunner
+from apply.host.run_command import ProgramOutput, ProgramRunner
 from apply.syntax.storage_cfg import lun_link, read_storage_cfg
-from apply.tasks.inspection.boot_files import Reference
+from apply.tasks.inspection.boot_files import Reference, words_of
+from apply.tasks.inspection.libvirt import libvirt_references
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
 from store.limits import limit
 from store.threads import run_in_thread
 
 READ_SECONDS = 10.0
+READ_ATTEMPTS = 4
+RETRY_SECONDS = 0.05
+"""Proxmox VE replaces a file by renaming another, and pmxcfs reports the file as missing for a moment."""
+_MISSING = "No such file or directory"
 _DISK_LINE = r"^((ide|sata|scsi|virtio|efidisk|tpmstate|unused|mp|dev)[0-9]+|rootfs|args|lxc\.mount\.entry) *[:=].*(/dev/|scsi-|mpath-)"
 _GUEST_LINE = re.compile(r"/(local|nodes/[^/]+)/(qemu-server|lxc)/([0-9]+)\.conf:[\w.]+ *[:=](.*)")
-_WORD = re.compile(r"""[^\s,="']+""")
 _CLUSTER_WIDE = re.compile(r"/dev/(?:disk/by-id/|mapper/(?!mpath[a-z]+\b))")
 """The paths that mean the same disk on every host."""
 
@@ -49,7 +53,7 @@ class Hypervisors(NamedTuple):
         references: list[Reference] = []
         targets: dict[str, str] = {}
         try:
-            references += await run_in_thread(_libvirt_references, self.root)
+            references += await run_in_thread(libvirt_references, self.root)
             if self.proxmox_dir is not None:
                 grep = ("grep", "--recursive", "--with-filename", "--text", "--include=*.conf", "--extended-regexp", _DISK_LINE)
                 lines = await self._output(*grep, f"{self.proxmox_dir}/nodes", f"{self.proxmox_dir}/local/")
@@ -66,58 +70,31 @@ class Hypervisors(NamedTuple):
 
     async def _output(self, *argv: str, optional: bool = False) -> str:
         """Return the output of a program that reads Proxmox VE's files. Missing files are an error if pmxcfs should provide them."""
-        output = await self.programs.run(*argv, seconds=READ_SECONDS)
+        has_pmxcfs = await run_in_thread((self.root / "usr/bin/pmxcfs").exists)
+        output = await self._run(argv, attempts=READ_ATTEMPTS if has_pmxcfs else 1)
         errors = output.stderr.splitlines()
-        if optional or not await run_in_thread((self.root / "usr/bin/pmxcfs").exists):
-            errors = [line for line in errors if not line.endswith("No such file or directory")]
+        if optional or not has_pmxcfs:
+            errors = [line for line in errors if not line.endswith(_MISSING)]
         if errors or output.status < 0:
             raise UnavailableError(output.error_summary, code=PROGRAM_FAILED)
         if len(output.stdout.encode()) >= limit("program_output_bytes"):
             raise UnavailableError(f"the output of {argv[0]} is too long", code=PROGRAM_FAILED)
         return output.stdout
 
+    async def _run(self, argv: Sequence[str], attempts: int) -> ProgramOutput:
+        """Run a program, and repeat it while it misses a file."""
+        for _ in range(attempts - 1):
+            output = await self.programs.run(*argv, seconds=READ_SECONDS)
+            if _MISSING not in output.stderr:
+                return output
+            await asyncio.sleep(RETRY_SECONDS)
+        return await self.programs.run(*argv, seconds=READ_SECONDS)
+
 
 def _proxmox_references(lines: str) -> Iterator[Reference]:
     for place, directory, number, value in _GUEST_LINE.findall(lines):
         guest = f"{'container' if directory == 'lxc' else 'VM'} {number}"
-        for word in _WORD.findall(value):
+        for word in words_of(value):
             device = f"/dev/disk/by-id/{link}" if (link := lun_link(word)) else word
             if _CLUSTER_WIDE.match(device) or (place == "local" and device.startswith("/dev/")):
-                yield Reference(device, f"the configuration of {guest} ({word})")
-
-
-def _libvirt_references(root: Path) -> list[Reference]:
-    """Return the devices of all persistent domains. Raises UnavailableError. This call blocks."""
-    references = []
-    for driver in ("qemu", "lxc", "libxl"):
-        place = root / "etc" / "libvirt" / driver
-        try:
-            files = sorted(file for file in place.iterdir() if file.suffix == ".xml") if place.exists() else []
-            for place in files:
-                for device in _domain_devices(ElementTree.parse(place).getroot(), root):
-                    references.append(Reference(device, f"the configuration of libvirt guest {place.stem} ({device})"))
-        except (OSError, ElementTree.ParseError, ValueError, LookupError) as error:
-            raise UnavailableError(f"{place}: {getattr(error, 'strerror', error)}", code=PROGRAM_FAILED) from None
-    return references
-
-
-def _domain_devices(domain: ElementTree.Element, root: Path) -> Iterator[str]:
-    for element in domain.iter():
-        values = [*element.attrib.values(), (element.text or "") if element.tag == "block" else ""]
-        yield from (word for value in values for word in _WORD.findall(value) if word.startswith("/dev/"))
-        if element.tag == "source" and "pool" in element.attrib:
-            yield from _pool_devices(element.attrib["pool"], element.get("volume", ""), root)
-
-
-def _pool_devices(name: str, volume: str, root: Path) -> Iterator[str]:
-    """Yield the devices of a volume in a libvirt storage pool. An iSCSI pool names its LUNs `unit:0:0:NUMBER`."""
-    file = root / "etc" / "libvirt" / "storage" / f"{name}.xml"
-    if not file.exists():
-        return
-    pool = ElementTree.parse(file).getroot()
-    target = pool.find("source/device")
-    if pool.get("type") == "iscsi" and target is not None:
-        suffix = f"-iscsi-{target.get('path')}-lun-{volume.rpartition(':')[2]}"
-        yield from (f"/dev/disk/by-path/{link.name}" for link in root.glob("dev/disk/by-path/*") if link.name.endswith(suffix))
-    elif pool.get("type") in ("mpath", "disk", "logical"):
-        yield from (f"/dev/{volume}", f"{pool.findtext('target/path')}/{volume}")
+                yield Reference(device, f"the configuration of {guest} ({word})", guest=guest)

@@ -128,6 +128,77 @@ async def test_the_configuration_of_a_stopped_guest_refuses_only_a_plain_retirem
     assert (codes(inspection), codes(inspection, Operation.RETIRE_DEAD)) == (["retire-listed"] * bool(user), [])
 
 
+PCI = "<parentaddr unique_id='{}'><address domain='0x0000' bus='0x05' slot='0x00' function='0x1'/></parentaddr>"
+FC = "<adapter type='fc_host' wwnn='20000000c9831b4b' wwpn='{}'/>"
+
+
+@pytest.fixture
+def two_adapters(host):
+    """The LUN's path sda is 5:0:4:1, and another disk has the same address behind host6."""
+    host.add("sdx")
+    for number, disk in ((5, "sda"), (6, "sdx")):
+        adapter = f"sys/devices/pci0000:00/0000:05:00.{number - 4}/host{number}"
+        host.write(f"{adapter}/unique_id", "7")
+        host.link(f"sys/class/scsi_host/host{number}", host.root / adapter)
+        host.write(f"sys/class/fc_host/host{number}/port_name", f"0x10000000c9831b4{number}")
+        host.write(f"sys/class/scsi_device/{number}:0:4:1/device/block/{disk}/dev", host.numbers[disk])
+    host.link("dev/disk/by-path/ip-10.0.0.1:3260-iscsi-iqn.a-lun-1", "../../sda")
+
+
+@pytest.mark.usefixtures("two_adapters")
+@pytest.mark.parametrize(
+    ("adapter", "volume", "found"),
+    [
+        ("<adapter name='host5'/>", "unit:0:4:1", True),
+        ("<adapter type='scsi_host' name='scsi_host5'/>", "unit:0:4:1", True),
+        ("<adapter name='host5'/>", "unit:0:3:1", False),
+        ("<adapter name='host6'/>", "unit:0:4:1", False),
+        (FC.format("10000000C9831B45"), "unit:0:4:1", True),
+        (FC.format("10000000c9831b46"), "unit:0:4:1", False),
+        (f"<adapter type='scsi_host'>{PCI.format(7)}</adapter>", "unit:0:4:1", True),
+        (f"<adapter type='scsi_host'>{PCI.format(7).replace('0x1', '0x2')}</adapter>", "unit:0:4:1", False),
+        pytest.param(FC.format("5001a4a93526d0a1"), "unit:0:0:1", True, id="inactive virtual adapter, same number"),
+        pytest.param(FC.format("5001a4a93526d0a1"), "unit:0:0:2", False, id="inactive virtual adapter, other number"),
+    ],
+)
+async def test_a_stopped_guest_is_found_through_a_scsi_pool(host, adapter, volume, found):
+    host.write("etc/libvirt/storage/hba.xml", f"<pool type='scsi'><source>{adapter}</source></pool>")
+    host.write(f"etc/{DOMAIN}", f"<domain><disk type='volume'><source pool='hba' volume='{volume}'/></disk></domain>")
+    assert codes(await host.inspect()) == ["retire-listed"] * found
+
+
+@pytest.mark.usefixtures("two_adapters")
+@pytest.mark.parametrize(
+    ("source", "found"),
+    [
+        ("<source><adapter name='scsi_host5'/><address bus='0' target='4' unit='1'/></source>", True),
+        ("<source><adapter name='scsi_host6'/><address bus='0' target='4' unit='1'/></source>", False),
+        ("<source protocol='iscsi' name='iqn.a/1'><host name='10.0.0.1'/></source>", True),
+        ("<source protocol='iscsi' name='iqn.a'><host name='10.0.0.1'/></source>", False),
+    ],
+)
+async def test_a_stopped_guest_is_found_by_the_number_of_its_lun(host, source, found):
+    host.write(f"etc/{DOMAIN}", f"<domain><hostdev type='scsi'>{source}</hostdev></domain>")
+    assert codes(await host.inspect()) == ["retire-listed"] * found
+
+
+@pytest.mark.parametrize(("misses", "code"), [(2, "retire-listed"), (99, "retire-unknown")])
+async def test_a_guests_file_is_read_again_if_it_is_missing_for_a_moment(host, misses, code):
+    host.write("usr/bin/pmxcfs", "")
+    host.link("etc/pve/local", "nodes/n1")
+    host.write("etc/pve/storage.cfg", "")
+    host.write(f"etc/{VM}", "scsi1: /dev/mapper/old")
+    failures = iter(range(misses))
+
+    async def run(*argv, seconds):
+        if argv[0] == "grep" and next(failures, None) is not None:
+            return ProgramOutput(2, "", f"grep: /etc/{VM}: No such file or directory\n")
+        return await HostProgramRunner().run(*argv, seconds=seconds)
+
+    host.hypervisors = host.hypervisors._replace(programs=SimpleNamespace(run=run))
+    assert codes(await host.inspect()) == [code]
+
+
 @pytest.mark.parametrize("file", [f"etc/{DOMAIN}", "usr/bin/pmxcfs"])
 async def test_a_broken_domain_or_an_unmounted_pmxcfs_is_unknown(host, file):
     host.write(file, "<domain")

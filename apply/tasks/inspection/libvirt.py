@@ -1,0 +1,95 @@
+"""The devices that libvirt's persistent domains name: directly, as volumes of a storage pool, or by their SCSI address."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from xml.etree import ElementTree
+from xml.etree.ElementTree import Element
+
+from apply.host.sysfs import read_or_empty
+from apply.tasks.inspection.boot_files import Reference, words_of
+from store.codes.host import PROGRAM_FAILED
+from store.errors import UnavailableError
+
+
+def libvirt_references(root: Path) -> list[Reference]:
+    """Return the devices of all persistent domains. Raises UnavailableError. This call blocks."""
+    references = []
+    for driver in ("qemu", "lxc", "libxl"):
+        place = root / "etc" / "libvirt" / driver
+        try:
+            files = sorted(file for file in place.iterdir() if file.suffix == ".xml") if place.exists() else []
+            for place in files:
+                guest = f"libvirt guest {place.stem}"
+                for device in _domain_devices(ElementTree.parse(place).getroot(), root):
+                    references.append(Reference(device, f"the configuration of {guest} ({device})", guest=guest))
+        except (OSError, ElementTree.ParseError, ValueError, LookupError) as error:
+            raise UnavailableError(f"{place}: {getattr(error, 'strerror', error)}", code=PROGRAM_FAILED) from None
+    return references
+
+
+def _domain_devices(domain: Element, root: Path) -> Iterator[str]:
+    for element in domain.iter():
+        values = [*element.attrib.values(), (element.text or "") if element.tag == "block" else ""]
+        yield from (word for value in values for word in words_of(value) if word.startswith("/dev/"))
+        if element.tag == "source":
+            yield from _indirect_devices(element, root)
+
+
+def _indirect_devices(source: Element, root: Path) -> Iterator[str]:
+    """Yield the devices of a `source` element that has no path: a pool's volume, QEMU's own iSCSI client, or SCSI passthrough."""
+    adapter, address = source.find("adapter"), source.find("address")
+    if "pool" in source.attrib:
+        yield from _pool_devices(source.attrib["pool"], source.get("volume", ""), root)
+    elif source.get("protocol") == "iscsi":
+        target, _, lun = source.get("name", "").partition("/")
+        yield from _iscsi_devices(target, lun or "0", root)
+    elif adapter is not None and address is not None:
+        yield from _scsi_devices(adapter, [address.get(name, "0") for name in ("bus", "target", "unit")], root)
+
+
+def _pool_devices(name: str, volume: str, root: Path) -> Iterator[str]:
+    """Yield the devices of a volume in a storage pool. Pools of LUNs name their volumes `unit:BUS:TARGET:LUN`."""
+    file = root / "etc" / "libvirt" / "storage" / f"{name}.xml"
+    if not file.exists():
+        return
+    pool = ElementTree.parse(file).getroot()
+    kind, target, adapter = pool.get("type"), pool.find("source/device"), pool.find("source/adapter")
+    if kind in ("iscsi", "iscsi-direct") and target is not None:
+        yield from _iscsi_devices(target.get("path", ""), volume.rpartition(":")[2], root)
+    elif kind == "scsi" and adapter is not None:
+        yield from _scsi_devices(adapter, volume.split(":")[1:], root)
+    elif kind in ("mpath", "disk", "logical"):
+        yield from (f"/dev/{volume}", f"{pool.findtext('target/path')}/{volume}")
+
+
+def _iscsi_devices(target: str, lun: str, root: Path) -> Iterator[str]:
+    suffix = f"-iscsi-{target}-lun-{lun}"
+    return (f"/dev/disk/by-path/{link.name}" for link in root.glob("dev/disk/by-path/*") if link.name.endswith(suffix))
+
+
+def _scsi_devices(adapter: Element, address: list[str], root: Path) -> Iterator[str]:
+    """Yield the disks at an address (bus, target, LUN) behind an adapter.
+
+    A virtual Fibre Channel adapter exists only while its pool is active. Without the adapter, any disk with that LUN number may be meant.
+    """
+    hosts = _scsi_hosts(adapter, root)
+    for disk in sorted(root.glob("sys/class/scsi_device/*/device/block/*")):
+        host, *disk_address = disk.parents[2].name.split(":")
+        is_named = (f"host{host}" in hosts and disk_address == address) if hosts else disk_address[-1:] == address[-1:]
+        if is_named:
+            yield f"/dev/{disk.name}"
+
+
+def _scsi_hosts(adapter: Element, root: Path) -> set[str]:
+    """Return the names of the SCSI hosts, such as `host5`, that match one of the three forms of an `adapter` element."""
+    if wwpn := adapter.get("wwpn"):
+        port_name = "0x" + wwpn.lower().removeprefix("0x").replace(":", "")
+        return {host.name for host in root.glob("sys/class/fc_host/*") if read_or_empty(host / "port_name") == port_name}
+    hosts = root.glob("sys/class/scsi_host/*")
+    parent, pci = adapter.find("parentaddr"), adapter.find("parentaddr/address")
+    if parent is None or pci is None:
+        name = adapter.get("name", "").removeprefix("scsi_").removeprefix("fc_")
+        return {host.name for host in hosts if host.name == name}
+    numbers = (int(pci.get(name, "0"), 0) for name in ("domain", "bus", "slot", "function"))
+    slot = "{:04x}:{:02x}:{:02x}.{:x}".format(*numbers)
+    return {host.name for host in hosts if slot in host.resolve().parts and read_or_empty(host / "unique_id") == parent.get("unique_id")}
