@@ -7,10 +7,11 @@ immediately by a poll. The poll loop wakes the apply loop when multipathd starts
 import asyncio
 import os
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from agent.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
 from agent.loops.apply_loop import ApplyLoop
@@ -76,6 +77,9 @@ from store.health.cells import Cell
 from store.kv import Records
 from store.threads import run_in_thread
 
+if TYPE_CHECKING:
+    from apply.tasks.writes.guard import WriteGuard
+
 
 class Host:
     """The host side of one node."""
@@ -129,7 +133,7 @@ class Host:
             )
             self._proxmox = ProxmoxLoop(name, watcher, self._storage_loop, view, records, root=access.guarded_root)
         self.storages = StorageActions(
-            name, view, self._storage_loop, access.in_use, removal_gate, access.guarded_root, read_only=self.monitor_only
+            name, view, self._storage_loop, self._write_guard, removal_gate, access.guarded_root, read_only=self.monitor_only
         )
         """The operations that an admin can request on this host's storages."""
         self._direct_disks: DirectDiskLoop | None = None
@@ -204,6 +208,13 @@ class Host:
         """Return the cells of a poll, extended with all storage information."""
         cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells(), *self._audit.cells()]
         return self._proxmox.cells(cells) if self._proxmox is not None else cells
+
+    def _write_guard(self, wwid: str, ignored: Collection[str]) -> "WriteGuard":
+        from apply.tasks.writes.guard import WriteGuard  # imported lazily, like the operations of tasks
+
+        inspect = partial(self.tasks.inspect_before_write, wwid)
+        name = self._view.config.model.name_of(wwid)
+        return WriteGuard(host=self._access.task_host, wwid=wwid, name=name, inspect_everywhere=inspect, ignored=ignored)
 
     def _direct_disk_cells(self) -> list[Cell]:
         if self._direct_disks is None:

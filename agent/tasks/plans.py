@@ -4,13 +4,23 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from agent.responses.tasks import PlanJson
+from agent.tasks.peer_sizes import nodes_without_size
 from agent.tasks.report import TaskState, task_report
-from agent.tasks.resize_risks import activation_warnings, check_no_other_pvresize, choose_pvresize_node, pvresize_action, pvresize_warnings
+from agent.tasks.resize_risks import (
+    activation_warnings,
+    check_no_other_pvresize,
+    choose_pvresize_node,
+    pvresize_action,
+    pvresize_refusal,
+    pvresize_warnings,
+)
 from agent.view.cluster_view import ClusterView
 from agent.view.lun_names import lun_names, resolve_lun
+from agent.view.remote_usage import complete_answers
 from apply.cells.multipath_map import MapDetail
-from apply.cells.tasks import LunInspection, StepState
+from apply.cells.tasks import Answers, LunInspection, StepState
 from apply.tasks.task import Operation, Task
+from apply.tasks.writes.users import disk_users
 from store.errors import ConflictError, UsageError, abbreviate_list, list_nodes, quote_for_message
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS
 from store.shell import shell_command
@@ -73,28 +83,43 @@ def resizable_wwid(view: ClusterView, lun: str) -> str:
 
 
 def plan_resize(
-    view: ClusterView, task_id: str, lun: str, *, pvresize: bool, answers: Mapping[str, LunInspection | str] | None = None
+    view: ClusterView, task_id: str, lun: str, *, pvresize: bool, answers: Answers | None = None, ignore_nodes: Collection[str] = ()
 ) -> Plan:
     """Plan to grow a LUN's map on all nodes. Every node takes part, because the reports of its maps may be out of date.
 
-    `answers` has each node's inspection of the LUN, or the reason why it is missing.
+    A node in `ignore_nodes` is excused only if its users of the LUN are unknown now.
     """
-    wwid, nodes = resizable_wwid(view, lun), tuple(sorted(view.config.members))
-    inspections = {name: answer for name, answer in (answers or {}).items() if isinstance(answer, LunInspection)}
-    with_map = {name: inspections.get(name, LunInspection()) for name in nodes if has_map(view, name, wwid)}
+    wwid, answers = resizable_wwid(view, lun), answers or {}
+    check_node_names(ignore_nodes, view.node_names())
+    inspections = {name: answer for name, answer in answers.items() if isinstance(answer, LunInspection)}
+    with_map = {name: inspections.get(name, LunInspection()) for name in sorted(view.config.members) if has_map(view, name, wwid)}
+    users = {name: disk_users(wwid, answer) for name, answer in complete_answers(view, wwid, answers).items()}
     runner = choose_pvresize_node(view, wwid, with_map) if pvresize else ""
-    task = Task(id=task_id, operation=Operation.RESIZE, nodes=nodes, wwid=wwid, name=lun_name(view, wwid), pvresize_node=runner)
+    ignored = tuple(name for name in sorted(set(ignore_nodes)) if name != runner and not users[name].known)
+    nodes = tuple(sorted({*view.config.members, *ignored}))
+    task = Task(
+        id=task_id,
+        operation=Operation.RESIZE,
+        nodes=nodes,
+        wwid=wwid,
+        name=lun_name(view, wwid),
+        pvresize_node=runner,
+        ignored_nodes=ignored,
+    )
+    awaited = set(nodes_without_size(view, wwid, 0)).difference(view.fresh_nodes()) if runner else set()
+    refusal = pvresize_refusal(task, users, awaited) if runner else ""
     actions = {}
     for name in nodes:
         steps = ["Wait until all paths are up, and rescan them.", "Grow the map if all paths report the same larger size."]
-        steps += [pvresize_action(with_map[name])] if name == runner else []
+        steps += [pvresize_action(with_map[name])] if name == runner and not refusal else []
         actions[name] = actions_on(view, name, steps if name in with_map else ["Nothing, unless the node has a map of the LUN by then."])
-    warnings = [*_unreachable_warnings(view, task), *activation_warnings(with_map, len(view.config.members))]
+    is_guest_disk = any(item.guests for item in users.values())
+    warnings = [*_unreachable_warnings(view, task), *activation_warnings(with_map, len(view.config.members), is_guest_disk=is_guest_disk)]
     if runner:
         check_no_other_pvresize(view, runner, with_map[runner].volume_group)
         expected = view.config.expected[wwid].nodes if wwid in view.config.expected else ()
         with_paths = (name for name, inspection in inspections.items() if inspection.devices)
-        warnings += pvresize_warnings(with_map, runner, shared=len({*with_map, *with_paths, *expected}) > 1)
+        warnings += [refusal] if refusal else pvresize_warnings(with_map, runner, shared=len({*with_map, *with_paths, *expected}) > 1)
     return Plan(task=task, actions=actions, warnings=warnings)
 
 

@@ -1,13 +1,15 @@
 """The decisions and warnings about LVM in the plan of a resize."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from agent.tasks.report import UNKNOWN, task_report
 from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
-from apply.cells.tasks import LunInspection, StepState
+from apply.cells.tasks import DiskUsers, LunInspection, StepState
+from apply.tasks.task import Task
+from apply.tasks.writes.users import GUEST_DISK_HINT, GUEST_GROUP_ADVICE, LunInUse, check_users
 from store.codes.resize import PVRESIZE_FAILED
-from store.errors import ConflictError, UsageError, abbreviate_list, list_nodes
+from store.errors import ConflictError, UnavailableError, UsageError, abbreviate_list, list_nodes
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES
 from store.shell import shell_command
 
@@ -31,10 +33,10 @@ def choose_pvresize_node(view: ClusterView, wwid: str, inspected: Inspected) -> 
     """
     locking = [name for name, inspection in inspected.items() if inspection.needs_storage_lock]
     candidates: Sequence[str] = locking or [name for name in proxmox_nodes(view, wwid) if name in inspected] or list(inspected)
-    upgraded = [name for name in candidates if name == view.own_name or view.node_facts(name).guarded_tasks is True]
+    upgraded = [name for name in candidates if name == view.own_name or view.node_facts(name).guarded_writes is True]
     if not upgraded:
         raise UsageError(
-            f"pvresize would run on an older agent, which can damage a shared group: {abbreviate_list(candidates, _MAX_NAMED)}",
+            f"pvresize would run on an older agent, which can damage data: {abbreviate_list(candidates, _MAX_NAMED)}",
             code=PVRESIZE_FAILED,
             hint="Upgrade Pathmesh on one of these nodes. To grow only the maps, omit --pvresize",
         )
@@ -64,6 +66,17 @@ def check_no_other_pvresize(view: ClusterView, runner: str, group: str) -> None:
             )
 
 
+def pvresize_refusal(task: Task, users: Mapping[str, DiskUsers], awaited: Collection[str]) -> str:
+    """Return the warning that the check before `pvresize` would refuse it now, or "". The `awaited` nodes must return before that check."""
+    try:
+        check_users(users, lun=task.name or task.wwid, writer=task.pvresize_node, ignored=task.ignored_nodes, awaited=awaited)
+    except LunInUse as error:
+        return f"only the maps will grow, because {error.message}" + (f". {GUEST_DISK_HINT}" if error.by_guest else "")
+    except UnavailableError as error:
+        return f"only the maps will grow, because Pathmesh {error.message}. {error.hint}"
+    return ""
+
+
 def pvresize_action(inspection: LunInspection) -> str:
     """Return the last step of the chosen node."""
     if inspection.needs_storage_lock:
@@ -84,7 +97,7 @@ def pvresize_warnings(inspected: Inspected, runner: str, *, shared: bool) -> Ite
         )
 
 
-def activation_warnings(inspected: Inspected, node_count: int) -> Iterator[str]:
+def activation_warnings(inspected: Inspected, node_count: int, *, is_guest_disk: bool = False) -> Iterator[str]:
     """Yield a warning for each group that LVM may activate when a map grows, and one for the nodes where that is unknown."""
     nodes_by_group: dict[str, list[str]] = {}
     for name, inspection in inspected.items():
@@ -94,6 +107,10 @@ def activation_warnings(inspected: Inspected, node_count: int) -> Iterator[str]:
         for group in set(groups):
             nodes_by_group.setdefault(group, []).append(name)
     for group, nodes in sorted(nodes_by_group.items()):
+        if is_guest_disk:
+            where = list_nodes(nodes, node_count, _MAX_NAMED)
+            yield f"the resize can make LVM activate the guest's volume group {group} on {where}. To prevent that, {GUEST_GROUP_ADVICE}"
+            continue
         yield (
             f"the resize can make LVM activate the volumes of group {group} on {list_nodes(nodes, node_count, _MAX_NAMED)}, even those "
             f"that another node uses. To prevent that, first run `{shell_command('vgchange', '--setautoactivation', 'n', group)}` on one "

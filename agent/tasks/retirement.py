@@ -12,7 +12,7 @@ from agent.tasks.plans import MAX_NAMED, Plan, actions_on, check_no_active_task,
 from agent.view.cluster_view import ClusterView
 from agent.view.lun_names import lun_names, resolve_lun
 from apply.cells.multipath_map import MapDetail
-from apply.cells.tasks import LunInspection
+from apply.cells.tasks import Answers, LunInspection
 from apply.options.wwid_notations import resembles_wwid
 from apply.tasks.retire.refusals import may_be_dead, refusals, rescan_advice, with_dead_hint
 from apply.tasks.task import CONTENT_PREFIX, Operation, Task
@@ -22,9 +22,6 @@ from store.errors import UsageError, abbreviate_list, amount, list_nodes, quote_
 from store.health.cells import MULTIPATH_MAP
 from store.limits import limit
 from store.shell import shell_command
-
-Answers = Mapping[str, LunInspection | str]
-"""Each node's inspection of the LUN, or the reason why it has sent none."""
 
 _CONFIRMABLE = frozenset({RETIRE_HAS_VOLUMES, RETIRE_MAYBE_OUTAGE})
 _UNPROBED = {f"{CONTENT_PREFIX}unknown/0": "unknown contents, because only nodes with an older version can read the LUN"}

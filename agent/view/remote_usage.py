@@ -4,7 +4,6 @@ A node that is unreachable, or that does not report the LUN's users, might be us
 """
 
 from collections.abc import Collection, Mapping
-from typing import NamedTuple
 
 from msgspec import UNSET
 
@@ -12,17 +11,10 @@ from agent.responses.storages import RemoteVolumesJson
 from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import VolumeGroupDetail
+from apply.cells.tasks import Answers, DiskUsers, LunInspection
 from store.codes.maps import NOT_VISIBLE
 from store.health.cells import MULTIPATH_MAP, STORAGE, CellView
 from store.health.matrix import Freshness
-
-
-class RemoteUsage(NamedTuple):
-    """The users of a LUN by node, and the reason for each node whose usage is unknown. Nodes without users are in neither."""
-
-    used: Mapping[str, tuple[str, ...]]
-    unknown: Mapping[str, str]
-
 
 _NOT_FRESH_REASONS: Mapping[Freshness, str] = {
     Freshness.STALE: "its last report is out of date",
@@ -33,24 +25,35 @@ _NOT_FRESH_REASONS: Mapping[Freshness, str] = {
 }
 
 
-def remote_users(view: ClusterView, local_name: str, wwid: str, ignored: Collection[str] = ()) -> RemoteUsage:
-    """Return the usage of a LUN on all nodes except `local_name`. An `ignored` node counts only if a fresh report shows a user."""
-    used: dict[str, tuple[str, ...]] = {}
-    unknown: dict[str, str] = {}
+def remote_users(view: ClusterView, local_name: str, wwid: str, ignored: Collection[str] = ()) -> dict[str, DiskUsers]:
+    """Return the users of a LUN in the health reports of all nodes except `local_name`. An `ignored` node's old report does not count."""
+    users = {}
     for node, freshness in view.freshness_by_node().items():
         if node == local_name:
             continue
         cell, fresh = view.cell(node, MULTIPATH_MAP, wwid), freshness is Freshness.FRESH
-        uses = _map_users(cell)
-        if uses and (fresh or node not in ignored):
-            used[node] = uses
-        elif node in ignored:
-            continue
-        elif not fresh:
-            unknown[node] = _NOT_FRESH_REASONS.get(freshness, "it is unreachable")
+        uses, unknown = _map_users(cell), []
+        if not fresh:
+            unknown = [_NOT_FRESH_REASONS.get(freshness, "it is unreachable")]
         elif uses is None and not _is_invisible(cell, wwid):
-            unknown[node] = "it does not report the LUN" if cell is None else "it does not report the LUN's users"
-    return RemoteUsage(used, unknown)
+            unknown = ["it does not report the LUN" if cell is None else "it does not report the LUN's users"]
+        users[node] = DiskUsers(known=not unknown, unknown=unknown, others=uses if uses and (fresh or node not in ignored) else ())
+    return users
+
+
+def complete_answers(view: ClusterView, wwid: str, answers: Answers) -> Answers:
+    """Return an answer for every node that may use the LUN. A node that has left counts, because its guests may still be running.
+
+    If a reachable node has sent no inspection, the users of the whole LUN in its health report still count.
+    """
+    complete: dict[str, LunInspection | str] = {}
+    for node, freshness in view.freshness_by_node().items():
+        answer = complete[node] = answers.get(node, _NOT_FRESH_REASONS.get(freshness, "it did not answer"))
+        reported = _map_users(view.cell(node, MULTIPATH_MAP, wwid)) if freshness is Freshness.FRESH else None
+        users = [use for use in reported or () if not use.startswith(("pv:", "copy:"))]
+        if isinstance(answer, str) and users:
+            complete[node] = LunInspection(users=users, disk_users=DiskUsers(unknown=[answer], others=users))
+    return complete
 
 
 def remote_volume_groups(view: ClusterView, local_name: str, storage: str) -> dict[str, VolumeGroupDetail]:

@@ -60,6 +60,8 @@ class NodeFacts(Detail, frozen=True):
     """The keywords that multipathd supports although its release is older. UNSET until it has answered, and in older versions."""
     guarded_tasks: bool | UnsetType = UNSET
     """Whether the agent deletes a dead LUN's stale devices and limits `pvresize`. Versions that do neither do not report this."""
+    guarded_writes: bool | UnsetType = UNSET
+    """Whether the agent asks all nodes for a LUN's guests before `pvresize`. Older versions do not report this."""
     omitted_maps: int | UnsetType = UNSET
     """The least number of maps and NVMe subsystems that have no cell, because they exceed a limit or are unreadable."""
     check_interval: int | UnsetType = UNSET

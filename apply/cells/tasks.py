@@ -78,8 +78,19 @@ class TaskProgress(Detail, frozen=True):
     """Whether a resize has grown the map or the physical volume on this node. None in older versions."""
 
 
+class DiskUsers(Detail, frozen=True):
+    """The users of a LUN as a whole on one node: of its map, its partitions and its paths, but not of its logical volumes."""
+
+    known: bool = False
+    """Whether there are no further users. Otherwise `unknown` has the reasons."""
+    unknown: Sequence[str] = ()
+    guests: Sequence[str] = ()
+    """The running and the stopped guests that have the LUN as their disk."""
+    others: Sequence[str] = ()
+
+
 class LunInspection(Detail, frozen=True):
-    """The facts about a LUN on one node that decide whether it can be retired. The texts are for people.
+    """The facts about a LUN on one node that decide whether it can be retired or written to. The texts are for people.
 
     The defaults describe an unknown state, so that a malformed report never permits anything.
     """
@@ -122,11 +133,17 @@ class LunInspection(Detail, frozen=True):
     """Whether `recheck_wwid` is in effect for the map."""
     rescanned_by: Sequence[str] = ()
     """The Proxmox VE storages whose periodic scans will find the LUN again."""
+    disk_users: DiskUsers | None = None
+    """None if the inspection has failed, and in older versions."""
 
     @property
     def logical_volumes(self) -> list[str]:
         """The entries of `inactive_volumes` that are logical volumes."""
         return [name for name in self.inactive_volumes if name not in (self.contents or ())]
+
+
+Answers = Mapping[str, LunInspection | str]
+"""Each node's inspection of a LUN, or the reason why it has sent none."""
 
 
 class InspectionRequest(Detail, frozen=True):

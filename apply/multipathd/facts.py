@@ -102,7 +102,14 @@ def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[Vis
     version = ".".join(map(str, facts.version)) if facts.version else None
     answered = facts.answered if unresponsive and facts.answered else UNSET
     detail = NodeFacts(
-        version, facts.state, list(notes), visible, answered=answered, guarded_tasks=True, omitted_maps=omitted_maps or UNSET
+        version,
+        facts.state,
+        list(notes),
+        visible,
+        answered=answered,
+        guarded_tasks=True,
+        guarded_writes=True,
+        omitted_maps=omitted_maps or UNSET,
     )
     state = "unknown" if unresponsive and facts.state != "busy" else "healthy"
     measures = DaemonMeasures(facts.pid, facts.doing)

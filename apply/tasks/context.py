@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from apply.cells.tasks import LunInspection, StepState, TaskProgress
+from apply.cells.tasks import Answers, LunInspection, StepState, TaskProgress
 from apply.files.host_paths import HostPaths
 from apply.host.run_command import ProgramRunner
 from apply.host.scsi.devices import ScsiDevices
@@ -75,6 +75,8 @@ class TaskContext:
     """Returns the WWIDs that were retired on this node and have not been added again."""
     nodes_without_size: Callable[[int], Mapping[str, str]]
     """Returns the other nodes that have or expect the LUN and are not known to have a map of this size, each with the reason."""
+    inspect_everywhere: Callable[[], Awaitable[Answers]]
+    """Asks all nodes to inspect the task's LUN now."""
     proxmox_nodes: Callable[[], Sequence[str]] = tuple
     """Returns the nodes that have the LUN and are known to run Proxmox VE."""
     is_recent: Callable[[], bool | None] = lambda: None

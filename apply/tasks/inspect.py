@@ -7,10 +7,11 @@ is read only while a path works.
 import asyncio
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from apply.cells.tasks import LunInspection
+from apply.cells.tasks import DiskUsers, LunInspection
 from apply.config import recheck_wwid
 from apply.files.allow_list import active_lines
 from apply.files.allow_list_file import read_allow_list
@@ -24,10 +25,18 @@ from apply.multipathd.client import NotInstalled
 from apply.multipathd.control import DaemonControl
 from apply.multipathd.topology import DaemonSnapshot, Map, sanitize
 from apply.reconcile.maps.disabled_queueing import array_setting
-from apply.tasks.inspection.boot_files import LunNames, has_absent_file_system, links_for, read_references, references_to, system_mounts
+from apply.tasks.inspection.boot_files import (
+    LunNames,
+    Reference,
+    has_absent_file_system,
+    links_for,
+    read_references,
+    references_to,
+    system_mounts,
+)
 from apply.tasks.inspection.contents import PHYSICAL_VOLUME, Content, probe_contents
 from apply.tasks.inspection.hypervisors import HypervisorFacts
-from apply.tasks.inspection.paths import STALE, USABLE_CHECKER_STATES, Verdict, is_listed_as_path, verdict
+from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, STALE, USABLE_CHECKER_STATES, Verdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import LunStack, StackUsers, find_users, read_stack
 from apply.tasks.inspection.volumes import LunVolumes, has_lvm_label, read_volumes, volumes_without_lvm
 from apply.volumes.in_use import OPEN_COUNT_PROBE_SECONDS
@@ -45,7 +54,6 @@ OPEN_COUNT_PAUSE_SECONDS = 0.25
 MAX_TEXTS = 32
 """The length of each list of descriptions. The inactive volumes are never shortened, because the admin confirms each of them."""
 _SPANNING_FILE_SYSTEMS = frozenset({"btrfs", "bcachefs"})
-_ANSWERING = (Verdict.THIS_LUN, Verdict.UNVERIFIABLE)
 
 
 class LunInspector:
@@ -88,17 +96,20 @@ class LunInspector:
         mpath = live.maps.get(wwid) if live is not None else None
         devices = sorted(name for name, result in verdicts.items() if result is not Verdict.OTHER_DISK)
         usable, unknown = _usable_paths(mpath, verdicts), list[str]()
-        if others := [path.dev for _, path in (mpath.paths() if mpath else ()) if path.dev.startswith(("nvme", "dasd"))]:
+        if others := [path.dev for _, path in (mpath.paths() if mpath else ()) if path.dev.startswith(NON_SCSI_PREFIXES)]:
             unknown.append(f"only SCSI devices can be deleted, but the map has the path {others[0]}")
         # A probe such as `vgs` never ends on a map that queues for a LUN that is gone.
         probes_hang = mpath is not None and mpath.queues and not usable
-        stack, users = await self._find_users(wwid, devices, with_probes=probes_hang)
+        stack, users = await self._find_users(wwid, [*devices, *others], with_probes=probes_hang)
         unknown += users.unknown
         references = [*await run_in_thread(read_references, self._root), *hypervisors.references]
         inside_volumes = await run_in_thread(has_absent_file_system, references, self._root)
         contents, volumes = await self._read_lun(stack, mpath, verdicts, inside_volumes=inside_volumes)
         map_names, foreign_entry = await run_in_thread(self._read_multipath_files, wwid, live)
         listed = await run_in_thread(references_to, references, _lun_names(wwid, map_names, contents, volumes), stack)
+        # A guest whose disk is a logical volume does not have the LUN as its disk.
+        own_names, own_stack = _lun_names(wwid, map_names, contents, LunVolumes()), replace(stack, above=())
+        guest_entries = await run_in_thread(references_to, [entry for entry in listed if entry.guest], own_names, own_stack)
         unread = [reason for reason in (volumes.unknown, hypervisors.unknown) if reason]
         described = _describe_contents(contents, volumes)
         targets = {name for disk in disks if disk.name in usable for name in disk.target_port.lower().split(",")}
@@ -121,7 +132,17 @@ class LunInspector:
             silent_paths=_texts(name for name in devices if verdicts[name] is Verdict.SILENT),
             rechecks_wwid=bool(live and mpath and array_setting(live.config, mpath.device, recheck_wwid.KEYWORD) == "yes"),
             rescanned_by=_texts(storage for target, storage in hypervisors.scanned_targets.items() if target in targets),
+            disk_users=self._disk_users(stack, users, guest_entries, hypervisors),
         )
+
+    def _disk_users(
+        self, stack: LunStack, users: StackUsers, guest_entries: Sequence[Reference], hypervisors: HypervisorFacts
+    ) -> DiskUsers:
+        unknown = [*users.unknown, *([hypervisors.unknown] if hypervisors.unknown else [])]
+        if stack.maps and self._is_real and self._programs is None:
+            unknown.append("the map's open count cannot be read, because multipath.storage_tools is off")
+        guests = [*(f"it is listed in {entry.text}" for entry in guest_entries), *users.guests]
+        return DiskUsers(known=not unknown, unknown=_texts(unknown), guests=_texts(guests), others=_texts(users.direct))
 
     async def _ask_paths(self, wwid: str, devices: Sequence[ScsiDevice]) -> dict[str, Verdict]:
         """Return where each device that the kernel takes for a path of the LUN leads now, by name."""
@@ -141,8 +162,8 @@ class LunInspector:
             unexplained = users.unexplained if unexplained is None else unexplained & users.unexplained
             if not unexplained:
                 break
-        hidden = (f"{name} is open by a user that cannot be named, such as the kernel or a container" for name in sorted(unexplained or ()))
-        return stack, users._replace(named=[*users.named, *hidden])
+        hidden = [f"{name} is open by a user that cannot be named, such as the kernel or a container" for name in sorted(unexplained or ())]
+        return stack, users._replace(named=[*users.named, *hidden], direct=[*users.direct, *hidden])
 
     async def _open_counts(self) -> Mapping[str, int]:
         """Return the open counts of all device-mapper devices, by device number. Raises UnavailableError."""
@@ -159,7 +180,7 @@ class LunInspector:
         self, stack: LunStack, mpath: Map | None, verdicts: Mapping[str, Verdict], *, inside_volumes: bool
     ) -> tuple[Sequence[Content], LunVolumes]:
         """Return the LUN's contents and the facts of LVM. If the LUN cannot be read, the latter have the reason."""
-        answering = sorted(name for name, result in verdicts.items() if result in _ANSWERING)
+        answering = sorted(name for name, result in verdicts.items() if result in ANSWERING)
         if not answering and _is_gone(stack, verdicts):
             return (), volumes_without_lvm(stack)
         if stack.map is not None and self._programs is not None:
@@ -246,7 +267,7 @@ def _usable_paths(mpath: Map | None, verdicts: Mapping[str, Verdict]) -> list[st
     """Return the paths that answer as this LUN, and those that multipathd finds usable unless their own answer says otherwise."""
     checked = {path.dev for _, path in (mpath.paths() if mpath else ()) if path.chk_st in USABLE_CHECKER_STATES}
     refuted = {name for name, result in verdicts.items() if result in STALE}
-    return sorted((checked - refuted) | {name for name, result in verdicts.items() if result in _ANSWERING})
+    return sorted((checked - refuted) | {name for name, result in verdicts.items() if result in ANSWERING})
 
 
 def _serves_io(mpath: Map, name: str) -> bool:

@@ -5,11 +5,12 @@ from dataclasses import dataclass
 
 from apply.cells.tasks import StepState, TaskProgress
 from apply.health.classify import USABLE, classify_path
-from apply.host.scsi.devices import Answer, ScsiDevice
+from apply.host.scsi.devices import ScsiDevice
 from apply.multipathd.client import MalformedReply, NotInstalled
 from apply.multipathd.map_states import MAP_STATES_COMMAND, parse_map_states
 from apply.multipathd.topology import Map, parse_topology
 from apply.tasks.context import TaskHost
+from apply.tasks.inspection.paths import ANSWERING, Verdict, verdict_before_change
 from store.codes.entry import Code
 from store.codes.maps import LUN_SHRUNK, LUN_UNMAPPED
 from store.codes.resize import RESIZE_MAP_FAILED, RESIZE_OTHER_DISK, RESIZE_PATH_DOWN, RESIZE_SIZES_DIFFER
@@ -59,7 +60,7 @@ async def read_sizes(host: TaskHost, wwid: str) -> LunSizes:
     The kernel's cached values are not enough. It does not notice a new size, and a rescan of a LUN number that now belongs to another
     disk silently replaces both the size and the WWID. A path may be down only if neither it nor the map needs a new size.
     """
-    mpath, map_bytes = await _read_map(host, wwid), await host.devices.map_size(wwid)
+    mpath, map_bytes = await read_map(host, wwid), await host.devices.map_size(wwid)
     if (mpath is None) != (map_bytes is None):
         raise CannotContinue(StepState.WAITING, RESIZE_MAP_FAILED, "multipathd and the kernel disagree on whether the LUN has a map")
     usable = {path.dev: classify_path(path)[0] in USABLE for _, path in mpath.paths()} if mpath is not None else {}
@@ -92,7 +93,8 @@ def device_list(names: Iterable[str]) -> str:
     return abbreviate_list(sorted(names), 6)
 
 
-async def _read_map(host: TaskHost, wwid: str) -> Map | None:
+async def read_map(host: TaskHost, wwid: str) -> Map | None:
+    """Return multipathd's present description of a LUN's map. Raises PathmeshError."""
     try:
         state = parse_map_states(await host.daemon.ask(MAP_STATES_COMMAND)).get(wwid)
     except NotInstalled:  # a node without LUNs does not need the package
@@ -106,15 +108,17 @@ async def _read_map(host: TaskHost, wwid: str) -> Map | None:
 
 
 async def _confirmed_devices(host: TaskHost, wwid: str, devices: Sequence[ScsiDevice], in_map: set[str]) -> list[ScsiDevice]:
-    """Return the devices that answer with the WWID. Raises CannotContinue if a path of the map leads to another disk or to none."""
-    answers = list(zip(devices, await host.devices.identify(devices), strict=True))
-    strays = [(device.name, identity.answer) for device, identity in answers if device.name in in_map and wwid not in identity.wwids]
-    if other := [name for name, answer in strays if answer is Answer.IDENTIFIED]:
+    """Return the devices that answer as this LUN. Raises CannotContinue if a path of the map leads to another disk or to none."""
+    verdicts = {
+        device.name: verdict_before_change(wwid, device, identity)
+        for device, identity in zip(devices, await host.devices.identify(devices), strict=True)
+    }
+    if other := [name for name in in_map if verdicts.get(name) is Verdict.OTHER_DISK]:
         message = f"another disk answers on {device_list(other)}, so the map was not resized"
         raise CannotContinue(StepState.FAILED, RESIZE_OTHER_DISK, message)
-    if unmapped := [name for name, answer in strays if answer is Answer.UNMAPPED]:
+    if unmapped := [name for name in in_map if verdicts.get(name) is Verdict.UNMAPPED]:
         raise CannotContinue(StepState.WAITING, LUN_UNMAPPED, f"the array does not present the LUN on {device_list(unmapped)}")
-    return [device for device, identity in answers if wwid in identity.wwids]
+    return [device for device in devices if verdicts[device.name] in ANSWERING]
 
 
 def _common_size(capacities: dict[str, int | None], map_bytes: int) -> int:

@@ -4,6 +4,7 @@ The first matching row decides:
 
     another node lacks the new size               waiting, or failed once the ten minutes are over; no command is shown
     the volume has the full size                  done
+    `WriteGuard` finds a user, or cannot tell     failed; no command is shown
     only other nodes run Proxmox VE               failed, because this node cannot tell which lock is needed
     storage lock, monitor mode, or too late       manual, until the volume has grown
     the time of the request is unknown            waiting
@@ -18,13 +19,15 @@ from apply.cells.tasks import StepState, TaskProgress
 from apply.host.run_command import ProgramRunner
 from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.lun_sizes import CannotContinue, LunSizes, read_sizes
-from apply.tasks.resize_record import read_record, update_record
+from apply.tasks.resize_record import add_notes, read_record, update_record
 from apply.tasks.storage_lock import StorageLock, pvresize_command, read_storage_lock
+from apply.tasks.writes.guard import CheckedWrite, WriteGuard
+from apply.tasks.writes.users import GUEST_DISK_HINT, LunInUse
 from apply.volumes.lvm import Lvm, PhysicalVolume
 from apply.volumes.vg_report import LvmDevice, LvmReport
 from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, PVRESIZE_WAITING, RESIZE_SIZES_DIFFER
-from store.codes.storages import LVM_FAILED
-from store.errors import UnavailableError, abbreviate_list, format_precise_size
+from store.codes.storages import LVM_FAILED, USERS_UNKNOWN
+from store.errors import PathmeshError, UnavailableError, UsageError, abbreviate_list, format_precise_size
 from store.failpoints import failpoint
 from store.shell import shell_command
 
@@ -36,27 +39,59 @@ async def pvresize(context: TaskContext, sizes: LunSizes, progress: TaskProgress
 
     LVM runs without the lock of the applies, because it hangs while any other LUN does.
     """
-    programs = context.host.programs
     if not sizes.map_name:
         raise _refusal("the LUN has no map on this node")
     _require_all_nodes(context, sizes.map_bytes)
-    if programs is None or not programs.has("lvm"):
-        raise _refusal("LVM is not installed on this node")
     context.report("pvresize")
-    lvm = Lvm(programs, context.host.root)
-    device = _only_volume(await lvm.report(), context.task.wwid)
-    if device.kind == "partition":
-        raise _partition_refusal(context, sizes.map_name, device, await _storage_lock(context, programs, device.group))
-    volume = await lvm.physical_volume(device.name)
-    _require_no_shrinking(volume, sizes.map_bytes)
+    task = context.task
+    guard = WriteGuard(
+        host=context.host,
+        wwid=task.wwid,
+        name=task.name or task.wwid,
+        inspect_everywhere=context.inspect_everywhere,
+        ignored=task.ignored_nodes,
+    )
+    try:
+        return await _resize_volume(context, guard, sizes, progress)
+    except LunInUse as error:
+        hint = GUEST_DISK_HINT if error.by_guest else f"When the LUN is free, run `{_repeat_command(context)}` again"
+        raise _refusal(error.message, hint) from None
+    except PathmeshError as error:
+        if error.code == "busy":
+            raise CannotContinue(StepState.WAITING, PVRESIZE_WAITING, f"pvresize is waiting, because {error.message}") from None
+        if error.code == USERS_UNKNOWN:
+            raise _refusal(f"Pathmesh {error.message}", error.hint) from None
+        if isinstance(error, UsageError):
+            raise _refusal(error.message, error.hint) from None
+        raise
+
+
+async def _resize_volume(context: TaskContext, guard: WriteGuard, sizes: LunSizes, progress: TaskProgress) -> Outcome:
+    programs = context.host.programs
+    try:
+        if programs is None or not programs.has("lvm"):
+            raise _refusal("LVM is not installed on this node")
+        lvm = Lvm(programs, context.host.root)
+        device = _only_volume(await lvm.report(), context.task.wwid)
+        if device.kind == "partition":
+            raise _partition_refusal(context, sizes.map_name, device, await _storage_lock(context, programs, device.group))
+        volume = await lvm.physical_volume(device.name)
+        _require_no_shrinking(volume, sizes.map_bytes)
+    except CannotContinue:
+        await guard.check_host_may_resize()  # the advice of these refusals would damage a guest's disk
+        raise
     if volume.can_grow:
         await update_record(context.journal, volume_bytes=volume.size_bytes)
+        # A step that is left to the admin is polled for up to a week. The nodes were asked before its command was first shown.
+        write = None if read_record(context.journal).left_to_admin else await guard.resize_volume(lvm, volume.name)
+        await add_notes(context.journal, write.warnings if write else ())
         lock = await _storage_lock(context, programs, device.group)
         await _confirm_sizes(context, sizes.map_bytes)
-        if reason := _reason_to_leave(context, device.group, lock):
+        reason = _reason_to_leave(context, device.group, lock)
+        if reason or write is None:
             await update_record(context.journal, left_to_admin=True)
             return _manual(context.host.node, progress, reason, device, lock)
-        volume = await _grow(lvm, volume)
+        volume = await _grow(lvm, volume, write)
     if 0 < read_record(context.journal).volume_bytes < volume.size_bytes:
         progress = replace(progress, grown=True, hint=progress.hint if progress.code else "")
     message = f"{progress.message}, and physical volume {volume.name} has {format_precise_size(volume.size_bytes)}"
@@ -127,10 +162,10 @@ def _precaution(lock: StorageLock) -> str:
     return "It takes the storage's lock" if lock.required else "No node may change the group's volumes meanwhile"
 
 
-async def _grow(lvm: Lvm, volume: PhysicalVolume) -> PhysicalVolume:
+async def _grow(lvm: Lvm, volume: PhysicalVolume, write: CheckedWrite) -> PhysicalVolume:
     """Run `pvresize`, and return the grown volume. Raises CannotContinue, and UnavailableError if LVM is still running."""
     try:
-        await lvm.resize_physical_volume(volume.name)
+        await write.run()
     except UnavailableError as error:
         if error.code != LVM_FAILED:
             raise

@@ -13,14 +13,13 @@ from apply.tasks.activation import activation_notes, read_active_volumes
 from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.lun_sizes import CannotContinue, LunSizes, device_list, read_sizes
 from apply.tasks.pvresize import pvresize
-from apply.tasks.resize_record import read_record, update_record
+from apply.tasks.resize_record import add_notes, read_record, update_record
 from store.codes.maps import PATH_LEFT_OUT
 from store.codes.resize import PVRESIZE_FAILED, RESIZE_MAP_FAILED, RESIZE_SIZES_DIFFER
 from store.errors import UnavailableError, format_precise_size
 from store.failpoints import failpoint
 from store.shell import shell_command
 
-_MAX_NOTES = 16
 _NOT_GROWN_HINT = "If you expected a larger size, grow the LUN on the array and repeat the command"
 
 
@@ -70,7 +69,7 @@ async def _record_activations(context: TaskContext) -> None:
     record = read_record(context.journal)
     if record.active_before is not None:
         notes = await activation_notes(context.host, record.active_before, [context.task.wwid])
-        await update_record(context.journal, active_before=None, notes=tuple(dict.fromkeys((*record.notes, *notes)))[:_MAX_NOTES])
+        await add_notes(context.journal, notes, active_before=None)
 
 
 async def _grow(context: TaskContext) -> LunSizes:

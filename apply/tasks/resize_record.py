@@ -4,12 +4,15 @@ It is only the map's former size in decimal until there is more to record, becau
 fail on the JSON form before they reach `pvresize`, so a downgrade does not run a step that was left to the admin.
 """
 
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
 
 from apply.tasks.activation import ActiveVolumes
 from apply.tasks.context import TaskJournal
+
+_MAX_NOTES = 16
 
 
 class ResizeRecord(msgspec.Struct, frozen=True):
@@ -39,3 +42,8 @@ async def update_record(journal: TaskJournal, **fields: Any) -> None:
     data = msgspec.json.encode(record.map_bytes if record == ResizeRecord(record.map_bytes) else record)
     if data != journal.data:
         await journal.save(data)
+
+
+async def add_notes(journal: TaskJournal, notes: Sequence[str], **fields: Any) -> None:
+    """Add notes that every later outcome shows, and change other fields in the same write."""
+    await update_record(journal, notes=tuple(dict.fromkeys((*read_record(journal).notes, *notes)))[:_MAX_NOTES], **fields)

@@ -13,7 +13,6 @@ import msgspec
 
 from apply.host.run_command import ProgramOutput, ProgramRunner
 from apply.volumes.lvm_errors import lvm_error
-from apply.volumes.signatures import read_signatures
 from apply.volumes.usage import classify_device
 from apply.volumes.vg_report import AUTOACTIVATION, PVS_FIELDS, LvmReport, parse_report
 from store.codes.storages import LVM_GARBAGE
@@ -137,8 +136,8 @@ class Lvm:
         except ValueError:
             raise UnavailableError(f"lvm's report on {device} cannot be read", code=LVM_GARBAGE) from None
 
-    async def resize_physical_volume(self, device: str) -> None:
-        """Set a physical volume to the size of its device, even if the device is smaller."""
+    async def pvresize(self, device: str) -> None:
+        """Set a physical volume to the size of its device, even if the device is smaller. Only `WriteGuard` may call this."""
         await self._change("pvresize", device)
 
     async def rows(self, command: str, fields: Sequence[str], *arguments: str, only: Sequence[str]) -> list[dict[str, str]]:
@@ -164,12 +163,8 @@ class Lvm:
                 arguments += ("--devices", ",".join(only))
         return (await self._run(command, "--config", config, "--reportformat", "json", *arguments, seconds=REPORT_SECONDS)).stdout
 
-    async def signatures(self, device: str) -> tuple[str, ...]:
-        """Return the types of all signatures on a device. See `read_signatures`."""
-        return tuple(sorted({signature.type for signature in await read_signatures(self._programs, device)}))
-
-    async def create(self, name: str, device: str, *, autoactivate: bool = True) -> None:
-        """Create the volume group `name` on a device, which also becomes a physical volume.
+    async def vgcreate(self, name: str, device: str, *, autoactivate: bool = True) -> None:
+        """Create the volume group `name` on a device, which also becomes a physical volume. Only `WriteGuard` may call this.
 
         `autoactivate=False` requires `supports_autoactivation_flag`.
         """

@@ -8,6 +8,7 @@ import msgspec
 from apply.cells.tasks import (
     INSPECTIONS_CELL,
     TASK_PROGRESS,
+    DiskUsers,
     FoundLun,
     InspectionAnswer,
     InspectionRequest,
@@ -63,6 +64,10 @@ _PROBED = LunInspection(
     inactive_volumes=["-xfs/1"], contents={"-xfs/1": "a file system (xfs)"}, silent_paths=["sdc"], rechecks_wwid=True, rescanned_by=["san"]
 )
 CONTENT_INSPECTIONS = Inspections([], [InspectionAnswer("n2", 9, _PROBED)])
+_DISK_USERS = DiskUsers(
+    known=True, unknown=["/proc cannot be read"], guests=["vm-01 is open by kvm (guest 101)"], others=["vm-01 backs loop0"]
+)
+USER_INSPECTIONS = Inspections([], [InspectionAnswer("n2", 9, LunInspection(disk_users=_DISK_USERS))])
 
 
 def task_files() -> Iterator[tuple[str, bytes]]:
@@ -76,3 +81,4 @@ def task_files() -> Iterator[tuple[str, bytes]]:
     yield "inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), INSPECTIONS.to_plain()))
     yield "resize-inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), RESIZE_INSPECTIONS.to_plain()))
     yield "content-inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), CONTENT_INSPECTIONS.to_plain()))
+    yield "user-inspections.cell", msgspec.msgpack.encode(Cell(*INSPECTIONS_CELL, "healthy", (), USER_INSPECTIONS.to_plain()))

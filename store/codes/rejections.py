@@ -87,9 +87,17 @@ STORAGE_ERRORS = described_codes(
         "in-use": "the LUN or volume is in use on this node",
         "in-use-elsewhere": "the LUN is in use on another node",
         "foreign-signature": "the LUN is not empty",
+        "unknown-data": "the LUN contains data without a known signature",
+        "other-disk": "a path of the LUN's map leads to another disk",
         "lvm-sees-paths": "LVM would use single paths of the LUN instead of its multipath map",
         "changed-meanwhile": "the storage was changed while its LUN was being checked",
     },
+)
+
+STORAGE_WARNINGS = described_codes(
+    "Warnings of storage operations",
+    Severity.WARNING,
+    {"not-fully-checked": "a part of the check before a write could not be made"},
 )
 
 MEMBERSHIP_ERRORS = described_codes(

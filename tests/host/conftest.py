@@ -13,7 +13,15 @@ from scripts.hostlab.lab import populate_share, running
 from scripts.hostlab.node import Node
 
 HERE = Path(__file__).parent
-LONGEST_FIRST = ("test_tasks.py", "test_manual.py", "test_iscsi.py", "test_dead_lun.py", "test_boot.py", "test_unrelated_edit.py")
+LONGEST_FIRST = (
+    "test_tasks.py",
+    "test_manual.py",
+    "test_lun_writes.py",
+    "test_iscsi.py",
+    "test_dead_lun.py",
+    "test_boot.py",
+    "test_unrelated_edit.py",
+)
 """The files whose tests take minutes, in the order in which they start. At the end of a run, they would leave the other cores idle.
 
 pytest-xdist gives the first two tests to the same worker. Both boot two guests, so they should not run at the same time.

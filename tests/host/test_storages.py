@@ -55,6 +55,8 @@ def test_a_volume_group_on_a_map(guests: Any) -> None:
         soon("the mount is reported", lambda: uses(node, A) == ["mount:/mnt/a"])
         node.guest.run(f"umount /mnt/a && wipefs -qa {a}")
 
+        assert "is not blank" in refused(node, "storage", "create-vg", "vm")
+        node.guest.run(f"dd if=/dev/zero of={a} bs=1M count=4 oflag=direct")
         node.run("storage", "create-vg", "vm", "--dry-run")
         assert node.guest.run("vgs --noheadings").out.strip() == ""
         node.run("storage", "create-vg", "vm")

@@ -47,9 +47,13 @@ class DeactivateBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class CreateGroupBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Create a volume group. List nodes in `ignore_nodes` only after verifying that they do not use the LUN. `reason` is logged."""
+    """Create a volume group. List nodes in `ignore_nodes` only after verifying that they do not use the LUN. `reason` is logged.
+
+    `overwrite_unknown_data` permits a LUN that is not blank, but has no known signature.
+    """
 
     ignore_nodes: Annotated[list[Annotated[str, Meta(min_length=1, max_length=64)]], Meta(max_length=limit("members"))] = []
+    overwrite_unknown_data: bool = False
     reason: Annotated[str, Meta(max_length=512)] = ""
 
 
@@ -94,8 +98,13 @@ async def post_deactivate(node: Node, request: Request) -> JsonResponse[LogicalV
 
 async def post_create_vg(node: Node, request: Request) -> JsonResponse[CreatedGroupJson]:
     body, dry_run = await body_as(request, CreateGroupBody), query_flag(request, "dry_run")
-    actions = node.host.storages
-    result = await actions.create_group(request.path_params["id"], dry_run=dry_run, ignored=body.ignore_nodes, reason=body.reason)
+    result = await node.host.storages.create_group(
+        request.path_params["id"],
+        dry_run=dry_run,
+        ignored=body.ignore_nodes,
+        overwrite_unknown_data=body.overwrite_unknown_data,
+        reason=body.reason,
+    )
     return json_response(result)
 
 

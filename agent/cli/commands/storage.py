@@ -356,23 +356,28 @@ def _volumes_phrase(body: "LogicalVolumesJson") -> str:
     metavar="NODE",
     help="Proceed although it is unknown whether NODE uses the LUN. First verify that it does not. Can be repeated.",
 )
+@click.option("--overwrite-unknown-data", is_flag=True, help="Proceed although the LUN contains data without a known signature.")
 @click.option("--reason", default="", metavar="TEXT", help="Record this reason in the agent's log.")
 @click.pass_obj
-def create_vg(console: Console, storage_id: str, dry_run: bool, ignored: tuple[str, ...], reason: str) -> None:
+def create_vg(
+    console: Console, storage_id: str, dry_run: bool, ignored: tuple[str, ...], overwrite_unknown_data: bool, reason: str
+) -> None:
     """Create the volume group of an lvm storage.
 
     The volume group is created on the map of the LUN in the storage's `base` option. Run the command on one node only. The other nodes then
     see the volume group.
 
-    The command never wipes data. It is rejected if the map is missing, has no usable path, is in use on any node, or already contains data.
-    It is also rejected if another node does not report whether it uses the LUN.
+    The command is rejected unless the LUN is blank or an unused physical volume, and every working path leads to it. It is also rejected if
+    any node uses the LUN, has a stopped guest that names it, or does not answer. A LUN that was cleared with wipefs is not blank.
 
     \b
     Examples:
       pathmesh storage create-vg san-lvm --dry-run
       pathmesh storage create-vg san-lvm --ignore-node n3 --reason "n3 is switched off"
     """
-    body = {"ignore_nodes": ignored, "reason": reason}
+    body: dict[str, Any] = {"ignore_nodes": ignored, "reason": reason}
+    if overwrite_unknown_data:  # an older agent rejects the field
+        body["overwrite_unknown_data"] = True
     answer: CreatedGroupJson = _run_action(console, storage_id, "create-vg", body, dry_run=dry_run)
     if console.output == "json":
         console.json(answer)

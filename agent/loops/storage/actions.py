@@ -2,8 +2,9 @@
 
 import asyncio
 import os
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import structlog
 
@@ -19,11 +20,10 @@ from apply.cells.multipath_map import MapDetail
 from apply.config.expected_nodes import storage_nodes
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
+from apply.tasks.writes.users import check_users
 from apply.volumes.checks import base_wwid, check_device, resolve_logical_volumes, resolve_volumes, usable_storage
-from apply.volumes.in_use import UsageCheck
 from apply.volumes.lv_activate_checks import check_activation
 from apply.volumes.lvm import Lvm
-from apply.volumes.vg_create_checks import check_creation
 from apply.volumes.vg_health import single_paths
 from apply.volumes.vg_report import LvmReport
 from store.codes.finding_json import NoticeJson
@@ -37,7 +37,6 @@ from store.codes.storages import (
     SHARED_AUTOACTIVATION,
     STORAGE_TOOLS_OFF,
     STORAGES_NOT_LOOKED_AT,
-    USERS_UNKNOWN,
 )
 from store.codes.table import CODE_TABLE, hint_for
 from store.document import STORAGE_PREFIX, WWID_PREFIX
@@ -47,6 +46,9 @@ from store.health.matrix import Freshness
 from store.shell import shell_command
 from store.threads import run_in_thread
 
+if TYPE_CHECKING:
+    from apply.tasks.writes.guard import WriteGuard
+
 _MAX_LISTED = 4
 """The maximum number of nodes or devices that a message lists."""
 
@@ -54,14 +56,17 @@ log = structlog.get_logger("host")
 
 
 class StorageActions:
-    """The storage operations of one node. `root` contains its /dev and /sys. With `read_only`, all LVM operations are refused."""
+    """The storage operations of one node. `root` contains its /dev and /sys. With `read_only`, all LVM operations are refused.
+
+    `write_guard` returns the check for a WWID and the nodes that an admin ignores.
+    """
 
     def __init__(
         self,
         name: str,
         view: ClusterView,
         loop: StorageLoop,
-        in_use: UsageCheck,
+        write_guard: Callable[[str, Collection[str]], "WriteGuard"],
         removal_gate: RemovalGate,
         root: Path = Path("/"),
         *,
@@ -71,7 +76,7 @@ class StorageActions:
         self._name = name
         self._view = view
         self._loop = loop
-        self._in_use = in_use
+        self._write_guard = write_guard
         self._removal_gate = removal_gate
         self._root = root
         self._lock = asyncio.Lock()
@@ -154,7 +159,9 @@ class StorageActions:
             log.info("deactivated", storage=storage_id, group=group, volumes=names or "all")
         return {"storage": storage_id, "node": self._name, "vg": group, "volumes": list(names), "active": False}
 
-    async def create_group(self, storage_id: str, *, dry_run: bool, ignored: Collection[str] = (), reason: str = "") -> CreatedGroupJson:
+    async def create_group(
+        self, storage_id: str, *, dry_run: bool, ignored: Collection[str] = (), overwrite_unknown_data: bool = False, reason: str = ""
+    ) -> CreatedGroupJson:
         """Create the volume group of an `lvm` storage on the map of its base LUN, if all checks pass. `dry_run` only runs the checks.
 
         `ignored` lists nodes that may be unreachable, because an admin has verified that they do not use the LUN.
@@ -169,33 +176,29 @@ class StorageActions:
             group, wwid = self._checked_target(storage_id)
             lvm = self._checked_lvm()
             await self._check_caught_up()
+            self._check_other_nodes(ignored)
             device = await run_in_thread(check_device, wwid, self._root)
-            report = await lvm.report()
-            check_creation(report, wwid, group, ())  # first, because LVM's report gives more specific errors
-            if os.path.lexists(self._root / "dev" / group):
-                message = f"/dev/{group} already exists, so LVM cannot create a volume group named {group}"
-                command = shell_command("pathmesh", "storage", "set", storage_id, "vgname=NAME")
-                raise UsageError(message, code="vg-exists", hint=f"Choose another name with `{command}`")
-            if usage := await self._in_use.reason(wwid, model.luns[wwid].alias or ""):
-                message = f"LUN {self._lun_name(wwid)} is in use on this node: {usage}"
-                raise UsageError(message, code="in-use", hint="Choose another LUN, or stop using this LUN first")
-            check_creation(report, wwid, group, await lvm.signatures(device))
-            always_autoactivates = not await lvm.supports_autoactivation_flag()
+            shared = bool(self._other_nodes(model, storage))
+            autoactivate = not shared or not await lvm.supports_autoactivation_flag()
+            guard = self._write_guard(wwid, ignored)
+            write = await guard.create_group(lvm, group, device, autoactivate=autoactivate, overwrite_unknown_data=overwrite_unknown_data)
             # The state may have changed during the slow checks above. Repeat the fast ones.
             await self._check_caught_up()
-            if self._checked_target(storage_id) != (group, wwid):
+            if self._checked_target(storage_id) != (group, wwid) or bool(self._other_nodes(*self._usable_storage(storage_id))) != shared:
                 message = f"storage {storage_id} was changed while its LUN was being checked"
                 raise UsageError(message, code="changed-meanwhile", hint="Check the storage with `pathmesh storage ls`, then try again")
-            self._check_remote_usage(storage, wwid, ignored)
-            shared = bool(self._other_nodes(*self._usable_storage(storage_id)))
-            autoactivate = always_autoactivates or not shared
+            self._check_name_is_free(storage, ignored)
+            check_users(remote_users(self._view, self._name, wwid, ignored), lun=self._lun_name(wwid), writer=self._name, ignored=ignored)
             if not dry_run:
-                log.info("creating volume group", storage=storage_id, group=group, device=device, ignored=sorted(ignored), reason=reason)
+                request = {"ignored": sorted(ignored), "overwrite_unknown_data": overwrite_unknown_data, "reason": reason}
+                log.info("creating volume group", storage=storage_id, group=group, device=device, **request)
                 try:
-                    await lvm.create(group, device, autoactivate=autoactivate)
+                    await write.run()
                 finally:
                     self._loop.wake(force=True)
                 log.info("volume group created", storage=storage_id, group=group, device=device)
+        warnings = [_autoactivation_warning(group)] if shared and autoactivate else []
+        warnings += [{"code": "not-fully-checked", "severity": "warning", "message": text, "hint": ""} for text in write.warnings]
         return {
             "storage": storage_id,
             "node": self._name,
@@ -204,7 +207,7 @@ class StorageActions:
             "path": device,
             "dry_run": dry_run,
             "autoactivation": autoactivate,
-            "warnings": [_autoactivation_warning(group)] if shared and autoactivate else [],
+            "warnings": warnings,
         }
 
     # -- checks -------------------------------------------------------------------------------------------------------
@@ -312,26 +315,23 @@ class StorageActions:
             hint = "Check the paths with `pathmesh node maps`. Either two LUNs have the same WWID, or a path used to lead to another LUN"
             raise UnavailableError(message, code=MERGED_LUNS, hint=hint)
 
-    def _check_remote_usage(self, storage: Storage, wwid: str, ignored: Collection[str]) -> None:
-        """Verify that no other node uses the shared LUN. A node that does not report its usage might be using it."""
-        for node in sorted(set(ignored) - (set(self._view.node_names()) - {self._name})):
+    def _check_other_nodes(self, names: Collection[str]) -> None:
+        for node in sorted(set(names) - (set(self._view.node_names()) - {self._name})):
             raise UsageError(
                 f"there is no other node named {node[:80]!r}", code="unknown-node", hint="Run `pathmesh node ls` to list the nodes"
             )
-        usage = remote_users(self._view, self._name, wwid, ignored)
-        for node, uses in usage.used.items():
-            hint = f"Choose another LUN, or stop using this LUN on {node} first"
-            raise UsageError(f"LUN {self._lun_name(wwid)} is in use on {node}: {', '.join(uses[:3])}", code="in-use-elsewhere", hint=hint)
+
+    def _check_name_is_free(self, storage: Storage, ignored: Collection[str]) -> None:
+        """Verify that the name of a new volume group is neither in /dev nor reported by another node."""
+        group = _vg_name(storage)
+        if os.path.lexists(self._root / "dev" / group):
+            message = f"/dev/{group} already exists, so LVM cannot create a volume group named {group}"
+            command = shell_command("pathmesh", "storage", "set", storage.id, "vgname=NAME")
+            raise UsageError(message, code="vg-exists", hint=f"Choose another name with `{command}`")
         if node := node_with_volume_group(self._view, self._name, storage.id, ignored):
-            message = f"{node} already has a volume group {storage.options['vgname']}, which is not visible on this node"
+            message = f"{node} already has a volume group {group}, which is not visible on this node"
             command = shell_command("pathmesh", "storage", "status", storage.id)
             raise UsageError(message, code="vg-exists", hint=f"Check `{command}`, or choose another `vgname`")
-        if usage.unknown:
-            reasons = abbreviate_list([f"{node}: {reason}" for node, reason in sorted(usage.unknown.items())], _MAX_LISTED)
-            message = f"cannot verify that no other node uses LUN {self._lun_name(wwid)}: {reasons}"
-            options = " ".join(shell_command("--ignore-node", node) for node in sorted(usage.unknown)[:_MAX_LISTED])
-            hint = f"Bring these nodes online. Alternatively, verify that they do not use the LUN, and repeat the command with `{options}`"
-            raise UnavailableError(message, code=USERS_UNKNOWN, hint=hint)
 
     def _check_group(self, storage: Storage, model: Model, report: LvmReport) -> None:
         """Verify that the group can be activated: it is unique, complete and on maps, and each map leads to a single disk."""

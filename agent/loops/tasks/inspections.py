@@ -1,4 +1,4 @@
-"""The exchange of inspections: a node asks all nodes for the facts about a LUN before it creates a task.
+"""The exchange of inspections: a node asks all nodes for the facts about a LUN before it creates a task or writes to the LUN.
 
 Requests and answers travel in one cell of each node's health, so the exchange writes no edit and a dry run leaves no trace. An answer
 is withdrawn together with its request. Any member can ask, so the work is bounded: a node inspects `MAX_PARALLEL` LUNs at a time,
@@ -7,14 +7,14 @@ one per peer, and pauses after each.
 
 import asyncio
 import secrets
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable
 
 import msgspec
 import structlog
 
 from agent.debounce import wait_for_event
 from agent.view.cluster_view import ClusterView
-from apply.cells.tasks import INSPECTIONS_CELL, InspectionAnswer, InspectionRequest, Inspections, LunInspection
+from apply.cells.tasks import INSPECTIONS_CELL, Answers, InspectionAnswer, InspectionRequest, Inspections, LunInspection
 from apply.multipathd.topology import sanitize
 from apply.options.wwid import check_wwid
 from store.errors import PathmeshError, UsageError
@@ -98,7 +98,7 @@ class InspectionExchange:
         clock = asyncio.get_running_loop().time
         async with self._slots:
             started = clock()
-            result = await self._inspect_safely(self._asked[node][number]) if self._is_open(node, number) else None
+            result = await self.inspect_here(self._asked[node][number]) if self._is_open(node, number) else None
         if result is not None and self._is_open(node, number):
             self._answers[node, number] = result
             self._changed()
@@ -106,7 +106,7 @@ class InspectionExchange:
         self._serving.discard(node)
         self._wake.set()
 
-    async def ask_all(self, wwid: str, seconds: float) -> Mapping[str, LunInspection | str]:
+    async def ask_all(self, wwid: str, seconds: float) -> Answers:
         """Return a new inspection of the LUN from every active member, or the reason why a member's answer is unknown.
 
         This waits for up to `seconds`, and only for members that are reachable. Raises PathmeshError if the feature level is too low
@@ -121,7 +121,7 @@ class InspectionExchange:
         number, arrived = 1 + secrets.randbelow(2**48), asyncio.Event()  # random, so that no answer from before a restart matches
         self._requests[number] = (wwid, arrived)
         self._changed()
-        own = asyncio.create_task(self._inspect_safely(wwid), name="inspection")
+        own = asyncio.create_task(self.inspect_here(wwid), name="inspection")
         own.add_done_callback(lambda _: arrived.set())
         clock = asyncio.get_running_loop().time
         deadline = clock() + seconds
@@ -157,7 +157,7 @@ class InspectionExchange:
     def _is_open(self, node: str, number: int) -> bool:
         return number in self._asked.get(node, ())
 
-    async def _inspect_safely(self, wwid: str) -> LunInspection:
+    async def inspect_here(self, wwid: str) -> LunInspection:
         """Inspect a LUN on this host. Any failure gives an incomplete inspection, which permits nothing."""
         try:
             checked = check_wwid(wwid)

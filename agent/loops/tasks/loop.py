@@ -5,7 +5,7 @@ in its own asyncio task, so a slow one delays neither the rounds nor the tasks o
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import cached_property, partial
 from typing import NamedTuple
@@ -20,17 +20,18 @@ from agent.loops.tasks.gate import TaskGate
 from agent.loops.tasks.inspections import InspectionExchange
 from agent.loops.tasks.journal import OperationJournal, TaskRecord, TaskStore
 from agent.loops.tasks.passes import Exclusive, run_pass, skipped
-from agent.loops.tasks.peer_sizes import nodes_without_size
 from agent.loops.tasks.peers import PeerReports
 from agent.loops.tasks.recency import answered_age, is_recent
 from agent.loops.tasks.report import TaskReport, open_retirements
 from agent.tasks.cleanup import TaskCleanup
 from agent.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_done_before_restore
+from agent.tasks.peer_sizes import nodes_without_size
 from agent.tasks.resize_risks import proxmox_nodes
 from agent.tasks.rules import AGE_STEP_SECONDS, Verdict, known_age
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
-from apply.cells.tasks import TASK_PROGRESS, LunInspection, StepState, TaskProgress
+from agent.view.remote_usage import complete_answers
+from apply.cells.tasks import TASK_PROGRESS, Answers, LunInspection, StepState, TaskProgress
 from apply.tasks.context import Outcome, TaskContext, TaskHost
 from apply.tasks.entry import TaskEntry, task_id_of
 from apply.tasks.task import RECENT_SECONDS, Operation, Task
@@ -40,6 +41,7 @@ from store.codes.table import hint_for
 from store.codes.tasks import TASK_DONE_BEFORE_RESTORE, TASK_JOURNAL
 from store.document import WWID_PREFIX
 from store.errors import PathmeshError
+from store.replica.feature_level import TASKS_LEVEL
 
 MAX_PASSES = 8
 """The number of passes that run at the same time."""
@@ -52,6 +54,8 @@ IDLE_SECONDS = 60.0
 ROUND_PAUSE_SECONDS = 0.02
 POLL_WAIT_SECONDS = 5.0
 """How long a pass waits for a poll that began before it. That poll would report the pass's intermediate steps as problems."""
+WRITE_INSPECTION_SECONDS = 60.0
+"""How long the nodes have to inspect a LUN before a write."""
 CREATION_SECONDS = 600.0
 """How long the record of a task that this node is creating waits for its entry. The write may have been rejected."""
 
@@ -103,6 +107,7 @@ class TaskLoop:
         self._gate = TaskGate(state, view, engine, removal_gate, store, self._peers)
         self._report = TaskReport(state, view, store, self._peers)
         self._inspections = InspectionExchange(view, lambda wwid: self._host.inspect(wwid), self._publish)
+        self._write_inspection = asyncio.Lock()
         self._wake = asyncio.Event()
         self._created: dict[str, float] = {}
         """The tasks that this process is creating or has created, each with the event loop's time of that."""
@@ -127,9 +132,21 @@ class TaskLoop:
         await self._store.update(task_id, created_at=self._store.now(), seen=self._store.read_clocks(), age_when_seen=0)
         self._wake.set()
 
-    async def inspect_everywhere(self, wwid: str, seconds: float) -> Mapping[str, LunInspection | str]:
+    async def inspect_everywhere(self, wwid: str, seconds: float) -> Answers:
         """Return a new inspection of a LUN from each node, or the reason why its answer is unknown. See `InspectionExchange.ask_all`."""
         return await self._inspections.ask_all(wwid, seconds)
+
+    async def inspect_before_write(self, wwid: str) -> Answers:
+        """Return every node's answer for `WriteGuard`. Raises PathmeshError.
+
+        These requests run one at a time, so that they leave room for those of new tasks.
+        """
+        async with self._write_inspection:
+            if self._view.config.level >= TASKS_LEVEL:
+                return complete_answers(self._view, wwid, await self._inspections.ask_all(wwid, WRITE_INSPECTION_SECONDS))
+            # The other nodes cannot be asked. The caller checks the users in their health reports.
+            answers = dict.fromkeys(self._view.node_names(), LunInspection(complete=True))
+            return answers | {self._state.name: await self._inspections.inspect_here(wwid)}
 
     async def open_retirements(self, config: ConfigView) -> list[Task]:
         """Return the retirements whose LUNs an apply of `config` must leave to their tasks. Raises PathmeshError."""
@@ -306,6 +323,7 @@ class TaskLoop:
             configured=lambda: {wwid: lun.alias or "" for wwid, lun in self._view.host_config.model.luns.items()},
             retired=lambda: tuple(self._store.retired),
             nodes_without_size=partial(nodes_without_size, self._view, task.wwid),
+            inspect_everywhere=partial(self.inspect_before_write, task.wwid),
             proxmox_nodes=partial(proxmox_nodes, self._view, task.wwid),
             is_recent=partial(self._is_recent, task.id),
             booting=self._is_booting(),

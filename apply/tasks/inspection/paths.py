@@ -7,6 +7,8 @@ from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 
 _DESIGNATOR_WWID = re.compile(r"[23][0-9a-f]{16,32}")
 """An EUI-64 or NAA designator. A disk that has such a WWID always includes it in its answer."""
+_FORM_CHARS = 4
+"""The beginning of a WWID that has the designator's type and the start of the vendor's name, as in `1IET`."""
 
 
 class Verdict(Enum):
@@ -22,6 +24,10 @@ class Verdict(Enum):
 
 STALE = frozenset({Verdict.UNMAPPED, Verdict.OTHER_DISK})
 """The verdicts of a device that no longer leads to its LUN."""
+ANSWERING = frozenset({Verdict.THIS_LUN, Verdict.UNVERIFIABLE})
+"""The verdicts of a device that leads to its LUN, as far as that can be known."""
+NON_SCSI_PREFIXES = ("nvme", "dasd")
+"""The beginnings of the names of path devices that cannot be asked."""
 USABLE_CHECKER_STATES = frozenset({"ready", "ghost"})
 
 
@@ -34,6 +40,17 @@ def verdict(wwid: str, device: ScsiDevice, identity: Identity) -> Verdict:
     if not identity.wwids or (identity.wwids <= device.wwids and not _DESIGNATOR_WWID.fullmatch(wwid)):
         return Verdict.UNVERIFIABLE
     return Verdict.OTHER_DISK
+
+
+def verdict_before_change(wwid: str, device: ScsiDevice, identity: Identity) -> Verdict:
+    """Return where a device leads, for a caller that would damage another disk. Only a WWID that udev has assigned is unverifiable.
+
+    After a rescan, the kernel has cached the other disk's answer, so an unchanged answer proves nothing.
+    """
+    result = verdict(wwid, device, identity)
+    has_same_form = any(other[:_FORM_CHARS] == wwid[:_FORM_CHARS] for other in identity.wwids)
+    is_derived_from_answer = has_same_form or _DESIGNATOR_WWID.fullmatch(wwid)
+    return Verdict.OTHER_DISK if result is Verdict.UNVERIFIABLE and is_derived_from_answer else result
 
 
 def map_uuid(wwid: str) -> str:

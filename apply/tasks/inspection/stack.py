@@ -1,6 +1,6 @@
 """The block devices that belong to one LUN, and the users that prevent their deletion."""
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -47,6 +47,10 @@ class StackUsers(NamedTuple):
     unexplained: frozenset[str]
     unknown: list[str]
     """The reasons why there may be further users."""
+    guests: Sequence[str] = ()
+    """The running guests that have the LUN itself as their disk, and not a logical volume on it."""
+    direct: Sequence[str] = ()
+    """The entries of `named` that are not about a logical volume, or anything on one."""
 
     @property
     def obstacles(self) -> list[str]:
@@ -77,7 +81,10 @@ def find_users(stack: LunStack, open_counts: Mapping[str, int], own_pids: Collec
 
     inventory = stack.inventory
     users: list[str] = []
+    guests: list[str] = []
+    direct: list[str] = []
     unexplained = set()
+    holders = {name for device in (*stack.maps, *stack.paths) for name in device.holders}
     for device in stack.devices:
         uses = [f"backs {use.name}" if use.kind is UseKind.LOOP else f"is {use.description}" for use in inventory.uses(device)]
         openers = inventory.processes.openers(device.number)
@@ -87,11 +94,17 @@ def find_users(stack: LunStack, open_counts: Mapping[str, int], own_pids: Collec
             uses = uses or ["is active" if device.volume else "is stacked on the LUN"]
         elif not uses and not openers and open_counts.get(device.number, 0) > len(device.holders):
             unexplained.add(label(device))
-        users += [f"{label(device)} {use}" for use in uses]
+        descriptions = [f"{label(device)} {use}" for use in uses]
+        users += descriptions
+        is_whole_lun = device not in stack.above or (device.kernel in holders and not device.volume)
+        if is_whole_lun:
+            direct += descriptions
+            if programs := _describe(process for process in openers if is_user(process) and _is_guest(process)):
+                guests.append(f"{label(device)} is open by {programs}")
     places = {where for device in stack.devices for where in stack.mounts[device.kernel]} - {"/"}
     for where, processes in sorted(inventory.processes.file_users(places).items()):
         users.append(f"files in {where} are open by {_describe(processes)}")
-    return StackUsers(users, frozenset(unexplained), describe_unread(inventory.unread))
+    return StackUsers(users, frozenset(unexplained), describe_unread(inventory.unread), guests, direct)
 
 
 class StackUsageCheck(NamedTuple):
@@ -108,6 +121,10 @@ class StackUsageCheck(NamedTuple):
 def label(device: BlockDevice) -> str:
     """Return the name by which an admin knows a device."""
     return f"logical volume {vg_in_dm_name(device.name)}/{device.volume}" if device.volume else device.name or device.kernel
+
+
+def _is_guest(process: Process) -> bool:
+    return process.guest is not None or process.may_be_guest
 
 
 def _describe(processes: Iterable[Process]) -> str:

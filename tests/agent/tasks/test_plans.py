@@ -243,7 +243,7 @@ async def test_pvresize_runs_on_a_node_that_has_the_map_and_may_change_its_host(
         await site.report(node, Cell(NODE_FACTS, "node", "healthy", (), {}))
     with pytest.raises(PathmeshError, match="no node has a map of LUN pool"):
         plan_resize(site.view, ID, "pool", pvresize=True)
-    await site.report("n2", map_of(A), Cell(NODE_FACTS, "node", "healthy", (), {"guarded_tasks": True}))
+    await site.report("n2", map_of(A), Cell(NODE_FACTS, "node", "healthy", (), {"guarded_writes": True}))
     await site.report("n1", map_of(A))
     assert plan_resize(site.view, ID, "pool", pvresize=False).task.pvresize_node == ""
     assert plan_resize(site.view, ID, "pool", pvresize=True).task.pvresize_node == "n1"

@@ -7,7 +7,7 @@ import pytest
 from agent.edits.tasks import create_task
 from agent.tasks.plans import plan_resize
 from agent.tasks.resize_risks import activation_warnings
-from apply.cells.tasks import TASK_PROGRESS
+from apply.cells.tasks import TASK_PROGRESS, DiskUsers
 from store.errors import PathmeshError
 from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
 from tests.agent.tasks import test_plans
@@ -16,16 +16,16 @@ from tests.agent.tasks.test_plans import ID, A, B, free, map_of
 pytestmark = pytest.mark.anyio
 
 site = test_plans.site
-UPGRADED = Cell(NODE_FACTS, "node", "healthy", (), {"guarded_tasks": True})
+UPGRADED = Cell(NODE_FACTS, "node", "healthy", (), {"guarded_writes": True})
 GROUP = free(volume_group="vms")
 
 
-def plan(site, second=GROUP, pvresize=True):
-    return plan_resize(site.view, ID, "pool", pvresize=pvresize, answers={"n1": GROUP, "n2": second})
+def plan(site, second=GROUP, pvresize=True, **request):
+    return plan_resize(site.view, ID, "pool", pvresize=pvresize, answers={"n1": GROUP, "n2": second}, **request)
 
 
 async def test_an_older_agent_is_never_chosen(site):
-    await site.report("n2", map_of(A))
+    await site.report("n2", map_of(A), Cell(NODE_FACTS, "node", "healthy", (), {"guarded_tasks": True}))
     with pytest.raises(PathmeshError, match=r"older agent.*: n2"):
         plan(site)
     await site.report("n1", map_of(A), Cell(NODE_FACTS, "node", "healthy", (), {"mode": "monitor"}))
@@ -42,6 +42,27 @@ async def test_the_plan_says_who_must_not_change_a_shared_group(site):
     assert warning.startswith("several nodes see volume group vms")
     locked = plan(site, free(volume_group="vms", needs_storage_lock=True))
     assert locked.task.pvresize_node == "n2" and "lock" in locked.actions["n2"][-1] and "does not run pvresize" in locked.warnings[0]
+
+
+async def test_the_plan_for_a_guests_disk_advises_no_write(site):
+    for node in ("n1", "n2"):
+        await site.report(node, map_of(A))
+    users = DiskUsers(known=True, guests=["pool is open by kvm (guest 104)"])
+    result = plan(site, free(volume_group="inside", autoactivated_groups=["inside"], disk_users=users))
+    activation, refusal = result.warnings
+    assert "global_filter" in activation and "vgchange" not in activation
+    assert "guest 104" in refusal and "in the guest" in refusal and not any("pvresize" in step for step in result.actions["n1"])
+
+
+async def test_only_a_node_whose_users_are_unknown_is_ignored(site):
+    await site.report("n1", map_of(A))
+    await site.report("n2", map_of(B))
+    assert "`--ignore-node n2`" in plan(site, "it did not answer").warnings[-1]
+    excused = plan(site, "it did not answer", ignore_nodes=["n1", "n2"])
+    assert excused.task.ignored_nodes == ("n2",) and "pvresize" in excused.actions["n1"][-1]
+    assert plan(site, ignore_nodes=["n2"]).task.ignored_nodes == ()
+    with pytest.raises(PathmeshError, match="no node 'n9'"):
+        plan(site, ignore_nodes=["n9"])
 
 
 async def test_two_nodes_never_run_pvresize_at_the_same_time(site):

@@ -5,7 +5,9 @@ from typing import Any
 
 import pytest
 
-from agent.view.remote_usage import node_with_volume_group, remote_users
+from agent.view.remote_usage import complete_answers, node_with_volume_group, remote_users
+from apply.cells.tasks import LunInspection
+from apply.tasks.writes.users import disk_users
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell, pack
 from store.health.matrix import Freshness
 
@@ -22,6 +24,13 @@ def fake_view(reporter: Freshness, cell: Cell | None, kind: str = MULTIPATH_MAP)
     )
 
 
+def usage(reporter: Freshness, cell: Cell | None, wwid: str = A, ignored: Any = ()) -> tuple[tuple[str, ...], bool]:
+    """Return the users on n2, and whether they are known."""
+    [(node, users)] = remote_users(fake_view(reporter, cell), "n1", wwid, ignored).items()
+    assert node == "n2" and users.known != bool(users.unknown)
+    return tuple(users.others), users.known
+
+
 def a_map(state: str = "healthy", *reasons: str, **detail: Any) -> Cell:
     return Cell(MULTIPATH_MAP, A, state, reasons, {"alias": None, **detail})
 
@@ -31,7 +40,7 @@ FREE, USED = a_map(used_by=[]), a_map(used_by=["mount:/srv", "dm:x"])
 
 @pytest.mark.parametrize("cell", [FREE, a_map("unknown", "daemon-down", used_by=[]), a_map("missing", "not-visible")])
 def test_a_fresh_report_without_users_counts_as_free(cell: Cell) -> None:
-    assert remote_users(fake_view(Freshness.FRESH, cell), "n1", A) == ({}, {})
+    assert usage(Freshness.FRESH, cell) == ((), True)
 
 
 @pytest.mark.parametrize(
@@ -44,26 +53,24 @@ def test_a_fresh_report_without_users_counts_as_free(cell: Cell) -> None:
     ],
 )
 def test_a_disk_is_known_to_be_absent_only_if_the_kernel_would_report_its_wwid(cell: Cell, wwid: str) -> None:
-    assert remote_users(fake_view(Freshness.FRESH, cell), "n1", wwid).unknown.keys() == {"n2"}
+    assert usage(Freshness.FRESH, cell, wwid) == ((), False)
 
 
 @pytest.mark.parametrize("wwid", [A, "2001b4d0a3f1c2e55"])
 def test_an_absent_disk_is_not_in_use(wwid: str) -> None:
-    assert remote_users(fake_view(Freshness.FRESH, a_map("missing", "not-visible")), "n1", wwid) == ({}, {})
+    assert usage(Freshness.FRESH, a_map("missing", "not-visible"), wwid) == ((), True)
 
 
 @pytest.mark.parametrize("reporter", list(Freshness))
 @pytest.mark.parametrize("state", ["healthy", "unknown", "failed"])
 def test_reported_usage_counts_even_if_the_report_is_old(reporter: Freshness, state: str) -> None:
-    found = remote_users(fake_view(reporter, a_map(state, used_by=["mount:/srv"])), "n1", A)
-    assert found.used == {"n2": ("mount:/srv",)}
+    assert usage(reporter, a_map(state, used_by=["mount:/srv"]))[0] == ("mount:/srv",)
 
 
 @pytest.mark.parametrize("reporter", sorted(set(Freshness) - {Freshness.FRESH}))
 @pytest.mark.parametrize("cell", [None, FREE, a_map("missing", "not-visible")])
 def test_an_unreachable_node_may_be_using_the_lun(reporter: Freshness, cell: Cell | None) -> None:
-    found = remote_users(fake_view(reporter, cell), "n1", A)
-    assert found.used == {} and found.unknown.keys() == {"n2"} and found.unknown["n2"]
+    assert usage(reporter, cell) == ((), False)
 
 
 @pytest.mark.parametrize(
@@ -79,15 +86,22 @@ def test_an_unreachable_node_may_be_using_the_lun(reporter: Freshness, cell: Cel
     ],
 )
 def test_a_node_that_reports_no_usage_information_may_be_using_the_lun(cell: Cell | None) -> None:
-    assert remote_users(fake_view(Freshness.FRESH, cell), "n1", A).unknown.keys() == {"n2"}
+    assert usage(Freshness.FRESH, cell) == ((), False)
 
 
 def test_an_ignored_node_counts_only_if_it_currently_reports_usage() -> None:
-    for reporter in Freshness:
-        for cell in (None, a_map(), FREE):
-            assert remote_users(fake_view(reporter, cell), "n1", A, ["n2"]) == ({}, {})
-    assert remote_users(fake_view(Freshness.OFFLINE, USED), "n1", A, ["n2"]) == ({}, {})
-    assert remote_users(fake_view(Freshness.FRESH, USED), "n1", A, ["n2"]).used.keys() == {"n2"}
+    assert usage(Freshness.OFFLINE, USED, ignored=["n2"]) == ((), False)
+    assert usage(Freshness.FRESH, USED, ignored=["n2"]) == (("mount:/srv", "dm:x"), True)
+
+
+@pytest.mark.parametrize(
+    ("reporter", "uses", "others"),
+    [(Freshness.FRESH, ["open:kvm 100"], ["open:kvm 100"]), (Freshness.FRESH, ["pv:vms"], []), (Freshness.LEFT, ["open:kvm 100"], [])],
+)
+def test_a_node_without_an_inspection_is_unknown_but_its_fresh_report_counts(reporter: Freshness, uses: Any, others: Any) -> None:
+    answers = complete_answers(fake_view(reporter, a_map(used_by=uses)), A, {"n1": LunInspection()})
+    users = disk_users(A, answers["n2"])
+    assert (users.known, list(users.others), answers["n1"]) == (False, others, LunInspection())
 
 
 @pytest.mark.parametrize(

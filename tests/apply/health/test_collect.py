@@ -121,6 +121,7 @@ async def test_one_poll() -> None:
     ]
     assert cells["node"].detail == {
         "guarded_tasks": True,
+        "guarded_writes": True,
         "tools_version": "0.9.4",
         "daemon": "running",
         "notes": [],

@@ -48,7 +48,7 @@ def failure(operation):
 
 root = Path(os.environ["ROOT"])
 programs = HostProgramRunner(f"{root}/bin:/usr/bin:/bin")
-lvm = failure(Lvm(programs, root).create("vg", "/dev/mapper/pool"))
+lvm = failure(Lvm(programs, root).vgcreate("vg", "/dev/mapper/pool"))
 iscsi = failure(login(programs, "iqn.2001-05.com.example:a", "127.0.0.1:3260", "default", root / "chap.toml", root))
 print(json.dumps({"blocked": blocked_directories(sys.argv[1:], root), "lvm": lvm, "iscsi": iscsi}))
 """

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from apply.cells.tasks import Answers, DiskUsers, LunInspection
 from apply.host.run_command import HostProgramRunner, ProgramOutput
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.udev import NoUdev
@@ -21,6 +22,7 @@ from apply.volumes.vg_report import PVS_FIELDS
 
 MIB = 1 << 20
 EXTENT = 4 * MIB
+UNUSED = LunInspection(complete=True, disk_users=DiskUsers(known=True))
 
 
 @dataclass
@@ -80,6 +82,8 @@ class FakeHost:
     withdrawn: bool = False
     recent: bool | None = True
     proxmox_nodes: tuple[str, ...] = ()
+    answers: dict[str, LunInspection | str] = field(default_factory=lambda: {"n1": UNUSED})
+    inspection_count: int = 0
 
     def add_lun(self, wwid: str, size: int, *names: str, map_name: str = "") -> None:
         self.table |= {name: FakeDisk(name, wwid, size, wwid, size) for name in names}
@@ -90,10 +94,10 @@ class FakeHost:
         for disk in self.table.values():
             disk.array_size = size if disk.array_wwid == wwid else disk.array_size
 
-    async def run(self, operation: Operation, *, client: Any = None, devices: Any = None, **fields: Any) -> Outcome:
-        """Make one pass of an operation. `client` and `devices` replace the fake multipathd and the fake SCSI devices."""
+    def task_host(self, *, client: Any = None, devices: Any = None, programs: Any = None) -> TaskHost:
+        """Return the access to this host. The arguments replace the fake multipathd, the fake SCSI devices and the fake LVM."""
         unused: Any = None
-        host = TaskHost(
+        return TaskHost(
             node="n1",
             read_only=self.read_only,
             paths=unused,
@@ -101,19 +105,29 @@ class FakeHost:
             daemon=DaemonControl(client or self, DaemonTiming()),
             devices=devices or self,
             udev=NoUdev(),
-            programs=self.lvm,
+            programs=programs or self.lvm,
             inspect=unused,
             storage_cfg=self.root / "etc/pve/storage.cfg",
         )
+
+    async def inspect_everywhere(self) -> Answers:
+        assert not self.locked, "waiting for other nodes must not delay an apply"
+        self.inspection_count += 1
+        self.after.pop("inspection", lambda: None)()
+        return self.answers
+
+    async def run(self, operation: Operation, *, client: Any = None, devices: Any = None, **fields: Any) -> Outcome:
+        """Make one pass of an operation."""
         context = TaskContext(
             task=Task(id="0a1b2c3d", operation=operation, nodes=("n1",), **fields),
-            host=host,
+            host=self.task_host(client=client, devices=devices),
             journal=self.journal,
             exclusive=self._exclusive,
             report=lambda step: None,
             configured=lambda: self.configured,
             retired=lambda: self.retired,
             is_recent=lambda: self.recent,
+            inspect_everywhere=self.inspect_everywhere,
             proxmox_nodes=lambda: self.proxmox_nodes,
             nodes_without_size=lambda size: {node: "another size" for node, theirs in self.peer_sizes.items() if theirs != size},
         )

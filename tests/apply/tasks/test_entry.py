@@ -15,7 +15,7 @@ from apply.tasks.entry import InvalidTask, creation_changes, parse_task, read_ta
 from apply.tasks.task import Operation, Task
 from gossip.sync.pipelined_push import may_be_early
 from scripts.golden.host.task_journal import OPERATION_RECORDS
-from scripts.golden.tasks import CONTENT_INSPECTIONS, HISTORY, INSPECTIONS, PROGRESS, RESIZE_INSPECTIONS, TASKS
+from scripts.golden.tasks import CONTENT_INSPECTIONS, HISTORY, INSPECTIONS, PROGRESS, RESIZE_INSPECTIONS, TASKS, USER_INSPECTIONS
 from store.health.cells import Cell
 from store.health.detail import read_detail
 from store.limits import limit
@@ -50,6 +50,7 @@ def test_the_golden_entries_are_read(scribe: Any) -> None:
         ("inspections.cell", INSPECTIONS),
         ("resize-inspections.cell", RESIZE_INSPECTIONS),
         ("content-inspections.cell", CONTENT_INSPECTIONS),
+        ("user-inspections.cell", USER_INSPECTIONS),
     ],
 )
 def test_the_golden_cells_are_read(name: str, detail: TaskProgress | Inspections) -> None:

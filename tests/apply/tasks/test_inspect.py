@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
-from apply.cells.tasks import LunInspection
+from apply.cells.tasks import DiskUsers, LunInspection
 from apply.files.host_paths import HostPaths
 from apply.host.run_command import ProgramOutput
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
@@ -182,7 +183,7 @@ async def test_an_unused_partition_map_and_probing_programs_are_no_users(host: H
     host.write("sys/fs/cgroup/system.slice/systemd-udevd.service/udev/cgroup.procs", "12")
     host.open_counts = lambda: {"dm-0": 2, "dm-1": 1}
     expected = LunInspection(True, (), "old", ("sda", "sdb"), (), (), (), True, "", (), (), usable_paths=("sda", "sdb"), contents={})
-    assert await host.inspect() == expected
+    assert await host.inspect() == replace(expected, disk_users=DiskUsers(known=True))
     assert codes(expected) == []
 
 

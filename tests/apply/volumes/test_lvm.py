@@ -8,6 +8,7 @@ import pytest
 
 from apply.host.run_command import PROGRAM_SEARCH_PATH, HostProgramRunner
 from apply.volumes.lvm import PLAIN_REPORT, Lvm
+from apply.volumes.signatures import read_signatures
 from apply.volumes.vg_report import PVS_FIELDS
 from store.errors import UnavailableError
 
@@ -72,8 +73,8 @@ async def test_an_invalid_volume_list(host: Any) -> None:
 async def test_the_arguments_passed_to_lvm(host: Any, tmp_path: Path) -> None:
     lvm = host(lvm="cat")
     assert lvm.installed
-    await lvm.create("vg", "/dev/x")
-    await lvm.create("vg2", "/dev/y", autoactivate=False)
+    await lvm.vgcreate("vg", "/dev/x")
+    await lvm.vgcreate("vg2", "/dev/y", autoactivate=False)
     await lvm.activate("vg")
     await lvm.deactivate("vg")
     await lvm.activate("vg", ("a", "b"))
@@ -101,7 +102,7 @@ async def test_a_modifying_command_is_not_killed(host: Any, tmp_path: Path, monk
     monkeypatch.setattr("apply.volumes.lvm.REPORT_SECONDS", 5.0)
     lvm = host(lvm=f"while [ ! -e {tmp_path}/go ]; do sleep 0.05; done; touch {tmp_path}/done")
     with pytest.raises(UnavailableError) as caught:
-        await lvm.create("vg", "/dev/x")
+        await lvm.vgcreate("vg", "/dev/x")
     assert caught.value.code == "program-timeout" and "and is still running" in caught.value.message
     (tmp_path / "go").touch()
     [process] = lvm._programs._overdue["lvm"]
@@ -116,16 +117,20 @@ async def test_a_host_without_lvm(tmp_path: Path) -> None:
     assert caught.value.code == "program-missing"
 
 
+async def signature_types(lvm: Lvm, device: str) -> tuple[str, ...]:
+    return tuple(signature.type for signature in await read_signatures(lvm._programs, device))
+
+
 @pytest.mark.parametrize(
     ("output", "found"),
     [
         ('{"signatures": []}', ()),
-        ('{"signatures": [{"type": "gpt"}, {"type": "PMBR"}, {"type": "gpt"}]}', ("PMBR", "gpt")),
+        ('{"signatures": [{"type": "gpt"}, {"type": "PMBR"}, {"type": "gpt"}]}', ("gpt", "PMBR")),
     ],
 )
 async def test_signatures(host: Any, tmp_path: Path, output: str, found: tuple[str, ...]) -> None:
     lvm = host(blockdev="echo 10737418240", dd="", wipefs=f"echo '{output}'")
-    assert await lvm.signatures("/dev/x") == found
+    assert await signature_types(lvm, "/dev/x") == found
     assert calls(tmp_path) == [
         "blockdev --getsize64 /dev/x",
         "dd if=/dev/x of=/dev/null bs=1048576 iflag=direct count=4",
@@ -139,7 +144,7 @@ READABLE = {"blockdev": "echo 1000", "dd": "", "wipefs": """echo '{"signatures":
 
 
 async def test_a_small_device_is_read_from_its_beginning(host: Any, tmp_path: Path) -> None:
-    assert await host(**READABLE).signatures("/dev/x") == ()
+    assert await signature_types(host(**READABLE), "/dev/x") == ()
     assert calls(tmp_path)[2].endswith(" skip=0")
 
 
@@ -156,7 +161,7 @@ async def test_a_small_device_is_read_from_its_beginning(host: Any, tmp_path: Pa
 )
 async def test_a_device_that_cannot_be_probed_does_not_count_as_empty(host: Any, program: str, script: str) -> None:
     with pytest.raises(UnavailableError) as caught:
-        await host(**READABLE | {program: script}).signatures("/dev/x")
+        await signature_types(host(**READABLE | {program: script}), "/dev/x")
     assert caught.value.code == "probe-failed" and "/dev/x" in caught.value.message and caught.value.hint
 
 
@@ -169,10 +174,10 @@ async def test_the_programs_of_this_host_read_an_empty_device(host: Any, tmp_pat
     if not all(lvm._programs.has(name) for name in ("dd", "wipefs", "mkswap")):
         pytest.skip("needs dd, wipefs and mkswap")
     try:
-        assert await lvm.signatures(str(disk)) == ()
+        assert await signature_types(lvm, str(disk)) == ()
     except UnavailableError as fault:
         if "Invalid argument" in fault.message:
             pytest.skip("this file system cannot be read past the cache")
         raise
     assert not (await lvm._programs.run("mkswap", str(disk), seconds=10)).status
-    assert await lvm.signatures(str(disk)) == ("swap",)
+    assert await signature_types(lvm, str(disk)) == ("swap",)

@@ -9,11 +9,10 @@ from hypothesis import strategies as st
 
 from apply.cells.storage import VolumeGroupDetail
 from apply.config.model import Model, build_model
-from apply.volumes.vg_create_checks import check_creation
 from apply.volumes.vg_health import LvmState, group_cell, groups_by_lun, groups_for_inference
 from apply.volumes.vg_messages import describe_vg_problem
 from apply.volumes.vg_report import PVS_FIELDS, LvmReport, parse_report
-from store.errors import UnavailableError, UsageError
+from store.errors import UnavailableError
 from store.health.cells import Cell
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35"
@@ -212,36 +211,3 @@ def test_groups_from_which_nodes_are_inferred() -> None:
     groups = {A: frozenset({"vg", "x"}), B: frozenset({"x"})}
     assert groups_for_inference(model(), groups) == {A: ["vg"]}
     assert groups_for_inference(model(base=f"san:{A}"), groups) == groups_for_inference(model(disable="1"), groups) == {}
-
-
-# -- creating a volume group ------------------------------------------------------------------------------------------
-
-
-def test_an_empty_map_may_become_a_group() -> None:
-    check_creation(report(row()), A, "vg", ())
-    check_creation(report(row(pv_uuid="1m8jE9")), A, "vg", ("LVM2_member",))
-    check_creation(report(row(), member("253:1", "other", OTHER)), A, "vg", ())
-
-
-@pytest.mark.parametrize(
-    ("rows", "signatures", "code", "expected"),
-    [
-        ([], (), "lvm-ignores-map", "devices file"),
-        ([row(DISK)], (), "lvm-ignores-map", "devices file"),
-        ([row(), row(PATH)], (), "lvm-sees-paths", "/dev/8:0"),
-        ([member()], ("LVM2_member",), "exists", "already"),
-        ([member(group="other")], ("LVM2_member",), "in-use", "volume group other"),
-        ([row(pv_uuid="1m8jE9", pv_in_use="used")], ("LVM2_member",), "in-use", "missing devices"),
-        ([row(), member("253:1")], (), "vg-exists", "another device"),
-        ([row()], ("ext4",), "foreign-signature", "ext4"),
-        ([row()], ("LVM2_member",), "foreign-signature", "LVM2_member"),
-        ([row(pv_uuid="1m8jE9")], ("LVM2_member", "gpt"), "foreign-signature", "gpt"),
-        ([row(), row("253:2")], (), "foreign-signature", "partitions"),
-    ],
-)
-def test_obstacles_to_creating_a_volume_group_are_reported(
-    rows: list[dict[str, str]], signatures: tuple[str, ...], code: str, expected: str
-) -> None:
-    with pytest.raises(UsageError) as caught:
-        check_creation(report(*rows), A, "vg", signatures)
-    assert caught.value.code == code and expected in caught.value.message + caught.value.hint and caught.value.hint

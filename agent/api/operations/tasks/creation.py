@@ -36,10 +36,14 @@ class RescanBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ResizeBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Grow the map of `lun` on all nodes. With `pvresize`, one node then grows the physical volume or reports the command."""
+    """Grow the map of `lun` on all nodes. With `pvresize`, one node then grows the physical volume or reports the command.
+
+    List nodes in `ignore_nodes` only after verifying that no guest there has the LUN as its disk.
+    """
 
     lun: _LunName
     pvresize: bool = False
+    ignore_nodes: _NodeNames = []
     reason: ReasonText = ""
 
 
@@ -62,6 +66,8 @@ async def post_rescan(node: Node, request: Request) -> JsonResponse[TaskCreation
 
 async def post_resize(node: Node, request: Request) -> JsonResponse[TaskCreationJson]:
     body = await body_as(request, ResizeBody)
+    if body.ignore_nodes and not body.pvresize:
+        raise UsageError("ignore_nodes requires pvresize", code="malformed")
     await _prepare(node)
     wwid = resizable_wwid(node.view, body.lun)
     try:
@@ -71,7 +77,8 @@ async def post_resize(node: Node, request: Request) -> JsonResponse[TaskCreation
             raise
         answers = {}  # a script may resize many LUNs in parallel, and the plan then warns that the risks are unknown
     await _prepare(node)
-    return await _create(node, request, plan_resize(node.view, new_task_id(), wwid, pvresize=body.pvresize, answers=answers), body.reason)
+    plan = plan_resize(node.view, new_task_id(), wwid, pvresize=body.pvresize, answers=answers, ignore_nodes=body.ignore_nodes)
+    return await _create(node, request, plan, body.reason)
 
 
 async def post_retire(node: Node, request: Request) -> JsonResponse[TaskCreationJson]:

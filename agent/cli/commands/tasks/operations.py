@@ -71,9 +71,16 @@ def rescan(console: Console, nodes: tuple[str, ...], options: TaskOptions) -> No
 @click.command("resize", cls=Command)
 @click.argument("lun")
 @click.option("--pvresize", is_flag=True, help="Also grow the LVM physical volume. No node may change the group's volumes meanwhile.")
+@click.option(
+    "--ignore-node",
+    "ignored",
+    multiple=True,
+    metavar="N",
+    help="Run pvresize although node N does not say who uses the LUN. Can be repeated.",
+)
 @task_options
 @click.pass_obj
-def resize(console: Console, lun: str, pvresize: bool, options: TaskOptions) -> None:
+def resize(console: Console, lun: str, pvresize: bool, ignored: tuple[str, ...], options: TaskOptions) -> None:
     """Grow a LUN's map on all nodes.
 
     Grow the LUN on the array first. Each node waits until all paths are up, rescans them, and resizes the map if they all report the
@@ -82,13 +89,16 @@ def resize(console: Console, lun: str, pvresize: bool, options: TaskOptions) -> 
 
     With --pvresize, one node runs pvresize if every node has the new size within ten minutes. A change to the group's volumes on another
     node at that moment can destroy the group. For a shared storage of Proxmox VE, Pathmesh only prints a command that takes the storage's
-    lock. The exit status is 1 unless the physical volume has its full size.
+    lock. Pathmesh never changes a physical volume on a guest's disk. The exit status is 1 unless the physical volume has its full size.
 
     \b
     Example:
       pathmesh lun resize vmpool-a --pvresize
     """
-    _finish(console, "Resize", _send(console, options.write, "resize", lun=lun, pvresize=pvresize), options)
+    if ignored and not pvresize:
+        raise CliUsageError("--ignore-node requires --pvresize")
+    optional = {"ignore_nodes": list(ignored)} if ignored else {}  # an older agent rejects the field
+    _finish(console, "Resize", _send(console, options.write, "resize", lun=lun, pvresize=pvresize, **optional), options)
 
 
 @click.command("retire", cls=Command)

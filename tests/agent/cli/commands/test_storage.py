@@ -87,3 +87,8 @@ def test_ignored_nodes_are_named_with_the_reason(run: Run) -> None:
     done = run("storage", "create-vg", "san-lvm", "--ignore-node", "n2", "--ignore-node", "n3", "--reason", "off", "--json")
     answer = json.loads(done.stdout)
     assert answer["asked"] == {"ignore_nodes": ["n2", "n3"], "reason": "off"}
+
+
+def test_unknown_data_is_overwritten_only_with_the_option(run: Run) -> None:
+    answer = json.loads(run("storage", "create-vg", "san-lvm", "--overwrite-unknown-data", "--json").stdout)
+    assert answer["asked"]["overwrite_unknown_data"] is True

@@ -124,6 +124,14 @@ def test_ctrl_c_leaves_the_task_running(agent: Agent) -> None:
     assert again.exit_code == 1 and f"`pathmesh task cancel {task['id']}`" in again.stderr
 
 
+def test_a_resize_ignores_a_node_only_for_pvresize(agent: Agent) -> None:
+    agent.node.observe(Cell(MULTIPATH_MAP, A, "healthy"))
+    assert agent("lun resize pool --ignore-node n2").exit_code == 2
+    assert agent.node.ask("POST", "/v1/tasks/resize", {"lun": "pool", "ignore_nodes": ["n2"]}).status == 400
+    task = printed_json(agent("lun resize pool --pvresize --ignore-node n2 --no-wait --json"))["task"]
+    assert [node["ignored"] for node in task["nodes"]] == [False, True]
+
+
 def test_a_low_feature_level_is_refused_before_any_inspection(agent: Agent, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("agent.edits.writer._PREFIX_LEVELS", {"task/": feature_level.MAX_LEVEL + 1})
     agent.inspections = [{}, {}]

@@ -3,21 +3,25 @@
 import asyncio
 import json
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from agent.loops.shared_state import HostState
 from agent.loops.storage import actions
 from agent.loops.storage.actions import StorageActions
 from agent.loops.storage.poll import STORAGE_STALE_SECONDS, StorageLoop
 from agent.settings.schema import MultipathSettings
+from apply.cells.tasks import DiskUsers, LunInspection
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import build_model
 from apply.host.run_command import HostProgramRunner
 from apply.options.wwid import device_path
+from apply.tasks.writes.guard import WriteGuard
 from apply.volumes.checks import check_device
 from apply.volumes.vg_report import PVS_FIELDS
 from store.codes.finding import Finding
@@ -25,6 +29,7 @@ from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.replica.clocks import Dot
+from tests.apply.tasks.fake_host import UNUSED, FakeHost
 
 pytestmark = pytest.mark.anyio
 
@@ -39,17 +44,6 @@ DOCUMENT: Mapping[str, Mapping[str, str]] = {
 }
 EMPTY = '{"signatures": []}'
 DEVICE = f"/dev/disk/by-id/dm-uuid-mpath-{A}"
-
-
-class FakeUsageGuard:
-    """A fake usage guard. Set `why` to report that the map is in use."""
-
-    why = ""
-    name = ""
-
-    async def reason(self, wwid: str, name: str = "") -> str:
-        self.name = name
-        return self.why
 
 
 class FakeRemovalGate:
@@ -73,7 +67,9 @@ class Rig:
     """A fake host with the maps of two healthy, unused LUNs."""
 
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.root, self.programs, self.used, self.gate = directory / "root", directory / "programs", FakeUsageGuard(), FakeRemovalGate()
+        self.root, self.programs, self.gate = directory / "root", directory / "programs", FakeRemovalGate()
+        self.host = FakeHost(answers={"n1": UNUSED, "n2": UNUSED})
+        self.host.add_lun(A, 1 << 30, "sda", "sdb", map_name="pool")
         self.programs.mkdir()
         (self.root / "dev/disk/by-id").mkdir(parents=True)
         for number, wwid in enumerate((A, B)):
@@ -102,13 +98,18 @@ class Rig:
         self.loop = StorageLoop(host_state(), self.view, tools, root=self.root, monotonic=lambda: self.now)
         self.loop.cells([])
         gate: Any = self.gate
-        self.actions = StorageActions("n1", self.view, self.loop, self.used, gate, self.root)
+        guard = partial(WriteGuard, host=self.host.task_host(programs=tools), name="pool", inspect_everywhere=self.host.inspect_everywhere)
+        self.actions = StorageActions("n1", self.view, self.loop, lambda wwid, ignored: guard(wwid=wwid, ignored=ignored), gate, self.root)
         numbered = lambda node: node.name.replace("dm-", "253:")  # noqa: E731
         monkeypatch.setattr(actions, "check_device", lambda wwid, root: check_device(wwid, root, numbered))
         self.reports({"pv_minor": "0"}, {"pv_minor": "1"})
         self.program("wipefs", f"echo '{EMPTY}'")
         self.program("blockdev", "echo 1073741824")
         self.program("dd", "")
+        self.program("cmp", "")
+
+    def use_here(self, description: str) -> None:
+        self.host.answers["n1"] = replace(UNUSED, users=[description])
 
     def map_cell(self, wwid: str = A, state: str = "healthy", usable: int = 2, **detail: Any) -> Cell:
         counts = {"active": usable, "standby": 0, "marginal": 0, "failed": 0, "visible": 2, "expected": 2, "expected_source": "learned"}
@@ -221,7 +222,7 @@ async def test_the_device_must_be_the_map(rig: Rig) -> None:
 
 
 async def test_a_map_in_use_here_is_refused(rig: Rig) -> None:
-    rig.used.why = "mounted on /srv"
+    rig.use_here("mounted on /srv")
     fault = await refused(rig.actions.create_group("vm", dry_run=False))
     assert fault.code == "in-use" and "mounted on /srv" in fault.message and rig.changes() == []
 
@@ -303,6 +304,10 @@ def _other_group(rig: Rig) -> None:
     rig.view.config.model = build_model(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], "vgname": "vg3"}}, {})
 
 
+def _unshare(rig: Rig) -> None:
+    rig.view.config.model = build_model(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], "nodes": "n1"}}, {})
+
+
 def _remove_storage(rig: Rig) -> None:
     rig.view.config.model = build_model({key: value for key, value in DOCUMENT.items() if key != "storage/vm"}, {})
 
@@ -320,6 +325,7 @@ def _used_elsewhere(rig: Rig) -> None:
         (_loses_its_paths, "no-usable-path"),
         (_other_map, "changed-meanwhile"),
         (_other_group, "changed-meanwhile"),
+        (_unshare, "changed-meanwhile"),
         (_remove_storage, "not-found"),
         (_used_elsewhere, "in-use-elsewhere"),
     ],
@@ -335,9 +341,48 @@ async def test_a_change_during_the_checks_of_the_lun_is_detected(rig: Rig, chang
     assert (await task).code == code and rig.changes() == []
 
 
-async def test_the_usage_check_also_gets_the_name_of_the_lun(rig: Rig) -> None:
-    assert await rig.actions.create_group("vm", dry_run=True)
-    assert rig.used.name == "pool"
+STOPPED_GUEST = LunInspection(disk_users=DiskUsers(known=True, guests=["it is listed in the configuration of VM 104"]))
+
+
+@pytest.mark.parametrize(
+    ("node", "answer", "code"),
+    [
+        ("n1", STOPPED_GUEST, "in-use"),
+        ("n2", STOPPED_GUEST, "in-use-elsewhere"),
+        ("n2", replace(UNUSED, listed_in=["/etc/fstab"]), "in-use-elsewhere"),
+        ("n2", replace(UNUSED, boot=["/ is mounted from pool"]), "in-use-elsewhere"),
+        ("n2", replace(UNUSED, volume_group="theirs"), "in-use-elsewhere"),
+        ("n1", LunInspection(unknown=["multipathd is stopped"]), "users-unknown"),
+    ],
+)
+async def test_no_option_overrides_a_user(rig: Rig, node: str, answer: LunInspection, code: str) -> None:
+    rig.program("cmp", "exit 1")
+    rig.host.answers[node] = answer
+    for overwrite in (False, True):
+        fault = await refused(rig.actions.create_group("vm", dry_run=False, ignored=["n2"], overwrite_unknown_data=overwrite))
+        assert fault.code == code and "--overwrite" not in fault.hint and rig.changes() == []
+
+
+async def test_a_node_that_is_healthy_but_sends_no_inspection_must_be_ignored(rig: Rig) -> None:
+    rig.host.answers["n2"] = "it did not answer within 60 s"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "users-unknown"
+    [warning] = (await rig.actions.create_group("vm", dry_run=False, ignored=["n2"]))["warnings"]
+    assert warning["code"] == "not-fully-checked" and "n2" in warning["message"] and len(rig.changes()) == 1
+
+
+async def test_data_without_a_signature_is_overwritten_only_on_request(rig: Rig) -> None:
+    rig.program("cmp", "exit 1")
+    fault = await refused(rig.actions.create_group("vm", dry_run=False))
+    assert fault.code == "unknown-data" and "--overwrite-unknown-data" in fault.hint and rig.changes() == []
+    assert await rig.actions.create_group("vm", dry_run=False, overwrite_unknown_data=True) and len(rig.changes()) == 1
+
+
+@pytest.mark.parametrize("moment", ["before", "inspection"])
+async def test_a_disk_that_has_taken_over_the_number_is_not_written(rig: Rig, moment: str) -> None:
+    rig.host.after[moment] = lambda: setattr(rig.host.table["sdb"], "array_wwid", B)
+    rig.host.after.pop("before", lambda: None)()
+    fault = await refused(rig.actions.create_group("vm", dry_run=moment == "before", overwrite_unknown_data=True))
+    assert fault.code == "other-disk" and "sdb" in fault.message and rig.changes() == []
 
 
 @pytest.mark.parametrize("key", ["storage/vm", "storage/san", f"wwid/{A}"])
@@ -416,7 +461,7 @@ async def test_an_unreadable_lun_does_not_count_as_empty(rig: Rig) -> None:
 
 
 async def test_a_refusal_based_on_the_lvm_report_takes_precedence(rig: Rig) -> None:
-    rig.used.why = "held by vg-lv"
+    rig.use_here("held by vg-lv")
     rig.reports(GROUP)
     assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "exists"
     rig.reports(GROUP | {"vg_name": "other"})
@@ -481,7 +526,7 @@ async def test_actions_run_one_at_a_time(rig: Rig) -> None:
     lines = [
         line.split()[0]
         for line in (rig.programs / "calls").read_text().splitlines()
-        if not line.startswith(("lvm pvs", "lvm version", "wipefs", "dd", "blockdev"))
+        if not line.startswith(("lvm pvs", "lvm version", "wipefs", "dd", "blockdev", "cmp"))
     ]
     assert lines == ["lvm", "end"] * 3
 
@@ -498,7 +543,7 @@ def _occupy_name(rig: Rig) -> None:
 
 
 def _used_here(rig: Rig) -> None:
-    rig.used.why = "it is mounted"
+    rig.use_here("it is mounted")
 
 
 def _add_signature(rig: Rig) -> None:

@@ -13,7 +13,7 @@ from agent.loops.shared_state import HostState
 from agent.loops.tasks import inspections, loop, passes
 from agent.loops.tasks.journal import TaskStore
 from agent.loops.tasks.loop import TaskLoop
-from agent.loops.tasks.peer_sizes import nodes_without_size
+from agent.tasks.peer_sizes import nodes_without_size
 from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
 from agent.view.expiry.timers import ClockReading, read_clocks
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
@@ -452,3 +452,17 @@ async def test_an_inspection_requires_the_feature_level(cluster: Start) -> None:
     [n1] = await cluster("n1", level=TASKS_LEVEL - 1)
     with pytest.raises(UsageError, match="feature level"):
         await n1.tasks.inspect_everywhere(A, 30)
+
+
+@pytest.mark.parametrize("level", [TASKS_LEVEL - 1, TASKS_LEVEL])
+async def test_a_write_inspects_this_host_and_asks_the_peers_if_the_level_allows_it(cluster: Start, level: int) -> None:
+    n1, n2 = await cluster("n1", "n2", level=level)
+    answers: Any = await n1.tasks.inspect_before_write(A)
+    assert (answers["n1"].map_name, n2.inspected) == (f"n1:{A}", [A] if level == TASKS_LEVEL else [])
+    assert answers["n2"].complete and answers["n2"].disk_users is None
+
+
+async def test_many_writes_at_once_do_not_exhaust_the_requests(cluster: Start) -> None:
+    [n1] = await cluster("n1")
+    await asyncio.gather(*(n1.tasks.inspect_before_write(A) for _ in range(inspections.MAX_REQUESTS + 1)))
+    assert len(n1.inspected) == inspections.MAX_REQUESTS + 1

@@ -6,6 +6,8 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from apply.files.host_paths import HostPaths
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.scsi.simulated import SimulatedScsiDevices
@@ -100,6 +102,7 @@ class Node(SimulatedHost):
             configured=dict,
             retired=tuple,
             nodes_without_size=lambda size: {},
+            inspect_everywhere=lambda: pytest.fail("a retirement asks no other node"),
             booting=self.booting,
         )
         return await OPERATIONS[operation](context)

@@ -1,0 +1,114 @@
+"""The only way to run `vgcreate` or `pvresize`, which write to a LUN that all nodes share.
+
+A write has two steps. `WriteGuard` first makes the slow checks, which ask all nodes, and returns a `CheckedWrite`. The caller can then
+repeat its own fast checks. `CheckedWrite.run` finally asks the paths which disk they lead to, and writes without a further wait.
+"""
+
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import NamedTuple
+
+from apply.cells.tasks import Answers, DiskUsers, LunInspection
+from apply.tasks.context import TaskHost
+from apply.tasks.inspection.contents import probe_contents
+from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, Verdict, map_uuid, verdict_before_change
+from apply.tasks.lun_sizes import device_list, read_map
+from apply.tasks.writes.new_group import check_blank, check_new_group
+from apply.tasks.writes.users import all_users, check_users, disk_users, unchecked_users
+from apply.volumes.lvm import Lvm
+from store.codes.storages import DEVICE_MISSING, MAP_UNKNOWN, NO_USABLE_PATH, STORAGE_TOOLS_OFF
+from store.errors import UnavailableError, UsageError
+from store.shell import shell_command
+
+
+class CheckedWrite(NamedTuple):
+    """A write that has passed the checks. `warnings` say what could not be checked. Run it soon, because the answers age."""
+
+    warnings: Sequence[str]
+    run: Callable[[], Awaitable[None]]
+
+
+@dataclass(frozen=True, kw_only=True)
+class WriteGuard:
+    """The check for one LUN. `name` is for messages. Every method raises UsageError or UnavailableError to refuse."""
+
+    host: TaskHost
+    wwid: str
+    name: str
+    inspect_everywhere: Callable[[], Awaitable[Answers]]
+    ignored: Collection[str] = ()
+    """The nodes whose users may be unknown, because an admin has checked them."""
+
+    async def create_group(self, lvm: Lvm, group: str, device: str, *, autoactivate: bool, overwrite_unknown_data: bool) -> CheckedWrite:
+        """Check the creation of a volume group on the LUN's map, whose path is `device`."""
+        if self.host.programs is None:
+            message = "the LUN cannot be checked, because multipath.socket is not a socket of this host's multipathd"
+            raise UnavailableError(message, code=STORAGE_TOOLS_OFF, hint="Remove multipath.socket from this node's settings")
+        # Without this check, the others would describe whichever disk answers, and advise erasing it.
+        warnings = await self._check_paths()
+        report = await lvm.report()
+        check_new_group(report, self.wwid, group)
+        contents = await probe_contents(self.host.programs, device)
+        warnings += await self._check_users(all_users)
+        # This comes last, because its hints are safe only for a LUN without users.
+        check_blank(report, self.wwid, contents, overwrite_unknown_data=overwrite_unknown_data)
+        return CheckedWrite(warnings, partial(self._write, partial(lvm.vgcreate, group, device, autoactivate=autoactivate)))
+
+    async def resize_volume(self, lvm: Lvm, device: str) -> CheckedWrite:
+        """Check `pvresize` on the LUN's map, whose path is `device`."""
+        return CheckedWrite(await self.check_host_may_resize(), partial(self._write, partial(lvm.pvresize, device)))
+
+    async def check_host_may_resize(self) -> list[str]:
+        """Check that the LUN's contents are the hosts' own, and return the warnings. Advice on growing them needs this check too."""
+        return [*await self._check_users(disk_users), *await self._check_paths()]
+
+    async def _write(self, write: Callable[[], Awaitable[None]]) -> None:
+        await self._check_paths()
+        await write()
+
+    async def _check_users(self, users_in: Callable[[str, LunInspection | str], DiskUsers]) -> list[str]:
+        answers = {self.host.node: "it is not a member of the cluster", **await self.inspect_everywhere()}
+        users = {node: users_in(self.wwid, answer) for node, answer in answers.items()}
+        check_users(users, lun=self.name, writer=self.host.node, ignored=self.ignored)
+        return unchecked_users(self.wwid, answers)
+
+    async def _check_paths(self) -> list[str]:
+        """Check that the map leads to this LUN now, and return the warnings.
+
+        Neither the map's UUID nor the kernel notices that the array has given the LUN's number to another disk.
+        """
+        mpath = await read_map(self.host, self.wwid)
+        if mpath is None:
+            raise UnavailableError(f"LUN {self.name} has no map on this node", code=DEVICE_MISSING)
+        failed = {path.dev for _, path in mpath.paths() if path.dm_st == "failed"}
+        listed = {path.dev for _, path in mpath.paths()}
+        disks = [disk for disk in await self.host.devices.disks() if disk.name in listed or map_uuid(self.wwid) in disk.holders]
+        working = listed.union(disk.name for disk in disks) - failed
+        show = shell_command("pathmesh", "lun", "show", self.wwid)
+        if not working:
+            raise UnavailableError(f"LUN {self.name} has no usable path", code=NO_USABLE_PATH, hint=f"Run `{show}` to check its paths")
+
+        # multipathd can reinstate a failed path at any moment. It is asked first, because waiting for it would age the other answers.
+        verdicts: dict[str, Verdict] = {}
+        for names in (failed, working):
+            asked = [disk for disk in disks if disk.name in names]
+            identities = await self.host.devices.identify(asked) if asked else ()
+            verdicts |= {
+                disk.name: verdict_before_change(self.wwid, disk, identity) for disk, identity in zip(asked, identities, strict=True)
+            }
+
+        if other_disk := [name for name, result in verdicts.items() if result is Verdict.OTHER_DISK]:
+            message = f"another disk than LUN {self.name} answers on {device_list(other_disk)}"
+            hint = "Do not use the map. Check on the array which disk has the LUN's number now, and restore the former mapping"
+            raise UsageError(message, code="other-disk", hint=hint)
+        not_scsi = {name for name in working if name.startswith(NON_SCSI_PREFIXES)}
+        if silent := [name for name in working - not_scsi if verdicts.get(name) not in ANSWERING]:
+            message = f"LUN {self.name} does not answer on {device_list(silent)}, although multipathd still uses these paths"
+            raise UnavailableError(message, code=MAP_UNKNOWN, hint=f"Try again when `{show}` shows these paths as restored or as failed")
+        warnings = []
+        if not_scsi:
+            warnings.append(f"the disk behind {device_list(not_scsi)} was not verified, because only SCSI devices can be asked")
+        if unverifiable := [name for name in working if verdicts.get(name) is Verdict.UNVERIFIABLE]:
+            warnings.append(f"the disk behind {device_list(unverifiable)} was not verified, because udev assigns its WWID")
+        return warnings

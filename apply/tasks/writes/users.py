@@ -1,0 +1,100 @@
+"""The rule that a LUN must be nobody else's disk, on any node. This module does no I/O."""
+
+from collections.abc import Collection, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from apply.cells.tasks import Answers, DiskUsers, LunInspection
+from store.codes.storages import USERS_UNKNOWN
+from store.errors import UnavailableError, UsageError, abbreviate_list
+from store.shell import shell_command
+
+GUEST_DISK_HINT = "When all maps have the new size, grow the disk in the hypervisor, and run pvresize in the guest"
+GUEST_GROUP_ADVICE = "reject the LUN with `global_filter` in the hosts' lvm.conf"
+"""How to keep a guest's volumes inactive on the hosts. Turning autoactivation off would write to the guest's disk, and stop its boot."""
+_MAX_NAMED = 4
+_LEGACY_IRRELEVANT = ("only SCSI devices", "its contents", "no path serves I/O")
+_LEGACY_GUEST = "the configuration of "
+"""How the texts of an agent without `disk_users` begin, if they are about something else than users, or about a stopped guest."""
+
+
+class LunInUse(UsageError):
+    """The LUN has a user that forbids the write. `by_guest` means that it is a guest's disk."""
+
+    def __init__(self, message: str, *, code: str, hint: str, by_guest: bool) -> None:
+        super().__init__(message, code=code, hint=hint)
+        self.by_guest = by_guest
+
+
+def disk_users(wwid: str, answer: LunInspection | str) -> DiskUsers:
+    """Return the users of the LUN as a whole, which forbid every write. Those of its logical volumes are left out."""
+    if isinstance(answer, str):
+        return DiskUsers(unknown=[answer])
+    if answer.disk_users is not None:
+        return answer.disk_users
+    # The inspection has failed, or is from an older agent. That agent's texts no longer change, so they can be interpreted.
+    unknown = [reason for reason in answer.unknown if not reason.startswith(_LEGACY_IRRELEVANT)]
+    own_names = tuple(filter(None, (answer.map_name, *answer.devices)))
+    names_in_files = (wwid[1:], *(f"/{name})" for name in own_names))
+    stopped = [entry for entry in answer.listed_in if entry.startswith(_LEGACY_GUEST) and any(name in entry for name in names_in_files)]
+    others = [user for user in answer.users if user.startswith(own_names) and not user.startswith("logical volume ")]
+    has_answered = answer.complete or bool(answer.unknown)
+    return DiskUsers(known=has_answered and not unknown, unknown=unknown, guests=stopped, others=others)
+
+
+def all_users(wwid: str, answer: LunInspection | str) -> DiskUsers:
+    """Return everything that uses or names the LUN or its contents, which forbids the creation of a volume group."""
+    users = disk_users(wwid, answer)
+    if isinstance(answer, str):
+        return users
+    groups = [f"it belongs to volume group {answer.volume_group}"] if answer.volume_group else []
+    return replace(users, others=[*answer.users, *answer.boot, *(f"it is listed in {entry}" for entry in answer.listed_in), *groups])
+
+
+def check_users(users: Mapping[str, DiskUsers], *, lun: str, writer: str, ignored: Collection[str], awaited: Collection[str] = ()) -> None:
+    """Raise LunInUse or UnavailableError unless no node has a user. `lun` is the LUN's name for people.
+
+    An `ignored` node is excused only from an unknown answer. The `writer` is never excused. For a preview, `awaited` lists the
+    unreachable nodes that will be asked when they return.
+    """
+    nodes = sorted(users, key=lambda node: (node != writer, node))
+    for by_guest in (True, False):
+        for node in nodes:
+            if descriptions := users[node].guests if by_guest else users[node].others:
+                raise _in_use(lun, node, descriptions, is_local=node == writer, by_guest=by_guest)
+    unknown = {node: _reasons(users[node]) for node in nodes if not users[node].known and node not in awaited}
+    if writer in unknown:
+        message = f"cannot verify that LUN {lun} is unused on {writer}: {unknown[writer]}"
+        raise UnavailableError(message, code=USERS_UNKNOWN, hint="Fix the cause and repeat the command. The writing node cannot be ignored")
+    if missing := [node for node in unknown if node not in ignored]:
+        reasons = abbreviate_list([f"{node}: {unknown[node]}" for node in missing], _MAX_NAMED)
+        options = " ".join(shell_command("--ignore-node", node) for node in sorted({*missing, *ignored}))
+        hint = f"Fix the cause on these nodes. Alternatively, verify that they do not use the LUN, and repeat the command with `{options}`"
+        raise UnavailableError(f"cannot verify that no other node uses LUN {lun}: {reasons}", code=USERS_UNKNOWN, hint=hint)
+
+
+def unchecked_users(wwid: str, answers: Answers) -> list[str]:
+    """Return a warning for each part of the question that is still open after `check_users` has passed."""
+    warnings, older = [], []
+    for node, answer in sorted(answers.items()):
+        users = disk_users(wwid, answer)
+        if not users.known:
+            warnings.append(f"{node} is ignored, so its users of the LUN were not checked: {_reasons(users)}")
+        elif isinstance(answer, LunInspection) and answer.disk_users is None:
+            older.append(node)
+    if older:
+        nodes = abbreviate_list(older, _MAX_NAMED)
+        warnings.append(f"the guests on {nodes} were not fully checked, because the agent there is older or the feature level is below 6")
+    return warnings
+
+
+def _in_use(lun: str, node: str, descriptions: Sequence[str], *, is_local: bool, by_guest: bool) -> LunInUse:
+    state = "a guest's disk" if by_guest else "in use"
+    message = f"LUN {lun} is {state} on {node}: {'; '.join(descriptions[:_MAX_NAMED])}"
+    action = "remove the disk from the guest" if by_guest else f"stop using this LUN on {node}"
+    code = "in-use" if is_local else "in-use-elsewhere"
+    return LunInUse(message, code=code, hint=f"Choose another LUN, or {action} first", by_guest=by_guest)
+
+
+def _reasons(users: DiskUsers) -> str:
+    return "; ".join(users.unknown[:_MAX_NAMED]) or "no reason given"

@@ -1,0 +1,105 @@
+"""Who has a LUN as their disk: from a host's files and processes to the refusal, also for the answers of older agents."""
+
+import pytest
+from msgspec.structs import replace
+
+from apply.cells.tasks import LunInspection
+from apply.tasks.writes.users import LunInUse, check_users, disk_users, unchecked_users
+from store.errors import UnavailableError
+from tests.apply.tasks import test_lun_contents
+from tests.apply.tasks.test_inspect import THIS, WWID
+from tests.apply.tasks.test_lun_contents import DOMAIN, REMOTE_VM
+
+pytestmark = pytest.mark.anyio
+
+host = test_lun_contents.host
+SCOPE = "/qemu.slice/104.scope"
+
+
+def verdict(answer, *, writer="n1", ignored=()):
+    try:
+        check_users({"n2": disk_users(WWID, answer)}, lun="old", writer=writer, ignored=ignored)
+    except LunInUse as error:
+        return "guest" if error.by_guest else "other"
+    except UnavailableError:
+        return "unknown"
+    return "free"
+
+
+def domain(device):
+    return lambda host: host.write(f"etc/{DOMAIN}", f"<domain><disk><source dev='{device}'/></disk></domain>")
+
+
+def guest_on_a_volume(host):
+    host.add_volume("dm-0")
+    host.open_counts = lambda: {"dm-0": 2, "dm-2": 1}
+    host.process(10, "kvm", "dm-2", SCOPE)
+    host.link("dev/my-vg/data", "../dm-2")
+    domain("/dev/my-vg/data")(host)
+
+
+def stopped_guest_on_a_volume(host):
+    host.inactive_volume()
+    domain("/dev/my-vg/vm-1")(host)
+
+
+def encrypted_volume(host):
+    host.add_volume()
+    host.add("dm-3", "secret", "CRYPT-1", on=("dm-2",))
+    host.open_counts = lambda: {"dm-0": 1, "dm-1": 1}
+
+
+SETUPS = {
+    "unused": (lambda host: None, "free", "free"),
+    "running guest on a volume": (guest_on_a_volume, "free", "free"),
+    "stopped guest on a volume": (stopped_guest_on_a_volume, "free", "free"),
+    "encrypted volume": (encrypted_volume, "free", "free"),
+    "probe": (lambda host: host.process(10, "vgs", "dm-0"), "free", "free"),
+    "running guest": (lambda host: host.process(10, "kvm", "dm-0", SCOPE), "guest", "other"),
+    "qemu without a manager, on a path": (lambda host: host.process(10, "qemu-system-x86", "sda"), "guest", "other"),
+    "container on a partition": (lambda host: host.process(10, "sh", "dm-1", "/lxc/200/ns"), "guest", "other"),
+    "stopped guest": (domain("/dev/mapper/old"), "guest", "guest"),
+    "stopped guest on a path": (domain("/dev/sda"), "guest", "guest"),
+    "guest of another node": (lambda host: host.write(f"etc/{REMOTE_VM}", f"scsi0: san:0.0.3.scsi-{WWID}"), "guest", "guest"),
+    "other program": (lambda host: host.process(10, "tgtd", "dm-0"), "other", "other"),
+    "hidden user": (lambda host: setattr(host, "open_counts", lambda: {"dm-0": 2}), "other", "other"),
+    "other device on the map": (lambda host: host.add("dm-3", "secret", "CRYPT-1", on=("dm-0",)), "other", "free"),
+    "broken domain": (lambda host: host.write(f"etc/{DOMAIN}", "<domain"), "unknown", "unknown"),
+    "unreadable contents": (lambda host: host.unreadable.update(("sda", "sdb")), "free", "free"),
+}
+
+
+@pytest.mark.parametrize("name", SETUPS)
+async def test_only_a_user_of_the_whole_lun_forbids_pvresize(host, name):
+    prepare, expected, from_older_agent = SETUPS[name]
+    prepare(host)
+    inspection = await host.inspect()
+    assert (verdict(inspection), verdict(replace(inspection, disk_users=None))) == (expected, from_older_agent)
+    assert verdict(inspection, ignored=["n2"]) == expected.replace("unknown", "free")
+    assert verdict(inspection, writer="n2", ignored=["n2"]) == expected
+
+
+async def test_the_users_of_nvme_paths_are_found(host):
+    host.add("nvme0n1")
+    host.answers = {"nvme0n1": THIS}
+
+    async def no_scsi_disks():
+        return []
+
+    host.disks = no_scsi_disks
+    assert verdict(await host.inspect()) == "free"
+    host.process(10, "kvm", "nvme0n1", SCOPE)
+    assert verdict(await host.inspect()) == "guest"
+
+
+@pytest.mark.parametrize("answer", ["it is unreachable", LunInspection(), LunInspection(unknown=["multipathd is not running"])])
+def test_a_missing_or_failed_inspection_is_unknown(answer):
+    assert verdict(answer) == "unknown"
+    [warning] = unchecked_users(WWID, {"n2": answer})
+    assert warning.startswith("n2 is ignored")
+
+
+async def test_an_older_agents_answer_passes_with_a_warning(host):
+    inspection = await host.inspect()
+    [warning] = unchecked_users(WWID, {"n1": inspection, "n2": replace(inspection, disk_users=None)})
+    assert "on n2 were not fully checked" in warning
