@@ -1,7 +1,7 @@
 """The run of one check: its results on all nodes, with equal ones folded into one."""
 
 from collections import defaultdict
-from collections.abc import Collection, Hashable, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple, TypeVar
 
 import structlog
@@ -11,7 +11,7 @@ from agent.audit.check import Check, NotChecked, Note, Result, Warn
 from agent.audit.evidence import AuditEvidence
 
 NEEDS_CLUSTER = "this check needs the agents of a cluster"
-_Text = TypeVar("_Text", bound=Hashable)
+_Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])
 
 log = structlog.get_logger("host")
 

@@ -110,8 +110,10 @@ def record_to_event(kind: str, body: bytes | msgspec.Raw, health: RecordedHealth
             return events.SendRefused(record.key, codec.decode_message(*record.hello) if record.hello is not None else Delta())
         case _Edit():
             # The kind is interned because the encoder omits a default value by identity, not by equality.
-            fields = {"kind": intern(record.kind), "person": record.person or "", "reserved": record.reserved is True}
-            return events.LocalEdit(**msgspec.structs.asdict(record) | fields)
+            kind, person, reserved = intern(record.kind), record.person or "", record.reserved is True
+            return events.LocalEdit(
+                record.request, record.changes, record.wall, record.reason, kind, record.covers, record.more, person, reserved
+            )
     event: EngineEvent = record
     return event
 

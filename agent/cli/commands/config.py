@@ -272,11 +272,11 @@ def _fetch_text(client: AgentClient) -> tuple[str, str]:
 
 def _put(client: AgentClient, text: str, write: WriteOptions, digest: str, *, empty: bool = False) -> "WriteJson":
     """Replace the configuration with a text. With `empty`, clear it instead, since the agent refuses an empty text."""
-    answer: WriteJson
-    if empty:
-        answer = write.send(client, "PUT", CONFIG_ROUTE, digest, sections=[])
-    else:
-        answer = write.send_text(client, "PUT", CONFIG_ROUTE, digest, text)
+    answer: WriteJson = (
+        write.send(client, "PUT", CONFIG_ROUTE, digest, sections=[])
+        if empty
+        else write.send_text(client, "PUT", CONFIG_ROUTE, digest, text)
+    )
     return answer
 
 
