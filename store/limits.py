@@ -160,6 +160,9 @@ LIMITS: dict[str, Limit] = {
     "request_head_seconds": Limit(
         10, "seconds", "time to receive a request head, from the connection's start or the request's first byte", "the connection is closed"
     ),
+    "parameter_chars": Limit(
+        4096, "characters", "a parameter in a request's path or query, or one name in a list (a reason is the longest)", "HTTP 400"
+    ),
     "request_bytes": Limit(MIB, "bytes", "an ordinary request", "HTTP 413"),
     "document_request_bytes": Limit(4 * MIB, "bytes", "a request that contains a whole document", "HTTP 413"),
     "traces": Limit(4096, "entries", "the ring buffer of recent commit and health timestamps", "the oldest is dropped"),

@@ -47,7 +47,7 @@ from agent.api.operations import (
 )
 from agent.api.operations.san.table import OPERATIONS as SAN_OPERATIONS
 from agent.api.operations.tasks.table import OPERATIONS as TASK_OPERATIONS
-from agent.api.requests import check_no_body, check_query, json_decoder_for, json_response, with_normalized_query
+from agent.api.requests import check_no_body, check_parameters, json_decoder_for, json_response, with_normalized_query
 from agent.api.routes import Access, Operation
 from agent.api.startup_gate import StartupGate, is_caught_up
 from agent.node import Node
@@ -154,7 +154,7 @@ class _Endpoint:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(with_normalized_query(scope), receive, send)
         operation = self._operations["GET" if request.method == "HEAD" else request.method]
-        check_query(request, operation.query)
+        check_parameters(request, operation.query)
         if operation.access is Access.READ:
             await self._dispatch(operation, request, send)
             return

@@ -20,7 +20,7 @@ from store.threads import run_in_worker
 if TYPE_CHECKING:
     from agent.trials.watch import TrialWatch
 
-TRIAL_QUERY = (QueryParam("canary"), QueryParam("soak", ParameterKind.NUMBER))
+TRIAL_QUERY = (QueryParam("canary", ParameterKind.LIST), QueryParam("soak", ParameterKind.NUMBER))
 """The nodes that try a change first, separated by commas, and the seconds for which they are watched."""
 DEFAULT_SOAK_SECONDS, MAX_SOAK_SECONDS = 120, 86_400
 

@@ -66,7 +66,7 @@ def _describe_operation(operation: Operation, path: str) -> dict[str, Any]:
     parameters: list[dict[str, Any]] = [{"name": n, "in": "path", "required": True, "schema": {"type": "string"}} for n in names]
     if operation.digest:
         parameters.append({"name": "If-Match", "in": "header", "required": True, "schema": {"type": "string"}})
-    parameters += [{"name": name, "in": "query", "schema": {"type": kind.value}} for name, kind in operation.query]
+    parameters += [{"name": name, "in": "query", "schema": {"type": kind.schema_type}} for name, kind in operation.query]
     description: dict[str, Any] = {
         "summary": operation.summary,
         "parameters": parameters,

@@ -180,12 +180,14 @@ def query_int(request: Request, name: str, default: int, maximum: int, *, least:
     return int(text)
 
 
-def check_query(request: Request, parameters: Collection[QueryParam]) -> None:
-    """Raise UsageError `malformed` if the query might not do what the client intended.
+def check_parameters(request: Request, parameters: Collection[QueryParam]) -> None:
+    """Raise UsageError `malformed` if a parameter is too long, or if the query might not do what the client intended.
 
     This rejects unknown parameters (a misspelt `dry_run` must not cause a write), parameters repeated with different values, and
-    flags that are neither true nor false.
+    flags that are neither true nor false. It runs before every handler, so no handler spends time on a text of unbounded length.
     """
+    for name, text in request.path_params.items():
+        _check_length(name, text)
     kinds = dict(parameters)
     values: dict[str, str] = {}
     for name, text in request.query_params.multi_items():
@@ -194,8 +196,16 @@ def check_query(request: Request, parameters: Collection[QueryParam]) -> None:
             raise UsageError(f"query parameter {name[:40]!r}: {expected}", code="malformed")
         if values.setdefault(name, text) != text:
             raise UsageError(f"{name}: specified twice, as {values[name][:40]!r} and {text[:40]!r}", code="malformed")
+        for item in text.split(",") if kinds[name] is ParameterKind.LIST else (text,):
+            _check_length(name, item)
         if kinds[name] is ParameterKind.FLAG:
             _parse_flag(name, text)
+
+
+def _check_length(name: str, text: str) -> None:
+    max_chars = limit("parameter_chars")
+    if len(text) > max_chars:
+        raise UsageError(f"{name}: {len(text):,} characters, expected at most {max_chars:,}", code="malformed")
 
 
 def _parse_flag(name: str, text: str) -> bool:

@@ -12,11 +12,18 @@ from agent.node import Node
 
 
 class ParameterKind(Enum):
-    """The JSON Schema type of a query parameter."""
+    """The type of a query parameter."""
 
     TEXT = "string"
     NUMBER = "integer"
     FLAG = "boolean"
+    LIST = "list"
+    """Names that are separated by commas. The length limit applies to each name."""
+
+    @property
+    def schema_type(self) -> str:
+        """The type in JSON Schema."""
+        return "string" if self is ParameterKind.LIST else self.value
 
 
 class QueryParam(NamedTuple):

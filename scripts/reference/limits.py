@@ -52,6 +52,7 @@ USER_LIMITS: Mapping[str, tuple[str, ...]] = {
     ),
     "Command line and API": (
         "api_clients",
+        "parameter_chars",
         "request_bytes",
         "document_request_bytes",
         "event_streams",

@@ -1,6 +1,7 @@
 """Invalid requests to every operation: the status, the problem document, and the absence of side effects."""
 
 import json
+import re
 import socket
 from typing import Any
 
@@ -264,3 +265,22 @@ def test_a_byte_order_mark_before_json_is_ignored(api: Any) -> None:
     response = api.client.getresponse()
     assert response.read() and response.status == 200
     assert api.get("/v1/config/defaults")["options"]["comment"] == "marked"
+
+
+def test_every_parameter_has_a_length_limit(api: Any) -> None:
+    too_long = "x" * (limit("parameter_chars") + 1)
+    for operation in OPERATIONS:
+        urls = {parameter.name: f"{address(operation)}?{parameter.name}={too_long}" for parameter in operation.query}
+        for match in re.finditer(r"\{(\w+)[^}]*\}", operation.path):
+            urls[match[1]] = operation.path.replace(match[0], too_long)
+        for name, url in urls.items():
+            refusal = problem(api.ask(operation.method, url), 400, "malformed")
+            assert refusal["detail"] == f"{name}: 4,097 characters, expected at most 4,096", operation.path
+
+
+def test_the_longest_reason_and_a_long_list_are_within_the_limit(api: Any) -> None:
+    answer = api.write("PUT", f"/v1/config?reason={'%C3%B6' * 4096}", "defaults: global\n\tcomment x\n")
+    assert api.get(f"/v1/history/{answer.json['edit']}")["reason"] == "ö" * 4096
+    canaries = ",".join(f"{'n' * 60}{number}" for number in range(100))
+    refusal = api.write("PUT", f"/v1/config?canary={canaries}", "defaults: global\n\tcomment y\n")
+    assert refusal.json["code"] == "canary-unsuitable"
