@@ -24,7 +24,8 @@ _IN_CONTEXT = (
     (re.compile(r"(?<![^\W_])_|_(?![^\W_])"), "＿"),  # a single underscore inside a word is not emphasis
     (re.compile(r"\](?=[(\[:])"), "］"),
     (re.compile(r"&(?=\w+;)"), "＆"),
-    (re.compile(r"!(?=\S*>)"), "！"),  # Apprise 1.9.3 completes `!channel>` to Slack's `<!channel>`
+    # The end of a very long word is not searched for the `>`, because each `!` in it would repeat that search.
+    (re.compile(r"!(?=[^\s>]{256}|[^\s>]{0,255}+>)"), "！"),  # Apprise 1.9.3 completes `!channel>` to Slack's `<!channel>`
     (re.compile(r"://"), ":∕∕"),
     (re.compile(r"^\s*>"), "›"),
 )

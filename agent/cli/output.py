@@ -83,7 +83,8 @@ def printable_line(text: str) -> str:
 
     Spaces within a line are preserved, because they may be part of a name.
     """
-    return printable(re.sub(r"\s*[\r\n]\s*", " ", redact_tokens(text.strip())))
+    # The lookbehind keeps the search from starting again at every space of a long run.
+    return printable(re.sub(r"(?<!\s)\s*[\r\n]\s*", " ", redact_tokens(text.strip())))
 
 
 def format_table(header: Sequence[str], rows: Iterable[Sequence[TableCell]], *, color: bool, indent: str = "") -> list[str]:

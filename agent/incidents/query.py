@@ -24,7 +24,7 @@ from agent.view.time_format import format_timestamp
 from store.errors import UnavailableError, UsageError, quote_for_message
 from store.threads import run_uninterrupted
 
-_GUEST_LABEL = re.compile(r"(?:(?:vm|ct|guest) +)?(.+?)(?: \(.*\))?", re.IGNORECASE)
+_GUEST_KIND = re.compile(r"\A(?:vm|ct|guest) +", re.IGNORECASE)
 
 
 class Query(NamedTuple):
@@ -48,8 +48,8 @@ class Query(NamedTuple):
                 names["lun"].append(resolve_lun(view, self.lun.removeprefix("LUN ")))
         if self.part:
             names["part"] += [part.id for part in self.parts(view)]
-        if label := _GUEST_LABEL.fullmatch(self.guest):
-            names["guest"].append(label[1])
+        if guest := guest_in_label(self.guest):
+            names["guest"].append(guest)
         return {field: frozenset(name.lower() for name in given) for field, given in names.items() if given[0]}
 
     def parts(self, view: ClusterView) -> list[Part]:
@@ -69,6 +69,12 @@ class Query(NamedTuple):
                 exists = not terms.isdisjoint(map(str.lower, names))
             if not exists:
                 yield field
+
+
+def guest_in_label(label: str) -> str:
+    """Return the ID or name in a guest's label, such as `102` for `VM 102 (db1)`."""
+    text = _GUEST_KIND.sub("", label)
+    return text.partition(" (")[0] if text.endswith(")") else text
 
 
 async def list_incidents(recorder: IncidentRecorder, query: Query, max_incidents: int) -> IncidentsJson:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from apply.files.host_paths import read_or_empty
 
-_ASSIGNMENT = re.compile(r"""^\s*(hostonly|(?:force_add_|add_|omit_)?dracutmodules)(\+?)=("[^"]*"|'[^']*'|\S*)""", re.MULTILINE)
+_ASSIGNMENT = re.compile(r"""^[ \t]*(hostonly|(?:force_add_|add_|omit_)?dracutmodules)(\+?)=("[^"]*"|'[^']*'|\S*)""", re.MULTILINE)
 _BOOT_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/etc", "/usr"})
 _MAX_STACK_DEPTH = 8
 """The number of layers that are searched below a mounted device, such as LVM on LUKS on a partition of a map."""

@@ -4,7 +4,6 @@
 the daemon's program alone, and never on a configuration file. The result only adds to the keywords of the daemon's release.
 """
 
-import re
 from collections.abc import Callable
 
 from apply.multipathd.client import MalformedReply
@@ -17,15 +16,15 @@ _EVIDENCE = {**{keyword: keyword for keyword in _ALWAYS_LISTED}, "eh_deadline": 
 
 `eh_deadline` is listed only while a file sets it. Both upstream and RHEL added it before `recheck_wwid`.
 """
-_DEFAULTS = re.compile(r"^defaults \{\n(.*?)^\}", re.MULTILINE | re.DOTALL)
 
 
 def parse_backports(config: str, version: DaemonVersion) -> frozenset[str]:
     """Return the keywords newer than `version` that a reply to `show config` proves. Raises MalformedReply."""
-    defaults = _DEFAULTS.search(config)
-    if defaults is None:
+    _, _, rest = f"\n{config}".partition("\ndefaults {\n")
+    defaults, is_closed, _ = f"\n{rest}".partition("\n}")
+    if not is_closed:
         raise MalformedReply("multipathd's reply to `show config` has no defaults section")
-    listed = {words[0] for words in map(str.split, defaults[1].splitlines()) if words}
+    listed = {words[0] for words in map(str.split, defaults.splitlines()) if words}
     return frozenset(keyword for keyword, proof in _EVIDENCE.items() if proof in listed and version < OPTIONS_BY_KEYWORD[keyword].since)
 
 

@@ -11,7 +11,7 @@ from apply.multipathd.client import MultipathdError
 from apply.multipathd.facts import CommandClient
 
 REFRESH_SECONDS = 60.0
-_INTERVAL = re.compile(r'^\s*max_polling_interval "?(-?[0-9]{1,10})"?$', re.MULTILINE)
+_INTERVAL = re.compile(r'^[ \t]*max_polling_interval "?(-?[0-9]{1,10})"?$', re.MULTILINE)
 
 
 def parse_check_interval(config: str) -> int | None:

@@ -175,8 +175,12 @@ def _differences(wanted: WantedState, section: Mapping[str, str], effective: Map
             yield _not_effective(wanted, key, value, effective.get(key), wwid)
 
 
+def _sets_keyword(text: str, keyword: str) -> bool:
+    return re.search(rf"^[ \t]*{re.escape(keyword)}\s", text, re.MULTILINE) is not None
+
+
 def _not_effective(wanted: WantedState, key: str, value: str, effective: str | None, wwid: str = "") -> Finding:
-    where = [name for name, text in sorted(wanted.local_files.items()) if re.search(rf"^\s*{re.escape(key)}\s", text, re.MULTILINE)]
+    where = [name for name, text in sorted(wanted.local_files.items()) if _sets_keyword(text, key)]
     of = f" of {wwid}" if wwid else ""
     actual = "not set" if effective is None else f"{effective!r}"
     message = f"{key}{of} is {actual} instead of {value!r}" + (f", set by {where[-1]}" if where else "")

@@ -151,7 +151,7 @@ def _fill_page(console: Console, body: "EventsJson", filters: Mapping[str, str |
 
 def _cursor(text: str | None) -> int | None:
     """Return the cursor in `--since`, or None for a time. A plain number is always a cursor."""
-    if text is None or not re.fullmatch(r"\s*[-+]?\d*\s*", text):
+    if text is None or not re.fullmatch(r"[-+]?\d*", text.strip()):
         return None
     text = text.strip()
     if not (text.isascii() and text.isdigit() and len(text) <= _CURSOR_DIGITS):

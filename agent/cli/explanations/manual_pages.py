@@ -50,4 +50,4 @@ def installed_page(page: str) -> str:
 
 def with_installed_pages(text: str) -> str:
     """Return the text with the absolute path of each page that it mentions."""
-    return re.sub(r"\bdocs/[\w/-]+\.md", lambda match: installed_page(match[0]) or match[0], text)
+    return re.sub(r"\bdocs/[\w/-]{1,128}\.md", lambda match: installed_page(match[0]) or match[0], text)

@@ -26,7 +26,7 @@ def wrap_lines(console: Console, lines: Iterable[str]) -> Iterator[str]:
 
 def _wrap(line: str, width: int) -> Iterator[str]:
     indent, current = " " * (len(line) - len(line.lstrip(" ")) + 4), ""
-    for spaces, word in _WORD.findall(line):
+    for spaces, word in _WORD.findall(line.rstrip(" ")):  # the search would start again at each trailing space
         if current and len(_COLOR.sub("", current + spaces + word)) > width:
             yield current
             current = indent + word

@@ -126,7 +126,7 @@ def _rank_nodes(rows: "Sequence[RowJson]") -> dict[str, bool]:
 
 def _natural_key(name: str) -> str:
     """Return a natural sort key, so that n2 sorts before n10."""
-    return re.sub(r"\d+$", lambda number: number[0].zfill(8), name)
+    return re.sub(r"(?<!\d)\d+$", lambda number: number[0].zfill(8), name)
 
 
 def _name(row: "RowJson", aliases: Mapping[str, str]) -> str:

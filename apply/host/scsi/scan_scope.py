@@ -16,7 +16,7 @@ from apply.options.portals import DEFAULT_INTERFACE
 
 ALL_TARGETS = "- - -"
 _LOCAL_BUS = re.compile(r"/(?:ata|usb)[0-9]")
-_MANUAL_SCAN = re.compile(rb"^\s*node\.session\.scan\s*=\s*manual\s*$", re.MULTILINE)
+_MANUAL_SCAN = re.compile(rb"^[ \t]*node\.session\.scan[ \t]*=[ \t]*manual[ \t\r]*$", re.MULTILINE)
 _WORKING_PORT_STATES = ("Online", "Marginal")
 _UNREPORTED_PORT_STATES = ("", "Unknown")
 
