@@ -133,6 +133,8 @@ class ConflictJson(TypedDict):
     siblings: list[SiblingJson]
     why_applied: str
     ancestor: AncestorJson
+    trial_open: NotRequired[bool]
+    """Only for the key `trial`: whether a trial still holds nodes. Otherwise all have ended, and only their records conflict."""
 
 
 class ConflictsJson(TypedDict):

@@ -15,7 +15,7 @@ from agent.responses.writes import WriteJson
 from agent.view.lun_names import lun_names
 from agent.view.time_format import format_timestamp
 from apply.options.normalize import option_texts
-from store.document import WWID_PREFIX
+from store.document import TRIAL_KEY, WWID_PREFIX
 from store.errors import UsageError
 from store.replica.audit_user import audit_user_of
 from store.replica.clocks import Vector, meet_clocks
@@ -54,6 +54,8 @@ async def get_conflicts(node: Node, _: Request) -> JsonResponse[ConflictsJson]:
         conflicts.append(
             {"key": key, "siblings": siblings, "why_applied": explain_winner(registers, key), "ancestor": _ancestor_json(None)}
         )
+        if key == TRIAL_KEY:
+            conflicts[-1]["trial_open"] = replica.hold is not None
         edits = [replica.signed(s.dot) for s in registers.siblings(key)]
         contexts = [signed.edit.context for signed in edits if signed is not None]
         if len(contexts) == len(edits):

@@ -36,6 +36,8 @@ if TYPE_CHECKING:
     from agent.responses.writes import WriteJson
 
 _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
+_TRIAL_OPEN = "  No version applies: the nodes stay held until you resolve the conflict, or run `pathmesh config rollout --abort`."
+_TRIALS_ENDED = "  These trials have ended, and no node is held. Keep any version to clear the conflict. This changes no host."
 
 
 @click.command(cls=Command)
@@ -198,7 +200,7 @@ def _conflict_lines(console: Console, conflict: "ConflictJson") -> list[str]:
     key = printable(str(conflict["key"]))
     lines, explanation = [console.paint(key, "bold")], ""
     if is_trial := key == "trial":
-        explanation = "  No version applies: all nodes are held until you resolve the conflict, or run `pathmesh config rollout --abort`."
+        explanation = _TRIAL_OPEN if conflict.get("trial_open", True) else _TRIALS_ENDED
     for number, sibling in enumerate(conflict["siblings"], start=1):
         is_applied = sibling.get("winner") and not is_trial
         applied = console.paint("  applied", "healthy") if is_applied else ""

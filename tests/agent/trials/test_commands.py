@@ -197,6 +197,23 @@ def test_a_continue_and_an_abort_in_conflict_can_be_aborted(site):
     assert TRIED not in site.files("n1") + site.files("n2")
 
 
+def test_a_conflict_between_ended_trials_holds_no_node(site):
+    site.cluster.stop("n2", "agent")
+    site.open_trial("lun set vm-01 no-path-retry=88 --canary n1")
+    site.run("config rollout --abort")
+    site.cluster.stop("n1", "agent")
+    site.start("n2")
+    assert "continued trial" in site.run("lun set vm-02 no-path-retry=77 --canary n2 --soak 1", 1, on="n2")
+    site.start("n1")
+    output, files = site.run("conflicts", 4), site.files("n1")
+    assert "no node is held" in output and "--abort" not in output
+    assert SchemaCheck().response("GET", "/v1/conflicts", site.get("/v1/conflicts")) == []
+    site.run("resolve trial --take 1")
+    site.wait(10)
+    site.run("conflicts")
+    assert TRIED in files and site.files("n1") == site.files("n2") == files
+
+
 def test_a_postponed_removal_blocks_only_its_own_trial(site):
     site.san.mounts["vm-01"] = "n2"
     site.san.write()

@@ -34,6 +34,7 @@ export class ConflictCard {
     this.#model = model;
     this.title = isolated("", { id: heading });
     this.code = h("code", { class: "muted" }, key);
+    this.trialState = h("p", { hidden: key !== TRIAL });
     this.table = h("table", { class: "plain values-table", "aria-labelledby": heading }, h("thead", {}, h("tr")), h("tbody"));
     this.error = h("p", { class: "fault", role: "alert", hidden: true });
     this.changeNotice = h("p", { class: "told-moved", role: "status", hidden: true }, t("conflicts.moved"));
@@ -44,7 +45,7 @@ export class ConflictCard {
     this.editing = h("div", { class: "merge", hidden: true });
     this.element = h("li", { class: `card conflict${key === OVERRIDES ? " of-text" : ""}`, "aria-labelledby": heading, "data-key": key },
       h("header", {}, h("h2", {}, this.title), this.code, h("a", { href: app.address("history", { key }) }, t("conflicts.history"))),
-      key === TRIAL && h("p", {}, t("conflicts.trial")),
+      this.trialState,
       h("div", { class: "scrolls" }, this.table), this.changeNotice, this.editing, this.error,
       h("div", { class: "row-of-controls" }, h("label", { class: "reason", for: reason }, t("configuration.reason"), this.reason), this.open, this.cancel, this.resolve));
   }
@@ -88,6 +89,7 @@ export class ConflictCard {
   #paint() {
     const { key, siblings, ancestor } = this.#conflict;
     text(this.title, keyName(key, this.names));
+    if (key === TRIAL) text(this.trialState, this.#conflict.trial_open ? t("conflicts.trial") : t("conflicts.trials-ended"));
     const columns = [{ id: "ancestor", sibling: null, index: -1 }, ...siblings.map((sibling, index) => ({ id: sibling.dot, sibling, index }))];
     const [head, body] = [this.table.tHead.rows[0], this.table.tBodies[0]];
     syncChildren(head, [{ id: "option" }, ...columns], ({ id }) => id, (column) => this.#head(column), (element, column) => column.sibling && this.#paintHead(element, column));

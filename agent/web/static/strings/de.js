@@ -935,6 +935,7 @@ export default {
   "conflicts.summary": { one: "{n} Abschnitt hat widersprüchliche Änderungen", other: "{n} Abschnitte haben widersprüchliche Änderungen" },
   "conflicts.what": "Knoten, die einander nicht erreichen konnten, haben denselben Abschnitt geändert. Alle Knoten wenden den geltenden Wert an, bis Sie den Konflikt lösen. Bis dahin kann der Abschnitt nicht geändert werden.",
   "conflicts.trial": "Kein Wert gilt: Die Knoten bleiben zurückgehalten, bis Sie einen wählen. Die Probeläufe der anderen Werte werden dann abgebrochen.",
+  "conflicts.trials-ended": "Diese Probeläufe sind beendet, und kein Knoten wird zurückgehalten. Wählen Sie einen beliebigen Wert, um den Konflikt aufzulösen. Das ändert keinen Host.",
   "conflicts.history": "Verlauf",
   "conflicts.ancestor": "Vorher",
   "conflicts.ancestor-what": "gemeinsamer Ursprung",

@@ -935,6 +935,7 @@ export default {
   "conflicts.summary": { one: "{n} section has conflicting changes", other: "{n} sections have conflicting changes" },
   "conflicts.what": "Nodes that could not reach each other changed the same section. All nodes apply the value that is in effect until you resolve the conflict. Until then, the section cannot be changed.",
   "conflicts.trial": "No value is in effect: the nodes stay held until you choose one. The trials of the other values are then aborted.",
+  "conflicts.trials-ended": "These trials have ended, and no node is held. Choose any value to clear the conflict. This changes no host.",
   "conflicts.history": "History",
   "conflicts.ancestor": "Before",
   "conflicts.ancestor-what": "common ancestor",
