@@ -1,11 +1,11 @@
 """The checks that a trial can show something, and the notes on what it cannot show."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from msgspec import UNSET
 
 from agent.edits.host_facts import ReportedHostFacts
-from agent.trials.scope import affected_luns, hardware_handler, options_for_new_maps
+from agent.trials.scope import affected_luns, hardware_handler, ignored_by_iscsi, options_for_new_maps
 from agent.view.cluster_view import ClusterView
 from agent.view.display_names import display_names
 from apply.cells.audit.facts import read_facts
@@ -35,11 +35,12 @@ class Coverage:
             for wwid, cell in view.maps(node).cells.items():
                 if cell.situation.detail.path_list:
                     arrays[wwid] = (cell.inventory.vendor, cell.inventory.product)
+        self._ignored = ignored_by_iscsi(before, after, arrays)
         self.luns = affected_luns(before, after, arrays, self._ignores)
         options = options_for_new_maps(before, after)
         if any(self._changes_handler(array, before, after) for array in set(arrays.values())):
             options.append("hardware_handler")
-        self.unprovable = self._unprovable(options)
+        self.unprovable = self._unprovable(options) or self._unprovable_on_iscsi()
         """The reason why this trial cannot pass without an admin, or an empty string."""
         self._storages: list[Storage] = []
         """The changed storages that have no known LUN, such as a new iSCSI target."""
@@ -54,6 +55,10 @@ class Coverage:
                 raise _unsuitable(f"{quote_for_message(name)} cannot be a canary, because it {reason}")
         if self._view.config.members <= set(self.canaries):
             raise _unsuitable("all nodes are canaries, so no node would be held", "Name fewer nodes, or omit --canary")
+        for name in self.canaries:
+            if self._ignored.is_whole_change and self._has_only_iscsi([name], self._luns_of(name) or self._view.maps(name).cells):
+                message = f"{self._iscsi_note()}, so a trial on {quote_for_message(name)} would show nothing"
+                raise _unsuitable(message, "Choose a node with Fibre Channel or SAS paths to the affected LUNs, or omit --canary")
         if not self.luns and not self._storages:
             raise _unsuitable("the change affects no LUN, so a trial would show nothing", "Check the change, or omit --canary")
         for name in self.canaries:
@@ -70,6 +75,8 @@ class Coverage:
             yield f"multipathd checks a path only every {interval} s, so a soak of {soak} s can miss a path that stops working"
         if self.unprovable:
             yield self.unprovable
+        elif self._is_ignored_by_canaries():
+            yield self._iscsi_note()
         yield _FAILOVER_NOTE
 
     def notes_after(self) -> Iterator[str]:
@@ -95,11 +102,29 @@ class Coverage:
 
     def _ignores(self, keyword: str, wwid: str) -> bool:
         """Return whether a default is known to have no effect on a LUN."""
-        if keyword != "dev_loss_tmo":
-            return ignores_default(self._view.config.model, self._hosts, keyword, wwid)
-        cells = (self._view.maps(node).cells.get(wwid) for node in self._view.node_names())
+        if keyword in self._ignored.keywords:
+            return self._has_only_iscsi(self._view.node_names(), [wwid])
+        return ignores_default(self._view.config.model, self._hosts, keyword, wwid)
+
+    def _has_only_iscsi(self, nodes: Iterable[str], luns: Collection[str]) -> bool:
+        """Return whether the nodes have paths to these LUNs, and all are iSCSI. A path's identity does not reveal a hardware initiator."""
+        cells = (self._view.maps(node).cells.get(wwid) for node in nodes for wwid in luns)
         paths = [path for cell in cells if cell for path in cell.situation.detail.path_list]
         return bool(paths) and all(path.id.startswith("iscsi:") for path in paths)
+
+    def _is_ignored_by_canaries(self) -> bool:
+        return bool(self._ignored.keywords) and self._has_only_iscsi(self.canaries, self.luns)
+
+    def _iscsi_note(self) -> str:
+        return f"software iSCSI ignores this change of {' and '.join(sorted(self._ignored.keywords))}"
+
+    def _unprovable_on_iscsi(self) -> str:
+        if not self._is_ignored_by_canaries():
+            return ""
+        # Vendors' device sections often include such a timeout. If it has no effect on any node, the rest can still be tried.
+        if not self._ignored.is_whole_change and self._has_only_iscsi(self._view.node_names(), self.luns):
+            return ""
+        return f"{self._iscsi_note()}, and the canaries have no other paths to the affected LUNs, so end the trial yourself"
 
     def _changes_handler(self, array: tuple[str, str], before: Document, after: Document) -> bool:
         """Return whether an array gets another hardware handler than the canaries' maps have. An existing map keeps its handler."""

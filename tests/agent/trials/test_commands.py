@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from scripts.cluster.san import SimulatedSan
 from tests.agent.api.schema_check import SchemaCheck
 
 pytestmark = pytest.mark.slow
@@ -256,5 +257,21 @@ def test_only_a_new_map_shows_another_hardware_handler(site):
 
 
 @pytest.mark.parametrize(("site", "status"), [("fc", 0), ("iscsi", 1)], indirect=["site"])
-def test_dev_loss_tmo_cannot_be_tried_on_iscsi(site, status):
-    assert ("affects no LUN" in site.run("defaults set dev-loss-tmo=300 --canary n2 --dry-run", status)) == bool(status)
+def test_timeouts_that_iscsi_ignores_cannot_be_tried_on_it(site, status):
+    for setting in ("dev-loss-tmo=300", "eh-deadline=10", "fast-io-fail-tmo=off"):
+        assert ("iSCSI ignores" in site.run(f"defaults set {setting} --canary n2 --dry-run", status)) == bool(status)
+    assert ("iSCSI ignores" in site.run("overrides set - --canary n2 --dry-run", status, stdin=DEVICE.replace("10", "off"))) == bool(status)
+    assert "iSCSI ignores" not in site.run("overrides set - --canary n2 --dry-run", stdin=DEVICE)
+
+
+@pytest.mark.parametrize("site", ["iscsi"], indirect=True)
+def test_an_iscsi_canary_cannot_vouch_for_a_timeout_on_fibre_channel(site):
+    larger_change = "defaults set eh-deadline=10 no-path-retry=77 --canary n2 --soak 1"
+    output = site.run(f"{larger_change} --dry-run")
+    assert "iSCSI ignores this change of eh_deadline" in output and "end the trial yourself" not in output
+    (site.cluster.directory / "n1/luns.toml").write_text(SimulatedSan(site.cluster.directory, 2, 2).lun_file("n1"))
+    site.wait(30)
+    assert "would show nothing" in site.run("defaults set eh-deadline=10 --canary n2 --dry-run", 1)
+    assert "iSCSI ignores" not in site.run("defaults set eh-deadline=10 --canary n1 --dry-run")
+    assert "iSCSI ignores" in site.run(larger_change, 1).partition("undecided")[2]
+    assert "eh_deadline" not in site.files("n1")
