@@ -100,6 +100,14 @@ def test_a_failed_path_fails_the_audit_with_and_without_an_agent(node, tmp_path)
         assert "(path-failed)" in str(checks(node.settings, *options, status=1)["host-problem"]["warnings"])
 
 
+def test_an_overlong_file_name_is_an_error_with_its_cause(node, tmp_path):
+    file = tmp_path / f"{'x' * 300}.prom"
+    for command in ("audit --no-refresh --html", "record", "backup", "restore", "metrics --file"):
+        assert "File name too long" in run(node.settings, *command.split(), file, status=1)
+    for command in ("config import", "overrides set"):
+        assert "File name too long" in run(node.settings, *command.split(), file, status=2)
+
+
 def test_a_dry_run_shows_the_vendor_and_product_that_a_section_misses(node, tmp_path):
     file = tmp_path / "vendor.conf"
     for product, warns in (("ME4", True), ("ME5", False)):

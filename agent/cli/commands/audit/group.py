@@ -106,9 +106,9 @@ def _local_report(console: Console) -> "AuditReportJson":
 def _write_page(file: Path, report: "AuditReportJson") -> None:
     from agent.cli.commands.audit.page import report_page
 
-    if file.is_block_device():
-        raise CliUsageError(f"{file} is a block device")
     try:
+        if file.is_block_device():
+            raise CliUsageError(f"{file} is a block device")
         file.write_text(report_page(report), "utf-8", "backslashreplace")
     except OSError as error:
         raise UsageError(f"cannot write {file}: {error.strerror}", code="file-unwritable", hint="Choose a different location") from None
