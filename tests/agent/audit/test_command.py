@@ -2,6 +2,7 @@
 
 import csv
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -10,8 +11,12 @@ from agent.audit.check import Check, Warn
 from agent.audit.table import CHECKS
 from agent.cli.root import root
 from agent.reports.audit import local
+from agent.reports.audit.cluster import audit_report_json
+from agent.reports.check import snapshot_evidence
 from agent.statedir.bootstrap import init_cluster
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED
+from store.codes.cluster import CATCHING_UP
+from store.codes.finding import finding
 from tests.agent.audit.test_files import WWID, device, section
 from tests.agent.cli.conftest import runner
 from tests.agent.conftest import LiveNode, make_settings
@@ -98,6 +103,31 @@ def test_a_failed_path_fails_the_audit_with_and_without_an_agent(node, tmp_path)
     node.ask_host("fail path sdb")
     for options in ((), ("--local",)):
         assert "(path-failed)" in str(checks(node.settings, *options, status=1)["host-problem"]["warnings"])
+
+
+def unchecked(node, **options):
+    """Return the reasons for which a check that otherwise passes was not made."""
+    [check] = (check for check in node.run(audit_report_json(node.node, **options))["checks"] if check["code"] == "local-file-broken")
+    assert check["status"] == ("not-checked" if check["not_checked"] else "passed")
+    return " ".join(item["reason"] for item in check["not_checked"])
+
+
+def test_a_node_that_does_not_refresh_its_facts_passes_no_check(node, monkeypatch):
+    async def poll_without_answers(_):
+        return set()
+
+    assert not unchecked(node, refresh=True)
+    monkeypatch.setattr("agent.reports.audit.cluster.poll_all_nodes", poll_without_answers)
+    assert "did not read its facts again" in unchecked(node, refresh=True)
+
+
+def test_a_node_with_a_stale_view_passes_no_check(node, monkeypatch):
+    async def evidence_while_catching_up(node):
+        return replace(await snapshot_evidence(node), own=[finding(CATCHING_UP)])
+
+    assert not unchecked(node, refresh=False)
+    monkeypatch.setattr("agent.reports.audit.cluster.snapshot_evidence", evidence_while_catching_up)
+    assert CATCHING_UP in unchecked(node, refresh=False)
 
 
 def test_an_overlong_file_name_is_an_error_with_its_cause(node, tmp_path):

@@ -60,6 +60,20 @@ def test_a_host_without_anything(tmp_path: Path) -> None:
     assert Inventory(tmp_path).processes.openers("253:0") == []
 
 
+@pytest.mark.parametrize("directory", ["sda", "sda/sda1"])
+def test_a_device_without_a_number_is_unread(host: FakeHost, directory: str) -> None:
+    """Mounts and open files are found by the number, so such a device would look unused."""
+    partition = host.disk("sda", "8:0") / "sda1"
+    partition.mkdir()
+    (partition / "dev").write_text("8:1\n")
+    complete = Inventory(host.root)
+    assert [device.number for device in complete.with_partitions("sda")] == ["8:0", "8:1"] and complete.unread == ()
+    (host.root / "sys/block" / directory / "dev").unlink()
+    inventory = Inventory(host.root)
+    inventory.with_partitions("sda")
+    assert inventory.unread == (f"/sys/block/{directory}/dev (no device number)",)
+
+
 def test_an_idle_map(host: FakeHost) -> None:
     host.dm(0, f"mpath-{W}", "pool")
     found = scan_usage(host.root)
