@@ -1,17 +1,12 @@
 """Users in the kernel that do not register as holders: loop devices, external journals, and targets that export a device."""
 
-import fcntl
-import os
-import struct
 from collections.abc import Iterator, Sequence
 
 from apply.volumes.inventory.files import KernelFiles, kernel_name
+from apply.volumes.inventory.loop_devices import backing_numbers
 from apply.volumes.inventory.model import Use, UseKind
 from apply.volumes.inventory.mounts import Mount
 
-_LOOP_GET_STATUS64 = 0x4C05
-_LOOP_INFO = struct.Struct("=16xQ208x")
-"""`struct loop_info64`, of which only `lo_rdevice` is needed."""
 _REMOTE_FILE_SYSTEMS = ("nfs", "cifs", "smb", "ceph", "fuse", "9p", "ocfs2", "gfs2")
 _LIO = "sys/kernel/config/target/core"
 _NVME_TARGET = "sys/kernel/config/nvmet/subsystems"
@@ -20,10 +15,14 @@ _NVME_TARGET = "sys/kernel/config/nvmet/subsystems"
 def kernel_claims(files: KernelFiles, block_names: Sequence[str], mounts: Sequence[Mount]) -> Iterator[tuple[str, Use]]:
     """Yield each use with the number or the kernel name of its device. Both are empty if it uses a regular file."""
     remote = tuple(f"{mount.where}/" for mount in mounts if mount.kind.startswith(_REMOTE_FILE_SYSTEMS))
+    backing_files = {}
     for name in block_names:
         backing = files.text(f"sys/block/{name}/loop/backing_file") if name.startswith("loop") else ""
         if backing and not backing.startswith(remote):  # the query would wait for an unreachable server
-            yield _backing_number(files, name) or kernel_name(backing, files.root), Use(UseKind.LOOP, name)
+            backing_files[name] = backing
+    numbers = backing_numbers(files, backing_files)
+    for name, backing in backing_files.items():
+        yield numbers.get(name) or kernel_name(backing, files.root), Use(UseKind.LOOP, name)
     for name in files.names("proc/fs/jbd2"):  # the name of an internal journal ends with its inode, and matches no device
         yield name, Use(UseKind.JOURNAL)
     for options in {mount.options for mount in mounts if mount.kind == "xfs"}:
@@ -37,20 +36,3 @@ def kernel_claims(files: KernelFiles, block_names: Sequence[str], mounts: Sequen
     for name in files.names(_NVME_TARGET):
         for number in files.names(f"{_NVME_TARGET}/{name}/namespaces"):
             yield kernel_name(files.text(f"{_NVME_TARGET}/{name}/namespaces/{number}/device_path"), files.root), Use(UseKind.EXPORT, name)
-
-
-def _backing_number(files: KernelFiles, loop: str) -> str:
-    """Return the number of the device below a loop device, or an empty string. The query causes no I/O.
-
-    sysfs has only a path, which means nothing here if a container or Kubernetes has set up the loop device.
-    """
-    try:
-        descriptor = os.open(f"{files.prefix}dev/{loop}", os.O_RDONLY | os.O_NONBLOCK)
-        try:
-            [device] = _LOOP_INFO.unpack(fcntl.ioctl(descriptor, _LOOP_GET_STATUS64, bytes(_LOOP_INFO.size)))
-        finally:
-            os.close(descriptor)
-    except OSError as error:
-        files.record(f"dev/{loop}", error)
-        return ""
-    return f"{os.major(device)}:{os.minor(device)}" if device else ""
