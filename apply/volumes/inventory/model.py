@@ -5,7 +5,7 @@ from collections.abc import Collection
 from enum import StrEnum
 from typing import NamedTuple
 
-from apply.cells.guests import Guest
+from apply.cells.guests import Guest, GuestType
 
 MAP_UUID = re.compile(r"(?:part[0-9]+-)?mpath-(.+)", re.DOTALL)
 _GUEST_VOLUME = re.compile(r"(?:snap_)?vm-([0-9]{1,9})-")
@@ -74,6 +74,11 @@ class Process(NamedTuple):
     def is_probe(self) -> bool:
         """Whether it opens disks only to inspect them."""
         return self.is_agent or self.from_udev or self.name in _PROBES
+
+    @property
+    def in_container(self) -> bool:
+        """Whether it belongs to a container of Proxmox VE or libvirt."""
+        return self.guest is not None and (self.guest.type == GuestType.CONTAINER or self.scope.startswith("machine-lxc-"))
 
     @property
     def may_be_guest(self) -> bool:

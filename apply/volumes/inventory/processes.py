@@ -16,7 +16,7 @@ from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.mounts import Mount, parse_mounts
 
 _UDEV_GROUP = "sys/fs/cgroup/system.slice/systemd-udevd.service"
-_LIBVIRT_STATE = "run/libvirt/qemu"
+LIBVIRT_STATE = "run/libvirt/qemu"
 _SCSI_GENERIC_MAJOR = 21
 _NO_DISKS = ("null", "pts/", "shm/", "hugepages/", "mqueue/")
 _UNIT_ESCAPE = re.compile(r"\\x([0-9a-f]{2})")
@@ -52,6 +52,10 @@ class Processes:
                     users.setdefault(where, set()).add(self._describe(pid))
         return users
 
+    def mounters(self, number: str) -> list[Process]:
+        """Return one process of each mount namespace in which this block device is mounted."""
+        return [self._describe(pid) for pid, mounts in self._mounts_by_pid.items() if any(mount.number == number for mount in mounts)]
+
     @cached_property
     def mounted(self) -> frozenset[str]:
         """The numbers of the devices that are mounted in the namespace of any process."""
@@ -64,7 +68,12 @@ class Processes:
 
     @cached_property
     def _mounts(self) -> set[Mount]:
-        mounts: set[Mount] = set()
+        return set[Mount]().union(*self._mounts_by_pid.values())
+
+    @cached_property
+    def _mounts_by_pid(self) -> dict[str, list[Mount]]:
+        """The mount table of one process from each group of processes that see the same mounts."""
+        mounts = {}
         seen = set()
         for pid in self._pids:
             try:
@@ -74,7 +83,7 @@ class Processes:
                 view = (pid,)
             if view not in seen and (table := self._files.text(f"proc/{pid}/mountinfo")):
                 seen.add(view)
-                mounts.update(parse_mounts(table))
+                mounts[pid] = list(parse_mounts(table))
         return mounts
 
     @cached_property
@@ -146,8 +155,8 @@ class Processes:
     @cached_property
     def _libvirt_domains(self) -> dict[str, str]:
         """The names that virsh uses, by process ID. The name in a scope is shortened, and lacks characters such as `_`."""
-        names = (name for name in self._names.names(_LIBVIRT_STATE) if name.endswith(".pid") and name != "driver.pid")
-        return {self._names.text(f"{_LIBVIRT_STATE}/{name}"): name.removesuffix(".pid") for name in names}
+        names = (name for name in self._names.names(LIBVIRT_STATE) if name.endswith(".pid") and name != "driver.pid")
+        return {self._names.text(f"{LIBVIRT_STATE}/{name}"): name.removesuffix(".pid") for name in names}
 
     @cached_property
     def _udev_pids(self) -> set[str]:

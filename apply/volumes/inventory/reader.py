@@ -145,6 +145,11 @@ class Inventory:
         return [*self._own_mount_points(device), *datasets]
 
     @property
+    def all_mount_points(self) -> frozenset[str]:
+        """The mount points of all file systems in the agent's namespace."""
+        return frozenset(mount.where for mount in self._mounts)
+
+    @property
     def mounted(self) -> frozenset[str]:
         """The numbers of the devices that are mounted in the agent's namespace."""
         return frozenset(self._mount_types)
