@@ -123,6 +123,8 @@ class ReportedHostFacts:
         for node in self._reports.node_names():
             for cell in self._reports.cells_of(node, PROXMOX_STORAGES).values():
                 for name, storage in cell.decoded().read(ProxmoxStorages).storages.items():
+                    if storage.type == "iscsi":  # it is on no LUN, but logs in for all LUNs of its target
+                        continue
                     for wwid in storage.luns:
                         storages.setdefault(wwid, set()).add(name.removeprefix(PROXMOX_PREFIX))
         return storages

@@ -78,7 +78,7 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
     task = replace(request, nodes=tuple(inspections), ignored_nodes=tuple(name for name in unknown if name in request.ignored_nodes))
     _check_is_san_lun(view, task, inspections.values())
     dead, outdated = task.operation is Operation.RETIRE_DEAD, set(task.ignored_nodes).difference(view.fresh_nodes())
-    needed_by = dependents(view, task.wwid, {inspection.volume_group for inspection in inspections.values()} - {""}, outdated)
+    needed_by = dependents(view, task.wwid, inspections.values(), outdated)
     problems = list(_node_problems(task, found, _CONFIRMABLE if dry_run else ()))
     for title, removal in () if dead else needed_by:
         problems.append(finding_at("storage-depends", "", f"{title} depends on {task.name or task.wwid}", hint=f"First {removal}"))

@@ -66,7 +66,7 @@ class HostFacts(Protocol):
         """Return the reports, by WWID, of existing maps whose LUN is not in `wwids`."""
 
     def proxmox_storages(self) -> Mapping[str, Collection[str]]:
-        """Return the names of the Proxmox VE storages on each LUN, by WWID."""
+        """Return the names of the Proxmox VE storages on each LUN, by WWID. An `iscsi` storage only logs in, and is left out."""
 
     def nodes_keeping_find_multipaths(self) -> Sequence[str]:
         """Return the nodes that leave `find_multipaths` to their host's own files."""

@@ -59,7 +59,7 @@ TASK_LUN_NEEDED = TASK_CODES.info(
     "task-lun-needed",
     "the LUN is not retired, because a storage has been configured to use it",
     "die LUN wird nicht stillgelegt, weil inzwischen ein Speicher sie benutzt",
-    "Add the LUN again, or remove the storage and repeat the command",
+    "Add the LUN again, or take it out of the storage and repeat the command",
 )
 TASK_TIMEOUT = TASK_CODES.warning(
     "task-timeout",

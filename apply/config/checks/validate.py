@@ -124,8 +124,8 @@ def _reword_removed_base(problem: Finding, before: Document, after: Document) ->
 def _base_in_use_problem(storage: str, base: str) -> Finding:
     message = f"cannot remove {base}, because storage {storage} depends on it"
     hint = (
-        f"First run `{shell_command('pathmesh', 'storage', 'rm', storage)}`, or give that storage another base. "
-        f"To do both in one change, run `pathmesh config edit`"
+        f"First give that storage another base. If none of its LUNs is needed, run `{shell_command('pathmesh', 'storage', 'rm', storage)}` "
+        "instead. To combine that with the removal, run `pathmesh config edit`"
     )
     return finding_at("broken-base", STORAGE_PREFIX + storage, message, "base", hint)
 
@@ -146,6 +146,8 @@ def _check_proxmox_storages(before: Document, after: Document, hosts: HostFacts)
     """Report removed LUNs that have Proxmox VE storages. This is only a warning, because those storages may be gone already."""
     removed = [key for key in before if key.startswith(WWID_PREFIX) and key not in after]
     storages = hosts.proxmox_storages() if removed else {}
+    removed_wwids = {key.removeprefix(WWID_PREFIX) for key in removed}
+    still_needed = {name for wwid, names in storages.items() if wwid not in removed_wwids for name in names}
     for key in removed:
         wwid = key.removeprefix(WWID_PREFIX)
         if wwid in storages:
@@ -153,13 +155,10 @@ def _check_proxmox_storages(before: Document, after: Document, hosts: HostFacts)
             message = (
                 f"LUN {wwid} is being removed, but the Proxmox VE storage {names} is on it. The map will be removed as soon as it is unused"
             )
-            yield finding_at(
-                "under-proxmox",
-                key,
-                message,
-                hint="Remove the storage in Proxmox VE first, or add the LUN again",
-                severity=Severity.WARNING,
-            )
+            hint = "Remove the storage in Proxmox VE first, or add the LUN again"
+            if kept := sorted(still_needed.intersection(storages[wwid])):
+                hint = f"Take the LUN out of {abbreviate_list(kept, 4)} first, or add the LUN again. Keep that storage for its other LUNs"
+            yield finding_at("under-proxmox", key, message, hint=hint, severity=Severity.WARNING)
 
 
 def _advice(model: Model, hosts: HostFacts, *, of_defaults: bool) -> list[Finding]:

@@ -13,7 +13,7 @@ from agent.tasks.retirement import draft_retirement, plan_retirement
 from agent.tasks.summary import RETIRED_EVERYWHERE
 from apply.cells.tasks import TASK_PROGRESS, LunInspection
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_LUNS, PROXMOX_STORAGES, Cell
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_LUNS, PROXMOX_STORAGES, STORAGE_GROUPS, Cell
 from store.replica.feature_level import LEVEL_KEY, TASKS_LEVEL, level_value
 from tests.agent.conftest import until
 
@@ -23,6 +23,7 @@ A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 ID = "0123abcd"
 FREE = {"complete": True, "lvm_known": True, "map_name": "pool", "devices": ["sdb", "sdc"], "contents": {}}
 SAN = {"storage/san": {"type": "multipath"}}
+ISCSI = {"type": "iscsi", "portals": "192.0.2.1", "target": "iqn.2004-04.com.example:a", "multipath": "1"}
 ON_A = {**SAN, "storage/vms": {"type": "lvm", "vgname": "vms", "base": f"san:{A}"}}
 
 
@@ -169,12 +170,24 @@ async def test_a_dry_run_lists_the_confirmations_that_the_request_requires(site:
         ({"storage/vms": {"type": "lvm", "vgname": "found"}}, "storage rm vms"),
         ({"storage/san": {"type": "multipath", "wwids": A}}, "storage rm san"),
         ({"storage/san": {"type": "multipath", "wwids": f"{A},{B}"}}, f"storage set san wwids={B}"),
+        ({"storage/san": {**ISCSI, "wwids": A}}, "storage set san --delete wwids"),
     ],
 )
 async def test_every_kind_of_dependent_storage_is_found(site: Site, storages: dict[str, Any], command: str) -> None:
     await site.configure(storages)
     (problem,) = site.refusal(free(volume_group="found"))
     assert problem.startswith("storage-depends") and f"`pathmesh {command}`" in problem
+
+
+@pytest.mark.parametrize("evidence", ["reports", "inspection"])
+async def test_a_storage_that_has_other_luns_is_never_to_be_removed(site: Site, evidence: str) -> None:
+    await site.configure(ON_A)
+    luns, other_disks = ([A, B], []) if evidence == "reports" else ([A], ["sdx"])
+    storages = Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {"proxmox:guests": {"type": "lvm", "luns": luns}}})
+    await site.report("n2", storages, Cell(STORAGE_GROUPS, "groups", "healthy", (), {"groups": {wwid: ["vms"] for wwid in luns}}))
+    own, proxmox = site.retire(free(unmapped=True, volume_group="vms", other_disks=other_disks), dead=True).warnings
+    assert own.endswith("take the LUN out of vms. Keep that storage for its other disks, and give it another base")
+    assert proxmox.endswith("take the LUN out of guests. Keep that storage for its other disks")
 
 
 async def test_a_storage_on_another_lun_is_no_obstacle(site: Site) -> None:

@@ -68,3 +68,10 @@ async def test_only_a_different_report_is_a_change(memory_cluster: Any, eventual
     assert not found.update(streams) and found.nodes_of(VM) == {"n2": [A]}
     cluster["n1"].runner.observe([Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {VM: 5, "x": {"luns": "y"}}})])
     assert found.update(streams) and found.nodes_of(VM) == {"n2": [A]}, "malformed entries from another version are ignored"
+
+
+async def test_an_iscsi_storage_is_on_none_of_its_luns(memory_cluster: Any, eventually: Any) -> None:
+    cluster = memory_cluster("n1", "n2")
+    storages = {"proxmox:fabric": {"type": "iscsi", "luns": [A, "3600b"]}, VM: {"type": "lvm", "luns": [A]}}
+    await report_and_wait(cluster, eventually, "n2", "n1", Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": storages}))
+    assert cluster["n1"].writer.hosts.proxmox_storages() == {A: {"vmdata"}}

@@ -62,6 +62,17 @@ def test_removing_a_lun_under_a_proxmox_storage_is_reported():
     assert check_edit(BASE, BASE, ProxmoxFacts()) == []
 
 
+@pytest.mark.parametrize(("removed", "advice"), [({B}, "Take the LUN out of vmdata"), ({A, B}, "Remove the storage")])
+def test_a_proxmox_storage_is_to_be_removed_only_with_its_last_lun(removed, advice):
+    class ProxmoxFacts(NoHostFacts):
+        def proxmox_storages(self):
+            return {A: {"vmdata"}, B: {"vmdata"}}
+
+    after = {key: options for key, options in BASE.items() if key.removeprefix("wwid/") not in removed}
+    hints = [problem.hint for problem in check_edit(BASE, after, ProxmoxFacts()) if problem.code == "under-proxmox"]
+    assert [hint.startswith(advice) for hint in hints] == [True] * len(removed)
+
+
 @pytest.mark.parametrize("section", [None, {"alias": "a", "disable": "1"}])
 def test_removing_or_disabling_a_lun_announces_the_removal_of_its_map(section):
     after = {key: options for key, options in BASE.items() if key != f"wwid/{A}"} | ({f"wwid/{A}": section} if section else {})
