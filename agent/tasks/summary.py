@@ -7,6 +7,7 @@ from agent.responses.tasks import TaskNodeJson
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
 from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, SCAN_INCOMPLETE
+from store.codes.retire import RETIRE_NUMBER_REUSED
 from store.codes.tasks import TASK_DONE_BEFORE_RESTORE
 from store.errors import abbreviate_list, format_precise_size, list_nodes
 from store.shell import shell_command
@@ -14,6 +15,8 @@ from store.shell import shell_command
 RETIRED_EVERYWHERE = "Retired on all nodes. You can now unmap it on the array."
 LEGACY_NOT_GROWN_PREFIXES = ("the map already has", "the LUN has no map")
 """How an older agent, which does not send `grown`, begins its message if no map grew. This is a wire format: never reword it."""
+LEGACY_REUSED_PREFIX = "left alone, because the array has given the LUN's number"
+"""How an older agent, which does not send `retire-number-reused`, begins its note about that. This is a wire format too."""
 _MAX_NAMED = 5
 _VERBS = {Operation.RESCAN: "Scanned", Operation.RESIZE: "Resized", Operation.RETIRE: "Retired", Operation.RETIRE_DEAD: "Retired"}
 _REASONS = {"pending": "not started yet", "running": "still running", "manual": "the commands must be run by hand"}
@@ -94,7 +97,19 @@ def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _No
     if other_nodes:
         message = f"{progress} Not done on {abbreviate_list(other_nodes, _MAX_NAMED)}, which joined the cluster later."
         return Summary(message, f"Run `{repeat_command(task)}` again" + ("" if is_dead else " before you unmap the LUN"))
-    return Summary("Retired on all nodes." if is_dead else RETIRED_EVERYWHERE, retired_everywhere=True)
+    return Summary("Retired on all nodes." if is_dead else _unmapping_advice(nodes), retired_everywhere=True)
+
+
+def _unmapping_advice(nodes: _Nodes) -> str:
+    """Return the message of a plain retirement that all nodes have done."""
+    if reused := [node["node"] for node in nodes if _number_is_reused(node)]:
+        names = list_nodes(reused, len(nodes), _MAX_NAMED)
+        return f"Retired on all nodes. Do not unmap the LUN by its number, which already belongs to another disk on {names}."
+    return RETIRED_EVERYWHERE
+
+
+def _number_is_reused(node: TaskNodeJson) -> bool:
+    return node["code"] == RETIRE_NUMBER_REUSED or any(note.startswith(LEGACY_REUSED_PREFIX) for note in node["notes"])
 
 
 def _unfinished(nodes: _Nodes, node_count: int) -> list[str]:

@@ -81,6 +81,12 @@ RETIRE_BOOTING = RETIRE_CODES.info(
     "the host has just booted, and waits up to two minutes for its paths before it removes the LUN",
     "der Host ist gerade gestartet und wartet bis zu zwei Minuten auf seine Pfade, bevor er die LUN entfernt",
 )
+RETIRE_NUMBER_REUSED = RETIRE_CODES.info(
+    "retire-number-reused",
+    "the LUN is retired, and its LUN number already belongs to another disk",
+    "die LUN ist stillgelegt, und ihre LUN-Nummer gehört bereits einer anderen Platte",
+    "Run `pathmesh lun rescan` to see the commands that make the other disk visible",
+)
 RETIRE_BY_HAND = RETIRE_CODES.info(
     "retire-by-hand",
     "the node is in monitor mode, so the LUN must be removed by hand",

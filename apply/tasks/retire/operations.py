@@ -32,6 +32,7 @@ from store.codes.retire import (
     RETIRE_MAP_REMAINS,
     RETIRE_MAYBE_OUTAGE,
     RETIRE_NOT_DEAD,
+    RETIRE_NUMBER_REUSED,
     RETIRE_UNKNOWN,
     RETIRE_USERS_REMAIN,
 )
@@ -74,6 +75,7 @@ class _Retirement:
         self._steps = RetireSteps(context)
         self._step = ""
         self._notes: list[str] = []
+        self._number_reused = False
 
     async def run(self, work: Callable[[], Awaitable[None]]) -> Outcome:
         """Run one of the two sequences, and return its outcome."""
@@ -86,7 +88,7 @@ class _Retirement:
             return Outcome(stop.state, TaskProgress(self._step, reason.code, reason.message, reason.hint, self._notes, stop.commands))
         except UnavailableError as error:
             return Outcome(StepState.WAITING, TaskProgress(self._step, error.code, error.message, error.hint, self._notes))
-        return Outcome(StepState.DONE, TaskProgress(message="no map and no path device of the LUN is left", notes=self._notes))
+        return Outcome(StepState.DONE, self._result())
 
     async def retire_unused(self) -> None:
         """Check that the LUN is unused, and remove it."""
@@ -292,6 +294,11 @@ class _Retirement:
         self._step = step
         self._context.report(step)
 
+    def _result(self) -> TaskProgress:
+        """Return the report of a node that is done. Its code decides what the admin is told about unmapping."""
+        code = RETIRE_NUMBER_REUSED if self._number_reused else ""
+        return TaskProgress(code=code, message="no map and no path device of the LUN is left", notes=self._notes)
+
     def _stop(self, state: StepState, code: Code, message: str) -> _Stop:
         return _Stop(state, problem(self._task, code, message))
 
@@ -307,6 +314,7 @@ class _Retirement:
 
     def _note_other_disks(self, choice: Choice) -> None:
         if names := [device.name for device in choice.other_disks]:
+            self._number_reused = True
             self._notes.append(f"left alone, because the array has given the LUN's number to another disk: {listing(names)}")
 
     async def _note_what_remains(self) -> None:

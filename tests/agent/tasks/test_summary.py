@@ -55,6 +55,17 @@ def test_nobody_is_told_to_unmap_a_dead_lun(others):
     assert "unmap" not in result["message"] + result["hint"] and succeeded(result) == (not others)
 
 
+@pytest.mark.parametrize(
+    "second",
+    [part(code="retire-number-reused"), part(notes=["left alone, because the array has given the LUN's number to another disk: sda"])],
+    ids=["code", "note of an older agent"],
+)
+def test_nobody_is_told_to_unmap_a_number_that_belongs_to_another_disk(second):
+    result = report({"n1": DONE, "n2": second}, RETIRE)
+    assert result["message"] == "Retired on all nodes. Do not unmap the LUN by its number, which already belongs to another disk on n2."
+    assert succeeded(result)
+
+
 def test_a_scan_says_what_remains():
     assert "`pathmesh task cancel 0123abcd`" in report({"n1": DONE, "n2": part("manual")}, RESCAN)["hint"]
     result = report({"n1": DONE, "n2": part(code="scan-incomplete")}, RESCAN)

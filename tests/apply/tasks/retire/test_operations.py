@@ -143,7 +143,8 @@ async def test_a_host_that_has_just_booted_waits_for_its_paths(node: Node) -> No
 async def test_a_reused_number_is_left_alone(node: Node) -> None:
     node.after["del map"] = changing(node, reused_by=SUCCESSOR)
     outcome = await node.run()
-    assert (outcome.state, await node.state()) == (StepState.DONE, ONLY_DEVICES)
+    assert (result(outcome), await node.state()) == ((StepState.DONE, "retire-number-reused"), ONLY_DEVICES)
+    assert result(await node.run(read_only=True)) == (StepState.DONE, "retire-number-reused")
     assert "left alone, because the array has given the LUN's number to another disk: sda, sdb" in outcome.progress.notes
 
 
