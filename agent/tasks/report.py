@@ -16,6 +16,7 @@ from agent.view.time_format import format_timestamp
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, StepState, TaskProgress
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
+from store.codes.retire import RETIRE_DEVICES_KEPT
 from store.codes.table import hint_for
 from store.codes.tasks import TASK_AGE_UNKNOWN, TASK_DONE_BEFORE_RESTORE
 from store.errors import UsageError, abbreviate_list, quote_for_message
@@ -116,8 +117,8 @@ def build_report(
         if task.operation is Operation.RETIRE and _only_restored_nodes_report(reports.values()):
             message = "The LUN was retired, but all reachable nodes were restored since then, so it may have been added again."
             summary = Summary(message, f"Do not unmap the LUN because of this task. To check, run `{repeat_command(task)}` again")
-        elif found_on:
-            summary = found_again(task, found_on, len(reports))
+        elif returned_on := [name for name in found_on if name not in _keeping_devices(nodes)]:
+            summary = found_again(task, returned_on, len(reports))
     # A restored node has lost the result of its scan, which must not count as 0 paths.
     scanned = [node["node"] for node in nodes if node["state"] == StepState.DONE and node["code"] != TASK_DONE_BEFORE_RESTORE]
     luns = _found_luns({name: reports[name].progress for name in scanned}, configured)
@@ -139,6 +140,11 @@ def build_report(
         "nodes": nodes,
         "luns": luns,
     }
+
+
+def _keeping_devices(nodes: Sequence[TaskNodeJson]) -> set[str]:
+    """Return the nodes on which every scan finds the retired LUN until it is unmapped."""
+    return {node["node"] for node in nodes if node["code"] == RETIRE_DEVICES_KEPT}
 
 
 def _only_restored_nodes_report(reports: Iterable[NodeReport]) -> bool:

@@ -177,14 +177,16 @@ def _actions(task: Task, node: str, inspection: LunInspection) -> list[str]:
         steps.append("Remove the allow-list entry.")
     if inspection.map_name:
         steps.append(f"Remove the map {inspection.map_name[: limit('task_report_chars')]}.")
-    if inspection.devices:
+    if inspection.devices and inspection.rescanned_by:
+        steps.append(f"Leave {amount(len(inspection.devices), 'path device')} to a second retirement, after the unmapping.")
+    elif inspection.devices:
         steps.append(f"Delete {amount(len(inspection.devices), 'path device')}.")
     return steps or ["Remove the allow-list entry, if there is one. The node has no map or device of the LUN."]
 
 
 def _warnings(view: ClusterView, task: Task, *, needs_override: bool) -> Iterator[str]:
     if task.wwid not in view.config.model.luns and task.wwid not in view.config.held.model.luns:
-        yield "the LUN is not in the configuration, so only its leftovers on the hosts are removed"
+        yield "the LUN is not in the configuration, so it is only removed from the hosts"
     if needs_override:
         yield "the array does not confirm that the LUN is gone: if this is a fabric outage, the queued writes are lost"
     for name in task.ignored_nodes:

@@ -7,7 +7,7 @@ from agent.responses.tasks import TaskNodeJson
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
 from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, SCAN_INCOMPLETE
-from store.codes.retire import RETIRE_NUMBER_REUSED
+from store.codes.retire import RETIRE_DEVICES_KEPT, RETIRE_NUMBER_REUSED
 from store.codes.tasks import TASK_DONE_BEFORE_RESTORE
 from store.errors import abbreviate_list, format_precise_size, list_nodes
 from store.shell import shell_command
@@ -97,14 +97,17 @@ def _completed(task: Task, progress: str, other_nodes: Sequence[str], nodes: _No
     if other_nodes:
         message = f"{progress} Not done on {abbreviate_list(other_nodes, _MAX_NAMED)}, which joined the cluster later."
         return Summary(message, f"Run `{repeat_command(task)}` again" + ("" if is_dead else " before you unmap the LUN"))
-    return Summary("Retired on all nodes." if is_dead else _unmapping_advice(nodes), retired_everywhere=True)
+    return Summary("Retired on all nodes." if is_dead else _unmapping_advice(task, nodes), retired_everywhere=True)
 
 
-def _unmapping_advice(nodes: _Nodes) -> str:
+def _unmapping_advice(task: Task, nodes: _Nodes) -> str:
     """Return the message of a plain retirement that all nodes have done."""
     if reused := [node["node"] for node in nodes if _number_is_reused(node)]:
         names = list_nodes(reused, len(nodes), _MAX_NAMED)
         return f"Retired on all nodes. Do not unmap the LUN by its number, which already belongs to another disk on {names}."
+    if kept := [node["node"] for node in nodes if node["code"] == RETIRE_DEVICES_KEPT]:
+        names = list_nodes(kept, len(nodes), _MAX_NAMED)
+        return f"{RETIRED_EVERYWHERE} Then run `{repeat_command(task)}` once more, to delete its path devices on {names}."
     return RETIRED_EVERYWHERE
 
 

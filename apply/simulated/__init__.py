@@ -23,6 +23,7 @@ host sees:
     needs_scan = false              # the array has just exported the LUN; its paths appear at the next scan
     unmapped = false                # the array has removed the LUN; its paths stay, fail, and answer "LUN not supported"
     reused_by = "3600140500000002"  # the array has given the LUN's number to this disk; the host keeps the old WWID until a rescan
+    rescanned = false               # a program such as Proxmox VE scans right after each deletion, so that the device returns
 
     [[lun.guest]]
     id = 104

@@ -64,6 +64,8 @@ class ArrayState:
     unmapped: bool = False
     reused_by: str = ""
     """The WWID of the disk that has the LUN's number now."""
+    rescanned: bool = False
+    """Whether a program scans the LUN's target right after each deletion of a device."""
 
 
 UNCHANGED = ArrayState()
@@ -212,7 +214,7 @@ def parse_host(content: bytes, file: Path) -> tuple[tuple[LunSpec, ...], Release
 
 
 _USER_FIELDS = ("open", "mount", "volume_group", "guest", "direct")
-_ARRAY_FIELDS = ("array_size_bytes", "needs_scan", "unmapped", "reused_by")
+_ARRAY_FIELDS = ("array_size_bytes", "needs_scan", "unmapped", "reused_by", "rescanned")
 _LUN_FIELDS = ("wwid", "vendor", "product", "rev", "serial", "size_bytes", "hwhandler", "removed", "path", *_USER_FIELDS, *_ARRAY_FIELDS)
 _WWID_FORM = "1 to 127 bytes without a slash"
 _GUEST_FIELDS = ("type", "id", "name", "disk", "running")
@@ -312,7 +314,8 @@ def _parse_array(table: _Table) -> ArrayState:
         raise table.error("reused_by", "cannot be combined with `unmapped`")
     resized = table.has("array_size_bytes")
     size = table.integer("array_size_bytes", None, SECTOR_BYTES, 2**63 - SECTOR_BYTES, SECTOR_BYTES) if resized else None
-    return ArrayState(size, table.boolean("needs_scan"), table.boolean("unmapped"), table.text("reused_by", "", _is_wwid, _WWID_FORM))
+    reused_by = table.text("reused_by", "", _is_wwid, _WWID_FORM)
+    return ArrayState(size, table.boolean("needs_scan"), table.boolean("unmapped"), reused_by, table.boolean("rescanned"))
 
 
 def _parse_users(table: _Table) -> Users:

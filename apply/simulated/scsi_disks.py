@@ -94,13 +94,19 @@ class ScsiDisks:
         """Delete an existing device, even if it is in use."""
         self._disks[dev].present = self._disks[dev].offline = False
         self._stale = True
+        if self._disks[dev].lun.array.rescanned:
+            self._discover(dev)
 
     def scan(self) -> None:
         """Create a device for each path on which the array exports a LUN. Existing devices are neither changed nor removed."""
-        for dev, disk in self._disks.items():
-            if not disk.present and self.inquire(dev)[1]:
-                disk.present, disk.instance = True, next(self._instances)
-                self.rescan(dev)
+        for dev in self._disks:
+            self._discover(dev)
+
+    def _discover(self, dev: str) -> None:
+        disk = self._disks[dev]
+        if not disk.present and self.inquire(dev)[1]:
+            disk.present, disk.instance = True, next(self._instances)
+            self.rescan(dev)
 
     def _follow_file(self) -> None:
         """Adopt the file's entries. A path keeps its state while it stays in the file with the same WWID."""

@@ -87,6 +87,11 @@ RETIRE_NUMBER_REUSED = RETIRE_CODES.info(
     "die LUN ist stillgelegt, und ihre LUN-Nummer gehört bereits einer anderen Platte",
     "Run `pathmesh lun rescan` to see the commands that make the other disk visible",
 )
+RETIRE_DEVICES_KEPT = RETIRE_CODES.info(
+    "retire-devices-kept",
+    "the LUN is retired, but its path devices stay until it is unmapped, because Proxmox VE rescans its target",
+    "die LUN ist stillgelegt, aber ihre Pfadgeräte bleiben bis zum Entfernen der Zuordnung, weil Proxmox VE ihr Target neu durchsucht",
+)
 RETIRE_BY_HAND = RETIRE_CODES.info(
     "retire-by-hand",
     "the node is in monitor mode, so the LUN must be removed by hand",

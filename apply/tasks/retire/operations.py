@@ -5,6 +5,9 @@ its last guest happens to stop. Only an unknown state, and the users of a dead L
 
 The allow-list entry, the map and the devices are removed under one hold of the lock, because a `reconfigure` in between could create
 the map again. An event can still do so unless `find_multipaths` is `strict`, so the steps are repeated until nothing is left.
+
+On a target that Proxmox VE rescans, deleted devices would return within seconds. They are kept while the array presents the LUN, and
+a second retirement deletes them after the unmapping.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -18,7 +21,7 @@ from apply.tasks.retire.choice import Choice, choose_devices
 from apply.tasks.retire.manual import end_queueing_command, removal_commands, stale_deletion_commands
 from apply.tasks.retire.refusals import listing, problem, refusals, rescan_advice
 from apply.tasks.retire.release import release_commands
-from apply.tasks.retire.stale_paths import deletable_devices
+from apply.tasks.retire.stale_paths import Answers, deletable_devices
 from apply.tasks.retire.steps import RetireSteps, queues
 from apply.tasks.task import Operation
 from store.codes.entry import Code
@@ -27,6 +30,7 @@ from store.codes.retire import (
     RETIRE_BOOTING,
     RETIRE_BY_HAND,
     RETIRE_DEVICE_REUSED,
+    RETIRE_DEVICES_KEPT,
     RETIRE_DEVICES_REMAIN,
     RETIRE_IN_USE,
     RETIRE_MAP_REMAINS,
@@ -76,6 +80,7 @@ class _Retirement:
         self._step = ""
         self._notes: list[str] = []
         self._number_reused = False
+        self._devices_kept = False
 
     async def run(self, work: Callable[[], Awaitable[None]]) -> Outcome:
         """Run one of the two sequences, and return its outcome."""
@@ -243,6 +248,8 @@ class _Retirement:
                 if await self._steps.has_map():
                     continue
                 choice = choose_devices(self._task.wwid, self._steps.record, answers)
+                if _rescan_would_undo(inspection, answers):
+                    return await self._keep(choice, len(answers) - len(choice.other_disks))
                 if not choice.delete and not choice.obstacles:
                     return self._note_other_disks(choice)
                 await self._delete(choice, len(answers) - len(choice.other_disks), deleted)
@@ -255,6 +262,13 @@ class _Retirement:
         if failure := await self._steps.remove_map():
             await self._steps.allow_again()
             raise self._stop(StepState.WAITING, RETIRE_MAP_REMAINS, f"the map of {self._name} cannot be removed: {failure}")
+
+    async def _keep(self, choice: Choice, remaining: int) -> None:
+        """Leave the devices to the second retirement. The LUN must not be unmapped while one of them is in use."""
+        self._note_other_disks(choice)
+        if obstacles := choice.obstacles or await self._steps.users([device.name for device in choice.delete]):
+            raise self._devices_remain(obstacles, remaining)
+        self._devices_kept = True
 
     async def _delete(self, choice: Choice, remaining: int, deleted: set[tuple[str, int]]) -> None:
         """Delete the chosen devices, unless that has failed before in this pass. `deleted` collects the attempts."""
@@ -281,7 +295,9 @@ class _Retirement:
         if choice.obstacles:
             message = f"the devices of {self._name} must not be deleted: {listing(choice.obstacles, '; ')}"
             raise self._stop(StepState.FAILED, RETIRE_IN_USE if any(device.holders for device, _ in answers) else RETIRE_UNKNOWN, message)
-        commands = removal_commands(wwid, inspection.map_name, choice.delete, allowed=await self._steps.is_allowed())
+        self._devices_kept = _rescan_would_undo(inspection, answers)
+        to_delete = () if self._devices_kept else choice.delete
+        commands = removal_commands(wwid, inspection.map_name, to_delete, allowed=await self._steps.is_allowed())
         if self._task.operation is Operation.RETIRE_DEAD and mpath is not None and queues(mpath):
             commands.insert(0, end_queueing_command(mpath.name))
         if commands:
@@ -296,8 +312,10 @@ class _Retirement:
 
     def _result(self) -> TaskProgress:
         """Return the report of a node that is done. Its code decides what the admin is told about unmapping."""
-        code = RETIRE_NUMBER_REUSED if self._number_reused else ""
-        return TaskProgress(code=code, message="no map and no path device of the LUN is left", notes=self._notes)
+        code, message = "", "no map and no path device of the LUN is left"
+        if self._devices_kept:
+            code, message = RETIRE_DEVICES_KEPT, "no map of the LUN is left, and its path devices stay until it is unmapped"
+        return TaskProgress(code=RETIRE_NUMBER_REUSED if self._number_reused else code, message=message, notes=self._notes)
 
     def _stop(self, state: StepState, code: Code, message: str) -> _Stop:
         return _Stop(state, problem(self._task, code, message))
@@ -325,6 +343,11 @@ class _Retirement:
         setting = live.config.merged("defaults").get("find_multipaths", "strict") if live is not None else "strict"
         if setting != "strict" and self._steps.record.paths:
             self._notes.append(f"find_multipaths is `{setting}` on this host, so a scan creates the map again until you unmap the LUN")
+
+
+def _rescan_would_undo(inspection: LunInspection, answers: Answers) -> bool:
+    """Return whether Proxmox VE would bring deleted devices back, because it rescans a target that still presents the LUN."""
+    return bool(inspection.rescanned_by) and any(result is Verdict.THIS_LUN for _, result in answers)
 
 
 def _without_holder(device: ScsiDevice, holder: str) -> ScsiDevice:

@@ -52,7 +52,7 @@ def with_dead_hint(task: Task, refusal: Finding) -> Finding:
 def rescan_advice(task: Task, storages: Sequence[str]) -> str:
     """Return the order of steps for a LUN that these Proxmox VE storages find again."""
     return (
-        f"Proxmox VE rescans its storage {listing(storages)}, which brings the path devices back. After this retirement, "
+        f"Proxmox VE rescans its storage {listing(storages)}, so the path devices stay for now. After this retirement, "
         f"unmap the LUN on the array, and then run `{shell_command('pathmesh', 'lun', 'retire', task.wwid)}` once more"
     )
 

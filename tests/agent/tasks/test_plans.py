@@ -122,7 +122,9 @@ async def test_an_iscsi_storage_of_proxmox_is_no_dependency(site: Site) -> None:
         "n2", Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {"proxmox:san": {"type": "iscsi", "luns": [A]}}})
     )
     assert A in site.view.proxmox.users
-    [advice] = site.retire(free(rescanned_by=["san"])).warnings
+    plan = site.retire(free(rescanned_by=["san"]))
+    assert [plan.actions[node][-1].split()[0] for node in ("n1", "n2")] == ["Delete", "Leave"]
+    [advice] = plan.warnings
     assert advice.endswith(f"unmap the LUN on the array, and then run `pathmesh lun retire {A}` once more")
 
 
@@ -237,12 +239,21 @@ async def test_unmapping_is_no_longer_advised_after_a_scan_has_found_the_lun_aga
     assert task_report(site.view, ID)["message"] == "The LUN was retired, but a later scan has found it again on n2."
 
 
+async def test_a_scan_that_finds_the_kept_devices_does_not_withdraw_the_advice_to_unmap(site: Site) -> None:
+    await create_task(site.view, site.writer, site.retire(free()).task)
+    await create_task(site.view, site.writer, plan_rescan(site.view, "00000001", ()).task)
+    kept = Cell(TASK_PROGRESS, ID, "done", (), {"code": "retire-devices-kept"})
+    await site.report("n1", kept)
+    await site.report("n2", kept, Cell(TASK_PROGRESS, "00000001", "done", (), {"found": [{"wwid": A, "paths": 2, "retired": True}]}))
+    assert task_report(site.view, ID)["message"].startswith(RETIRED_EVERYWHERE)
+
+
 async def test_a_leftover_must_exist_and_must_not_be_an_internal_disk(site: Site) -> None:
     leftover, local, nothing = A[:-1] + "7", A[:-1] + "8", LunInspection(complete=True, lvm_known=True)
     facts = Cell(NODE_FACTS, "node", "healthy", (), {"visible": [{"wwid": local, "paths": 1, "local": True}]})
     await site.report("n2", map_of(leftover, alias="mpathq"), facts)
     plan = site.retire(free(), "mpathq")
-    assert plan.task.wwid == leftover and "not in the configuration" in plan.warnings[0]
+    assert plan.task.wwid == leftover and "not in the configuration" in plan.warnings[0] and "leftover" not in plan.warnings[0]
     assert site.refusal(free(map_name=""), local, first=nothing)[0].startswith("local-disk")
     assert site.refusal(nothing, A[:-1] + "9", first=nothing)[0].startswith("not-found")
     assert site.retire(free(map_name=""), A[:-1] + "9", first=nothing).actions["n2"] == ["Delete 2 path devices."]

@@ -66,6 +66,12 @@ def test_nobody_is_told_to_unmap_a_number_that_belongs_to_another_disk(second):
     assert succeeded(result)
 
 
+def test_kept_devices_need_a_second_retirement_after_the_unmapping():
+    result = report({"n1": DONE, "n2": part(code="retire-devices-kept")}, RETIRE)
+    assert result["message"].endswith(f"on the array. Then run `pathmesh lun retire {WWID}` once more, to delete its path devices on n2.")
+    assert succeeded(result)
+
+
 def test_a_scan_says_what_remains():
     assert "`pathmesh task cancel 0123abcd`" in report({"n1": DONE, "n2": part("manual")}, RESCAN)["hint"]
     result = report({"n1": DONE, "n2": part(code="scan-incomplete")}, RESCAN)

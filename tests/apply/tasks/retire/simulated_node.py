@@ -49,6 +49,7 @@ class Node(SimulatedHost):
         self.holders: dict[str, tuple[str, ...]] = {}
         self.identified: list[str] = []
         self.booting = False
+        self.hypervisors = HypervisorFacts()
         self._locked = False
         self.paths.conf_dir.mkdir(parents=True)
         self.paths.wwids.write_text(f"/{WWID}/\n/{BYSTANDER}/\n")
@@ -88,7 +89,7 @@ class Node(SimulatedHost):
             devices=devices,
             udev=NoUdev(),
             programs=None,
-            inspect=lambda wwid: inspector.inspect(wwid, HypervisorFacts()),
+            inspect=lambda wwid: inspector.inspect(wwid, self.hypervisors),
         )
 
     async def run(self, operation: Operation = Operation.RETIRE, *, read_only: bool = False, **fields: Any) -> Outcome:

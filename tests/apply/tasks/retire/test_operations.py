@@ -14,6 +14,7 @@ from apply.files.ownership_file import OwnershipFile, OwnershipRecord
 from apply.multipathd.client import NotInstalled
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.tasks.context import Outcome, TaskWithdrawn
+from apply.tasks.inspection.hypervisors import HypervisorFacts
 from apply.tasks.retire import steps
 from apply.tasks.retire.record import decode_record, encode_record
 from apply.tasks.task import Operation
@@ -349,6 +350,53 @@ async def test_a_node_in_monitor_mode_lists_the_remaining_commands(node: Node) -
     outcome = await node.run(read_only=True)
     assert (outcome.state, node.changes) == (StepState.DONE, [])
     assert decode_record(node.data).foreign_entry and not outcome.progress.notes, "the admin has removed the entry, not the node"
+
+
+def rescan_like_proxmox(node: Node) -> None:
+    node.hypervisors = HypervisorFacts(scanned_targets={"target0:0:0": "san"})
+    node.change(rescanned=True)
+
+
+async def test_a_node_waits_while_an_unknown_program_brings_the_devices_back(node: Node) -> None:
+    node.change(rescanned=True)
+    assert (result(await node.run()), await node.state()) == ((StepState.WAITING, "retire-map-remains"), ONLY_DEVICES)
+
+
+async def test_the_devices_on_a_rescanned_target_are_deleted_only_after_the_unmapping(node: Node) -> None:
+    rescan_like_proxmox(node)
+    assert (result(await node.run()), node.changes) == ((StepState.DONE, "retire-devices-kept"), ['del map "old"'])
+    node.data = b""
+    node.change(unmapped=True)
+    assert (result(await node.run()), await node.state()) == ((StepState.DONE, ""), RETIRED)
+
+
+async def test_the_devices_on_a_rescanned_target_are_deleted_if_it_is_unmapped_meanwhile(node: Node) -> None:
+    rescan_like_proxmox(node)
+    node.after["del map"] = changing(node, unmapped=True)
+    assert (result(await node.run()), await node.state()) == ((StepState.DONE, ""), RETIRED)
+
+
+@pytest.mark.parametrize("user", ["process", "holder"])
+async def test_a_node_is_not_done_while_a_kept_device_is_in_use(node: Node, user: str) -> None:
+    async def activate_a_volume() -> None:
+        node.holders["sdb"] = ("LVM-new",)
+
+    rescan_like_proxmox(node)
+    node.after["del map"] = activate_a_volume if user == "holder" else changing(node, direct="sdb", open=True)
+    assert result(await node.run()) == (StepState.FAILED, "retire-devices-remain")
+
+
+async def test_monitor_mode_does_not_race_with_the_rescans_of_proxmox(node: Node) -> None:
+    rescan_like_proxmox(node)
+    assert (await node.run(read_only=True)).progress.commands == [f"multipath -w {WWID}", "multipathd del map old"]
+    await node.client.ask("del map old")
+    assert (await node.run(read_only=True)).progress.commands == [f"multipath -w {WWID}"]
+    node.paths.wwids.write_text(f"/{BYSTANDER}/\n")
+    assert (result(await node.run(read_only=True)), await node.state()) == ((StepState.DONE, "retire-devices-kept"), ONLY_DEVICES)
+    node.data = b""
+    node.change(unmapped=True)
+    [deletion] = (await node.run(read_only=True)).progress.commands
+    assert deletion.count("/delete") == 2
 
 
 async def test_a_refusal_undoes_nothing_once_the_node_is_in_monitor_mode(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
