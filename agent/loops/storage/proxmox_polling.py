@@ -13,12 +13,14 @@ Only the fields that the parsers extract are kept. The text is discarded immedia
 import asyncio
 import os
 from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 from typing import Generic, TypeVar
 
 import msgspec
 import structlog
 
+from apply.host.pmxcfs import misses_file, run_reader
 from apply.host.run_command import ProgramRunner
 from apply.syntax.multipath_cfg import ProxmoxLun, read_multipath_cfg
 from apply.syntax.storage_cfg import BLOCK_TYPES, PATHLESS_TYPES, ProxmoxStorage, read_storage_cfg
@@ -101,8 +103,8 @@ class StorageCfgWatcher:
         if not expects_file and not self._directory_exists():
             self._read_error = ""
             return
-        luns_text, luns_error = await self._read(self._file.with_name(MULTIPATH_CFG))
-        text, error = await self._read(self._file)
+        luns_text, luns_error = await self._read(self._file.with_name(MULTIPATH_CFG), expected=bool(self.luns))
+        text, error = await self._read(self._file, expected=expects_file)
         if luns_error == _NO_SUCH_FILE and not error:
             luns_error = ""  # pmxcfs is mounted, so Proxmox VE has no entries
         self._luns_failures = self._luns_failures + 1 if luns_error else 0
@@ -127,7 +129,7 @@ class StorageCfgWatcher:
 
     async def _is_mounted(self) -> bool:
         """Return whether pmxcfs is mounted. It always provides `.vmlist`."""
-        _, error = await self._read(self._file.with_name(".vmlist"))
+        _, error = await self._read(self._file.with_name(".vmlist"), expected=True)
         return not error
 
     def _directory_exists(self) -> bool:
@@ -138,14 +140,15 @@ class StorageCfgWatcher:
         except OSError:
             return False
 
-    async def _read(self, file: Path) -> tuple[str, str]:
-        """Return the text of a file and "", or "" and the reason for the failure."""
+    async def _read(self, file: Path, *, expected: bool) -> tuple[str, str]:
+        """Return the text of a file and "", or "" and the reason for the failure. An `expected` file is read again if it is missing."""
+        run = partial(run_reader, self._programs) if expected else self._programs.run
         try:
-            output = await self._programs.run("cat", str(file), seconds=STORAGE_CFG_TIMEOUT_SECONDS)
+            output = await run("cat", str(file), seconds=STORAGE_CFG_TIMEOUT_SECONDS)
         except UnavailableError as error:
             return "", error.code
         if output.status:
-            return "", _NO_SUCH_FILE if "No such file" in output.stderr else "unreadable"
+            return "", _NO_SUCH_FILE if misses_file(output) else "unreadable"
         return output.stdout, ""
 
     async def _update_luns(self, text: str) -> None:

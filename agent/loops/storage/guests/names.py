@@ -14,6 +14,7 @@ import msgspec
 import structlog
 
 from apply.cells.guests import Guest, Guests, GuestType
+from apply.host.pmxcfs import run_reader
 from apply.host.run_command import ProgramRunner
 from store.errors import UnavailableError
 from store.limits import limit
@@ -79,11 +80,11 @@ class GuestNames:
     async def read(self, ids: Collection[int]) -> None:
         """Read the names of these guests. Keep the previous name of a guest whose files cannot be read."""
         try:
-            output = await self._programs.run("cat", str(self._directory / ".vmlist"), seconds=READ_TIMEOUT_SECONDS)
+            output = await run_reader(self._programs, "cat", str(self._directory / ".vmlist"), seconds=READ_TIMEOUT_SECONDS)
             listed = await run_in_thread(_parse_guest_list, output.stdout, ids)
             files = [f"{self._directory}/nodes/{entry.node}/{_TYPES[entry.type][1]}/{vmid}.conf" for vmid, entry in listed.items()]
             argv = ("grep", "--with-filename", "--text", "--max-count=1", "--extended-regexp", _NAME_OR_SECTION, *files)
-            output = await self._programs.run(*argv, seconds=READ_TIMEOUT_SECONDS)
+            output = await run_reader(self._programs, *argv, seconds=READ_TIMEOUT_SECONDS)
         except (UnavailableError, InvalidText, msgspec.MsgspecError) as error:
             log.debug("failed to read the names of guests", why=type(error).__name__)
             return
