@@ -30,7 +30,7 @@ host sees:
     type = "vm"                     # vm (the default) or ct for Proxmox VE, or libvirt
     name = "db1"                    # required for libvirt
     disk = "lv"                     # lv, thin or raw (the whole LUN); if left out: lv with a volume group, otherwise raw
-    running = true                  # the volume of a stopped guest is active but not open
+    running = true                  # a stopped guest's volume is not open, and an lv of Proxmox VE is then inactive
 
     [[lun.path]]
     dev = "sda"                     # dev_t and lun_hex are derived if left out

@@ -8,16 +8,18 @@ DISK_TYPES = ("raw", "lv", "thin")
 
 @dataclass(frozen=True, slots=True)
 class GuestSpec:
-    """A guest with a disk on the LUN. `disk` is `raw` for the whole map, or `lv` or `thin` for a volume in the LUN's volume group.
-
-    The volume of a guest that is not `running` is active but not open.
-    """
+    """A guest with a disk on the LUN. `disk` is `raw` for the whole map, or `lv` or `thin` for a volume in the LUN's volume group."""
 
     type: str
     id: int
     name: str
     disk: str
     running: bool
+
+    @property
+    def has_active_volume(self) -> bool:
+        """Whether its logical volume is active. Proxmox VE deactivates that of a stopped guest, unless it is a thin volume."""
+        return self.disk != "raw" and (self.running or self.disk == "thin" or self.type == "libvirt")
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,4 +38,4 @@ class Users:
         """Whether the kernel would refuse to remove the map."""
         if self.direct:
             return False
-        return self.process or bool(self.mount) or any(guest.running or guest.disk != "raw" for guest in self.guests)
+        return self.process or bool(self.mount) or any(guest.running or guest.has_active_volume for guest in self.guests)

@@ -111,7 +111,9 @@ class _Layout:
             self._entries |= {f"proc/{pid}/comm": f"{program}\n", f"proc/{pid}/cgroup": f"0::{cgroup}\n"}
             self._entries |= {f"proc/{pid}/fd/{fd}": self._root / "dev" / dev for fd, dev in enumerate(devs, 3)}
         self._entries["proc/self/mountinfo"] = "".join(self._mounts)
-        self._entries["etc/pve/.vmlist"] = json.dumps({"version": 1, "ids": self._proxmox_guests})
+        guests = {"ids": self._proxmox_guests} if self._proxmox_guests else {}
+        self._entries["etc/pve/.vmlist"] = json.dumps({"version": 1, **guests})
+        self._entries["etc/pve/.members"] = json.dumps({"nodename": _PROXMOX_NODE, "version": 0})
         self._entries["run/open-counts"] = "".join(f"{_MAJOR} {minor} {count}\n" for minor, count in self._open_counts.items())
         return self._entries
 
@@ -119,7 +121,7 @@ class _Layout:
         if guest.disk == "thin":
             data, metadata = (self._add_volume(group, "data", layer, minor) for layer in ("tdata", "tmeta"))
             minor = self._add_volume(group, "data", "tpool", data, metadata)
-        if guest.disk != "raw":
+        if guest.has_active_volume:
             minor = self._add_volume(group, f"{guest.name}-root" if guest.type == "libvirt" else f"vm-{guest.id}-disk-0", "", minor)
         if guest.type != "libvirt":
             kind, directory, key = ("qemu", "qemu-server", "name") if guest.type == "vm" else ("lxc", "lxc", "hostname")

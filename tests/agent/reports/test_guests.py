@@ -107,7 +107,7 @@ def test_a_guest_is_listed_found_and_named_in_dry_runs(site):
 def test_only_the_luns_of_the_guest_and_of_its_volume_group_count(site):
     site.change(broken=["n2/vm-02"])
     assert site.answer() == ("yes", "")
-    site.change({"n1/vm-02": 'volume_group = "data"\nguest = [{id = 103, running = false}]'}, broken=["n2/vm-02"])
+    site.change({"n1/vm-02": 'volume_group = "data"\nguest = [{id = 103, disk = "thin", running = false}]'}, broken=["n2/vm-02"])
     assert site.answer() == ("no", "vm-02: degraded (in the same volume group)")
     assert "no running guest '103'" in site.run("guest", "show", "103", check=False).stderr
     site.change(broken=["n2/vm-01"])

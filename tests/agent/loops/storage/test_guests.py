@@ -1,6 +1,7 @@
 """Detection of the guests on each map, from the files of a simulated host."""
 
 import asyncio
+import json
 import os
 from pathlib import Path
 from typing import Any
@@ -85,6 +86,23 @@ async def test_a_volume_that_spans_luns_counts_on_each_until_its_guest_stops(hos
     stopped = 'volume_group = "vm-data"\nguest = [{id = 104, running = false}]'
     host.describe(a=stopped, b=stopped)
     assert await host.poll() == {"a": NONE, "b": NONE}
+
+
+@pytest.mark.parametrize(
+    ("guest", "is_active"), [('disk = "lv"', False), ('disk = "thin"', True), ('type = "libvirt", name = "web"', True)]
+)
+def test_proxmox_deactivates_the_thick_volume_of_a_stopped_guest(host: Host, guest: str, is_active: bool) -> None:
+    host.describe(a=f'volume_group = "vg"\nguest = [{{id = 104, running = false, {guest}}}]')
+    assert bool(scan_usage(host.root).uses["a"]) is is_active
+
+
+async def test_a_host_without_guests_has_the_generated_files_of_pmxcfs(host: Host) -> None:
+    host.describe(a="open = true")
+    assert json.loads((host.pve / ".vmlist").read_text()) == {"version": 1}
+    assert json.loads((host.pve / ".members").read_text())["nodename"] == "simulated"
+    host.names.by_id = {104: DB1}
+    await host.names.read({104})
+    assert host.names.by_id == {}
 
 
 async def test_unknown_is_not_none(host: Host) -> None:
