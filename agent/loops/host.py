@@ -32,6 +32,7 @@ from agent.loops.storage.direct_disks import DirectDiskLoop
 from agent.loops.storage.guests.names import GuestNames
 from agent.loops.storage.poll import StorageLoop
 from agent.loops.storage.proxmox import ProxmoxLoop
+from agent.loops.storage.proxmox_members import members_cell
 from agent.loops.storage.proxmox_polling import StorageCfgWatcher
 from agent.loops.tasks.host_access import HostAccess
 from agent.loops.tasks.journal import TaskStore
@@ -66,6 +67,7 @@ from apply.multipathd.client import MultipathdClient
 from apply.multipathd.reply_cache import ReplyCache
 from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.reconciler import Reconciler
+from apply.syntax.proxmox_members import Members
 from apply.volumes.direct.scan import DirectDiskScanner
 from gossip.events import Publish
 from gossip.runner import Runner
@@ -207,7 +209,9 @@ class Host:
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information."""
         cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells(), *self._audit.cells()]
-        return self._proxmox.cells(cells) if self._proxmox is not None else cells
+        if self._proxmox is not None:
+            return [*self._proxmox.cells(cells), self._proxmox.members_cell(cells)]
+        return [*cells, members_cell(Members(), error="the setting proxmox.storage_cfg is empty" if self._access.is_proxmox_host else "")]
 
     def _write_guard(self, wwid: str, ignored: Collection[str]) -> "WriteGuard":
         from apply.tasks.writes.guard import WriteGuard  # imported lazily, like the operations of tasks

@@ -21,11 +21,13 @@ from agent.san.graph import San
 from agent.san.parts import Part
 from agent.san.paths import Attachment, Group
 from agent.san.patterns import direct_pattern
+from agent.view.agentless_nodes import agentless_nodes
 from agent.view.cluster_view import ClusterView
 from agent.view.display_names import display_names
 from agent.view.lun_names import resolve_lun
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.paths import PathFacts
+from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
 from store.document import SAN_PREFIX
 from store.errors import UsageError, quote_for_message
@@ -111,10 +113,15 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
 
 
 def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: Collection[str] | None) -> Question:
-    if unknown := [name for name in request.ignore_nodes if name not in san.nodes]:
+    agentless = agentless_nodes(view, view.config.members, view.fresh_nodes())
+    names = {*san.nodes, *(node.name for node in agentless.nodes)}
+    if unknown := [name for name in request.ignore_nodes if name not in names]:
         raise UsageError(f"no node is named {quote_for_message(unknown[0])}", code="not-found", hint="Run `pathmesh node ls`")
     doubts = {name: list(report_doubts(view, name)) for name in san.nodes}
     for name in san.nodes:
+        has_failed = name in agentless.unread and view.cell(name, AUDIT_FACTS, ProxmoxFacts.SUBJECT) is not None  # not an older agent
+        if has_failed and not doubts[name]:
+            doubts[name].append(Doubt(f"does not know the nodes of Proxmox VE: {agentless.unread[name]}", "Check /etc/pve on that node"))
         if confirmed_by is not None and name not in confirmed_by and not doubts[name]:
             doubts[name].append(Doubt(f"did not poll its paths again within {CONFIRM_SECONDS:g} s", WAIT))
     return Question(
@@ -131,6 +138,7 @@ def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: C
         ignored_luns=_ignored_luns(view, san, request.ignore_luns),
         level=view.config.level,
         probes={name: read_facts(view.cell(name, AUDIT_FACTS, PathFacts.SUBJECT), PathFacts) for name in view.fresh_nodes()},
+        agentless=agentless,
     )
 
 

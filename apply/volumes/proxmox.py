@@ -6,13 +6,14 @@ node that should have it can see it through healthy LUNs.
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 
 import msgspec
 
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.config.model import Model, Storage
 from apply.host.path_identity import PathKind, parse_path_identity
-from apply.syntax.storage_cfg import ProxmoxStorage, lun_link
+from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, wwid_in_base
 from apply.volumes.vg_health import LvmState, group_cell
 from store.codes.entry import Code
 from store.codes.maps import NOT_REPORTED
@@ -41,6 +42,20 @@ class LocalStorageView:
     sessions: Collection[str] | None = None
     pools: Mapping[str, Collection[str]] | None = None
     imported: Collection[str] = frozenset()
+
+    @cached_property
+    def luns_by_target(self) -> Mapping[str, set[str]]:
+        """The LUNs that have a current or baseline path to each iSCSI target, by its lower-case name."""
+        by_path: dict[str, set[str]] = {}
+        for wwid, cell in self.maps.items():
+            paths = (path.get("id", "") for path in cell.detail.get("path_list", ()))
+            for identity in (*paths, *cell.detail.get("baseline", ())):
+                by_path.setdefault(identity, set()).add(wwid)
+        by_target: dict[str, set[str]] = {}
+        for identity, luns in by_path.items():
+            if (path := parse_path_identity(identity)).kind is PathKind.ISCSI:
+                by_target.setdefault(path.target.lower(), set()).update(luns)
+        return by_target
 
 
 @dataclass(frozen=True)
@@ -86,6 +101,21 @@ def nodes_needing_luns(storage: ProxmoxStorage, names: Collection[str]) -> list[
     return sorted(nodes if is_shared_storage(storage) else nodes.intersection(name.lower() for name in names))
 
 
+def luns_of_shared_storage(storage: ProxmoxStorage, local: LocalStorageView, previous_luns: Collection[str]) -> set[str] | None:
+    """Return this node's LUNs, configured or not, that an `iscsi` or `lvm` storage is on. Return None if LVM could not be asked."""
+    if storage.type == "iscsi":
+        return local.luns_by_target.get(storage.target.lower(), set())
+    report = local.groups.report if local.groups is not None else None
+    groups = report.named(storage.vgname) if report is not None else ()
+    luns = {wwid_in_base(storage.base)}
+    if report is not None:
+        luns.update(device.wwid for group in groups for device in report.members(group))
+    if not groups or any(group.missing for group in groups):  # LVM cannot read a LUN without paths
+        luns.update(previous_luns)
+    luns.intersection_update(local.maps)
+    return None if report is None and not luns else luns
+
+
 def never_seen(wwid: str, local: LocalStorageView) -> bool:
     """Return whether a LUN is absent on this node and has no learned paths here."""
     cell = local.maps.get(wwid)
@@ -113,7 +143,8 @@ def diagnose_proxmox_storage(
         case "lvm" | "lvmthin":
             return _diagnose_group(storage, model, local, previous_luns, detail, wall)
         case "iscsi":
-            luns = _luns_of_target(storage.target, local.maps, model) | _unobservable(previous_luns, local)
+            offered = local.luns_by_target.get(storage.target.lower(), ())
+            luns = frozenset(wwid for wwid in offered if _is_managed(wwid, model)) | _unobservable(previous_luns, local)
             if not luns:
                 return None
             if local.sessions is not None and storage.target.lower() not in local.sessions:
@@ -199,24 +230,6 @@ def _lun_state(cell: Cell | None) -> CellState:
         health = cell.detail.get("health")
         state = read_state(health) if isinstance(health, str) else CellState.HEALTHY
     return CellState.MISSING if state is CellState.ABSENT else state
-
-
-def _luns_of_target(target: str, maps: Mapping[str, Cell], model: Model) -> frozenset[str]:
-    """Return the LUNs that have a current or baseline path to an iSCSI target."""
-    luns = set()
-    for wwid, cell in maps.items():
-        if _is_managed(wwid, model):
-            paths = (path.get("id", "") for path in cell.detail.get("path_list", ()))
-            if any(_leads_to(identity, target) for identity in (*paths, *cell.detail.get("baseline", ()))):
-                luns.add(wwid)
-    return frozenset(luns)
-
-
-def _leads_to(identity: str, target: str) -> bool:
-    if not identity.startswith("iscsi:"):  # avoids parsing the many other identities
-        return False
-    path = parse_path_identity(identity)
-    return path.kind is PathKind.ISCSI and path.target.lower() == target.lower()
 
 
 def _is_managed(wwid: str, model: Model) -> bool:

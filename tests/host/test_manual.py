@@ -3,6 +3,7 @@
 test_boot.py runs boot-from-san.md, because it already has a host that boots from a LUN.
 """
 
+import json
 from typing import Any
 
 import pytest
@@ -27,12 +28,16 @@ blacklist_exceptions {{
 \twwid "{LUN_A}"
 }}
 """
+PROXMOX_NODES = {f"pve{number}": {"id": number, "online": 1, "ip": f"192.0.2.1{number}"} for number in (1, 2)}
 STORAGE_CFG = "dir: local\n\tpath /var/lib/vz\n\tcontent iso\n\nlvm: vmstore\n\tvgname vmstore\n\tcontent images\n\tshared 1\n\n"
 
 
 def configure_like_proxmox(node: Node) -> None:
-    """Give the host a storage.cfg, and the map `mpatha` from its own multipath.conf."""
+    """Give the host the files of /etc/pve, and the map `mpatha` from its own multipath.conf."""
     node.guest.write("/etc/pve/storage.cfg", STORAGE_CFG)
+    members = {"nodename": f"pve{node.guest.number}", "cluster": {"name": "lab", "quorate": 1}, "nodelist": PROXMOX_NODES}
+    node.guest.write("/etc/pve/.members", json.dumps(members))
+    node.guest.write("/etc/pve/.vmlist", '{"version": 1}')
     node.guest.write("/etc/multipath.conf", MULTIPATH_CONF)
     node.guest.write(WWIDS, f"/{LUN_A}/\n")
     node.reconfigure()

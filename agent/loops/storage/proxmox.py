@@ -13,6 +13,7 @@ import structlog
 from agent.loops.storage.poll import StorageLoop
 from agent.loops.storage.proxmox_absent import LoginGrace, absent_luns
 from agent.loops.storage.proxmox_luns import RequestedOnHost
+from agent.loops.storage.proxmox_members import members_cell, shared_storages
 from agent.loops.storage.proxmox_polling import ProxmoxRecord, StorageCfgWatcher, poll_periodically
 from agent.view.cluster_view import ClusterView
 from apply.cells.direct_disks import PathlessStorage
@@ -65,6 +66,8 @@ class ProxmoxLoop:
         self._imported: frozenset[str] = frozenset()
         self._luns: dict[str, tuple[str, ...]] = {}
         """The LUNs that last backed each storage, by row id. They are remembered because a lost LUN cannot be inspected."""
+        self._shared_luns: dict[str, Collection[str]] = {}
+        """The same for the shared storages that `members_cell` reports, by storage ID."""
         self._omitted = 0
         self._grace = LoginGrace()
 
@@ -78,6 +81,7 @@ class ProxmoxLoop:
         """Load what an earlier run of the agent saved. The first health poll needs it to notice a LUN that was lost meanwhile."""
         await self._cfg.load()
         self._luns = {**await self._record.load(dict[str, tuple[str, ...]]), **self._luns}
+        self._shared_luns = {name.removeprefix(PROXMOX_PREFIX): luns for name, luns in self._luns.items()}
 
     async def poll(self) -> None:
         """Scan for ZFS pools if Proxmox VE has any, and save the storages' LUNs if they changed."""
@@ -94,6 +98,15 @@ class ProxmoxLoop:
         """Return this node's storages without host paths, and the sources that could not be read."""
         enabled = [storage for storage in self._cfg.pathless if storage.is_enabled_on(self._names)]
         return [PathlessStorage(storage.id, storage.portal) for storage in enabled], self._cfg.unread
+
+    def members_cell(self, cells: list[Cell]) -> Cell:
+        """Return the cell with the nodes of Proxmox VE and their shared storages, given the cells of a poll."""
+        members, storages = self._cfg.members, []
+        if members is not None and members.nodes:
+            maps = {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP}
+            storages = shared_storages(self._cfg.storages, LocalStorageView(maps, self._storages.lvm_state), self._shared_luns)
+            self._shared_luns = {storage.id: storage.luns or () for storage in storages}
+        return members_cell(members, storages, self._cfg.members_error)
 
     def cells(self, cells: list[Cell]) -> list[Cell]:
         """Return the cells of a poll, followed by the cells of Proxmox VE's storages."""

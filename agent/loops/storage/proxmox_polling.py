@@ -1,8 +1,8 @@
 """Polling of Proxmox VE: the read-only watcher of its files, and the poll timer and saved records that `ProxmoxLoop` shares.
 
-storage.cfg and multipath.cfg are on pmxcfs, a FUSE file system. While pmxcfs hangs, any process that touches a file hangs too and
-cannot be killed. The files are therefore read by a subprocess, one at a time. The agent does not block on it, and has no stuck thread
-that could prevent its exit.
+storage.cfg, multipath.cfg and .members are on pmxcfs, a FUSE file system. While pmxcfs hangs, any process that touches a file hangs
+too. The files are therefore read by a subprocess, one at a time. The agent does not block on it, and has no stuck thread that could
+prevent its exit.
 
 The subprocess costs about 1.5 ms and always reads the whole file of a few kB. Checking the time and size first would take as long.
 It could also miss a change, because pmxcfs timestamps have a resolution of one second.
@@ -23,6 +23,7 @@ import structlog
 from apply.host.pmxcfs import misses_file, run_reader
 from apply.host.run_command import ProgramRunner
 from apply.syntax.multipath_cfg import ProxmoxLun, read_multipath_cfg
+from apply.syntax.proxmox_members import Members, read_members
 from apply.syntax.storage_cfg import BLOCK_TYPES, PATHLESS_TYPES, ProxmoxStorage, read_storage_cfg
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
@@ -36,6 +37,7 @@ PROXMOX_RECORD_KIND = "proxmox"
 _CFG_RECORD = "storage.cfg"
 MULTIPATH_CFG = "multipath.cfg"
 """The name of the file next to storage.cfg, and of its record."""
+_MEMBERS = ".members"
 _NO_SUCH_FILE = "no-such-file"
 
 RecordValue = TypeVar("RecordValue")
@@ -44,7 +46,7 @@ log = structlog.get_logger("host")
 
 
 class StorageCfgWatcher:
-    """The last successfully read storage.cfg and multipath.cfg. They are saved, because the agent may start before pmxcfs."""
+    """The last successfully read files. storage.cfg and multipath.cfg are saved, because the agent may start before pmxcfs."""
 
     def __init__(
         self, file: Path, programs: ProgramRunner, records: Records, on_update: Callable[[], object], *, is_proxmox_host: bool = False
@@ -54,6 +56,10 @@ class StorageCfgWatcher:
         """The storages whose data may be on a LUN."""
         self.pathless: tuple[ProxmoxStorage, ...] = ()
         """The storages whose guests connect to a portal themselves."""
+        self.members: Members | None = None if is_proxmox_host else Members()
+        """The content of .members. It is empty without Proxmox VE, and None on a Proxmox VE host until it was read."""
+        self.members_error = f"{_MEMBERS} was not read yet" if is_proxmox_host else ""
+        """The reason why `members` is missing, or why it or `storages` may be out of date."""
         self._is_proxmox_host = is_proxmox_host
         self._read_error = "not read yet"
         self._truncated = False
@@ -102,6 +108,7 @@ class StorageCfgWatcher:
         expects_file = self._is_proxmox_host or bool(self.storages or self.luns or self.pathless)
         if not expects_file and not self._directory_exists():
             self._read_error = ""
+            self._set_members(Members(), "")
             return
         luns_text, luns_error = await self._read(self._file.with_name(MULTIPATH_CFG), expected=bool(self.luns))
         text, error = await self._read(self._file, expected=expects_file)
@@ -122,9 +129,29 @@ class StorageCfgWatcher:
         if error == _NO_SUCH_FILE and (not expects_file or await self._is_mounted()):
             error, self.pathless, self._text_hash = "", (), None  # Proxmox VE works without the file
         self._read_error = error
+        await self._poll_members()
         await self._record.save(self.storages)
         await self._luns_record.save(self.luns)
         if self.is_stale != was_old:
+            self._on_update()
+
+    async def _poll_members(self) -> None:
+        """Read .members, unless storage.cfg has just shown that a read would fail or hang."""
+        is_expected = self.members != Members()
+        if self._read_error:
+            self._set_members(self.members, f"cannot read {self._file.name} ({self._read_error})")
+            return
+        text, error = await self._read(self._file.with_name(_MEMBERS), expected=is_expected)
+        if error == _NO_SUCH_FILE and not is_expected:
+            self._set_members(Members(), "")  # the directory is not pmxcfs
+        elif not error and (members := await run_in_thread(read_members, text)) is not None:
+            self._set_members(members, f"cannot read {self._file.name} (too large)" if self._truncated else "")
+        else:
+            self._set_members(self.members, f"cannot read {_MEMBERS} ({error or 'malformed'})")
+
+    def _set_members(self, members: Members | None, error: str) -> None:
+        if (members, error) != (self.members, self.members_error):
+            self.members, self.members_error = members, error
             self._on_update()
 
     async def _is_mounted(self) -> bool:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
+from agent.san.checks.agentless import check_agentless
 from agent.san.checks.dependence import WAIT, Dependence, Doubt
 from agent.san.checks.not_checked import Unchecked, unchecked_facts, unproven_paths
 from agent.san.checks.other_disks import may_carry_ip, pathless_links, unrelated_luns
@@ -91,7 +92,8 @@ class _Check:
     def run(self, name_of: Callable[[str], str]) -> Verdict:
         question = self._question
         left_out = [node for node in self._san.nodes.values() if question.leaves_out(node)]
-        general = list(question.general_doubts)
+        agentless = check_agentless(self._san, question)
+        general = [*question.general_doubts, *agentless.doubts]
         for node in self._san.nodes.values():
             if node.fresh:
                 general += [*self._node_doubts(node), *self._pathless_doubts(node)]
@@ -111,17 +113,19 @@ class _Check:
         else:
             luns = "every LUN that was checked" if question.ignored_luns else "every LUN"
             answer, message = Answer.YES, f"{luns} keeps at least {amount(question.min_paths, 'working path')} without {subject}"
+        left_out_names = tuple(dict.fromkeys([*(node.name for node in left_out), *agentless.left_out]))
         return Verdict(
             answer,
             message,
             (*objections, *doubts),
-            tuple(self._all_warnings(left_out, name_of)),
+            tuple(self._all_warnings(left_out_names, name_of)),
             self._lost,
-            tuple(node.name for node in left_out),
+            left_out_names,
             (
                 *(Unchecked("local-disks", text) for text in self._unrelated.texts(name_of)),
                 *unchecked_facts(self._san, question, self._paths.exposures),
                 *unproven_paths(self._san, self._paths.probes, self._counted_links),
+                *agentless.not_checked,
             ),
         )
 
@@ -130,14 +134,14 @@ class _Check:
         self._needed_level = max(self._needed_level, doubt.level)
         return f"{doubt.why}. {doubt.remedy}"
 
-    def _all_warnings(self, left_out: Sequence[SanNode], name_of: Callable[[str], str]) -> Iterator[str]:
+    def _all_warnings(self, left_out: Sequence[str], name_of: Callable[[str], str]) -> Iterator[str]:
         yield from self._warnings.texts(name_of)
-        for node in left_out:
-            if node.name in self._question.ignored_nodes:
-                yield f"{node.name} is left out at your request"
+        for name in left_out:
+            if name in self._question.ignored_nodes:
+                yield f"{name} is left out at your request"
             else:
-                why = "has left the cluster" if node.left else "is in maintenance and unreachable"
-                yield f"{node.name} is left out, because it {why}, and its last report had no running guests"
+                why = "has left the cluster" if self._san.nodes[name].left else "is in maintenance and unreachable"
+                yield f"{name} is left out, because it {why}, and its last report had no running guests"
         for lun in sorted(self._question.ignored_luns):
             yield f"{name_of(lun)} is left out at your request, and may lose its last path"
         if self._assumes_fabrics:

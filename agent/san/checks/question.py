@@ -11,6 +11,7 @@ from agent.san.paths import SanNode
 from apply.cells.audit.facts import Reading
 from apply.cells.audit.paths import PathFacts
 from apply.cells.direct_disks import PathlessStorage
+from apply.config.agentless_nodes import AgentlessNodes
 from store.replica.feature_level import MAX_LEVEL
 
 DEFAULT_SETTLE_SECONDS = 60
@@ -55,6 +56,7 @@ class Question:
     """The cluster's feature level."""
     probes: Mapping[str, Reading[PathFacts]] = field(default_factory=dict)
     """The results of the MTU probe on the nodes that have a current report."""
+    agentless: AgentlessNodes = field(default_factory=AgentlessNodes)
 
     def leaves_out(self, node: SanNode) -> bool:
         """Return whether the answer does not depend on the node. A reachable node is never left out."""

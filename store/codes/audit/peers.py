@@ -11,6 +11,12 @@ NEEDED_LUN_MISSING = AUDIT_PEERS_CODES.warning(
     "Check the node's iSCSI sessions or zoning, and the array's LUN masking. Then run `pathmesh lun rescan`. "
     "If the node does not need the LUN, restrict the storage to the other nodes",
 )
+NODE_WITHOUT_AGENT = AUDIT_PEERS_CODES.warning(
+    "node-without-agent",
+    "a node of Proxmox VE can use a LUN, but has no agent",
+    "ein Knoten von Proxmox VE kann eine LUN verwenden, hat aber keinen Agenten",
+    "Install Pathmesh on the node, and let it join. If the node has no access to the SAN, restrict the storage to the other nodes",
+)
 PATHS_WITHOUT_MAP = AUDIT_PEERS_CODES.warning(
     "paths-without-map",
     "a node sees a LUN but has no map for it, unlike other nodes",

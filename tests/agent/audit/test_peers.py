@@ -6,15 +6,19 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from agent.audit.acceptances import Acceptances
 from agent.audit.check import NotChecked, Warn
 from agent.audit.checks.peers.table import CHECKS
+from agent.audit.results import run_check
 from agent.loops.audit.peers import peer_facts
 from apply.cells.audit.peers import PeerFacts
+from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.cells.multipath_map import no_paths
 from apply.config.expected_nodes import ExpectedNodes
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.syntax.reader import read_conf
 from scripts.golden.host.map_settings import MAP_SETTINGS
+from scripts.golden.host.proxmox import MEMBERS
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.audit.evidence import evidence_of
 
@@ -48,6 +52,7 @@ def results(kind=Warn, **nodes):
     return {(check.code, result.node) for check in CHECKS for result in check.run(evidence) if isinstance(result, kind)}
 
 
+[AGENTS] = (check for check in CHECKS if check.code == "node-without-agent")
 SOUND = lun((50, 50), (10, 10))
 
 
@@ -108,7 +113,9 @@ def test_a_volume_is_compared_only_between_the_nodes_that_use_it(users):
 
 
 def test_only_the_expected_nodes_need_a_configured_lun():
-    config = SimpleNamespace(hold=None, is_held=lambda _: False, expected={A: ExpectedNodes(frozenset({"n1", "n2"}), "explicit")})
+    config = SimpleNamespace(
+        members=(), hold=None, is_held=lambda _: False, expected={A: ExpectedNodes(frozenset({"n1", "n2"}), "explicit")}
+    )
     missing = lun(state="missing", reasons=("not-visible",))
     assert results(config=config, n1=[SOUND], n2=[missing], n3=[missing], n4=[lun((50,))]) == {("needed-lun-missing", "n2")}
 
@@ -119,7 +126,7 @@ def test_the_paths_of_nvme_subsystems_are_counted():
 
 def test_unknown_facts_do_not_pass():
     assert not results(NotChecked, n1=[SOUND, settings(), sees()])
-    assert results(NotChecked, n1=[lun(state="unknown"), sees()]) == {(check.code, "n1") for check in CHECKS}
+    assert results(NotChecked, n1=[lun(state="unknown"), sees()]) == {(check.code, "n1") for check in CHECKS if check is not AGENTS}
     assert ("mixed-path-group", "n1") in results(NotChecked, n1=[lun((50, -10))])
     assert results(NotChecked, n1=[lun((50,), product="new"), settings()]) == {("map-settings-differ", "n1")}
 
@@ -127,3 +134,13 @@ def test_unknown_facts_do_not_pass():
 def test_the_golden_facts_are_readable():
     cell = msgspec.msgpack.decode((Path(__file__).parents[2] / "data/golden/audit_peers-1/facts.cell").read_bytes(), type=Cell)
     assert evidence_of(n1=[cell]).facts(PeerFacts) == {"n1": MAP_SETTINGS}
+
+
+def test_a_proxmox_node_without_an_agent_is_a_warning_unless_an_older_agent_may_run_on_it():
+    cell = msgspec.msgpack.decode((Path(__file__).parents[2] / "data/golden/proxmox-1/members.cell").read_bytes(), type=Cell)
+    assert evidence_of(n1=[cell]).facts(ProxmoxFacts) == {"n1": MEMBERS}
+    for others, warned in (({}, ["pve9"]), ({"n2": []}, [])):
+        evidence = evidence_of(SimpleNamespace(members={"n1", *others}), n1=[cell, sees()], **others)
+        outcome = run_check(AGENTS, evidence, Acceptances({}))
+        assert [node for item in outcome.warnings for node in item.places[0].nodes] == warned
+        assert {node for places in outcome.not_checked.values() for node in places[0].nodes} == {"pve9", *others}

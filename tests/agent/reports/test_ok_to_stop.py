@@ -7,11 +7,14 @@ from agent.edits.san_confirmations import change_confirmations
 from agent.edits.san_maintenance import set_part_maintenance
 from agent.reports import ok_to_stop
 from agent.reports.stop_evidence import node_ages, reported_no_guests
+from agent.view.agentless_nodes import agentless_users
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.proxmox import ProxmoxFacts, SharedStorage
 from apply.cells.direct_disks import direct_disk_cells
 from apply.cells.link_ages import LINK_AGES_CELL
 from store.codes.maps import TRUNCATED
 from store.errors import UsageError
-from store.health.cells import NODE_FACTS, Cell
+from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
 from store.replica.feature_level import ARRAYS_LEVEL, LEVEL_KEY, level_value
 from tests.agent.reports.test_causes import A0, A1, B0, B1, LUNS, lun_cell, ports
 
@@ -139,3 +142,23 @@ async def test_a_new_label_carries_the_maintenance_along(site):
 async def test_a_report_that_has_lost_its_lists_prevents_a_yes(site):
     await site.report(Cell("san.ports", "node", "healthy", (TRUNCATED,)))
     assert "than fit into its report" in site.ask("C0")["reasons"][0]
+
+
+async def test_a_proxmox_node_without_an_agent_prevents_a_yes_until_it_is_excused(site):
+    facts = ProxmoxFacts("pve1", "lab", ["pve1", "pve9"], [SharedStorage("vm", "lvm", None, LUNS[:1])])
+    await site.report(facts_cell(facts.SUBJECT, facts))
+    answer = site.ask("C0")
+    assert answer["answer"] == "unknown"
+    assert "`--ignore-node pve9`" in answer["reasons"][0] and "`pvesm set vm --nodes pve1`" in answer["reasons"][0]
+    answer = site.ask("C0", ignore_nodes=["pve9"])
+    assert (answer["answer"], answer["left_out"]) == ("yes", ["pve9"]) and "pve9 is left out at your request" in answer["warnings"]
+    assert [node.name for node in agentless_users(site.view, LUNS[0]).certain] == ["pve9"]
+    assert not agentless_users(site.view, LUNS[1]).nodes
+
+
+async def test_an_unreadable_list_of_proxmox_nodes_prevents_a_yes_but_an_older_agent_does_not(site):
+    await site.report(facts_cell(ProxmoxFacts.SUBJECT, None, "cannot read .members (malformed)"))
+    assert "cannot read .members" in site.ask("C0")["reasons"][0]
+    await site.report(Cell(PROXMOX_STORAGES, "storages", "healthy"))
+    answer = site.ask("C0")
+    assert answer["answer"] == "yes" and "proxmox-nodes" in [omission["topic"] for omission in answer["not_checked"]]

@@ -49,7 +49,7 @@ async def test_the_cluster_wide_files_are_read_again(tmp_path):
     await cfg.poll()  # most hosts have no multipath.cfg, so it is expected only once it was read
     for _ in range(3):
         await cfg.poll()
-        assert (len(cfg.pathless), len(cfg.luns), cfg.unread) == (1, 1, ())
+        assert (len(cfg.pathless), len(cfg.luns), cfg.unread, cfg.members_error) == (1, 1, (), "")
 
 
 async def test_the_name_of_a_guest_is_read_again(tmp_path):

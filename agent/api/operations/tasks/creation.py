@@ -14,6 +14,7 @@ from agent.edits.writer import ConflictOpen
 from agent.membership.admins import require_admin
 from agent.node import Node
 from agent.responses.tasks import TaskCreationJson
+from agent.tasks.agentless import agentless_warnings
 from agent.tasks.plans import Plan, plan_rescan, plan_resize, resizable_wwid
 from agent.tasks.report import resolve_task_id, task_report
 from agent.tasks.retirement import draft_retirement, plan_retirement
@@ -105,6 +106,7 @@ async def _prepare(node: Node) -> None:
 
 async def _create(node: Node, request: Request, plan: Plan, reason: str) -> JsonResponse[TaskCreationJson]:
     dry_run, task_id = query_flag(request, "dry_run"), plan.task.id
+    plan = replace(plan, warnings=[*plan.warnings, *agentless_warnings(node.view, plan.task)])
     if not dry_run:
         await node.host.tasks.created(task_id)
     dot = await create_task(node.view, node.writer, plan.task, reason=reason, dry_run=dry_run)

@@ -1,15 +1,18 @@
 """The checks that the nodes agree."""
 
 from agent.audit.check import Check
+from agent.audit.checks.peers.agentless import nodes_without_agent
 from agent.audit.checks.peers.groups import different_groups, ignored_alua, mixed_groups
 from agent.audit.checks.peers.presence import fewer_paths, missing_luns, paths_without_map
 from agent.audit.checks.peers.settings import different_settings
 from apply.cells.audit.peers import PeerFacts
+from apply.cells.audit.proxmox import ProxmoxFacts
 from store.codes.audit.peers import (
     ALUA_IGNORED,
     MAP_SETTINGS_DIFFER,
     MIXED_PATH_GROUP,
     NEEDED_LUN_MISSING,
+    NODE_WITHOUT_AGENT,
     PATH_COUNTS_DIFFER,
     PATH_GROUPS_DIFFER,
     PATHS_WITHOUT_MAP,
@@ -23,6 +26,16 @@ CHECKS: tuple[Check, ...] = (
         "Guests and services that use the LUN cannot start on this node or move to it",
         missing_luns,
         needs=(PeerFacts,),  # older versions do not notice an unconfigured LUN that they never had
+        needs_maps=True,
+        compares_nodes=True,
+    ),
+    Check(
+        NODE_WITHOUT_AGENT,
+        "Each node of Proxmox VE that can use a LUN has an agent",
+        "Jeder Knoten von Proxmox VE, der eine LUN verwenden kann, hat einen Agenten",
+        "The paths and guests of this node are not checked, and tasks do not run on it",
+        nodes_without_agent,
+        needs=(ProxmoxFacts,),
         needs_maps=True,
         compares_nodes=True,
     ),

@@ -38,7 +38,7 @@ _ANSWERS = {"yes": ("yes", "healthy"), "no": ("no", "failed"), "unknown": ("cann
 @click.option("--check", metavar="COMMAND", help="Also require that this shell command, the array's own check, exits with status 0.")
 @click.option("--check-timeout", type=Seconds(1, 86_400), metavar="SECONDS", help="The time limit of --check (default: 60).")
 @click.option("--ignore-lun", multiple=True, metavar="LUN", help="Leave out this LUN, or this storage without host paths. Repeatable.")
-@click.option("--ignore-node", multiple=True, metavar="NODE", help="Leave out this node while it is unreachable. Repeatable.")
+@click.option("--ignore-node", multiple=True, metavar="NODE", help="Leave out this node if it is unreachable or has no agent. Repeatable.")
 @click.pass_obj
 def ok_to_stop(
     console: Console,

@@ -2,6 +2,7 @@
 
 CAUSES: dict[str, str] = {
     "needed-lun-missing": "The node has not logged in to the array, or is missing from the array's host group.",
+    "node-without-agent": "The node was added to Proxmox VE after Pathmesh was set up, or has left the Pathmesh cluster.",
     "paths-without-map": "The WWID is missing from the wwids file or is blacklisted, or a path was in use before multipathd started.",
     "path-counts-differ": "A port of the node is not zoned, mapped or logged in. The node may also have fewer adapters by design.",
     "alua-ignored": "A multipath.conf sets `prio const` and `detect_prio no`, or the array has the wrong host type for the node.",

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -12,9 +13,12 @@ import pytest
 from agent.loops.storage.proxmox import ProxmoxLoop
 from agent.loops.storage.proxmox_absent import LoginGrace
 from agent.view.reported_cells import GivenCells
+from apply.cells.audit.facts import read_facts
+from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.cells.storage import ProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes, expected_nodes
 from apply.config.model import build_model
+from apply.syntax.proxmox_members import Members
 from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.volumes.vg_health import LvmState
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
@@ -200,3 +204,44 @@ async def test_an_iscsi_storage_does_not_need_the_unconfigured_luns_of_its_targe
     assert STORAGE in [cell.kind for cell in rig.loop.cells([volume])]
     rig.view.host_config = SimpleNamespace(model=build_model({}, {}), expected={})
     assert rig.loop.cells([volume]) == [volume]
+
+
+def shared_luns(rig: Rig, *cells: Cell) -> dict[str, Any]:
+    rig.cfg.members, rig.cfg.members_error = Members("pve1", "lab", ("pve1", "pve9")), ""
+    cell = rig.loop.members_cell(list(cells or [MAP]))
+    assert len(msgspec.msgpack.encode(cell)) < limit("cell_bytes")
+    return {storage.id: storage.luns and list(storage.luns) for storage in read_facts(cell, ProxmoxFacts).facts.storages}
+
+
+@pytest.mark.parametrize(
+    ("storage", "is_shared"),
+    [
+        (SHARED, True),
+        (replace(SHARED, nodes=frozenset({"pve9"})), True),
+        (replace(SHARED, disable=True), False),
+        (replace(SHARED, shared=False), False),
+        (replace(OWN, shared=True), False),
+        (replace(SHARED, type="iscsidirect"), False),
+    ],
+)
+async def test_a_shared_storage_is_reported_even_if_it_is_not_monitored(storage: ProxmoxStorage, is_shared: bool) -> None:
+    rig = Rig(storage)
+    rig.view.host_config.model = build_model({"storage/vm": {"type": "lvm", "vgname": "vg"}}, {})
+    assert shared_luns(rig) == ({"vm": [A]} if is_shared else {})
+
+
+async def test_the_luns_of_a_shared_group_come_from_lvm_its_base_or_the_last_poll() -> None:
+    rig = Rig(SHARED, replace(SHARED, id="based", vgname="other", base=f"san:0.0.1.scsi-{A}"))
+    rig.host.lvm_state = None
+    assert shared_luns(rig) == {"vm": None, "based": [A]}
+    for rig.host.lvm_state, luns in ((NOWHERE, []), (ON_A, [A]), (NOWHERE, [A])):
+        assert shared_luns(rig)["vm"] == luns
+
+
+async def test_the_unconfigured_luns_of_a_target_are_reported_while_they_fit() -> None:
+    target = "iqn.2001-05.com.example:a"
+    rig = Rig(ProxmoxStorage("iscsi", "san", target=target.upper(), shared=True), SHARED)
+    detail = {"path_list": [{"id": f"iscsi:10.0.1.2>10.0.1.10:3260,1,{target}"}]}
+    volumes = [Cell(MULTIPATH_MAP, f"36{number:031}", "healthy", (), detail) for number in range(2500)]
+    assert shared_luns(rig, MAP, volumes[0]) == {"san": [volumes[0].id], "vm": [A]}
+    assert shared_luns(rig, MAP, *volumes) == {"san": None, "vm": [A]}

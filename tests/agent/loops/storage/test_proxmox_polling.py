@@ -12,6 +12,7 @@ import pytest
 from agent.loops.storage import proxmox_polling
 from agent.loops.storage.proxmox_polling import PROXMOX_RECORD_KIND, STALE_AFTER_FAILURES, StorageCfgWatcher
 from apply.host.run_command import HostProgramRunner
+from apply.syntax.proxmox_members import Members
 from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
 
@@ -89,7 +90,7 @@ async def test_the_last_reading_is_retained_and_marked_stale(
     for _ in range(STALE_AFTER_FAILURES):
         assert not rig.cfg.is_stale
         await rig.cfg.poll()
-    assert (rig.ids(), rig.cfg.is_stale, rig.changes) == (["vmdata"], True, 2)
+    assert (rig.ids(), rig.cfg.is_stale, rig.changes) == (["vmdata"], True, 3), "the first failure and the staleness are announced"
     rig.cfg = rig.new_watcher()
     await rig.cfg.load()
     assert rig.ids() == ["vmdata"], "an agent that starts before pmxcfs knows them"
@@ -189,3 +190,36 @@ async def test_a_missing_file_is_unread_only_if_pmxcfs_is_down(rig: Rig, install
     cfg = StorageCfgWatcher(rig.file, HostProgramRunner(), rig.records, rig.on_change, is_proxmox_host=installed)
     await cfg.poll()
     assert bool(cfg.unread) is unread
+
+
+MEMBERS = '{"nodename": "pve1", "cluster": {"name": "lab"}, "nodelist": {"pve9": {"id": 2, "online": 0}, "pve1": {"id": 1, "online": 1}}}'
+
+
+@pytest.mark.parametrize(
+    "text", [None, "", "[" * 100_000, '{"nodelist": {}}', '{"nodename": "pve1", "nodelist": {"a b": {}}}'], ids=range(5)
+)
+async def test_the_members_are_retained_with_an_error_while_they_are_unreadable(rig: Rig, text: str | None) -> None:
+    rig.write(TEXT)
+    file, members = rig.file.with_name(".members"), Members("pve1", "lab", ("pve1", "pve9"))
+    file.write_text(MEMBERS)
+    await rig.cfg.poll()
+    assert (rig.cfg.members, rig.cfg.members_error, rig.changes) == (members, "", 2)
+    file.unlink()
+    if text is not None:
+        file.write_text(text)
+    await rig.cfg.poll()
+    assert rig.cfg.members == members and "cannot read .members" in rig.cfg.members_error
+
+
+@pytest.mark.parametrize(("installed", "members"), [(True, None), (False, Members())])
+async def test_only_a_host_without_proxmox_may_lack_the_members(rig: Rig, installed: bool, members: Members | None) -> None:
+    rig.write(TEXT)
+    cfg = StorageCfgWatcher(rig.file, HostProgramRunner(), rig.records, rig.on_change, is_proxmox_host=installed)
+    await cfg.poll()
+    assert (cfg.members, bool(cfg.members_error)) == (members, installed)
+    rig.file.with_name(".members").write_text('{"nodename": "single", "version": 0}')
+    await cfg.poll()
+    assert (cfg.members, cfg.members_error) == (Members("single"), "")
+    rig.file.unlink()
+    await cfg.poll()
+    assert "storage.cfg" in cfg.members_error
