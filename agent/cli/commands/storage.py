@@ -183,10 +183,11 @@ def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str,
 def status(console: Console, storage_id: str | None) -> None:
     """Show the state of the storages.
 
-    If you specify ID, the command shows the state of that storage on each of its nodes.
+    If you specify ID, the command shows the state of that storage on each of its nodes. You can omit the prefix `proxmox:`.
     """
     body: StoragesJson = console.get("/v1/storages")
     entries = [entry for entry in body["storages"] if storage_id in (None, entry["id"])]
+    entries = entries or [entry for entry in body["storages"] if entry["id"] == f"proxmox:{storage_id}"]
     if storage_id is not None and not entries:
         raise UsageError(f"no storage named {storage_id!r}", code="not-found", hint="Run `pathmesh storage ls` to list the storages")
     if console.output == "json":

@@ -5,6 +5,8 @@ from typing import Any
 
 import pytest
 
+from agent.cli.console import Console
+
 Run = Any
 
 
@@ -92,3 +94,10 @@ def test_ignored_nodes_are_named_with_the_reason(run: Run) -> None:
 def test_unknown_data_is_overwritten_only_with_the_option(run: Run) -> None:
     answer = json.loads(run("storage", "create-vg", "san-lvm", "--overwrite-unknown-data", "--json").stdout)
     assert answer["asked"]["overwrite_unknown_data"] is True
+
+
+@pytest.mark.parametrize(("name", "found"), [("vm", "proxmox:vm"), ("proxmox:vm", "proxmox:vm"), ("own", "own")])
+def test_status_finds_a_proxmox_storage_without_its_prefix(run: Run, monkeypatch: pytest.MonkeyPatch, name: str, found: str) -> None:
+    storages = [{"id": storage_id} for storage_id in ("proxmox:own", "own", "proxmox:vm")]
+    monkeypatch.setattr(Console, "get", lambda *_: {"storages": storages})
+    assert json.loads(run("storage", "status", name, "--json").stdout)["id"] == found
