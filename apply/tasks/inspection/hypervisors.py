@@ -4,13 +4,14 @@ Proxmox VE's files are on pmxcfs, which can hang, so a subprocess reads them. It
 configuration can contain secrets.
 """
 
-import asyncio
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.run_command import ProgramOutput, ProgramRunner
+from apply.host.pmxcfs import run_reader
+from apply.host.run_command import ProgramRunner
 from apply.syntax.storage_cfg import lun_link, read_storage_cfg
 from apply.tasks.inspection.boot_files import Reference, words_of
 from apply.tasks.inspection.libvirt import libvirt_references
@@ -20,9 +21,6 @@ from store.limits import limit
 from store.threads import run_in_thread
 
 READ_SECONDS = 10.0
-READ_ATTEMPTS = 4
-RETRY_SECONDS = 0.05
-"""Proxmox VE replaces a file by renaming another, and pmxcfs reports the file as missing for a moment."""
 _MISSING = "No such file or directory"
 _DISK_LINE = r"^((ide|sata|scsi|virtio|efidisk|tpmstate|unused|mp|dev)[0-9]+|rootfs|args|lxc\.mount\.entry) *[:=].*(/dev/|scsi-|mpath-)"
 _GUEST_LINE = re.compile(r"/(local|nodes/[^/]+)/(qemu-server|lxc)/([0-9]+)\.conf:[\w.]+ *[:=](.*)")
@@ -71,7 +69,8 @@ class Hypervisors(NamedTuple):
     async def _output(self, *argv: str, optional: bool = False) -> str:
         """Return the output of a program that reads Proxmox VE's files. Missing files are an error if pmxcfs should provide them."""
         has_pmxcfs = await run_in_thread((self.root / "usr/bin/pmxcfs").exists)
-        output = await self._run(argv, attempts=READ_ATTEMPTS if has_pmxcfs else 1)
+        run = partial(run_reader, self.programs) if has_pmxcfs else self.programs.run
+        output = await run(*argv, seconds=READ_SECONDS)
         errors = output.stderr.splitlines()
         if optional or not has_pmxcfs:
             errors = [line for line in errors if not line.endswith(_MISSING)]
@@ -80,15 +79,6 @@ class Hypervisors(NamedTuple):
         if len(output.stdout.encode()) >= limit("program_output_bytes"):
             raise UnavailableError(f"the output of {argv[0]} is too long", code=PROGRAM_FAILED)
         return output.stdout
-
-    async def _run(self, argv: Sequence[str], attempts: int) -> ProgramOutput:
-        """Run a program, and repeat it while it misses a file."""
-        for _ in range(attempts - 1):
-            output = await self.programs.run(*argv, seconds=READ_SECONDS)
-            if _MISSING not in output.stderr:
-                return output
-            await asyncio.sleep(RETRY_SECONDS)
-        return await self.programs.run(*argv, seconds=READ_SECONDS)
 
 
 def _proxmox_references(lines: str) -> Iterator[Reference]:
