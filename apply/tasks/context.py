@@ -79,6 +79,8 @@ class TaskContext:
     """Asks all nodes to inspect the task's LUN now."""
     proxmox_nodes: Callable[[], Sequence[str]] = tuple
     """Returns the nodes that have the LUN and are known to run Proxmox VE."""
+    nodes_without_agent: Callable[[], Sequence[str]] = tuple
+    """Returns the nodes of Proxmox VE that can use the LUN, but have no agent."""
     is_recent: Callable[[], bool | None] = lambda: None
     """Returns whether the task was requested less than `RECENT_SECONDS` ago, or None if this node cannot tell at present."""
     booting: bool = False

@@ -7,6 +7,7 @@ The first matching row decides:
     `WriteGuard` finds a user, or cannot tell     failed; no command is shown
     only other nodes run Proxmox VE               failed, because this node cannot tell which lock is needed
     storage lock, monitor mode, or too late       manual, until the volume has grown
+    a node of Proxmox VE has no agent             manual, because the size of its map is unknown
     the time of the request is unknown            waiting
     otherwise                                     `pvresize` runs
 """
@@ -90,7 +91,7 @@ async def _resize_volume(context: TaskContext, guard: WriteGuard, sizes: LunSize
         reason = _reason_to_leave(context, device.group, lock)
         if reason or write is None:
             await update_record(context.journal, left_to_admin=True)
-            return _manual(context.host.node, progress, reason, device, lock)
+            return _manual(context, progress, reason, device, lock)
         volume = await _grow(lvm, volume, write)
     if 0 < read_record(context.journal).volume_bytes < volume.size_bytes:
         progress = replace(progress, grown=True, hint=progress.hint if progress.code else "")
@@ -134,6 +135,8 @@ def _reason_to_leave(context: TaskContext, group: str, lock: StorageLock) -> str
         return f"volume group {group} is the shared storage {abbreviate_list(lock.storages, _MAX_NAMED)} of Proxmox VE"
     if lock.unknown:
         return f"volume group {group} may be a shared storage of Proxmox VE ({lock.unknown})"
+    if context.nodes_without_agent():
+        return "a node of Proxmox VE without an agent can use the LUN"
     if context.host.read_only:
         return "this node is in monitor mode"
     is_recent = context.is_recent()
@@ -149,9 +152,12 @@ def _reason_to_leave(context: TaskContext, group: str, lock: StorageLock) -> str
     return ""
 
 
-def _manual(node: str, progress: TaskProgress, reason: str, device: LvmDevice, lock: StorageLock) -> Outcome:
+def _manual(context: TaskContext, progress: TaskProgress, reason: str, device: LvmDevice, lock: StorageLock) -> Outcome:
     message = f"all nodes have the new size, but pvresize was not run, because {reason}"
-    hint = f"Run the command on {node}. {_precaution(lock)}"
+    hint = f"Run the command on {context.host.node}. {_precaution(lock)}"
+    if agentless := abbreviate_list(context.nodes_without_agent(), _MAX_NAMED):
+        message = f"the nodes with an agent have the new size, but pvresize was not run, because {reason}"
+        hint = f"First grow the map on {agentless}, where no agent runs. {hint}"
     commands = [pvresize_command(device.name, device.group, lock)]
     return Outcome(
         StepState.MANUAL, replace(progress, step="pvresize", code=PVRESIZE_MANUAL, message=message, hint=hint, commands=commands)

@@ -13,10 +13,12 @@ from agent.edits.writer import ConflictOpen
 from agent.loops.removal_gate import RemovalGate
 from agent.loops.storage.poll import StorageLoop
 from agent.responses.storages import ActivatedGroupJson, ActivatedMapsJson, CreatedGroupJson, LogicalVolumesJson, VolumeDeviceJson
+from agent.view.agentless_nodes import agentless_users
 from agent.view.cluster_view import ClusterView
 from agent.view.matrix.cell_json import map_problem_codes
 from agent.view.remote_usage import node_with_volume_group, remote_active_volumes, remote_users, remote_volume_groups
 from apply.cells.multipath_map import MapDetail
+from apply.cells.tasks import DiskUsers
 from apply.config.expected_nodes import storage_nodes
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
@@ -176,7 +178,9 @@ class StorageActions:
             group, wwid = self._checked_target(storage_id)
             lvm = self._checked_lvm()
             await self._check_caught_up()
-            self._check_other_nodes(ignored)
+            agentless = agentless_users(self._view, wwid)
+            unseen = {node.name: DiskUsers(unknown=[node.describe()]) for node in agentless.certain}
+            self._check_other_nodes(set(ignored) - unseen.keys())
             device = await run_in_thread(check_device, wwid, self._root)
             shared = bool(self._other_nodes(model, storage))
             autoactivate = not shared or not await lvm.supports_autoactivation_flag()
@@ -188,7 +192,8 @@ class StorageActions:
                 message = f"storage {storage_id} was changed while its LUN was being checked"
                 raise UsageError(message, code="changed-meanwhile", hint="Check the storage with `pathmesh storage ls`, then try again")
             self._check_name_is_free(storage, ignored)
-            check_users(remote_users(self._view, self._name, wwid, ignored), lun=self._lun_name(wwid), writer=self._name, ignored=ignored)
+            reported = remote_users(self._view, self._name, wwid, ignored)
+            check_users(unseen | reported, lun=self._lun_name(wwid), writer=self._name, ignored=ignored)
             if not dry_run:
                 request = {"ignored": sorted(ignored), "overwrite_unknown_data": overwrite_unknown_data, "reason": reason}
                 log.info("creating volume group", storage=storage_id, group=group, device=device, **request)
@@ -198,7 +203,10 @@ class StorageActions:
                     self._loop.wake(force=True)
                 log.info("volume group created", storage=storage_id, group=group, device=device)
         warnings = [_autoactivation_warning(group)] if shared and autoactivate else []
-        warnings += [{"code": "not-fully-checked", "severity": "warning", "message": text, "hint": ""} for text in write.warnings]
+        warnings += [
+            {"code": "not-fully-checked", "severity": "warning", "message": text, "hint": ""}
+            for text in (*write.warnings, *agentless.unknown)
+        ]
         return {
             "storage": storage_id,
             "node": self._name,

@@ -28,6 +28,7 @@ from agent.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_done_be
 from agent.tasks.peer_sizes import nodes_without_size
 from agent.tasks.resize_risks import proxmox_nodes
 from agent.tasks.rules import AGE_STEP_SECONDS, Verdict, known_age
+from agent.view.agentless_nodes import agentless_users
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
 from agent.view.remote_usage import complete_answers
@@ -325,6 +326,7 @@ class TaskLoop:
             nodes_without_size=partial(nodes_without_size, self._view, task.wwid),
             inspect_everywhere=partial(self.inspect_before_write, task.wwid),
             proxmox_nodes=partial(proxmox_nodes, self._view, task.wwid),
+            nodes_without_agent=lambda: [node.name for node in agentless_users(self._view, task.wwid).certain],
             is_recent=partial(self._is_recent, task.id),
             booting=self._is_booting(),
         )

@@ -83,6 +83,7 @@ class FakeHost:
     recent: bool | None = True
     proxmox_nodes: tuple[str, ...] = ()
     answers: dict[str, LunInspection | str] = field(default_factory=lambda: {"n1": UNUSED})
+    agentless: tuple[str, ...] = ()
     inspection_count: int = 0
 
     def add_lun(self, wwid: str, size: int, *names: str, map_name: str = "") -> None:
@@ -128,6 +129,7 @@ class FakeHost:
             retired=lambda: self.retired,
             is_recent=lambda: self.recent,
             inspect_everywhere=self.inspect_everywhere,
+            nodes_without_agent=lambda: self.agentless,
             proxmox_nodes=lambda: self.proxmox_nodes,
             nodes_without_size=lambda size: {node: "another size" for node, theirs in self.peer_sizes.items() if theirs != size},
         )

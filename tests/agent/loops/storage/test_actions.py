@@ -17,6 +17,7 @@ from agent.loops.storage.actions import StorageActions
 from agent.loops.storage.poll import STORAGE_STALE_SECONDS, StorageLoop
 from agent.settings.schema import MultipathSettings
 from apply.cells.tasks import DiskUsers, LunInspection
+from apply.config.agentless_nodes import AgentlessNode, AgentlessNodes, StorageUse
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import build_model
 from apply.host.run_command import HostProgramRunner
@@ -91,6 +92,7 @@ class Rig:
             host_config=config,
             cell=lambda node, kind, name: cell if (cell := self.cells.get((node, name))) is not None and cell.kind == kind else None,
             node_names=lambda: list(self.reporters),
+            fresh_nodes=lambda: list(self.reporters),
             freshness_by_node=lambda: self.reporters,
         )
         tools = HostProgramRunner(f"{self.programs}:/usr/bin:/bin")
@@ -368,6 +370,14 @@ async def test_a_node_that_is_healthy_but_sends_no_inspection_must_be_ignored(ri
     assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "users-unknown"
     [warning] = (await rig.actions.create_group("vm", dry_run=False, ignored=["n2"]))["warnings"]
     assert warning["code"] == "not-fully-checked" and "n2" in warning["message"] and len(rig.changes()) == 1
+
+
+async def test_a_proxmox_node_without_an_agent_must_be_ignored(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = AgentlessNode("pve3", (StorageUse("san", frozenset({A}), ("pve3",), ("n1",)),))
+    monkeypatch.setattr(actions, "agentless_users", lambda *_: AgentlessNodes([node]))
+    fault = await refused(rig.actions.create_group("vm", dry_run=False))
+    assert fault.code == "users-unknown" and "`--ignore-node pve3`" in fault.hint and rig.changes() == []
+    assert await rig.actions.create_group("vm", dry_run=False, ignored=["pve3"])
 
 
 async def test_data_without_a_signature_is_overwritten_only_on_request(rig: Rig) -> None:

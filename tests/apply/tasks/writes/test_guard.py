@@ -70,6 +70,12 @@ async def test_ignoring_a_node_excuses_its_answer_but_not_its_map(host):
     assert (state, len(host.lvm.resized)) == (StepState.DONE, 1) and progress.notes[0].startswith("n2 is ignored")
 
 
+async def test_a_proxmox_node_without_an_agent_must_grow_its_map_first(host):
+    host.agentless = ("pve3",)
+    state, progress = await resize(host, "n1")
+    assert (state, host.lvm.resized) == (StepState.MANUAL, []) and progress.hint.startswith("First grow the map on pve3")
+
+
 async def test_a_writer_without_its_own_answer_does_not_write(host):
     host.answers = {}
     assert ((await resize(host, "n1")).state, host.lvm.resized) == (StepState.FAILED, [])
