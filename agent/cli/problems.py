@@ -12,13 +12,15 @@ ProblemJson = Mapping[str, Any]
 _MAX_LISTED = 5
 _ORDER = {"error": 0, "warning": 1, "info": 2}
 _PLURAL_MESSAGES = {"alias-changed": "maps are renamed", "map-removed": "maps are removed", "alias-digit": "names end in a digit"}
+_NEVER_MERGED = frozenset({"used-name-lost", "used-name-given"})
+"""Each of these warnings lists other guests and files, which the admin must change."""
 
 
 def group_problems(problems: Iterable[ProblemJson], *, verbose: bool) -> list[ProblemJson]:
     """Return every error, then one warning per kind, then one note per kind. With `verbose`, nothing is merged."""
     kinds: dict[object, list[ProblemJson]] = {}
     for index, problem in enumerate(sorted(problems, key=_severity_rank)):
-        mergeable = problem.get("code") and _severity_rank(problem) > _ORDER["error"]
+        mergeable = problem.get("code") and problem["code"] not in _NEVER_MERGED and _severity_rank(problem) > _ORDER["error"]
         kinds.setdefault((problem["severity"], problem["code"], problem.get("option")) if mergeable else index, []).append(problem)
     return [entry for group in kinds.values() for entry in (group if verbose or len(group) == 1 else [_merge(group)])]
 

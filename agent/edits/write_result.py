@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from agent.edits.draft import Draft, DraftSummary, LunChange
+from agent.edits.renames import Renames
 from agent.responses.writes import WriteJson
 from store.codes.finding import Finding
 from store.document import WWID_PREFIX, Options
@@ -19,6 +20,8 @@ class WriteResult:
     edits: tuple[Dot, ...]
     """The edits in order, usually just one. Empty for a dry run or if nothing changed."""
     dry_run: bool
+    renames: Renames
+    """The input of `agent.reports.used_names`."""
 
     @property
     def edit(self) -> Dot | None:

@@ -20,6 +20,7 @@ from agent.edits.draft import Draft, ValidationContext, make_draft, make_small_d
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
 from agent.edits.host_facts import ReportedHostFacts
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
+from agent.edits.renames import find_renames
 from agent.edits.trial_writes import TrialRequest, check_independent, check_may_start, end_draft, restart_draft, start_draft
 from agent.edits.write_result import WriteResult
 from agent.san.labels import CONFIRMED_PREFIX
@@ -346,9 +347,10 @@ class EditWriter:
             raise UnavailableError(message, code=STORAGE_FAILED, hint="Make the change on another node")
         if len(edits) > 1:
             edits = [replace(edit, reason=_part_reason(reason, number, len(edits))) for number, edit in enumerate(edits, start=1)]
+        renames = find_renames(before, validated.changes, self._view)
         dots = await self._runner.submit_parts(edits, dry_run=dry_run) if edits else ()
         summarize = partial(summarize_draft, before, validated, context)  # runs after the edit is sent, so only the client waits for it
-        return WriteResult(validated, await run_in_worker(summarize) if large else summarize(), dots, dry_run)
+        return WriteResult(validated, await run_in_worker(summarize) if large else summarize(), dots, dry_run, renames)
 
     def _validation_context(self, *, in_worker: bool) -> ValidationContext:
         """Return the context for validating a draft. For use in a worker thread, the host facts are frozen."""

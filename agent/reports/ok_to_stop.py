@@ -175,9 +175,9 @@ def _maintenance_state(view: ClusterView, san: San, part: Part) -> str:
     return "expired" if entries.isdisjoint(view.san_maintenance()) else "on"
 
 
-async def poll_all_nodes(node: Node) -> set[str]:
+async def poll_all_nodes(node: Node, seconds: float | None = None) -> set[str]:
     """Ask all nodes for a new poll, and return those whose current report comes from such a poll."""
-    view, deadline = node.view, time.monotonic() + CONFIRM_SECONDS
+    view, deadline = node.view, time.monotonic() + (seconds or CONFIRM_SECONDS)
     first = node.host.request_polls()
     while True:
         cells = {name: cell for name in view.fresh_nodes() if (cell := view.cell(name, *LINK_AGES_CELL)) is not None}

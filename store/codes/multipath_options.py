@@ -125,6 +125,8 @@ VALIDATION_WARNINGS = described_codes(
         "base-not-on-node": "the storage is configured for nodes that its base is not configured for",
         "under-proxmox": "the LUN to remove is used by a Proxmox VE storage",
         "alias-changed": "the change renames the LUN's map",
+        "used-name-lost": "a guest or a boot file uses a name in /dev/mapper that the change takes from the LUN",
+        "used-name-given": "a guest or a boot file already uses the name in /dev/mapper that the change gives to the LUN",
         "wwid-too-long": "the WWID is longer than device-mapper supports",
         "deprecated": "the option is deprecated in multipath-tools",
         "unsupported-option": "the multipath-tools of some nodes do not support the option",
@@ -156,6 +158,7 @@ VALIDATION_NOTES = described_codes(
     Severity.INFO,
     {
         "alias-digit": "the alias ends in a digit, so its partitions get a `p` before their number",
+        "used-names-unchecked": "on some nodes, it is unknown whether guests or boot files use a name that the change affects",
         "max-sectors-kb": "`max-sectors-kb` takes effect only when a map is created",
         "recheck-wwid": "with `recheck-wwid no`, a path that returns with another LUN behind it rejoins the old map",
         "backported-options": "at the new feature level, nodes also write the options that their distribution has back-ported",

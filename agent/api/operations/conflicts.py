@@ -10,6 +10,7 @@ from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.edits.history.edit_json import explain_winner
 from agent.edits.history.previous_values import PreviousValue
 from agent.node import Node
+from agent.reports.used_names import used_name_warnings
 from agent.responses.config import AncestorJson, ConflictJson, ConflictsJson, SiblingJson
 from agent.responses.writes import WriteJson
 from agent.view.lun_names import lun_names
@@ -94,7 +95,9 @@ async def post_resolve(node: Node, request: Request) -> JsonResponse[WriteJson]:
         reason=body.reason,
         dry_run=query_flag(request, "dry_run"),
     )
-    return json_response(result.json())
+    response = result.json()
+    response["warnings"] += await used_name_warnings(node, result)
+    return json_response(response)
 
 
 OPERATIONS = (

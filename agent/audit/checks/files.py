@@ -6,7 +6,8 @@ from functools import partial
 from agent.audit.check import Check, NotChecked, Result, Warn
 from agent.audit.evidence import AuditEvidence
 from apply.cells.audit.files import FileFacts, FileFault
-from store.codes.audit.files import FOREIGN_DISK_CLAIMED, SETTING_MISSES_LUN
+from apply.cells.audit.names import NameFacts
+from store.codes.audit.files import FOREIGN_DISK_CLAIMED, NAME_WITHOUT_MAP, SETTING_MISSES_LUN
 from store.codes.host import LOCAL_FILE_BROKEN
 
 
@@ -20,6 +21,17 @@ def _results(
             yield from (NotChecked(node, reason) for reason in facts.unread)
         if facts.daemon_error:
             yield NotChecked(node, facts.daemon_error)
+
+
+def _names_without_map(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(NameFacts).items():
+        for used in facts.names:
+            if used.map:
+                continue
+            text = f"no map has the name {used.name}, which is used by {', '.join(used.users)}"
+            yield NotChecked(node, f"{text}; {used.doubt}") if used.doubt else Warn(node, text, key=used.name)
+        if facts.unknown:
+            yield NotChecked(node, facts.unknown)
 
 
 CHECKS: tuple[Check, ...] = (
@@ -46,5 +58,13 @@ CHECKS: tuple[Check, ...] = (
         "The other software cannot mount or detach its disk, because the disk is busy",
         partial(_results, lambda facts: facts.claimed_disks, reads_files=False),
         needs=(FileFacts,),
+    ),
+    Check(
+        NAME_WITHOUT_MAP,
+        "The map names that guests and boot files use exist",
+        "Die Map-Namen, die Gäste und Startdateien verwenden, sind vorhanden",
+        "The guest does not start or the file system is not mounted. If another LUN gets the name, they use the wrong disk",
+        _names_without_map,
+        needs=(NameFacts,),
     ),
 )

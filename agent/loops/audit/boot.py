@@ -5,11 +5,10 @@ import socket
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from pathlib import Path
 
 from msgspec.structs import replace
 
-from agent.loops.audit.source import AuditHost, Source
+from agent.loops.audit.source import AuditHost, Source, root_of
 from agent.loops.health.hba_ports import port_sysfs
 from apply.cells.audit.boot import BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, Start
 from apply.files.allow_list_file import WwidsError
@@ -38,18 +37,12 @@ GUEST_SCAN_SECONDS = 3600
 """How often all processes and guest configurations are scanned while the active volumes stay the same."""
 
 
-def _root_of(host: AuditHost) -> Path:
-    if host.access.is_real:
-        return Path("/")
-    return host.settings.simulated_root or host.settings.node.state_dir / "simulated-host"
-
-
 class BootReader:
     """The reader of the services and iSCSI logins."""
 
     def __init__(self, host: AuditHost) -> None:
         self._host = host
-        self._root = _root_of(host)
+        self._root = root_of(host)
         self._programs = host.access.programs.sibling()
         self._kernel_options: Sequence[str] | None = None
 
@@ -139,7 +132,7 @@ class BootLunReader:
 
     def __init__(self, host: AuditHost) -> None:
         self._host = host
-        self._root = _root_of(host)
+        self._root = root_of(host)
         self._programs = host.access.programs.sibling()
         self._guest_scan: tuple[int, list[GuestGroup]] | None = None
         """The fingerprint of the last complete scan's input, and its result."""

@@ -1,6 +1,7 @@
 """The shape of a source of the audit's facts. The agent and `pathmesh audit --local` use the same sources."""
 
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from agent.loops.tasks.host_access import HostAccess
@@ -29,6 +30,13 @@ class AuditHost(NamedTuple):
     """Whether this is the single reading of `pathmesh audit --local`."""
     trial: Callable[[], str] = str
     """Returns the token of the trial in which this node is a canary, or an empty string."""
+
+
+def root_of(host: AuditHost) -> Path:
+    """Return the directory that contains the host's /etc, /sys and /proc."""
+    if host.access.is_real:
+        return Path("/")
+    return host.settings.simulated_root or host.settings.node.state_dir / "simulated-host"
 
 
 class Reader(Protocol):

@@ -34,6 +34,10 @@ class Reference(NamedTuple):
     boot: bool = False
     guest: str = ""
     """The guest whose configuration has the entry, such as `VM 101`."""
+    on_demand: bool = False
+    """Whether the host does not need the device until an admin asks for it."""
+    creates: str = ""
+    """The name in /dev/mapper that the entry sets up."""
 
 
 @dataclass(frozen=True)
@@ -54,8 +58,10 @@ def read_references(root: Path) -> list[Reference]:
         options = rest[1].split(",") if len(rest) > 1 else []
         extra = [option.partition("=")[2] for option in options if option.startswith(("device=", "logdev=", "rtdev="))]
         text = f"/etc/fstab ({spec} on {unescaped(where)})"
-        references += [Reference(_path(device), text, (where.rstrip("/") or "/") in SYSTEM_MOUNTS) for device in (spec, *extra)]
-    references += [Reference(_path(spec), f"/etc/crypttab ({spec} as {name})") for name, spec, *_ in _entries(root / "etc" / "crypttab")]
+        boot, on_demand = (where.rstrip("/") or "/") in SYSTEM_MOUNTS, "noauto" in options and "x-systemd.automount" not in options
+        references += [Reference(_path(device), text, boot, on_demand=on_demand) for device in (spec, *extra)]
+    for name, spec, *_ in _entries(root / "etc" / "crypttab"):
+        references.append(Reference(_path(spec), f"/etc/crypttab ({spec} as {name})", creates=name))
     for file in ("proc/cmdline", "etc/kernel/cmdline"):
         arguments = (argument for argument in read_or_empty(root / file).split() if argument.startswith("root="))
         references += [Reference(_path(argument.removeprefix("root=")), f"/{file} ({argument})", True) for argument in arguments]

@@ -45,6 +45,8 @@ class Hypervisors(NamedTuple):
     programs: ProgramRunner
     proxmox_dir: Path | None = None
     storage_cfg: Path | None = None
+    own_guests_only: bool = False
+    """Whether to omit the guests of Proxmox VE's other nodes."""
 
     async def read(self) -> HypervisorFacts:
         """Return the facts within a bounded time. If a file cannot be read, the result has the reason and the facts until then."""
@@ -54,7 +56,8 @@ class Hypervisors(NamedTuple):
             references += await run_in_thread(libvirt_references, self.root)
             if self.proxmox_dir is not None:
                 grep = ("grep", "--recursive", "--with-filename", "--text", "--include=*.conf", "--extended-regexp", _DISK_LINE)
-                lines = await self._output(*grep, f"{self.proxmox_dir}/nodes", f"{self.proxmox_dir}/local/")
+                others = () if self.own_guests_only else (f"{self.proxmox_dir}/nodes",)
+                lines = await self._output(*grep, *others, f"{self.proxmox_dir}/local/")
                 references += await run_in_thread(list, _proxmox_references(lines))
             text = await self._output("cat", str(self.storage_cfg), optional=True) if self.storage_cfg is not None else ""
         except UnavailableError as error:

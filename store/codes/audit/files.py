@@ -16,6 +16,12 @@ FOREIGN_DISK_CLAIMED = AUDIT_FILES_CODES.warning(
     "multipathd belegt einen Datenträger, der zu anderer Software gehört",
     "Add the disk to the blacklist of multipathd",
 )
+NAME_WITHOUT_MAP = AUDIT_FILES_CODES.warning(
+    "name-without-map",
+    "a guest or a boot file uses a name in /dev/mapper that no map has",
+    "ein Gast oder eine Startdatei verwendet einen Namen in /dev/mapper, den keine Map hat",
+    "If the LUN was renamed, change the entry to its link in /dev/disk/by-id. Otherwise restore the map, or remove the entry",
+)
 HOST_PROBLEM = AUDIT_FILES_CODES.warning(
     "host-problem",
     "a host or one of its paths has a problem that `pathmesh doctor` reports",

@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 
 from agent.statedir.bootstrap import init_cluster
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.names import NameFacts, UsedName
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -97,6 +99,12 @@ def test_choosing_one_sibling_resolves_the_conflict(conflicted: Any) -> None:
     assert conflicted.get(f"/v1/config/wwids/{A}")["options"] == {"alias": "two"}
     again = resolve(conflicted, {"dots": dots, "take": number})
     assert again.status == 422 and again.json["code"] == "no-conflict"
+
+
+def test_a_resolution_lists_the_users_of_its_name(conflicted: Any) -> None:
+    conflicted.observe(facts_cell(NameFacts.SUBJECT, NameFacts([UsedName("files", ["VM 150"])])))
+    answer = resolve(conflicted, {"dots": [s["dot"] for s in conflict(conflicted)["siblings"]], "value": {"alias": "files"}})
+    assert "used-name-given" in [warning["code"] for warning in answer.json["warnings"]]
 
 
 def test_a_sibling_that_was_not_named_stays(conflicted: Any) -> None:

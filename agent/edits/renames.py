@@ -1,0 +1,120 @@
+"""The names in /dev/mapper that a write takes from a LUN or gives to one, and the warnings about the guests and files that use them."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from agent.view.reported_cells import ReportedCells
+from apply.cells.audit.names import NameFacts
+from apply.cells.node_maps import NodeMaps
+from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
+from store.document import WWID_PREFIX, Changes, Document, Options
+from store.errors import abbreviate_list
+
+_MAX_USERS_LISTED, _MAX_NODES_LISTED = 50, 8
+
+
+class NameChange(NamedTuple):
+    """A LUN's configured name before and after a write. A name is empty if the LUN is not configured, or is disabled."""
+
+    wwid: str
+    old: str
+    new: str
+
+
+class Renames(NamedTuple):
+    """The changed names of one write. `maps` has each node's maps from before the write, which a node may apply at any moment."""
+
+    changes: Sequence[NameChange] = ()
+    maps: Mapping[str, NodeMaps] = {}
+
+    def lost_names(self, change: NameChange, node: str) -> set[str]:
+        """Return the names that no longer lead to the LUN on a node. An unconfigured map can have another name on each node."""
+        return {change.old, _map_name(self.maps[node], change.wwid)} - {change.new, ""}
+
+    def given_name(self, change: NameChange, node: str) -> str:
+        """Return the alias that the LUN gets on a node, or an empty string. A WWID can never have meant another LUN."""
+        return "" if change.new in (change.wwid, _map_name(self.maps[node], change.wwid)) else change.new
+
+    @property
+    def renames_a_map(self) -> bool:
+        """Whether a LUN that has a name gets another one."""
+        return any(change.new and self.lost_names(change, node) for change in self.changes for node in self.maps)
+
+    def concerns(self, node: str) -> bool:
+        """Return whether a name changes on a node."""
+        return any(self.lost_names(change, node) or self.given_name(change, node) for change in self.changes)
+
+
+def find_renames(before: Document, changes: Changes, cells: ReportedCells) -> Renames:
+    """Return the names that the changes affect. Call this before they are submitted."""
+    changed = []
+    for key, options in changes.items():
+        if key.startswith(WWID_PREFIX):
+            wwid = key.removeprefix(WWID_PREFIX)
+            old, new = _configured_name(wwid, before.get(key)), _configured_name(wwid, options)
+            if old != new:
+                changed.append(NameChange(wwid, old, new))
+    return Renames(sorted(changed), {node: cells.maps(node) for node in cells.node_names()}) if changed else Renames()
+
+
+def _map_name(maps: NodeMaps, wwid: str) -> str:
+    """Return the name that a LUN's map has on a node, or an empty string if there is no map."""
+    cell = maps.cells.get(wwid)
+    return "" if cell is None or cell.state == "missing" else cell.inventory.alias or wwid
+
+
+def _configured_name(wwid: str, options: Options | None) -> str:
+    return "" if options is None or "disable" in options else options.get("alias", wwid)
+
+
+def user_warnings(renames: Renames, facts: Mapping[str, NameFacts]) -> Iterator[Finding]:
+    """Yield a warning for each LUN that loses a used name, and for each that gets one. `facts` has the reports by node."""
+    users_by_node = {node: _users_by_map_name(node_facts) for node, node_facts in facts.items() if node_facts.names}
+    for change in renames.changes:
+        losing: dict[str, list[str]] = defaultdict(list)
+        getting: dict[str, list[str]] = defaultdict(list)
+        for node, users in users_by_node.items():
+            for user in {user for name in renames.lost_names(change, node) for user in users.get(name, ())}:
+                losing[user].append(node)
+            for user in users.get(renames.given_name(change, node), ()):
+                getting[user].append(node)
+        key = WWID_PREFIX + change.wwid
+        if losing:
+            message = f"LUN {change.wwid}: these guests and files use the name that the LUN loses: {_describe(losing)}"
+            link = f"/dev/disk/by-id/dm-uuid-mpath-{change.wwid} (for partition N, dm-uuid-partN-mpath-{change.wwid})"
+            hint = f"Change them to {link}" if change.new else "Change them, or give the name to the LUN that replaces this one,"
+            yield finding_at("used-name-lost", key, message, "alias", f"{hint} before the guest or the host starts again", Severity.WARNING)
+        if getting:
+            message = (
+                f"LUN {change.wwid}: these guests and files use the name {change.new}, and will get this LUN as their disk: "
+                f"{_describe(getting)}"
+            )
+            hint = "If they need another disk, change them before the guest or the host starts again"
+            yield finding_at("used-name-given", key, message, "alias", hint, Severity.WARNING)
+
+
+def unchecked_notes(reasons: Mapping[str, str]) -> Iterator[Finding]:
+    """Yield one note about the nodes whose guests and files are not all known. `reasons` has the reason by node."""
+    nodes_by_reason = defaultdict(list)
+    for node, reason in sorted(reasons.items()):
+        nodes_by_reason[reason].append(node)
+    if places := [f"{abbreviate_list(nodes, _MAX_NODES_LISTED)} ({reason})" for reason, nodes in nodes_by_reason.items()]:
+        message = f"guests and files that use a changed name were not checked on {abbreviate_list(places, _MAX_NODES_LISTED)}"
+        hint = "On these nodes, search the guests' configurations, /etc/fstab and /etc/crypttab for the name"
+        yield finding_at("used-names-unchecked", "", message, hint=hint, severity=Severity.INFO)
+
+
+def _users_by_map_name(facts: NameFacts) -> dict[str, set[str]]:
+    users: dict[str, set[str]] = defaultdict(set)
+    for used in facts.names:
+        for name in used.map_names - {""}:
+            users[name].update(used.users)
+    return users
+
+
+def _describe(nodes_by_user: Mapping[str, Sequence[str]]) -> str:
+    users = [f"{user} on {abbreviate_list(sorted(nodes), _MAX_NODES_LISTED)}" for user, nodes in sorted(nodes_by_user.items())]
+    more = f"; and {len(users) - _MAX_USERS_LISTED} more" if len(users) > _MAX_USERS_LISTED else ""
+    return "; ".join(users[:_MAX_USERS_LISTED]) + more

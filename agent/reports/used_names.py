@@ -1,0 +1,69 @@
+"""The part of a write's response that lists the guests and files whose name in /dev/mapper the write changes."""
+
+from collections.abc import Collection
+
+from agent.edits.renames import Renames, unchecked_notes, user_warnings
+from agent.edits.write_result import WriteResult
+from agent.node import Node
+from agent.view.cluster_view import ClusterView
+from agent.view.reported_cells import CellsSnapshot, ReportedCells
+from apply.cells.audit.facts import read_facts
+from apply.cells.audit.names import NameFacts
+from apply.config.message_aliases import findings_with_aliases
+from store.codes.finding import Finding
+from store.codes.finding_json import ProblemJson
+from store.document import WWID_PREFIX
+from store.health.cells import AUDIT_FACTS
+from store.threads import run_in_worker
+
+REFRESH_SECONDS = 4.0
+"""How long the response waits for the nodes to read their guests and files again."""
+NO_REPORT = "the node has no current report"
+OLD_REPORT = "the node's report can be several minutes old"
+
+
+async def used_name_warnings(node: Node, result: WriteResult) -> list[ProblemJson]:
+    """Return the warnings for a write or a dry run. The write is already complete, so only its client waits for the nodes.
+
+    Only a rename asks the nodes to read again. That takes a scan on every node, which would slow down adding many LUNs one by one.
+    """
+    view, renames = node.view, result.renames
+    if not renames.changes:
+        return []
+    current: Collection[str] = view.fresh_nodes()
+    if renames.renames_a_map or any(_is_starting(view, name) for name in current):
+        current = await _refresh(node)
+    findings = await run_in_worker(findings_for, renames, CellsSnapshot(view), view.fresh_nodes(), current)
+    before = {WWID_PREFIX + lun.wwid: {"alias": lun.alias} for lun in result.luns if lun.alias}
+    return [finding.problem_json() for finding in findings_with_aliases(findings, before, result.after)]
+
+
+def _is_starting(view: ClusterView, name: str) -> bool:
+    cell = view.cell(name, AUDIT_FACTS, NameFacts.SUBJECT)
+    return cell is not None and cell.detail.get("facts") is None
+
+
+async def _refresh(node: Node) -> Collection[str]:
+    """Ask the nodes to read their facts again unless the cluster is too large, and return those that did."""
+    # These modules are imported lazily, because renames are rare.
+    from agent.reports.audit.cluster import MAX_REFRESHED_MAPS
+    from agent.reports.ok_to_stop import poll_all_nodes
+
+    if sum(len(node.view.maps(name).cells) for name in node.view.node_names()) > MAX_REFRESHED_MAPS:
+        return ()
+    return await poll_all_nodes(node, REFRESH_SECONDS)
+
+
+def findings_for(renames: Renames, cells: ReportedCells, fresh: Collection[str], current: Collection[str]) -> list[Finding]:
+    """Return the findings. The users that an outdated report lists still count."""
+    facts, reasons = {}, {}
+    for name in filter(renames.concerns, renames.maps):
+        reading = read_facts(cells.cell(name, AUDIT_FACTS, NameFacts.SUBJECT), NameFacts)
+        facts[name] = reading.facts or NameFacts()
+        if name not in fresh:
+            reasons[name] = NO_REPORT
+        elif reason := reading.error or facts[name].unknown:
+            reasons[name] = reason
+        elif name not in current:
+            reasons[name] = OLD_REPORT
+    return [*user_warnings(renames, facts), *unchecked_notes(reasons)]
