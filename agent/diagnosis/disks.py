@@ -10,10 +10,10 @@ from typing import NamedTuple
 from apply.health.disk_identity import DiskConfirmation, DiskMismatch, compare_disks, normalized
 from apply.host.path_identity import parse_path_identity
 from store.codes.entry import Code
-from store.codes.maps import LUN_SHRUNK, MERGED_LUNS
+from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, WRONG_DISK
 from store.health.detail import Detail
 
-DATA_RISK_CODES = frozenset({MERGED_LUNS, LUN_SHRUNK})
+DATA_RISK_CODES = frozenset({MERGED_LUNS, LUN_SHRUNK, WRONG_DISK})
 _MAX_LISTED = 4
 
 
@@ -30,6 +30,7 @@ class DiskDetail(Detail, frozen=True):
     confirmed_serials: Sequence[str] = []
     confirmed_products: Sequence[str] = []
     accepted_size: int = 0
+    wrong_devices: Sequence[str] = []
 
     def describes_same_disk(self, other: "DiskDetail") -> bool:
         """Return whether both have exactly the same serial numbers and product names."""
@@ -57,16 +58,20 @@ class DiskComparison(NamedTuple):
 
     `merging` have paths to several disks. `apart` see one disk each, but not the same one. `renamed` differ in the product name only.
     `shrunk` saw the LUN become smaller, or still use the former size although another node has adopted the accepted smaller one.
+    `wrong` have a map that leads to a disk with another WWID.
     """
 
     merging: set[str]
     apart: set[str]
     renamed: set[str]
     shrunk: set[str]
+    wrong: set[str]
 
 
 def compare_reports(reports: Mapping[str, DiskReport], excluded: Collection[str]) -> DiskComparison:
     """Compare the reports of all nodes. The `excluded` nodes are diagnosed on their own and compared with no other node."""
+    wrong = {node for node, report in reports.items() if WRONG_DISK in report.risks}
+    reports = {node: report for node, report in reports.items() if node not in wrong}  # these nodes describe another disk
     confirmations = _confirmations(reports.values())
     merging = {node for node, report in reports.items() if _is_merging(report, confirmations)}
     compared = {node: report for node, report in reports.items() if node not in excluded and node not in merging}
@@ -76,7 +81,7 @@ def compare_reports(reports: Mapping[str, DiskReport], excluded: Collection[str]
     sizes = {report.disk.size_bytes for report in compared.values()}
     shrunk = {node for node, report in reports.items() if LUN_SHRUNK in report.risks}
     shrunk |= {node for node, report in current.items() if report.disk.accepted_size and report.disk.accepted_size in sizes}
-    return DiskComparison(merging, apart, renamed, shrunk)
+    return DiskComparison(merging, apart, renamed, shrunk, wrong)
 
 
 def nodes_by_target(paths: Mapping[str, Iterable[str]]) -> list[set[str]]:

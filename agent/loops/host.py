@@ -165,6 +165,7 @@ class Host:
             self._state,
             client=client,
             devices=access.sysfs,
+            scsi_devices=lambda: access.task_host.devices,
             records=records,
             view=view,
             runner=runner,

@@ -12,6 +12,8 @@ class Gap(StrEnum):
     OMITTED_NAMESPACES = "has more NVMe namespaces than it can report"
     UNKNOWN_USERS = "does not report all disks that it uses without a map"
     MERGED_LUNS = "has a LUN whose paths lead to different disks"
+    WRONG_DISK = "has a map that leads to another disk"
+    UNVERIFIED_PATHS = "has paths that may lead to another disk"
 
 
 REMEDIES = {
@@ -21,4 +23,6 @@ REMEDIES = {
     Gap.OMITTED_NAMESPACES: "Disconnect the namespaces that it does not need",
     Gap.UNKNOWN_USERS: "Check that its agent runs as root and that `multipath.storage_tools` is not off, and add `--wait`",
     Gap.MERGED_LUNS: "Follow `pathmesh explain merged-luns`",
+    Gap.WRONG_DISK: "Follow `pathmesh explain wrong-disk`",
+    Gap.UNVERIFIED_PATHS: "Add `--wait`, or follow `pathmesh explain paths-unverified`",
 }

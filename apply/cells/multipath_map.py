@@ -125,6 +125,8 @@ class MapDetail(Detail, frozen=True):
     """The path group that I/O should switch to, if it is using a non-optimized group."""
     left_out: Sequence[str] | UnsetType = UNSET
     """The device names of this LUN's paths that exist on the host and that multipathd has not added to the map."""
+    wrong_devices: Sequence[str] | UnsetType = UNSET
+    """The device names of the map's paths that lead to another disk."""
     acked: ReportedAcceptance | None = None
     """The admin's acceptance of changed paths that is in force on this node, if any."""
     monitor_only: bool | UnsetType = UNSET

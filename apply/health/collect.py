@@ -36,6 +36,7 @@ from apply.health.observation import OutsidePaths, PathKey
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo, SickPathMonitor
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
+from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts, PathFacts
@@ -83,7 +84,8 @@ class HealthCollector:
 
     `context` is called once per poll. `monotonic` and `wall` return seconds. `devices` inspects the real host, and `nvme` returns
     its native NVMe subsystems. `conversation` is passed to `DaemonPoller` and defaults to using `client` directly. Without
-    `io_counters`, sick paths are not detected. Without `ports`, no facts about ports are reported.
+    `io_counters`, sick paths are not detected. Without `ports`, no facts about ports are reported. Without
+    `wrong_disks`, the WWIDs of paths are not compared with those of their maps.
     """
 
     def __init__(
@@ -96,6 +98,7 @@ class HealthCollector:
         nvme: Callable[[], NvmeScan] = NvmeScan,
         io_counters: IoCounters | None = None,
         ports: PortCollector | None = None,
+        wrong_disks: WrongDiskTracker | None = None,
         notes: Callable[[], tuple[str, ...]] = host_notes,
         conversation: Callable[[], contextlib.AbstractContextManager[CommandClient]] | None = None,
         reply_cache: ReplyCache | None = None,
@@ -111,6 +114,7 @@ class HealthCollector:
         self._devices: DeviceFacts = devices or NoFacts()
         self._nvme = nvme
         self._ports = ports
+        self._wrong_disks = wrong_disks
         self._subsystems: tuple[Subsystem, ...] = ()
         self._omitted_subsystems = 0
         self._visible: list[VisibleLun] = []
@@ -244,7 +248,7 @@ class HealthCollector:
         monitor = self._sick_paths
         if monitor is not None and monitor.sick:
             view = replace(view, sick=monitor.sick)
-        derived = derive_map_cells(view, self._memory, baselines)
+        view, derived = self._derive_with_wrong_disks(view, baselines)
         if self._ports is not None:
             self._ports.scan(derived.memory.observed.maps, self._subsystems, derived.baselines, view.now)
         if monitor is None:
@@ -256,6 +260,20 @@ class HealthCollector:
         if monitor.sick != view.sick:  # the monitor needs the paths of this poll, so its rare changes take a second pass
             view = replace(view, sick=monitor.sick)
             derived = derive_map_cells(view, self._memory, baselines)
+        return view, derived
+
+    def _derive_with_wrong_disks(self, view: PollInputs, baselines: Mapping[str, Baseline]) -> tuple[PollInputs, DerivedCells]:
+        tracker = self._wrong_disks
+        if tracker is None:
+            return view, derive_map_cells(view, self._memory, baselines)
+        topology = view.topology
+        is_reliable = topology is not None and topology.complete and not topology.unreadable and self._replies.fresh
+        if topology is not None and is_reliable:
+            tracker.update(topology, view.lun_paths, view.now)
+        view = replace(view, wrong=tracker.wrong)
+        derived = derive_map_cells(view, self._memory, baselines)
+        if is_reliable:
+            tracker.review(derived.cells)
         return view, derived
 
     async def _observe_nvme(self, view: PollInputs, *, learning: bool) -> list[Cell]:

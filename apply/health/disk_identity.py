@@ -1,10 +1,10 @@
-"""The check whether the serial numbers and names reported for one WWID describe one disk.
+"""The checks whether the serial numbers and names reported for one WWID describe one disk, and whether a disk has that WWID.
 
-One rule serves both comparisons: the paths of a node with each other, and the nodes of the cluster with each other.
+One rule compares the serial numbers and names of the paths of a node with each other, and the nodes of the cluster with each other.
 """
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from enum import Enum
 from typing import NamedTuple
 
@@ -24,6 +24,10 @@ _GENERIC_WWID = re.compile(
     # A vendor-specific identifier, as in `0QEMU_QEMU_HARDDISK_drive-scsi0`, and the placeholders of cheap controllers.
     r"|0.*|[23][0-9a-f]?(?:0+|f+)"
 )
+_BINARY_DESIGNATOR = re.compile(r"2(?:[0-9a-f]{8}){2,4}|3[235][0-9a-f]{15}|36[0-9a-f]{31}")
+"""A WWID with the exact form of an EUI-64 or NAA designator."""
+_PROBED_PROPERTIES = ("ID_SERIAL_SHORT", "SCSI_IDENT_LUN_")
+"""The beginnings of the udev properties in which scsi_id and sg_inq record a designator, without the digit for its type."""
 
 
 class DiskConfirmation(NamedTuple):
@@ -51,6 +55,28 @@ def compare_disks(
     if len(products) < 2 or any(products <= entry.products for entry in confirmations):
         return DiskMismatch.NONE
     return DiskMismatch.DISKS if len(vendors) > 1 else DiskMismatch.PRODUCT_NAME
+
+
+def proves_other_disk(wwid: str, disk_wwids: Collection[str], udev: Mapping[str, str]) -> bool:
+    """Return whether a device whose identification page yields `disk_wwids` cannot be the disk of `wwid`.
+
+    That requires evidence that `wwid` came from such a page. `udev` has the properties that udev recorded for the device.
+    """
+    if not disk_wwids or any(_may_be_same(wwid, other) for other in disk_wwids):
+        return False
+    probed = {value for name, value in udev.items() if name.startswith(_PROBED_PROPERTIES)}
+    if wwid.startswith(("1", "2", "3")) and wwid[1:] in probed:
+        return True
+    if wwid in udev.values():  # a rule has assigned it, or `uid_attribute` selects something else than a designator
+        return False
+    same_type = any(other[0] == wwid[0] and len(other) == len(wwid) for other in disk_wwids)
+    return same_type and _BINARY_DESIGNATOR.fullmatch(wwid) is not None
+
+
+def _may_be_same(first: str, second: str) -> bool:
+    """Return whether two WWIDs are equal apart from case, padding, replaced characters and truncation."""
+    first, second = (re.sub(r"[^0-9a-z]", "", text.lower()) for text in (first, second))
+    return first.startswith(second) or second.startswith(first)
 
 
 def is_generic_wwid(wwid: str) -> bool:

@@ -10,6 +10,7 @@ import errno
 import os
 import re
 import socket
+from collections.abc import Callable
 from typing import Protocol
 
 from store.codes.host import NO_KERNEL_EVENTS
@@ -52,10 +53,10 @@ def is_relevant_event(event: KernelEvent) -> bool:
     return event.device_type != "partition" and _PATH_OR_MAP.fullmatch(event.sys_name) is not None
 
 
-def drain_events(monitor: KernelMonitor) -> bool:
+def drain_events(monitor: KernelMonitor, on_device: Callable[[str | None], None] = lambda _name: None) -> bool:
     """Read up to `EVENT_BATCH_SIZE` pending events, and return whether any is relevant. Lost events count as relevant.
 
-    Raise OSError for any other socket error.
+    `on_device` gets the device name of each relevant event, or None if events were lost. Raise OSError for any other socket error.
     """
     relevant = False
     for _ in range(EVENT_BATCH_SIZE):
@@ -66,10 +67,13 @@ def drain_events(monitor: KernelMonitor) -> bool:
                 clear_socket_error(monitor)
             elif error.errno != errno.ENOBUFS:
                 raise
+            on_device(None)
             return True
         if event is None:
             break
-        relevant = is_relevant_event(event) or relevant
+        if is_relevant_event(event):
+            on_device(event.sys_name)
+            relevant = True
     return relevant
 
 

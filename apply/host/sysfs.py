@@ -50,13 +50,13 @@ class Sysfs:
 
     def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:
         """Return the exact sizes in bytes of the `maps` (WWID to `dm-N`) that exist both before and after the read."""
-        before = self._inodes()
+        before = self.inodes()
         existing = [(wwid, dev, before[dev]) for wwid, dev in maps.items() if dev in before]
         verified = [
             (wwid, dev, inode) for wwid, dev, inode in existing if (wwid, dev, inode) in self._verified_maps or self._is_map(dev, wwid)
         ]
         sizes = {wwid: self.path_size(dev) for wwid, dev, _ in verified}
-        after = self._inodes() if verified else {}
+        after = self.inodes() if verified else {}
         self._verified_maps = {(wwid, dev, inode) for wwid, dev, inode in verified if after.get(dev) == inode}
         return {wwid: size for wwid, _, _ in self._verified_maps if (size := sizes[wwid]) is not None}
 
@@ -81,7 +81,7 @@ class Sysfs:
 
         A rescan changes the WWID of a device whose LUN number was reused. It is read again if `is_confirmed(name, wwid)` is false.
         """
-        inodes = self._inodes()
+        inodes = self.inodes()
         for name in self._device_cache.keys() - inodes.keys():
             self._device_cache.pop(name, None)  # an apply in another thread may have removed it already
         disks = ((name, self._device(name, inode)) for name, inode in inodes.items() if name.startswith("sd"))
@@ -91,18 +91,19 @@ class Sysfs:
                 continue
             wwids[name] = device.wwid
             if is_confirmed is not None and not is_confirmed(name, device.wwid):
-                wwids[name] = self._read_wwid(name) or device.wwid
+                wwids[name] = self.read_wwid(name) or device.wwid
                 if wwids[name] != device.wwid:
                     self._device_cache.pop(name, None)
         return wwids
 
-    def _read_wwid(self, name: str) -> str:
+    def read_wwid(self, name: str) -> str:
+        """Return the kernel's current WWID of a disk in multipathd's notation, or "" unless it is an NAA or EUI-64 designator."""
         return _to_multipath_wwid(read_attribute(f"{self._block_dir}/{name}/device/wwid"))
 
     def disks_except(self, known: Collection[str]) -> Mapping[str, str]:
         """Return the WWID of each SCSI disk that is not in `known`, by device name. It is not cached, because a rescan can change it."""
-        names = (name for name in self._inodes() if name.startswith("sd") and name not in known)
-        return {name: wwid for name in names if (wwid := self._read_wwid(name))}
+        names = (name for name in self.inodes() if name.startswith("sd") and name not in known)
+        return {name: wwid for name in names if (wwid := self.read_wwid(name))}
 
     def sessions(self) -> tuple[IscsiSession, ...]:
         """Return the iSCSI sessions that are logged in."""
@@ -136,10 +137,11 @@ class Sysfs:
         """Return each device's inode as its cache token. A device whose facts are not cached gets a token that equals nothing."""
         return {
             dev: inode if (cached := self._device_cache.get(dev)) is not None and cached.inode == inode else object()
-            for dev, inode in self._inodes().items()
+            for dev, inode in self.inodes().items()
         }
 
-    def _inodes(self) -> dict[str, int]:
+    def inodes(self) -> dict[str, int]:
+        """Return the inode of each block device's entry, by name."""
         try:
             with os.scandir(self._block_dir) as entries:
                 return {entry.name: entry.inode() for entry in entries}

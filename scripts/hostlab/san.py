@@ -73,7 +73,7 @@ class SharedArray:
         self._run("open")
 
     def map(self, number: int, wwid: str) -> None:
-        """Export a new disk of 64 MiB under a LUN number that is free."""
+        """Export a disk under a LUN number that is free. A new disk gets 64 MiB."""
         self._run("map", str(number), wwid)
 
     def unmap(self, number: int) -> None:

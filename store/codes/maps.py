@@ -16,6 +16,13 @@ PATH_LOST = MAP_CODES.warning(
     "ein erwarteter Pfad ist verloren",
     "Restore the path. If it was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
 )
+PATH_REASSIGNED = MAP_CODES.warning(
+    "path-reassigned",
+    "multipathd has dropped a path because it now leads to another disk",
+    "multipathd hat einen Pfad entfernt, weil er jetzt zu einer anderen Platte führt",
+    "Do not rescan or reload the map yet. Correct the mapping of this LUN's number on the array for each port of NODE, and only then "
+    "rescan the dropped device. If the LUN was removed on purpose, run `pathmesh lun retire LUN --dead`",
+)
 PATH_LEFT_OUT = MAP_CODES.warning(
     "path-left-out",
     "a path exists on the host but is not in the map",
@@ -65,6 +72,14 @@ MERGED_LUNS = MAP_CODES.error(
     "Daten in Gefahr: die Pfade führen zu verschiedenen Platten",
     "Stop using the LUN until you know the cause, because data written to one disk is missing on the other. Check on the array that only "
     "one LUN has this WWID. If it is one disk with a serial number per controller, see `pathmesh lun confirm-disk LUN --dry-run`",
+)
+WRONG_DISK = MAP_CODES.error(
+    "wrong-disk",
+    "data at risk: the map leads to a disk with another WWID",
+    "Daten in Gefahr: die Map führt zu einer Platte mit einer anderen WWID",
+    "First unmap the other disk from NODE on the array. Until then, do not rescan, restore paths or unmount, because every write can "
+    "damage that disk. Then map this LUN under its old number, or run `pathmesh lun retire LUN --dead` if it was removed on purpose. "
+    "Check the data of both disks",
 )
 LUN_SHRUNK = MAP_CODES.error(
     "lun-shrunk",
@@ -397,6 +412,12 @@ SINGLE_POINT_OF_FAILURE = FLAG_CODES.warning(
     "a node depends on one controller or fabric, unlike other nodes",
     "ein Knoten hängt anders als andere Knoten von einem einzigen Controller oder einer einzigen Fabric ab",
     "Compare the node's cabling and zoning with those of the other nodes. If they are intended, run `pathmesh san accept ID --reason TEXT`",
+)
+PATHS_UNVERIFIED = FLAG_CODES.info(
+    "paths-unverified",
+    "a path may lead to another disk, and has not confirmed its WWID",
+    "ein Pfad führt möglicherweise zu einer anderen Platte und hat seine WWID nicht bestätigt",
+    "The paths usually answer within seconds. Otherwise check on the array which disk has this LUN's number on each port of NODE",
 )
 MIXED_LUN_NUMBERS = FLAG_CODES.info(
     "mixed-lun-numbers",

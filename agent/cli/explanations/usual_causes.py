@@ -33,6 +33,8 @@ USUAL_CAUSES: Mapping[str, str] = {
         "Two LUNs have the same WWID, or the array reused a LUN number for another disk. Some arrays report one serial number per "
         "controller."
     ),
+    "wrong-disk": "The LUN was unmapped while the host still had its devices, and the array gave its number to another disk.",
+    "path-reassigned": "The array gave the LUN's number to another disk, on one port or on all of them.",
     "lun-shrunk": "The LUN was resized on the array, or was recreated with the same WWID and a smaller size.",
     "product-differs": "The array changed the LUN's product name, for example after a move, and some paths still have the old name cached.",
     "path-sizes-differ": "Only some paths were rescanned after a resize. A rescan of a failed path succeeds without updating its size.",

@@ -22,7 +22,7 @@ from agent.cli.output import (
 from agent.cli.screens.sort_order import cell_rank, lun_rank, on_last_path
 from agent.cli.screens.status_luns import format_paths
 from agent.diagnosis.rank import LAST_PATH_LABEL
-from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, SIZES_DIFFER
+from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, SIZES_DIFFER, WRONG_DISK
 from store.codes.table import describe_code, worst_first
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ NO_RESOURCES_MESSAGE = "no resource matches the filter"
 NAME_WIDTH = 33
 """The length of a typical WWID. A longer name gets a line of its own, and is not truncated because commands take it as an argument."""
 _GAP = 2
-_DISK_CODES = frozenset({MERGED_LUNS, LUN_SHRUNK, SIZES_DIFFER})
+_DISK_CODES = frozenset({MERGED_LUNS, LUN_SHRUNK, SIZES_DIFFER, WRONG_DISK})
 _ABBREVIATIONS = {"failed": "FAIL", "missing": "MISS", "degraded": "deg", "unknown": "?", "pending": "pend", "unexpected": "unex"}
 _LEGEND = {"*": f"*={LAST_PATH_LABEL}", "(": "(...)=last known state"}
 _OK_STATES = ("unexpected", "healthy", "absent")

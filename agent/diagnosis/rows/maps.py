@@ -14,6 +14,7 @@ from msgspec import UNSET
 from agent.diagnosis.disks import DATA_RISK_CODES, DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
 from agent.diagnosis.redundancy import fewer_paths_than_peers
 from agent.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, with_monitor_hints
+from agent.diagnosis.rows.wrong_disks import with_wrong_disk_advice
 from apply.cells.multipath_map import LastMap, MapDetail
 from apply.cells.situations import Situation
 from apply.health.disk_identity import is_generic_wwid
@@ -38,6 +39,7 @@ from store.codes.maps import (
     REPORTER_LEFT,
     SINGLE_PATH,
     SIZES_DIFFER,
+    WRONG_DISK,
 )
 from store.errors import abbreviate_list, format_precise_size
 from store.health.matrix import CellState, EffectiveCell, Expectation, RollUp, RowDiagnosis, read_state
@@ -99,7 +101,7 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
     counted = {node: detail for node, detail in details.items() if node not in excluded}
     reports = disk_reports(reported)
     disks = compare_reports(reports, excluded)
-    at_risk = {MERGED_LUNS: disks.merging | disks.apart, LUN_SHRUNK: disks.shrunk}
+    at_risk = {MERGED_LUNS: disks.merging | disks.apart, LUN_SHRUNK: disks.shrunk, WRONG_DISK: disks.wrong}
     unsafe = any(node not in excluded for nodes in at_risk.values() for node in nodes)
     behind = {} if unsafe else _undersized_nodes(counted, reported)
     sized = _nodes_of_grown_disk(counted, reported) if behind and is_generic_wwid(wwid) else counted
@@ -138,9 +140,8 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
     without_paths = findings[ALL_PATHS_FAILED].nodes if ALL_PATHS_FAILED in findings else ()
     if PATH_FAILED in findings and set(findings[PATH_FAILED].nodes) <= set(without_paths):
         del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
-    return RowDiagnosis(
-        cells, tuple(_with_path_names(with_monitor_hints(findings.values(), cells), details)), RollUp.FAILED if unsafe else min_state
-    )
+    problems = list(_with_path_names(with_monitor_hints(findings.values(), cells), details))
+    return RowDiagnosis(cells, tuple(with_wrong_disk_advice(problems, reports)), RollUp.FAILED if unsafe else min_state)
 
 
 def disk_reports(cells: Mapping[str, EffectiveCell]) -> dict[str, DiskReport]:
@@ -163,7 +164,7 @@ def _is_disabled(cells: Collection[EffectiveCell]) -> bool:
 
 def _with_risk(cell: EffectiveCell, code: Code, *, current: bool) -> EffectiveCell:
     """Return the cell with this risk among its reasons. A cell that is unknown or missing keeps its state."""
-    if code in cell.reasons and (code == LUN_SHRUNK or not current):
+    if code in cell.reasons and (code != MERGED_LUNS or not current):
         return cell
     return _escalate(cell, CellState.FAILED, code) if current else EffectiveCell(cell.state, (*cell.reasons, code), cell.cell)
 

@@ -19,6 +19,7 @@ from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
 from agent.loops.health.link_ages import LinkAgeTracker
 from agent.loops.health.map_format import MapFormat
 from agent.loops.health.needed_luns import needed_luns
+from agent.loops.health.path_questions import PathQuestions
 from agent.loops.health.peer_path_counts import PeerPathCounts
 from agent.loops.health.periodic_checks import PeriodicChecks
 from agent.loops.health.uevents import UeventWatcher
@@ -40,8 +41,11 @@ from apply.health.maps.disk_risks import read_disk_acceptances
 from apply.health.maps.inputs import MapUsage, PollContext, same_for_health
 from apply.health.nvme.sysfs import NvmeSysfs
 from apply.health.ports import PortCollector
+from apply.health.wrong_disks import WrongDiskTracker
+from apply.host.cached_identity import CachedIdentities
 from apply.host.distribution import host_distribution
 from apply.host.io_counters import IoCounters
+from apply.host.scsi.devices import ScsiDevices
 from apply.host.sysfs import Sysfs
 from apply.multipathd.backports import BackportProbe
 from apply.multipathd.check_interval import CheckIntervalProbe
@@ -98,6 +102,7 @@ class PollLoop:
         *,
         client: MultipathdClient,
         devices: Sysfs,
+        scsi_devices: Callable[[], ScsiDevices],
         records: Records,
         view: ClusterView,
         runner: Runner,
@@ -120,8 +125,11 @@ class PollLoop:
 
         `checks` run periodically (see `PeriodicChecks`), as does the `initiators` check on a real host. `clock_offsets()` returns
         the peers' clock offsets, and `uptime()` the seconds since boot. Without `usage`, the usage of all maps is unknown.
-        `has_no_devices()` returns whether the host is simulated without block devices.
+        `has_no_devices()` returns whether the host is simulated without block devices. `scsi_devices()` is called only to ask a
+        suspect path for its WWID.
         """
+        self._wrong_disks = WrongDiskTracker(CachedIdentities(devices))
+        self._questions = PathQuestions(self._wrong_disks, scsi_devices, state.poll.set)
         self.collector = HealthCollector(
             client,
             records,
@@ -130,6 +138,7 @@ class PollLoop:
             nvme=NvmeSysfs(devices.root).scan,
             io_counters=io_counters,
             ports=ports,
+            wrong_disks=self._wrong_disks,
             notes=notes,
             conversation=client.conversation,
             reply_cache=reply_cache,
@@ -172,7 +181,9 @@ class PollLoop:
         if initiators is not None:
             checks = [*checks, initiators.refresh]
         self._checks = PeriodicChecks(checks, clock_offsets, state.poll.set, peer_notes=initiators.notes if initiators else tuple)
-        self._uevents = UeventWatcher(state.poll.set, lambda: self._last_duration) if state.settings.udev == "auto" else None
+        self._uevents: UeventWatcher | None = None
+        if state.settings.udev == "auto":
+            self._uevents = UeventWatcher(state.poll.set, lambda: self._last_duration, on_device=self._wrong_disks.expire)
 
     def on_change(self, change: Publish) -> None:
         """Track new incarnations of peers, and poll immediately if a peer needs another format, its baselines or a new poll."""
@@ -211,6 +222,7 @@ class PollLoop:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._poll_forever(), name="polls")
             group.create_task(self._checks.run(), name="host-checks")
+            group.create_task(self._questions.run(), name="path-questions")
             if self._uevents is not None:
                 group.create_task(self._uevents.run(), name="kernel-events")
 
@@ -219,6 +231,7 @@ class PollLoop:
             self._state.poll.clear()
             before = self._daemon_state()
             await self._poll()
+            self._questions.wake()
             if self._daemon_state() != before or self._has_recovered():
                 self._state.apply.set()
             self._state.polled.set()
@@ -265,9 +278,10 @@ class PollLoop:
         if not self._recovery.done:
             await self._recover_baselines()
         requests, observed = self.link_ages.open_requests(self._state.name), False
-        if requests != self._last_requests:  # a confirmed answer must not depend on an outdated route
+        if requests != self._last_requests:  # a confirmed answer must not depend on an outdated route or WWID
             self._last_requests = requests
             self.collector.expire_port_facts()
+            self._wrong_disks.expire()
         task_cells = self._state.tasks.cells
         try:
             self._cells = await self.collector.poll()

@@ -35,7 +35,8 @@ log = structlog.get_logger("host")
 class UeventWatcher:
     """Listener that calls `on_event()` for kernel uevents. `note` explains why it is not working, and is otherwise empty.
 
-    `poll_duration()` returns the seconds that the last poll took. `retry` is the initial retry delay.
+    `poll_duration()` returns the seconds that the last poll took. `retry` is the initial retry delay. `on_device` is passed
+    to `drain_events`.
     """
 
     def __init__(
@@ -43,11 +44,13 @@ class UeventWatcher:
         on_event: Callable[[], None],
         poll_duration: Callable[[], float] = lambda: 0.0,
         *,
+        on_device: Callable[[str | None], None] = lambda _name: None,
         monitor_factory: Callable[[], KernelMonitor] = open_monitor,
         retry: float = UEVENT_RETRY_SECONDS,
     ) -> None:
         self.note = ""
         self._on_event = on_event
+        self._on_device = on_device
         self._poll_duration = poll_duration
         self._debouncer = Debouncer(0.0, self._poll)
         self._needs_trailing_poll = False
@@ -97,7 +100,7 @@ class UeventWatcher:
 
         def readable() -> None:
             try:
-                if drain_events(monitor):
+                if drain_events(monitor, self._on_device):
                     self._trigger()
             except Exception as error:  # as above
                 loop.remove_reader(fd)

@@ -22,7 +22,7 @@ from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
 from apply.cells.node_maps import NO_MAPS
 from apply.cells.ports import PortFacts
 from apply.cells.situations import MapCell
-from store.codes.maps import MERGED_LUNS
+from store.codes.maps import MERGED_LUNS, PATHS_UNVERIFIED, WRONG_DISK
 from store.health.cells import DIRECT_DISKS, NODE_FACTS, NVME_SUBSYSTEM, SAN_PORTS
 from store.health.matrix import Freshness
 from store.health.streams import StoredEntry, changed_entry_keys
@@ -121,6 +121,8 @@ class _NodeIndex:
         truncated = not all(complete for _, complete in self._subsystems.values())
         gaps = (*self._gaps, Gap.OMITTED_NAMESPACES) if truncated else self._gaps
         gaps += (Gap.MERGED_LUNS,) if any(MERGED_LUNS in cell.reasons for cell in self._samples) else ()
+        flags = {flag for cell in self._samples for flag in cell.situation.detail.flags}
+        gaps += tuple(gap for flag, gap in ((WRONG_DISK, Gap.WRONG_DISK), (PATHS_UNVERIFIED, Gap.UNVERIFIED_PATHS)) if flag in flags)
         groups = self._grouped[1]
         if detaching := tuple(group for group in groups if group.pattern.detaching):
             groups = tuple(group for group in groups if not group.pattern.detaching)

@@ -23,18 +23,25 @@ from apply.health.maps.priorities import better_group, is_optimized
 from apply.multipathd.topology import sanitize
 from store.codes.entry import Code
 from store.codes.maps import (
+    BELOW_EXPECTED,
+    BELOW_MIN_PATHS,
     DETACHING,
+    FEWER_THAN_PEERS,
     IO_HANGS,
     MAP_DIFFERS,
     MERGED_LUNS,
     MORE_THAN_PEERS,
+    NO_PATHS,
     NON_OPTIMIZED_GROUP,
     PATH_ERRORS,
     PATH_LEFT_OUT,
+    PATH_LOST,
+    PATH_REASSIGNED,
     PATH_SLOW,
     PATHS_NOT_LEARNED,
     SESSION_WITHOUT_PATH,
     SINGLE_FAILURE_DOMAIN,
+    SINGLE_PATH,
     UNLIKE_PEER,
     UNMANAGEABLE_WWID,
 )
@@ -44,6 +51,7 @@ from store.limits import limit
 MAX_PATHS_LISTED = limit("paths_per_lun")
 """The maximum number of paths that a cell lists individually. The counts include all paths."""
 _PEER_FLAGS = {PeerComparison.MORE: MORE_THAN_PEERS, PeerComparison.UNLIKE: UNLIKE_PEER}
+_TOO_FEW_PATHS = frozenset({PATH_LOST, NO_PATHS, SINGLE_PATH, BELOW_MIN_PATHS, BELOW_EXPECTED, FEWER_THAN_PEERS})
 _READ_ONLY = {"ro": True, "rw": False}
 
 
@@ -74,6 +82,8 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
     )
     flags = _flags(inputs, missing, diagnosis, baseline)
     reasons = diagnosis.reasons or ((PATHS_NOT_LEARNED,) if _is_learning(inputs, expected) else ())
+    if inputs.has_reassigned and not _TOO_FEW_PATHS.isdisjoint(reasons):
+        reasons = (*reasons, PATH_REASSIGNED)
     if not inputs.manageable and not inputs.monitor:
         reasons = (UNMANAGEABLE_WWID, *reasons)
     wanted = inputs.lun is not None and inputs.lun.wanted

@@ -64,7 +64,20 @@ class SickPaths(Struct, frozen=True, gc=False):
     erring: frozenset[str] = frozenset()
 
 
+class WrongPaths(Struct, frozen=True, gc=False):
+    """The evidence that paths of a map lead to another disk (see `apply.health.wrong_disks`).
+
+    `other_disk` are the devices in the map that do. `reassigned` means that such a device has left the map. `unverified` means that a
+    working path is suspect and has not confirmed the map's WWID.
+    """
+
+    other_disk: tuple[str, ...] = ()
+    reassigned: bool = False
+    unverified: bool = False
+
+
 _NONE_SICK = SickPaths()
+_NONE_WRONG = WrongPaths()
 
 
 class MapInputs(Struct, frozen=True, gc=False):
@@ -89,6 +102,7 @@ class MapInputs(Struct, frozen=True, gc=False):
     detaching: bool
     sick: SickPaths = _NONE_SICK
     resizing: bool = False
+    wrong: WrongPaths = _NONE_WRONG
 
     @property
     def enabled_lun(self) -> Lun | None:
@@ -167,6 +181,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     daemon_status: str = ""
     answered: float = 0.0
     sick: Mapping[str, SickPaths] = {}
+    wrong: Mapping[str, WrongPaths] = {}
 
     def expected_here(self, among: Iterable[str]) -> set[str]:
         """Return the WWIDs in `among` that this node should carry. All of them must be keys of `expected`."""
@@ -205,6 +220,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             detaching,
             self.sick.get(wwid, _NONE_SICK),
             wwid in self.resizing,
+            self.wrong.get(wwid, _NONE_WRONG),
         )
 
 

@@ -30,6 +30,7 @@ class DiskInputs(Struct, frozen=True, gc=False):
     size: int | None
     path_sizes: Mapping[str, int]
     accepted: DiskAcceptance
+    in_doubt: bool
 
 
 class DerivedDisk(Struct, frozen=True, gc=False):
@@ -54,6 +55,7 @@ def derive_disk(inputs: MapInputs, record: DiskRecord, before: ObservedDisk | No
         inputs.size,
         inputs.path_sizes,
         inputs.disk_acceptance,
+        bool(inputs.wrong.other_disk) or inputs.wrong.unverified,
     )
     if cached is not None and (disk_inputs, record, before) == (cached.inputs, cached.record, cached.observed):
         return cached
@@ -66,6 +68,8 @@ def lun_cell(inputs: MapInputs, paths: PathHealth, disk: DerivedDisk) -> Cell:
     detail = {**shared.detail, **disk.fields}
     if inputs.resizing:
         detail["resizing"] = True
+    if inputs.wrong.other_disk:
+        detail["wrong_devices"] = list(inputs.wrong.other_disk[:MAX_PATHS_LISTED])
     left_out = left_out_devices(inputs, path_missing=bool(detail["missing_paths"]))
     if left_out and DETACHING not in paths.raw_reasons:
         detail["left_out"] = left_out[:MAX_PATHS_LISTED]
@@ -77,7 +81,8 @@ def lun_cell(inputs: MapInputs, paths: PathHealth, disk: DerivedDisk) -> Cell:
 
 def _derive_disk(inputs: DiskInputs, record: DiskRecord, before: ObservedDisk | None) -> DerivedDisk:
     disk = observe_disk(inputs.lun_paths, inputs.path_sizes, inputs.size, before) if inputs.lun_paths else None
-    if disk is not None and inputs.enabled:  # also in maintenance and right after a boot, when paths are not learned
+    # The record is also updated in maintenance and right after a boot, when paths are not learned. It must not describe another disk.
+    if disk is not None and inputs.enabled and not inputs.in_doubt:
         record = update_record(record, disk, inputs.size, inputs.accepted)
     return DerivedDisk(inputs, disk, record, disk_faults(disk, inputs.size, record, inputs.accepted), _fields(inputs, record, disk))
 

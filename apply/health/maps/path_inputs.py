@@ -17,6 +17,7 @@ from apply.health.maps.same_disk import DiskFaults
 from apply.health.observation import MapView
 from apply.health.path_history import recovery_time
 from store.codes.entry import MaybeCode
+from store.codes.maps import PATHS_UNVERIFIED, WRONG_DISK
 
 _MANAGEABLE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@,-]{0,126}")
 
@@ -99,6 +100,7 @@ class PathInputs(Struct, frozen=True, gc=False, array_like=True):
     drifted: bool
     detaching: bool
     sick: SickPaths
+    has_reassigned: bool
 
     @property
     def enabled_lun(self) -> LunPolicy | None:
@@ -120,7 +122,7 @@ class PathInputsBuilder:
         return PathInputs(
             mpath=_map_status(inputs.mpath),
             lun=_lun_policy(inputs),
-            disk=disk,
+            disk=_with_wrong_paths(disk, inputs),
             settings=rules.settings,
             learning=rules.learning,
             monitor=rules.monitor,
@@ -137,6 +139,7 @@ class PathInputsBuilder:
             drifted=inputs.drifted,
             detaching=inputs.detaching,
             sick=inputs.sick,
+            has_reassigned=inputs.wrong.reassigned,
         )
 
     def _sessions_for_missing_paths(self, baseline: Baseline, present: list[str], portals: Mapping[str, object]) -> list[tuple[str, str]]:
@@ -170,6 +173,13 @@ def left_out_devices(inputs: MapInputs, *, path_missing: bool) -> list[str]:
         return []  # a device of another size is more likely another disk than a new path
     map_size = inputs.size or 0
     return sorted(dev for dev, size in inputs.outside_map.items() if size > map_size > 0 or (path_missing and size == map_size))
+
+
+def _with_wrong_paths(disk: DiskFaults, inputs: MapInputs) -> DiskFaults:
+    if inputs.wrong.other_disk:
+        # The sizes and serial numbers are those of another disk, so comparing them could only lead to wrong advice.
+        return DiskFaults((WRONG_DISK,), flags=(WRONG_DISK,))
+    return disk._replace(flags=(*disk.flags, PATHS_UNVERIFIED)) if inputs.wrong.unverified else disk
 
 
 def _map_status(mpath: MapView) -> MapStatus:

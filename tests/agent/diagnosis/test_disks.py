@@ -16,6 +16,7 @@ RISKS = [
     (seen("failed", "lun-shrunk"), "lun-shrunk"),
     (seen("failed", "merged-luns", serials=["S1", "S2"], flags=["merged-luns"]), "merged-luns"),
     (seen(serials=["S2"]), "merged-luns"),
+    (seen("failed", "wrong-disk", serials=["S2"], flags=["wrong-disk"]), "wrong-disk"),
 ]
 
 

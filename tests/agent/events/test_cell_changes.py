@@ -33,7 +33,7 @@ VARIATIONS: dict[str, Any] = {
     **dict.fromkeys(("allowed", "read_only", "monitor_only", "resizing"), True),
     **dict.fromkeys(("missing_paths", "flapping_paths", "formerly_marginal_paths", "baseline", "left_out", "used_by"), ("a",)),
     **dict.fromkeys(("serials", "vendors", "products", "confirmed_serials", "confirmed_products"), ("x", "y")),
-    **dict.fromkeys(("slow_paths", "erring_paths"), ("a",)),
+    **dict.fromkeys(("slow_paths", "erring_paths", "wrong_devices"), ("a",)),
     **dict.fromkeys(("path_sizes", "lun_numbers"), (1, 2)),
     "paths": {**no_paths(), "failed": 1},
     "flags": ["single-failure-domain"],

@@ -88,6 +88,9 @@ class SimulatedHost(NoFacts):
     def boot(self) -> None:
         self._daemon = SimulatedDaemon(self.root, self.root / "luns.toml", self._clock.monotonic)
 
+    def inodes(self) -> dict[str, int]:
+        return {}
+
     def update(self) -> None:
         """Show the current true state."""
         self._write()
@@ -148,6 +151,7 @@ class Agent:
             self._state,
             client=host,
             devices=host,
+            scsi_devices=lambda: host,
             records=disk.records,
             view=self.view,
             runner=self.runner,

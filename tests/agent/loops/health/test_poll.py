@@ -20,6 +20,7 @@ from apply.cells.apply_outcome import APPLY_ID, ApplyOutcome, ApplyState
 from apply.cells.node_facts import NodeFacts
 from apply.health.collect import BASELINES
 from apply.health.holddown import GOOD_POLLS
+from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.sysfs import Sysfs
 from apply.multipathd.client import AgentOverloaded
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
@@ -84,6 +85,7 @@ class PolledNode:
             HostState(node.name, MultipathSettings(poll_interval_ms=60_000, udev=udev)),
             client=client,
             devices=Sysfs(tmp_path / "sys", tmp_path / "udev"),
+            scsi_devices=lambda: pytest.fail("no path is suspect"),
             records=self.records,
             view=node.view,
             runner=node.runner,
@@ -348,7 +350,8 @@ async def test_a_uevent_triggers_a_poll(
     class Kernel:
         note = ""
 
-        def __init__(self, moved: Callable[[], None], took: Callable[[], float]) -> None:
+        def __init__(self, moved: Callable[[], None], took: Callable[[], float], on_device: Callable[[str], None]) -> None:
+            assert isinstance(on_device.__self__, WrongDiskTracker)
             report_baselines.append(moved)
             assert took() == 0.0
 

@@ -4,12 +4,14 @@ from collections.abc import Mapping, Sequence
 from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.edits.writer import ExpectedDigests
 from agent.san.causes import find_causes
+from agent.san.gaps import Gap
 from agent.san.graph import LinkState
 from agent.san.labels import PortLabel
 from agent.san.paths import Attachment, InUse, PathState, Pattern
@@ -154,6 +156,13 @@ def test_a_report_is_incomplete_while_the_paths_of_a_lun_lead_to_different_disks
     assert index.snapshot().nodes["n1"].gaps == ("has a LUN whose paths lead to different disks",)
     view.report("n1", map_cell("a"))
     assert index.snapshot().nodes["n1"].complete
+
+
+@pytest.mark.parametrize(("flag", "gap"), [("wrong-disk", Gap.WRONG_DISK), ("paths-unverified", Gap.UNVERIFIED_PATHS)])
+def test_a_report_is_incomplete_while_paths_may_lead_to_another_disk(flag: str, gap: Gap) -> None:
+    cell = map_cell("a")
+    flagged = msgspec.structs.replace(cell, detail={**cell.detail, "flags": [flag]})
+    assert SanIndex(FakeView().report("n1", FACTS, *direct_disk_cells([], 0), flagged)).snapshot().nodes["n1"].gaps == (gap,)
 
 
 def test_each_nvme_namespace_has_its_own_paths() -> None:

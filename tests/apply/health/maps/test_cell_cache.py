@@ -17,7 +17,7 @@ from apply.health.baseline import Baseline
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.maps.derive import PollState, derive_map_cells
 from apply.health.maps.disk_risks import DiskAcceptance
-from apply.health.maps.inputs import HostRules, MapInputs, MapUsage, SickPaths, same_for_health
+from apply.health.maps.inputs import HostRules, MapInputs, MapUsage, SickPaths, WrongPaths, same_for_health
 from apply.health.observation import NOT_OBSERVED
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.topology import DaemonPath, parse_paths
@@ -158,6 +158,7 @@ VARIATIONS: dict[str, dict[str, Any]] = {
     "peer_priority": {"peer_priorities": {W: 500}},
     "disk_acceptance": {"disk_acceptances": CHANGES["disk_acceptances"][0]},
     "drifted": {"outcome": CHANGES["outcome"][1]},
+    "wrong": {"wrong": {W: WrongPaths(("sda",))}},
     "resizing": {"resizing": frozenset({W})},
     "settings": {"model": model(min_paths=3)},
     "storages": {"model": MODELS[-1]},
