@@ -29,7 +29,7 @@ from apply.volumes.lvm import Lvm
 from apply.volumes.vg_health import single_paths
 from apply.volumes.vg_report import LvmReport
 from store.codes.finding_json import NoticeJson
-from store.codes.maps import IO_HANGS, MERGED_LUNS
+from store.codes.maps import IO_HANGS, MERGED_LUNS, WRONG_DISK
 from store.codes.storages import (
     DEVICE_MISSING,
     LV_ON_PATH,
@@ -318,6 +318,9 @@ class StorageActions:
         if codes is None:
             message = f"the state of LUN {self._lun_name(wwid)} has been unknown since the agent started"
             raise UnavailableError(message, code=MAP_UNKNOWN)
+        if WRONG_DISK in codes:
+            hint = hint_for(WRONG_DISK, NODE=self._name, LUN=wwid)
+            raise UnavailableError(f"the map of LUN {self._lun_name(wwid)} leads to another disk", code=WRONG_DISK, hint=hint)
         if MERGED_LUNS in codes:
             message = f"the map of LUN {self._lun_name(wwid)} has paths to different disks"
             hint = "Check the paths with `pathmesh node maps`. Either two LUNs have the same WWID, or a path used to lead to another LUN"

@@ -404,12 +404,13 @@ async def test_nothing_is_created_while_a_relevant_section_is_in_conflict(rig: R
     assert await rig.actions.create_group("vm", dry_run=False)
 
 
-async def test_a_map_of_different_disks_is_left_alone(rig: Rig) -> None:
-    rig.cells["n1", A] = rig.map_cell(A, "degraded", flags=["merged-luns"])
-    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "merged-luns"
+@pytest.mark.parametrize("code", ["merged-luns", "wrong-disk"])
+async def test_a_map_of_different_disks_is_left_alone(rig: Rig, code: str) -> None:
+    rig.cells["n1", A] = rig.map_cell(A, "degraded", flags=[code])
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == code
     rig.reports(GROUP)
     for act in (rig.actions.activate("vm", ["lv"]), rig.actions.activate("san", ["pool"]), rig.actions.activate("san")):
-        assert (await refused(act)).code == "merged-luns"
+        assert (await refused(act)).code == code
     assert rig.changes() == []
 
 
