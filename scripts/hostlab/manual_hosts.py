@@ -59,6 +59,12 @@ class ManualHosts:
 def install_stand_ins(guest: Guest) -> None:
     """Install the stand-ins for programs that the guests lack or that are too slow in them."""
     guest.run("install /lab/guest/stand-ins/* /usr/local/bin")
+    install_storage_lock(guest)
+
+
+def install_storage_lock(guest: Guest) -> None:
+    """Install the stand-ins for the Perl modules with which a printed command takes Proxmox VE's storage lock."""
+    guest.run("mkdir -p /usr/local/lib/site_perl && cp -r /lab/guest/perl/PVE /usr/local/lib/site_perl")
 
 
 def run_as_typed(guest: Guest, command: str) -> tuple[int, str]:

@@ -65,5 +65,6 @@ def test_the_pages_that_need_a_real_host(guests: Any) -> None:
 
         hosts.become_proxmox()
         each(nodes, configure_like_proxmox)
-        n2.guest.run("vgcreate vmstore /dev/mapper/mpatha && lvcreate --name vm-100-disk-0 --size 8M vmstore")
+        n2.guest.run("vgcreate vmstore /dev/mapper/mpatha && PVE_VERSION=8 pvesm alloc vmstore 100 vm-100-disk-0 8M")
+        n2.guest.run("pvesm alloc vmstore 101 vm-101-disk-0 8M")
         run_page(HOW_TO / "proxmox.md", hosts.run, retry_seconds=RETRY_SECONDS)
