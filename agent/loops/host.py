@@ -125,6 +125,7 @@ class Host:
             desired_config=lambda: self.apply_loop.desired_config(),
             simulated_root=settings.simulated_root,
             proxmox_dir=settings.proxmox_dir,
+            storage_cfg=settings.storage_cfg,
         )
         self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
         self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)

@@ -5,9 +5,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from agent.tasks.report import UNKNOWN, task_report
 from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
+from apply.cells.storage_lock import StorageLock
 from apply.cells.tasks import DiskUsers, LunInspection, StepState
 from apply.tasks.task import Task
 from apply.tasks.writes.users import GUEST_DISK_HINT, GUEST_GROUP_ADVICE, LunInUse, check_users
+from apply.volumes.vg_commands import change_advice, stop_autoactivation
 from store.codes.resize import PVRESIZE_FAILED
 from store.errors import ConflictError, UnavailableError, UsageError, abbreviate_list, list_nodes
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES
@@ -21,8 +23,8 @@ Inspected = Mapping[str, LunInspection]
 
 
 def proxmox_nodes(view: ClusterView, wwid: str) -> list[str]:
-    """Return the nodes that report the LUN, and also report a storage of Proxmox VE on any LUN."""
-    with_lun = (node for node in sorted(view.config.members) if view.cell(node, MULTIPATH_MAP, wwid) is not None)
+    """Return the nodes that report the LUN, and also report a storage of Proxmox VE on any LUN. A rescan has no `wwid`."""
+    with_lun = (node for node in sorted(view.config.members) if not wwid or view.cell(node, MULTIPATH_MAP, wwid) is not None)
     return [node for node in with_lun if view.cell(node, PROXMOX_STORAGES, "storages") is not None]
 
 
@@ -111,12 +113,22 @@ def activation_warnings(inspected: Inspected, node_count: int, *, is_guest_disk:
             where = list_nodes(nodes, node_count, _MAX_NAMED)
             yield f"the resize can make LVM activate the guest's volume group {group} on {where}. To prevent that, {GUEST_GROUP_ADVICE}"
             continue
+        locks = {name: _reported_lock(inspected[name], group) for name in (*nodes, *inspected)}
         yield (
             f"the resize can make LVM activate the volumes of group {group} on {list_nodes(nodes, node_count, _MAX_NAMED)}, even those "
-            f"that another node uses. To prevent that, first run `{shell_command('vgchange', '--setautoactivation', 'n', group)}` on one "
-            "node, while no node changes the group"
+            f"that another node uses. To prevent that, first {change_advice(stop_autoactivation(group), locks)}"
         )
     unknown = [name for name, inspection in inspected.items() if not inspection.lvm_known]
     has_no_group = len(unknown) < len(inspected) and not any(inspection.volume_group for inspection in inspected.values())
     if unknown and not has_no_group:
         yield f"it is unknown whether the resize makes LVM activate volumes on {list_nodes(unknown, node_count, _MAX_NAMED)}"
+
+
+def _reported_lock(inspection: LunInspection, group: str) -> StorageLock | None:
+    """Return a node's lock of a group, or None if its inspection does not show whether the group needs one."""
+    if inspection.volume_group != group:
+        return None
+    if inspection.needs_storage_lock:
+        return StorageLock(unknown="an inspection does not name the storages")
+    # An older agent reports neither fact. No inspection shows that its node runs Proxmox VE, so none can answer for another node.
+    return None if inspection.autoactivated_groups is None else StorageLock(is_proxmox_host=False)

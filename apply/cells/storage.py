@@ -2,6 +2,9 @@
 
 from collections.abc import Mapping, Sequence
 
+from msgspec import UNSET, UnsetType
+
+from apply.cells.storage_lock import StorageLock
 from store.codes.entry import Code
 from store.health.detail import Detail
 
@@ -29,7 +32,7 @@ class VolumeGroupDetail(BaseVolumeGroupDetail, frozen=True):
     """An `lvm` storage with its volume group.
 
     `on` lists the underlying devices by WWID, or else by device name. `names` are the active logical volumes. `flags` are
-    informational codes that do not affect the state.
+    informational codes that do not affect the state. `lock` is reported only while a hint may advise a change of the group.
     """
 
     size_bytes: int = 0
@@ -39,6 +42,7 @@ class VolumeGroupDetail(BaseVolumeGroupDetail, frozen=True):
     on: Sequence[str] = []
     names: Sequence[str] = []
     flags: Sequence[Code] = []
+    lock: StorageLock | UnsetType = UNSET
 
 
 class VolumeGroupMeasures(Detail, frozen=True):

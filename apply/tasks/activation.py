@@ -12,13 +12,14 @@ import msgspec
 
 from apply.host.run_command import ProgramRunner
 from apply.host.scsi.devices import ScsiDevice
-from apply.tasks.context import TaskHost
+from apply.tasks.context import TaskContext, TaskHost
 from apply.tasks.inspection.stack import read_stack
+from apply.tasks.storage_lock import StorageLock, read_storage_lock
 from apply.volumes.inventory.model import vg_in_dm_name
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import scan_usage
+from apply.volumes.vg_commands import change_advice, stop_autoactivation
 from store.errors import UnavailableError, abbreviate_list
-from store.shell import shell_command
 from store.threads import run_in_thread
 
 ACTIVATION_SECONDS = 20.0
@@ -43,8 +44,9 @@ async def read_active_volumes(host: TaskHost) -> ActiveVolumes:
     return ActiveVolumes(tuple(sorted({name for _, name in volumes})), await run_in_thread(_online_groups, host.root))
 
 
-async def activation_notes(host: TaskHost, before: ActiveVolumes, wwids: Collection[str]) -> list[str]:
+async def activation_notes(context: TaskContext, before: ActiveVolumes, wwids: Collection[str]) -> list[str]:
     """Wait for udev and LVM, and return a note for each group on these LUNs in which volumes have become active."""
+    host = context.host
     finished = await _wait_for_activation(host)
     volumes = await run_in_thread(_volumes_by_lun, host.root, await host.devices.disks())
     # A group that spans several LUNs may have all its volumes on the other ones.
@@ -52,7 +54,7 @@ async def activation_notes(host: TaskHost, before: ActiveVolumes, wwids: Collect
     groups |= groups_of(name for wwid, name in volumes if wwid in wwids)
     activated = sorted({name for _, name in volumes}.difference(before.volumes))
     affected = sorted(groups & groups_of(activated))
-    notes = [_note(group, activated) for group in affected[:MAX_NAMED_GROUPS]]
+    notes = [await _note(context, group, activated) for group in affected[:MAX_NAMED_GROUPS]]
     if more := affected[MAX_NAMED_GROUPS:]:
         notes.append(f"logical volumes also became active in {abbreviate_list(more, MAX_NAMED_GROUPS)}")
     return notes if finished else [*notes, _UNFINISHED]
@@ -76,11 +78,16 @@ def groups_of(volumes: Iterable[str]) -> set[str]:
     return {volume.partition("/")[0] for volume in volumes}
 
 
-def _note(group: str, activated: Sequence[str]) -> str:
+async def _note(context: TaskContext, group: str, activated: Sequence[str]) -> str:
+    host = context.host
+    own_lock = None if host.programs is None else await read_storage_lock(host.programs, host.root, host.storage_cfg, group)
+    locks: dict[str, StorageLock | None] = {host.node: own_lock}
+    for node in context.proxmox_nodes():
+        locks.setdefault(node, None)
     names = abbreviate_list([name for name in activated if name.startswith(f"{group}/")], MAX_NAMED_VOLUMES)
     return (
         f"these logical volumes became active during the task: {names}. If another node uses one of them, deactivate it here. "
-        f"To prevent autoactivation, run `{shell_command('vgchange', '--setautoactivation', 'n', group)}` while no node changes the group"
+        f"To prevent autoactivation, {change_advice(stop_autoactivation(group), locks)}"
     )
 
 

@@ -88,7 +88,7 @@ async def _watch_manual_scan(context: TaskContext, record: RescanRecord) -> Outc
 async def _finish(context: TaskContext, disks: Sequence[ScsiDevice], record: RescanRecord, not_scanned: Sequence[str]) -> Outcome:
     added, activated = _added_paths(disks, record.paths_before), list[str]()
     if added and record.active_before is not None:
-        activated = await activation_notes(context.host, record.active_before, added)
+        activated = await activation_notes(context, record.active_before, added)
     progress = await _result(context, disks, record.paths_before, not_scanned)
     code = SCAN_INCOMPLETE if not_scanned else ""
     return Outcome(StepState.DONE, msgspec.structs.replace(progress, code=code, notes=[*activated, *progress.notes]))

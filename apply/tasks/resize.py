@@ -68,7 +68,7 @@ async def _record_activations(context: TaskContext) -> None:
     """Record the volumes that the last change has activated, so that later passes do not report those that a guest has started."""
     record = read_record(context.journal)
     if record.active_before is not None:
-        notes = await activation_notes(context.host, record.active_before, [context.task.wwid])
+        notes = await activation_notes(context, record.active_before, [context.task.wwid])
         await add_notes(context.journal, notes, active_before=None)
 
 

@@ -4,12 +4,10 @@ from collections.abc import Mapping, Sequence
 
 from apply.cells.storage import VolumeGroupDetail
 from apply.config.model import Model, Storage
-from apply.options.wwid import device_path
 from apply.volumes.vg_health import LvmState, copies_of, group_cell, is_on_base, is_single_path
-from apply.volumes.vg_messages import describe_vg_problem
+from apply.volumes.vg_messages import copy_hint, describe_vg_problem
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from store.codes.storages import COPIED_LUN, DUPLICATE_PV, DUPLICATE_VG, PV_MISSING, PV_ON_PATH, VG_MISSING, VG_NOT_ON_BASE
-from store.codes.table import hint_for
 from store.errors import UnavailableError, abbreviate_list
 from store.shell import shell_command
 
@@ -59,4 +57,4 @@ def check_activation(
 def _refuse_copies(name: str, copies: Mapping[str, str], model: Model) -> None:
     descriptions = [f"{model.name_of(copy)} contains a copy of {model.name_of(original)}" for copy, original in sorted(copies.items())]
     message = f"volume group {name} exists twice: {abbreviate_list(descriptions, _MAX_LISTED)}"
-    raise UnavailableError(message, code=COPIED_LUN, hint=hint_for(COPIED_LUN, DEVICE=device_path(min(copies))))
+    raise UnavailableError(message, code=COPIED_LUN, hint=copy_hint(min(copies), name, {"this node": None}))

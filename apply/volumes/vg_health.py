@@ -4,7 +4,10 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import MappingProxyType
 
+from msgspec import UNSET
+
 from apply.cells.storage import BaseVolumeGroupDetail, VolumeGroupDetail, VolumeGroupMeasures
+from apply.cells.storage_lock import StorageLock
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
@@ -38,7 +41,7 @@ class LvmState:
 
     `active` and `direct` are keyed by group UUID. They contain the active logical volumes, and the disks (name, WWID) that those
     use without a map. `readable` contains the LUNs whose maps were readable during the query, or is None if that is unknown.
-    `at_boot` contains the UUIDs of the shared groups that LVM autoactivates when this host boots.
+    `at_boot` contains the UUIDs of the shared groups that LVM autoactivates when this host boots. `locks` is keyed by group name.
     """
 
     report: LvmReport | None = None
@@ -47,6 +50,7 @@ class LvmState:
     direct: Mapping[str, frozenset[tuple[str, str]]] = field(default_factory=dict)
     readable: frozenset[str] | None = None
     at_boot: frozenset[str] = frozenset()
+    locks: Mapping[str, StorageLock] = field(default_factory=dict)
 
 
 def group_cell(
@@ -93,6 +97,7 @@ def group_cell(
         on=backing,
         names=active[: limit("active_volumes")],
         flags=[SHARED_AUTOACTIVATION] if group.uuid in lvm_state.at_boot else [],
+        lock=lvm_state.locks.get(name, UNSET),
     )
     state = "failed" if copies and not active else "degraded" if reasons else "healthy"
     return Cell(

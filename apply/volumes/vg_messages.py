@@ -1,9 +1,13 @@
 """Human-readable messages for the problems of a volume group. This module does no I/O."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+
+from msgspec import UNSET
 
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
+from apply.cells.storage_lock import StorageLock
 from apply.options.wwid import device_path
+from apply.volumes.vg_commands import Locks, change_advice, separate_copy, stop_autoactivation
 from store.codes.entry import Code
 from store.codes.storages import (
     COPIED_LUN,
@@ -11,6 +15,7 @@ from store.codes.storages import (
     PROXMOX_LUN_DEGRADED,
     PROXMOX_LUN_LOST,
     PROXMOX_MISSING,
+    SHARED_AUTOACTIVATION,
     VG_ELSEWHERE,
     VG_LUN_LOST,
 )
@@ -37,10 +42,34 @@ def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> 
     placeholders = {
         "ID": storage,
         "STORAGE": storage.removeprefix(PROXMOX_PREFIX),
-        "VG": detail.vg,
         **({"LUN": detail.luns[0], "DEVICE": device_path(detail.luns[0])} if detail.luns else {}),
     }
     return description, hint_for(code, **placeholders)
+
+
+def change_hint(code: Code, storage: str, affected: Sequence[str], groups: Mapping[str, VolumeGroupDetail]) -> str:
+    """Return the hint for a problem whose cure changes the group, or else "". `groups` has the report of every node."""
+    detail = groups.get(affected[0], VolumeGroupDetail())
+    if code == SHARED_AUTOACTIVATION and detail.vg:
+        locks = {node: _reported_lock(storage, groups[node]) for node in (*affected, *sorted(groups)) if node in groups}
+        advice = change_advice(stop_autoactivation(detail.vg), locks)
+        return f"To turn this off, {advice}. Before LVM 2.03.12, set `auto_activation_volume_list` in lvm.conf on each node instead"
+    if code == COPIED_LUN and detail.vg and detail.luns:
+        # The other nodes may not see the copy.
+        return copy_hint(detail.luns[0], detail.vg, {node: _reported_lock(storage, groups[node]) for node in affected if node in groups})
+    return ""
+
+
+def copy_hint(wwid: str, group: str, locks: Locks) -> str:
+    """Return the hint for a LUN that contains a copy of a group. `locks` has the nodes that see the copy."""
+    advice = change_advice(separate_copy(device_path(wwid), group), locks)
+    return f"Unmap the copy, because LVM activates no volume of the group until then. To turn it into a separate group instead, {advice}"
+
+
+def _reported_lock(storage: str, detail: VolumeGroupDetail) -> StorageLock | None:
+    if detail.lock is not UNSET:
+        return detail.lock
+    return StorageLock(unknown="not reported") if storage.startswith(PROXMOX_PREFIX) else None
 
 
 def _list_luns(detail: VolumeGroupDetail, wwids: Sequence[str]) -> str:

@@ -15,7 +15,7 @@ _PLACEHOLDER = re.compile(r""" "'" | '[^']*' | (?<![\w'.-])([A-Z]+)(?![\w'.-]) "
 """Group 1 is a placeholder. The other alternatives skip quoted text, where an inserted value would lose its own quotes."""
 _HOST_COMMAND = re.compile(
     r"`(?:apt|dmsetup|iscsiadm|iscsi-iname|journalctl|lvmdevices|modprobe|mpathpersist|multipathd?|nvme|pvesm status|pvs|systemctl|udevadm"
-    r"|dnf|dracut|mpathconf|pacman|zypper|update-initramfs|vgchange|vgimportclone|vgrename|vgs|e2fsck|ping|sed|umount"
+    r"|dnf|dracut|mpathconf|pacman|zypper|update-initramfs|vgchange --activate|vgs|e2fsck|ping|sed|umount"
     r"|pathmesh (?:alerts test|apply|doctor|lun accept-adapter|render|settings check|storage (?:de)?activate))(?: [^`]*)?`"
 )
 """Commands whose effect or answer depends on the host that runs them. The other `pathmesh` commands work on every node."""

@@ -32,7 +32,8 @@ RETIRE_SHARED_GROUP = RETIRE_CODES.error(
     "retire-shared-group",
     "the LUN is part of a volume group with other disks",
     "die LUN gehört zu einer Volume-Gruppe mit weiteren Datenträgern",
-    "Move the data off the LUN with pvmove, and remove it from the group with vgreduce. Then run `pathmesh lun retire LUN` again",
+    "Move the data off the LUN with pvmove, and remove it from the group with vgreduce. If Proxmox VE uses the group, move the guests' "
+    "disks to another storage instead, and take the storage's lock for vgreduce. Then run `pathmesh lun retire LUN` again",
 )
 RETIRE_HAS_VOLUMES = RETIRE_CODES.error(
     "retire-has-volumes",

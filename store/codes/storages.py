@@ -34,14 +34,15 @@ COPIED_LUN = STORAGE_CODES.error(
     "copied-lun",
     "a LUN contains a copy of another LUN's volume group",
     "eine LUN enthält eine Kopie der Volume-Gruppe einer anderen LUN",
-    "Unmap the copy from this host, or turn it into a separate group with `vgimportclone DEVICE`. "
-    "Until then, LVM activates no volume of the group",
+    "Unmap the copy from NODE, or turn `DEVICE` into a separate group with vgimportclone, under the storage's lock if Proxmox VE uses "
+    "the group. Until then, LVM activates no volume of the group",
 )
 SHARED_AUTOACTIVATION = STORAGE_CODES.warning(
     "shared-autoactivation",
     "every node activates the shared volumes at boot, even those in use elsewhere",
     "jeder Knoten aktiviert beim Start die gemeinsamen Volumes, auch anderswo benutzte",
-    "Run `vgchange --setautoactivation n VG`. Before LVM 2.03.12, set `auto_activation_volume_list` in lvm.conf on each node instead",
+    "Turn off the group's autoactivation with the command that `pathmesh doctor` shows. "
+    "Before LVM 2.03.12, set `auto_activation_volume_list` in lvm.conf on each node instead",
 )
 PV_MISSING = STORAGE_CODES.error(
     "pv-missing",
@@ -77,7 +78,8 @@ DUPLICATE_VG = STORAGE_CODES.error(
     "duplicate-vg",
     "several volume groups have this name",
     "mehrere Volume-Gruppen haben diesen Namen",
-    "List them with `vgs -o vg_name,vg_uuid,pv_name`, then give one of them a new name with vgrename",
+    "List them with `vgs -o vg_name,vg_uuid,pv_name`, then give one of them a new name with vgrename. "
+    "If Proxmox VE uses that group, take the storage's lock",
 )
 LVM_FAILED = STORAGE_CODES.error(
     "lvm-failed",

@@ -6,7 +6,7 @@ import msgspec
 
 from agent.diagnosis.rows.cell_findings import cell_findings, unhealthy_cells
 from apply.cells.storage import SessionsDetail, VolumeGroupDetail
-from apply.volumes.vg_messages import describe_vg_problem
+from apply.volumes.vg_messages import change_hint, describe_vg_problem
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.storages import CHAP_FILE_REFUSED, LOGIN_FAILED, SESSION_MISSING, VG_ELSEWHERE, VG_MISSING
@@ -48,7 +48,7 @@ def _volume_group_findings(problem: Finding, groups: Mapping[str, VolumeGroupDet
         title = f"volume group {group.vg}: " if group.vg else ""
         nodes_by_text.setdefault((f"{title}{text}", hint or problem.hint), []).append(node)
     for (message, hint), nodes in nodes_by_text.items():
-        yield problem._replace(message=message, hint=hint, nodes=tuple(nodes))
+        yield problem._replace(message=message, hint=change_hint(problem.code, name, nodes, groups) or hint, nodes=tuple(nodes))
 
 
 def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> list[Finding]:

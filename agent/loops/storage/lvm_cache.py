@@ -5,12 +5,13 @@ node reports a missing group, and otherwise periodically. It is not queried whil
 would hang.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 import structlog
 
 from agent.view.matrix.cell_json import blocks_io, map_problem_codes
+from apply.cells.storage_lock import StorageLock
 from apply.config.model import Storage
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import HostUsage
@@ -73,9 +74,10 @@ class MapSummary:
 class LvmCache:
     """The latest LVM state, kept from one storage poll to the next."""
 
-    def __init__(self, lvm: Lvm) -> None:
+    def __init__(self, lvm: Lvm, read_lock: Callable[[str], Awaitable[StorageLock]]) -> None:
         self.state = LvmState()
         self._lvm = lvm
+        self._read_lock = read_lock
         self._last_inputs: object = None
         """The inputs of the last query. If they change, LVM is queried again immediately."""
         self._polls_since_query = 0
@@ -118,7 +120,14 @@ class LvmCache:
                 log.warning("failed to query LVM", code=error.code, why=error.message)
             self.state = replace(self.state, failure=error.code)
             return
-        self.state = replace(self.state, at_boot=await self._activated_at_boot(report, shared))
+        at_boot = await self._activated_at_boot(report, shared)
+        self.state = replace(self.state, at_boot=at_boot, locks=await self._locks(report, shared))
+
+    async def _locks(self, report: LvmReport, shared: Collection[str]) -> dict[str, StorageLock]:
+        """Return the locks of the groups that a hint may tell an admin to change, even if only another node has the problem."""
+        names = {group.name for group in report.groups if group.name in shared and group.autoactivation}
+        names |= {device.group for device in report.devices if device.duplicate and device.group}
+        return {name: await self._read_lock(name) for name in sorted(names)}
 
     async def _activated_at_boot(self, report: LvmReport, shared: Collection[str]) -> frozenset[str]:
         """Return the UUIDs of the shared groups that LVM autoactivates, or the previous result if the query fails."""

@@ -7,6 +7,7 @@ import asyncio
 import math
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +35,7 @@ from apply.health.maps.inputs import MapUsage
 from apply.host.iscsi_sessions import count_iscsi_sessions
 from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.options.option import Scope
+from apply.tasks.storage_lock import read_storage_lock
 from apply.volumes import chap_file
 from apply.volumes.direct.scan import PROBE_SECONDS
 from apply.volumes.lvm import Lvm
@@ -72,6 +74,7 @@ class StorageLoop:
         root: Path = Path("/"),
         simulated_root: Path | None = None,
         proxmox_dir: Path | None = None,
+        storage_cfg: Path | None = None,
         monotonic: Callable[[], float] = time.monotonic,
         wall: Callable[[], float] = time.time,
     ) -> None:
@@ -79,7 +82,7 @@ class StorageLoop:
 
         `allowed()` returns the portals at which the host may log in. `desired_config()` returns the configuration for logins, which
         can differ from the cluster's (see `ApplyLoop.desired_config`). With `simulated_root`, only the users of maps are polled, from
-        that directory. The names of guests are read from `proxmox_dir`.
+        that directory. The names of guests are read from `proxmox_dir`, and the storage locks from `storage_cfg`.
         """
         self.lvm = Lvm(programs, root) if programs is not None else None
         self._state = state
@@ -94,7 +97,8 @@ class StorageLoop:
         self._wall = wall
         self.usage = HostUsage()
         """The users of the maps at the last poll."""
-        self._lvm_cache = LvmCache(self.lvm) if self.lvm is not None else None
+        read_lock = partial(read_storage_lock, HostProgramRunner(), root, storage_cfg)
+        self._lvm_cache = LvmCache(self.lvm, read_lock) if self.lvm is not None else None
         self.maps = MapSummary()
         self._polled: Sequence[Cell] = ()
         self._annotated: dict[tuple[str, str], Cell] = {}

@@ -6,10 +6,11 @@ import pytest
 
 from agent.edits.tasks import create_task
 from agent.tasks.plans import plan_resize
-from agent.tasks.resize_risks import activation_warnings
+from agent.tasks.resize_risks import activation_warnings, proxmox_nodes
 from apply.cells.tasks import TASK_PROGRESS, DiskUsers
 from store.errors import PathmeshError
 from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
+from tests.agent.pasting import commands_in
 from tests.agent.tasks import test_plans
 from tests.agent.tasks.test_plans import ID, A, B, free, map_of
 
@@ -85,6 +86,28 @@ async def test_groups_that_may_be_activated_are_named_with_the_cure(site):
         assert "group vms on n2," in warning and "`vgchange --setautoactivation n vms`" in warning
     assert plan(site, free(inactive_volumes=["vms/a"], autoactivated_groups=[]), pvresize=False).warnings == []
     assert "unknown" in plan(site, "it did not answer", pvresize=False).warnings[0]
+
+
+AT_RISK = free(volume_group="vms", autoactivated_groups=["vms"])
+
+
+@pytest.mark.parametrize(
+    ("second", "programs", "place"),
+    [
+        (free(volume_group="vms", autoactivated_groups=[]), ["vgchange"], "` on n1, while"),
+        (free(volume_group="vms", autoactivated_groups=[], needs_storage_lock=True), ["perl"], "` on n2. It takes"),
+        (free(volume_group="vms"), ["perl", "vgchange"], "` on a node of Proxmox VE if"),
+        (free(volume_group="another", autoactivated_groups=[]), ["perl", "vgchange"], "` on a node of Proxmox VE if"),
+    ],
+)
+def test_the_cure_takes_the_lock_if_any_node_needs_it_or_has_not_ruled_that_out(second, programs, place):
+    [warning] = activation_warnings({"n1": AT_RISK, "n2": second}, 2)
+    assert [words[0] for words in commands_in(warning)] == programs and place in warning
+
+
+async def test_a_rescan_concerns_all_hosts_of_proxmox(site):
+    await site.report("n2", Cell(PROXMOX_STORAGES, "storages", "healthy", (), {}))
+    assert (proxmox_nodes(site.view, ""), proxmox_nodes(site.view, A)) == (["n2"], [])
 
 
 @pytest.mark.parametrize(("node_count", "nodes"), [(9, "on all 9 nodes"), (10, "n8 and 1 more")])

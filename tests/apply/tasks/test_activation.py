@@ -5,9 +5,10 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from apply.host.run_command import ProgramOutput
+from apply.host.run_command import HostProgramRunner, ProgramOutput
 from apply.tasks import activation
 from apply.tasks.task import Operation
+from tests.agent.pasting import commands_in
 from tests.apply.host.scsi.fake_sysfs import FakeSysfs
 from tests.apply.tasks.fake_host import MIB, FakeDisk, FakeHost
 
@@ -31,6 +32,8 @@ class Programs:
         return True
 
     async def run(self, *argv, seconds):
+        if argv[0] == "cat":
+            return await HostProgramRunner().run(*argv, seconds=seconds)
         if argv[0] == "systemctl":
             self.steps.pop(0)()
             return ProgramOutput(0, f"lvm-activate-vms.service loaded {'active running' if self.steps else 'failed failed'} vgchange\n", "")
@@ -74,6 +77,25 @@ async def test_a_resize_waits_for_systemd_and_names_only_its_own_activations(hos
     assert state == "waiting" and ": vms/vm-101. " in note and "`vgchange --setautoactivation n vms`" in note
     stack("vms-later", "dm-0")
     assert (await host.run(Operation.RESIZE, wwid=WWID, pvresize_node="n1")).progress.notes == [note]
+
+
+@pytest.mark.parametrize(
+    ("storage_cfg", "proxmox_nodes", "programs"),
+    [
+        (None, (), ["vgchange"]),
+        (None, ("n2",), ["perl", "vgchange"]),
+        ("lvm: store\n\tvgname vms\n\tshared 1\n", ("n1", "n2"), ["perl"]),
+        ("lvm: store\n\tvgname another\n\tshared 1\n", ("n1", "n2"), ["vgchange"]),
+    ],
+)
+async def test_a_note_takes_the_storage_lock_where_it_may_be_needed(host, stack, storage_cfg, proxmox_nodes, programs):
+    if storage_cfg:
+        (host.root / "etc/pve").mkdir(parents=True)
+        (host.root / "etc/pve/storage.cfg").write_text(storage_cfg)
+    host.proxmox_nodes = proxmox_nodes
+    host.after["resize"] = lambda: stack("vms-a", "dm-0")
+    [note] = (await host.run(Operation.RESIZE, wwid=WWID)).progress.notes
+    assert [words[0] for words in commands_in(note)] == programs and "` on n1" in note
 
 
 async def test_an_interrupted_resize_names_volumes_on_another_lun_of_the_group(host, stack):

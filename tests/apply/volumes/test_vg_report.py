@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from apply.cells.storage import VolumeGroupDetail
 from apply.config.model import Model, build_model
 from apply.volumes.vg_health import LvmState, group_cell, groups_by_lun, groups_for_inference
-from apply.volumes.vg_messages import describe_vg_problem
+from apply.volumes.vg_messages import change_hint, describe_vg_problem
 from apply.volumes.vg_report import PVS_FIELDS, LvmReport, parse_report
 from store.errors import UnavailableError
 from store.health.cells import Cell
@@ -175,7 +175,9 @@ def test_a_snapshot_visible_together_with_its_original(copy: str, preferred: str
     known, made = LvmState(report(*rows)), model(base=f"san:{A}")
     found = group_cell(made.storages["vm"], made, known, 1.0)
     assert (found.state, found.reasons, found.detail["luns"], found.detail["on"]) == ("failed", ("copied-lun",), [B], [A])
-    words, hint = describe_vg_problem(found.reasons[0], "vm", found.read(VolumeGroupDetail))
+    words, _ = describe_vg_problem(found.reasons[0], "vm", found.read(VolumeGroupDetail))
+    hint = change_hint(found.reasons[0], "vm", ["n1"], {"n1": found.read(VolumeGroupDetail)})
+    assert "`vgimportclone" not in change_hint(found.reasons[0], "proxmox:vm", ["n1"], {"n1": found.read(VolumeGroupDetail)})
     assert "(snap_tier1 has a copy of tier1)" in words and f"vgimportclone /dev/disk/by-id/dm-uuid-mpath-{B}" in hint
     assert groups_by_lun(known, made) == ({A: {"vg"}}, {B: {"vg"}} if copy == "253:1" else {})
     in_use = group_cell(made.storages["vm"], made, LvmState(known.report, "", {GROUP.replace("-", ""): ("lv",)}), 1.0)

@@ -20,6 +20,7 @@ from store.codes.storages import (
 from store.codes.table import CODE_TABLE
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
 from store.health.matrix import RollUp
+from tests.agent.pasting import commands_in
 
 NQN = "nqn.2010-06.com.purestorage:flasharray.1"
 
@@ -70,7 +71,7 @@ def test_each_volume_group_problem_has_a_hint(diagnose_row: Any, reason: Code) -
 
 def test_a_lun_with_a_copied_volume_group_is_reported_with_its_device(diagnose_row: Any) -> None:
     row = diagnose_row({"n1": Cell(MULTIPATH_MAP, "361", "healthy", (), {"flags": [COPIED_LUN]})}, expected=("n1",))
-    assert "`vgimportclone /dev/disk/by-id/dm-uuid-mpath-361` (on n1)" in row.findings[0].instructions()
+    assert "from n1, or turn `/dev/disk/by-id/dm-uuid-mpath-361` into" in row.findings[0].instructions()
 
 
 def test_reports_with_different_details_are_separate_findings(diagnose_row: Any) -> None:
@@ -86,6 +87,43 @@ def test_reports_with_different_details_are_separate_findings(diagnose_row: Any)
 def test_autoactivation_of_a_shared_group_is_reported_without_changing_the_state(diagnose_row: Any) -> None:
     row = diagnose_row({"n1": storage_cell("healthy", vg="data", size_bytes=1, flags=[SHARED_AUTOACTIVATION])}, expected=("n1",))
     assert row.state is RollUp.HEALTHY and "`vgchange --setautoactivation n data`" in row.findings[0].hint
+
+
+NO_PROXMOX, NOT_SHARED, LOCKED = {"lock": {"is_proxmox_host": False}}, {"lock": {}}, {"lock": {"storages": ["store"]}}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "programs", "place"),
+    [
+        (NO_PROXMOX, NO_PROXMOX, ["vgchange"], "` on n1, while"),
+        (NO_PROXMOX, LOCKED, ["perl"], " data store` on n2."),
+        (NO_PROXMOX, {}, ["perl", "vgchange"], "` on a node of Proxmox VE if"),
+        (NOT_SHARED, {}, ["vgchange"], "` on n1, while"),
+    ],
+)
+def test_autoactivation_is_turned_off_under_the_lock_of_any_node(
+    diagnose_row: Any, first: Any, second: Any, programs: Any, place: str
+) -> None:
+    flagged = storage_cell("healthy", vg="data", size_bytes=1, flags=[SHARED_AUTOACTIVATION], **first)
+    [found] = diagnose_row(
+        {"n1": flagged, "n2": storage_cell("healthy", vg="data", size_bytes=1, **second)}, expected=("n1", "n2")
+    ).findings
+    assert [words[0] for words in commands_in(found.instructions())] == programs and place in found.instructions()
+
+
+def test_one_node_turns_off_autoactivation_for_all(diagnose_row: Any) -> None:
+    cell = storage_cell("healthy", vg="data", size_bytes=1, flags=[SHARED_AUTOACTIVATION], **NO_PROXMOX)
+    [found] = diagnose_row({"n1": cell, "n2": cell}, expected=("n1", "n2")).findings
+    assert found.nodes == ("n1", "n2") and "n2" not in found.instructions()
+
+
+def test_a_copy_is_separated_on_a_node_that_sees_it(diagnose_row: Any) -> None:
+    cells = {
+        "n1": storage_cell("healthy", vg="data", **LOCKED),
+        "n2": storage_cell("failed", COPIED_LUN, vg="data", luns=["361"], **LOCKED),
+    }
+    [found] = diagnose_row(cells, expected=("n1", "n2")).findings
+    assert 'system("vgimportclone"' in found.hint and "dm-uuid-mpath-361 store` on n2." in found.hint
 
 
 def test_missing_sessions_are_reported(diagnose_row: Any) -> None:

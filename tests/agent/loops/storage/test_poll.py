@@ -62,7 +62,17 @@ class Rig:
             return self.allowed
 
         view: Any = self.view
-        self.loop = StorageLoop(self.state, view, self.tools, allowed=allowed, root=self.root, monotonic=lambda: self.now, wall=lambda: 5.0)
+        self.storage_cfg = self.root / "etc/pve/storage.cfg"
+        self.loop = StorageLoop(
+            self.state,
+            view,
+            self.tools,
+            allowed=allowed,
+            root=self.root,
+            storage_cfg=self.storage_cfg,
+            monotonic=lambda: self.now,
+            wall=lambda: 5.0,
+        )
 
         def counted(root: Path) -> Any:
             self.scans += 1
@@ -354,6 +364,16 @@ async def test_a_shared_group_that_each_node_activates_is_flagged(rig: Rig, node
     rig.dm(0, f"mpath-{A}", "pool")
     await rig.until("the flags are reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].detail.get("flags") == flags)
     assert rig.cells()["vm"].state == "healthy"
+
+
+async def test_a_group_that_may_need_a_change_is_reported_with_its_lock(rig: Rig) -> None:
+    rig.storage_cfg.parent.mkdir(parents=True)
+    rig.storage_cfg.write_text("lvm: store\n\tvgname vg\n\tshared 1\n")
+    rig.configure(VM)
+    rig.reports({"vg_autoactivation": "enabled"})
+    rig.dm(0, f"mpath-{A}", "pool")
+    await rig.until("the lock is reported", lambda: "vm" in rig.cells() and "lock" in rig.cells()["vm"].detail)
+    assert list(rig.cells()["vm"].detail["lock"]["storages"]) == ["store"]
 
 
 async def test_an_lvm_that_does_not_list_its_volumes_worsens_nothing(rig: Rig) -> None:
