@@ -96,11 +96,16 @@ class Lvm:
         """Return the volumes on these devices that a udev event may activate, as `group/volume`."""
         if await self._setting("global/event_activation") == "0":
             return set()
+        return await self.autoactivated(devices)
+
+    async def autoactivated(self, devices: Sequence[str] = ()) -> set[str]:
+        """Return the volumes on these devices, or on all, that the metadata and lvm.conf allow LVM to autoactivate, as `group/volume`."""
         volume_list = await self._setting("activation/auto_activation_volume_list")
         listed = set(re.findall(r'"([^"]*)"', volume_list or ""))
         flags = (AUTOACTIVATION, "lv_autoactivation") if await self.supports_autoactivation_flag() else ()
         volumes = set()
-        for row in await self.rows("lvs", ("vg_name", "lv_name", "vg_tags", "lv_tags", "lv_skip_activation", *flags), only=devices):
+        fields = ("vg_name", "lv_name", "vg_tags", "lv_tags", "lv_skip_activation", *flags)
+        for row in await self.rows("lvs", fields, *(() if devices else ("--readonly",)), only=devices):
             name = f"{row['vg_name']}/{row['lv_name']}"
             tags = [f"@{tag}" for tag in f"{row['vg_tags']},{row['lv_tags']}".split(",") if tag]
             may_match_host_tag = bool(tags) and "@*" in listed

@@ -39,7 +39,7 @@ DIRECTORY defaults to tests/data/golden. The commands create:
 - `links`: the cell with the ages of a node's links, and the acceptance of a single point of failure.
 - `ports`: the cell and the record of a node's ports, the value of a port's labels, and the facts of the audit's boot, path and name checks.
 - `namespaces`: the record of the NVMe namespaces that a node expects.
-- `proxmox`: the record of Proxmox VE's multipath.cfg and the cell that lists its LUNs.
+- `proxmox`: the record of Proxmox VE's multipath.cfg, the cell that lists its LUNs, and the cells with storage locks.
 - `reconfigure`: the record of the last `reconfigure`.
 - `retirement`: the journal record of a LUN's retirement on one node.
 - `disks`: the record of a LUN's disk and the values of its acceptances.
@@ -76,6 +76,7 @@ from scripts.golden.host.ports import port_files
 from scripts.golden.host.proxmox import proxmox_files
 from scripts.golden.host.reconfigure import reconfigure_files
 from scripts.golden.host.retirement import retirement_files
+from scripts.golden.host.storage_lock import storage_lock_files
 from scripts.golden.host.task_journal import task_journal_files
 from scripts.golden.host.usable import idle_files, usable_files
 from scripts.golden.incidents import incident_files
@@ -174,7 +175,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["notes"] | ["notes", _]:
             create_files(directory, {NOTES: ownership_files})
         case ["proxmox"] | ["proxmox", _]:
-            create_files(directory, {"proxmox-1": proxmox_files})
+            create_files(directory, {"proxmox-1": proxmox_files, "storage_lock-1": storage_lock_files})
         case ["reconfigure"] | ["reconfigure", _]:
             create_files(directory, {"reconfigure-1": reconfigure_files})
         case ["retirement"] | ["retirement", _]:

@@ -11,6 +11,7 @@ import pytest
 from agent.audit.checks.boot import CHECKS
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.image import RELEASES
+from scripts.hostlab.manual_hosts import install_storage_lock
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import begin
 from scripts.hostlab.san import log_in, serve_iscsi
@@ -79,6 +80,25 @@ def check_services(node):
     cure(node, "session-not-persistent")
 
 
+def check_shared_storage(node, disk):
+    run, allocate = node.guest.run, "sh /lab/guest/stand-ins/pvesm alloc store"
+    install_storage_lock(node.guest)
+    run(f"vgcreate vms {disk}")
+    node.guest.write("/etc/pve/storage.cfg", "lvm: store\n\tvgname vms\n\tshared 1\n")
+    run(f"{allocate} 100 vm-100-disk-0 4M")
+    expect(node)
+    run(f"PVE_VERSION=8 {allocate} 101 vm-101-disk-0 4M && lvcreate -y -n own -L 4M vms")
+    assert len(expect(node, "proxmox-autoactivation")) == 2
+    node.stop_agent()
+    assert audit_locally(node)["proxmox-autoactivation"]["status"] == "warning"
+    node.start_agent()
+    cure(node, "proxmox-autoactivation")
+    run(f"PVE_VERSION=8 {allocate} 102 vm-102-disk-0 4M")
+    cure(node, "proxmox-autoactivation")
+    assert run("vgchange -q -an vms > /dev/null && vgchange -q -aay vms > /dev/null && lvs --noheadings -S lv_active=active vms").out == ""
+    run("rm -r /etc/pve && vgremove -y vms")
+
+
 def check_guest_group(node, disk):
     run = node.guest.run
     run(f"vgcreate inner {disk} && lvcreate -y -n root -L 8M inner && cp /bin/sleep /usr/local/bin/kvm")
@@ -132,6 +152,7 @@ def test_the_boot_checks_find_their_faults_and_the_cures_work(guests):
         check_services(node)
         run(f"multipath -w {mounted}")
         cure(node, "map-not-persistent")
+        check_shared_storage(node, f"/dev/mapper/{passed}")
         check_guest_group(node, f"/dev/mapper/{passed}")
         run(f"ip route add {portal} dev vec1")
         assert expect(node, "single-interface")[0]["evidence"] == "all sessions leave through vec1"

@@ -1,11 +1,12 @@
 """The checks that storage returns after a reboot and survives one failure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from agent.audit.check import Check, NotChecked, Note, Result, Warn
 from agent.audit.checks import boot_logins
 from agent.audit.evidence import AuditEvidence
-from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, UNLIMITED, BootFacts, BootLunFacts, LunGroup
+from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, UNLIMITED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
+from apply.volumes.vg_commands import change_advice, stop_autoactivation
 from store.codes.audit import boot as codes
 from store.shell import shell_command
 
@@ -60,6 +61,35 @@ def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
             )
             problem = f"volume group {group.name} is active, but is inside a guest's disk ({', '.join(group.disks)})"
             yield Warn(node, problem, cure, group.luns, group.name)
+
+
+def _shared_groups(evidence: AuditEvidence) -> Iterator[Result]:
+    first_node: dict[str, str] = {}  # one node runs the command for all, so that their warnings are folded
+    for node, facts in evidence.facts(SharedGroupFacts).items():
+        for group in facts.groups:
+            if group.unknown:
+                yield NotChecked(node, group.unknown)
+            elif facts.has_flag:
+                yield from _autoactivation_warnings(node, group, first_node.setdefault(group.name, node))
+            else:
+                cure = "List only the host's own volumes in `auto_activation_volume_list` in /etc/lvm/lvm.conf"
+                yield Warn(node, f"autoactivation is on for volumes of the shared group {group.name}", cure, key=group.name)
+
+
+def _autoactivation_warnings(node: str, group: SharedGroup, runner: str) -> Iterator[Warn]:
+    def advice(volumes: Sequence[str]) -> str:
+        text = change_advice(stop_autoactivation(group.name, volumes), {runner: group.lock})
+        return f"{text}. Then repeat the audit, which may list more volumes" if volumes else text
+
+    if group.guest_volumes:
+        # The group's flag would also affect the other volumes, such as a root file system.
+        cure = f"To turn it off, {advice(group.guest_volumes if group.other_volumes else ())}"
+        yield Warn(node, f"autoactivation is on for guests' volumes in the shared group {group.name}", cure, key=group.name)
+    if group.other_volumes:
+        names = ", ".join(group.other_volumes)
+        problem = f"autoactivation is on for volumes in the shared group {group.name} that belong to no guest: {names}"
+        cure = f"If a host needs one of them at boot, accept this warning. Otherwise {advice(group.other_volumes)}"
+        yield Warn(node, problem, cure, key=f"{group.name}/others")
 
 
 def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
@@ -140,6 +170,14 @@ CHECKS: tuple[Check, ...] = (
         "The host keeps the disk busy, and a write by the host can corrupt the guest's data",
         _guest_groups,
         needs=(BootLunFacts,),
+    ),
+    Check(
+        codes.PROXMOX_AUTOACTIVATION,
+        "No volume of a shared Proxmox VE storage is activated at boot",
+        "Kein Volume eines gemeinsamen Proxmox-VE-Storage wird beim Booten aktiviert",
+        "A node activates volumes that are in use elsewhere, and keeps their old layout after another node has changed or removed them",
+        _shared_groups,
+        needs=(SharedGroupFacts,),
     ),
     Check(
         codes.SINGLE_INTERFACE,

@@ -8,9 +8,10 @@ from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from agent.loops.audit.shared_groups import SharedGroupReader
 from agent.loops.audit.source import AuditHost, Source, root_of
 from agent.loops.health.hba_ports import port_sysfs
-from apply.cells.audit.boot import BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, Start
+from apply.cells.audit.boot import BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
 from apply.files.allow_list_file import WwidsError
 from apply.host.iscsi_sessions import SessionDetail, session_details
 from apply.host.sysfs import Sysfs
@@ -190,4 +191,8 @@ class BootLunReader:
         return [reference.device for reference in hypervisors.references], hypervisors.unknown
 
 
-SOURCES: tuple[Source, ...] = (Source(BootFacts, BootReader), Source(BootLunFacts, BootLunReader))
+SOURCES: tuple[Source, ...] = (
+    Source(BootFacts, BootReader),
+    Source(BootLunFacts, BootLunReader),
+    Source(SharedGroupFacts, SharedGroupReader),
+)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from enum import StrEnum
 
 from apply.cells.audit.facts import Facts
+from apply.cells.storage_lock import StorageLock
 from store.health.detail import Detail
 
 UNLIMITED = -1
@@ -134,3 +135,24 @@ class BootLunFacts(Facts, frozen=True):
     guest_groups: Sequence[GuestGroup] = ()
     obstacles_unknown: str = ""
     guests_unknown: str = ""
+
+
+class SharedGroup(Detail, frozen=True):
+    """The group of a shared storage of Proxmox VE, with the first of the volumes that LVM activates at boot."""
+
+    name: str = ""
+    lock: StorageLock = StorageLock()
+    guest_volumes: Sequence[str] = ()
+    other_volumes: Sequence[str] = ()
+    """The volumes that Proxmox VE has not created. A host may need them at boot."""
+    unknown: str = ""
+
+
+class SharedGroupFacts(Facts, frozen=True):
+    """The groups of shared storages that a node autoactivates or cannot check."""
+
+    SUBJECT = "boot-groups"
+
+    groups: Sequence[SharedGroup] = ()
+    has_flag: bool = True
+    """Whether the node's LVM can turn off autoactivation in a group's metadata."""

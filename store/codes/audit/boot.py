@@ -40,6 +40,12 @@ GUEST_VG_ACTIVE = AUDIT_BOOT_CODES.warning(
     "die Volume Group eines Gastes ist auf dem Host aktiv",
     "Deactivate the group on the host, and exclude the guest's disk with `global_filter` in /etc/lvm/lvm.conf",
 )
+PROXMOX_AUTOACTIVATION = AUDIT_BOOT_CODES.warning(
+    "proxmox-autoactivation",
+    "LVM activates volumes of a shared Proxmox VE storage at boot",
+    "LVM aktiviert beim Booten Volumes eines gemeinsamen Proxmox-VE-Storage",
+    "Turn off autoactivation with the command that `pathmesh audit` shows, which takes the storage's lock",
+)
 SINGLE_INTERFACE = AUDIT_BOOT_CODES.warning(
     "single-interface",
     "all iSCSI sessions of a LUN leave through one physical interface",

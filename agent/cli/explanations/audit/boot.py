@@ -7,5 +7,6 @@ CAUSES: dict[str, str] = {
     "service-not-enabled": "The service was started manually, or was disabled or masked for maintenance.",
     "map-not-persistent": "The allow-list, the blacklist or the settings for map names were changed after the map had been created.",
     "guest-vg-active": "The guest uses LVM on a LUN that is passed through, and the host's LVM activated the group automatically.",
+    "proxmox-autoactivation": "The volumes were created manually, or before Proxmox VE 9, which turns it off for each new volume.",
     "single-interface": "Two interfaces are in one subnet, two VLANs share an interface, or a bond has lost a member.",
 }
