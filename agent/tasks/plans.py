@@ -20,7 +20,7 @@ from agent.view.remote_usage import complete_answers
 from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import Answers, LunInspection, StepState
 from apply.tasks.task import Operation, Task
-from apply.tasks.writes.users import disk_users
+from apply.tasks.writes.users import disk_users, is_guest_disk
 from store.errors import ConflictError, UsageError, abbreviate_list, list_nodes, quote_for_message
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS
 from store.shell import shell_command
@@ -113,8 +113,8 @@ def plan_resize(
         steps = ["Wait until all paths are up, and rescan them.", "Grow the map if all paths report the same larger size."]
         steps += [pvresize_action(with_map[name])] if name == runner and not refusal else []
         actions[name] = actions_on(view, name, steps if name in with_map else ["Nothing, unless the node has a map of the LUN by then."])
-    is_guest_disk = any(item.guests for item in users.values())
-    warnings = [*_unreachable_warnings(view, task), *activation_warnings(with_map, len(view.config.members), is_guest_disk=is_guest_disk)]
+    of_guest = is_guest_disk(users.values())
+    warnings = [*_unreachable_warnings(view, task), *activation_warnings(with_map, len(view.config.members), of_guest=of_guest)]
     if runner:
         check_no_other_pvresize(view, runner, with_map[runner].volume_group)
         expected = view.config.expected[wwid].nodes if wwid in view.config.expected else ()

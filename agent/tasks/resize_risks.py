@@ -8,8 +8,8 @@ from apply.cells.multipath_map import MapDetail
 from apply.cells.storage_lock import StorageLock
 from apply.cells.tasks import DiskUsers, LunInspection, StepState
 from apply.tasks.task import Task
-from apply.tasks.writes.users import GUEST_DISK_HINT, GUEST_GROUP_ADVICE, LunInUse, check_users
-from apply.volumes.vg_commands import change_advice, stop_autoactivation
+from apply.tasks.writes.users import GUEST_DISK_HINT, LunInUse, check_users
+from apply.volumes.vg_commands import autoactivation_advice
 from store.codes.resize import PVRESIZE_FAILED
 from store.errors import ConflictError, UnavailableError, UsageError, abbreviate_list, list_nodes
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES
@@ -99,7 +99,7 @@ def pvresize_warnings(inspected: Inspected, runner: str, *, shared: bool) -> Ite
         )
 
 
-def activation_warnings(inspected: Inspected, node_count: int, *, is_guest_disk: bool = False) -> Iterator[str]:
+def activation_warnings(inspected: Inspected, node_count: int, *, of_guest: bool | None = False) -> Iterator[str]:
     """Yield a warning for each group that LVM may activate when a map grows, and one for the nodes where that is unknown."""
     nodes_by_group: dict[str, list[str]] = {}
     for name, inspection in inspected.items():
@@ -109,14 +109,10 @@ def activation_warnings(inspected: Inspected, node_count: int, *, is_guest_disk:
         for group in set(groups):
             nodes_by_group.setdefault(group, []).append(name)
     for group, nodes in sorted(nodes_by_group.items()):
-        if is_guest_disk:
-            where = list_nodes(nodes, node_count, _MAX_NAMED)
-            yield f"the resize can make LVM activate the guest's volume group {group} on {where}. To prevent that, {GUEST_GROUP_ADVICE}"
-            continue
         locks = {name: _reported_lock(inspected[name], group) for name in (*nodes, *inspected)}
         yield (
             f"the resize can make LVM activate the volumes of group {group} on {list_nodes(nodes, node_count, _MAX_NAMED)}, even those "
-            f"that another node uses. To prevent that, first {change_advice(stop_autoactivation(group), locks)}"
+            f"that another node uses. {autoactivation_advice(group, locks, of_guest=of_guest)}"
         )
     unknown = [name for name, inspection in inspected.items() if not inspection.lvm_known]
     has_no_group = len(unknown) < len(inspected) and not any(inspection.volume_group for inspection in inspected.values())

@@ -15,11 +15,12 @@ from apply.host.scsi.devices import ScsiDevice
 from apply.tasks.context import TaskContext, TaskHost
 from apply.tasks.inspection.stack import read_stack
 from apply.tasks.storage_lock import StorageLock, read_storage_lock
+from apply.tasks.writes.users import disk_users, is_guest_disk
 from apply.volumes.inventory.model import vg_in_dm_name
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import scan_usage
-from apply.volumes.vg_commands import change_advice, stop_autoactivation
-from store.errors import UnavailableError, abbreviate_list
+from apply.volumes.vg_commands import autoactivation_advice
+from store.errors import PathmeshError, UnavailableError, abbreviate_list
 from store.threads import run_in_thread
 
 ACTIVATION_SECONDS = 20.0
@@ -54,7 +55,8 @@ async def activation_notes(context: TaskContext, before: ActiveVolumes, wwids: C
     groups |= groups_of(name for wwid, name in volumes if wwid in wwids)
     activated = sorted({name for _, name in volumes}.difference(before.volumes))
     affected = sorted(groups & groups_of(activated))
-    notes = [await _note(context, group, activated) for group in affected[:MAX_NAMED_GROUPS]]
+    of_guest = await _ask_for_guests(context) if affected else False
+    notes = [await _note(context, group, activated, of_guest) for group in affected[:MAX_NAMED_GROUPS]]
     if more := affected[MAX_NAMED_GROUPS:]:
         notes.append(f"logical volumes also became active in {abbreviate_list(more, MAX_NAMED_GROUPS)}")
     return notes if finished else [*notes, _UNFINISHED]
@@ -78,7 +80,17 @@ def groups_of(volumes: Iterable[str]) -> set[str]:
     return {volume.partition("/")[0] for volume in volumes}
 
 
-async def _note(context: TaskContext, group: str, activated: Sequence[str]) -> str:
+async def _ask_for_guests(context: TaskContext) -> bool | None:
+    """Return whether a guest on any node has the task's LUN as its disk, or None if that is unknown. A rescan has no LUN."""
+    wwid = context.task.wwid
+    try:
+        answers = await context.inspect_everywhere() if wwid else {}
+    except PathmeshError:
+        return None
+    return is_guest_disk([disk_users(wwid, answer) for answer in answers.values()])
+
+
+async def _note(context: TaskContext, group: str, activated: Sequence[str], of_guest: bool | None) -> str:
     host = context.host
     own_lock = None if host.programs is None else await read_storage_lock(host.programs, host.root, host.storage_cfg, group)
     locks: dict[str, StorageLock | None] = {host.node: own_lock}
@@ -87,7 +99,7 @@ async def _note(context: TaskContext, group: str, activated: Sequence[str]) -> s
     names = abbreviate_list([name for name in activated if name.startswith(f"{group}/")], MAX_NAMED_VOLUMES)
     return (
         f"these logical volumes became active during the task: {names}. If another node uses one of them, deactivate it here. "
-        f"To prevent autoactivation, {change_advice(stop_autoactivation(group), locks)}"
+        f"{autoactivation_advice(group, locks, of_guest=of_guest)}"
     )
 
 

@@ -165,7 +165,9 @@ def _manual(context: TaskContext, progress: TaskProgress, reason: str, device: L
 
 
 def _precaution(lock: StorageLock) -> str:
-    return "It takes the storage's lock" if lock.required else "No node may change the group's volumes meanwhile"
+    if lock.required:
+        return "It takes the storage's lock. If it times out, do not repeat it while pvresize is still running"
+    return "No node may change the group's volumes meanwhile"
 
 
 async def _grow(lvm: Lvm, volume: PhysicalVolume, write: CheckedWrite) -> PhysicalVolume:

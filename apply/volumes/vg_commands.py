@@ -78,6 +78,20 @@ def change_advice(change: GroupChange, locks: Locks) -> str:
     return f"run {locked}. {repetition}. Without such a storage, run {unlocked}"
 
 
+def autoactivation_advice(group: str, locks: Locks, *, of_guest: bool | None) -> str:
+    """Return the sentences that say how to keep a group's volumes inactive. `of_guest` is None if the group may be inside a guest's disk.
+
+    Turning autoactivation off for a guest's own group would write to its disk, and could stop it from booting.
+    """
+    host_filter = "reject the LUN with `global_filter` in the hosts' lvm.conf"
+    if of_guest:
+        return f"The group is inside a guest's disk. To prevent autoactivation, {host_filter}"
+    command = change_advice(stop_autoactivation(group), locks)
+    if of_guest is None:
+        return f"To prevent autoactivation, {host_filter} if the group is inside a guest's disk. Otherwise, {command}"
+    return f"To prevent autoactivation, {command}"
+
+
 def _under_lock(storage: str, function: str) -> str:
     """Return Perl code that calls a function under a storage's lock. The lock function reports errors only in `$@`."""
     return f"PVE::Cluster::cfs_lock_storage({storage}, undef, {function}); die $@ if $@"

@@ -10,8 +10,6 @@ from store.errors import UnavailableError, UsageError, abbreviate_list
 from store.shell import shell_command
 
 GUEST_DISK_HINT = "When all maps have the new size, grow the disk in the hypervisor, and run pvresize in the guest"
-GUEST_GROUP_ADVICE = "reject the LUN with `global_filter` in the hosts' lvm.conf"
-"""How to keep a guest's volumes inactive on the hosts. Turning autoactivation off would write to the guest's disk, and stop its boot."""
 _MAX_NAMED = 4
 _LEGACY_IRRELEVANT = ("only SCSI devices", "its contents", "no path serves I/O")
 _LEGACY_GUEST = "the configuration of "
@@ -49,6 +47,13 @@ def all_users(wwid: str, answer: LunInspection | str) -> DiskUsers:
         return users
     groups = [f"it belongs to volume group {answer.volume_group}"] if answer.volume_group else []
     return replace(users, others=[*answer.users, *answer.boot, *(f"it is listed in {entry}" for entry in answer.listed_in), *groups])
+
+
+def is_guest_disk(users: Collection[DiskUsers]) -> bool | None:
+    """Return whether the nodes' answers show a guest that has the LUN as its disk, or None if they cannot rule that out."""
+    if any(item.guests for item in users):
+        return True
+    return False if users and all(item.known for item in users) else None
 
 
 def check_users(users: Mapping[str, DiskUsers], *, lun: str, writer: str, ignored: Collection[str], awaited: Collection[str] = ()) -> None:

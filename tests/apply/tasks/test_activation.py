@@ -5,12 +5,13 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from apply.cells.tasks import DiskUsers, LunInspection
 from apply.host.run_command import HostProgramRunner, ProgramOutput
 from apply.tasks import activation
 from apply.tasks.task import Operation
 from tests.agent.pasting import commands_in
 from tests.apply.host.scsi.fake_sysfs import FakeSysfs
-from tests.apply.tasks.fake_host import MIB, FakeDisk, FakeHost
+from tests.apply.tasks.fake_host import MIB, UNUSED, FakeDisk, FakeHost
 
 pytestmark = pytest.mark.anyio
 
@@ -140,3 +141,18 @@ async def test_a_group_is_at_risk_until_lvm_has_activated_it_once(tmp_path, stac
     assert await activation.groups_at_risk(programs, tmp_path, WWID, ["vms/a"]) == groups
     (tmp_path / "run/lvm/vgs_online/vms").mkdir(parents=True)
     assert await activation.groups_at_risk(programs, tmp_path, WWID, ["vms/a"]) == []
+
+
+@pytest.mark.parametrize(
+    ("answer", "advises_filter", "prints_command"),
+    [
+        (UNUSED, False, True),
+        ("it is unreachable", True, True),
+        (LunInspection(disk_users=DiskUsers(known=True, guests=["pool is open by kvm (guest 104)"])), True, False),
+    ],
+)
+async def test_no_command_changes_a_group_inside_a_guests_disk(host, stack, answer, advises_filter, prints_command):
+    host.answers["n2"] = answer
+    host.after["resize"] = lambda: stack("inside-root", "dm-0")
+    [note] = (await host.run(Operation.RESIZE, wwid=WWID)).progress.notes
+    assert ("global_filter" in note, "vgchange" in note) == (advises_filter, prints_command)
