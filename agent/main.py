@@ -47,6 +47,10 @@ from agent.membership.members import MemberAdmin
 from agent.membership.removal import MemberRemoval
 from agent.membership.restored_copy import announce_clone, is_original_running, restored_copy_error
 from agent.node import Node
+from agent.problems.collector import Problems
+from agent.problems.sources import ProblemSource
+from agent.reports.audit_problems import AuditProblems, san_problems
+from agent.reports.node_findings import own_findings
 from agent.settings.schema import Settings
 from agent.statedir.applied_clock import AppliedClock
 from agent.statedir.bootstrap import advertised_endpoint
@@ -56,6 +60,7 @@ from agent.statedir.watermark import WatermarkFile
 from agent.statedir.watermarked_log import WatermarkedLog
 from agent.systemd import configure_logging, forbid_core_dumps, notify
 from agent.tasks.cleanup import TaskCleanup
+from agent.tasks.findings import task_problems
 from agent.view.clock_skew import ClockSkew
 from agent.view.cluster_view import ClusterView
 from agent.web.serving import MetricsService, PageService, PortService
@@ -242,17 +247,19 @@ class _NodeBuilder:
         runner = self._runner = self._open_runner(transport, dispatcher)
         host = Host(settings, records=self._records, applied_clock=self._applied_clock, view=view, runner=runner, clock_skew=self._skew)
         writer = EditWriter(engine, runner, view, host.portals.cached)
-        host.tasks.cleanup = TaskCleanup(engine, view, writer)
+        host.tasks.cleanup = TaskCleanup(engine, view, writer).run
         departure = Departure(engine, runner, writer, host, state.database, done=DEPARTED_META_KEY in state.meta)
         removals = MemberRemoval(engine, writer)
         key_rotation = KeyRotation(engine, writer, removals, state.identity, state.keys, settings.node)
         self._restrict_writes(key_rotation)
         members = self._open_member_admin(writer, view)
+        problems = Problems(view, writer.hosts, lambda: own_findings(self._node), problem_sources())
         self._node = Node(
             settings=settings,
             identity=state.identity,
             runner=runner,
             view=view,
+            problems=problems,
             writer=writer,
             host=host,
             members=members,
@@ -264,7 +271,7 @@ class _NodeBuilder:
             history=EditHistory(engine, view, writer, state.database),
             events=events,
             event_producer=EventProducer(engine, view, events, members.status_of),
-            incidents=IncidentRecorder(view, events, Archive(settings.node.state_dir)),
+            incidents=IncidentRecorder(problems, events, Archive(settings.node.state_dir)),
             logins=Logins(settings.web.listen, state.identity.actor.hex()[:8], public_url=settings.web.public_url),
             removals=removals,
             key_rotation=key_rotation,
@@ -325,6 +332,11 @@ class _NodeBuilder:
         return self._engine.replica.registers.clock.get(self._state.identity.actor, 0)
 
 
+def problem_sources() -> list[ProblemSource]:
+    """Return the features' sources of problems for one agent. Every interface shows what they find."""
+    return [AuditProblems(), san_problems, task_problems]
+
+
 def _build_engine(settings: Settings, state: OpenedState, writing_checkpoint: Callable[[], bool]) -> tuple[Engine, Recording]:
     """Create the engine and the recording of its events. No image of the engine is taken while `writing_checkpoint()`."""
     rng, now_ms, streams = random.Random(secrets.randbits(64)), boottime_ms(), _decode_streams(state.streams)
@@ -357,7 +369,15 @@ def _subscribe(node: Node, health_writeback: HealthWriteback, watermark: Waterma
 async def _with_alerts(node: Node, records: DatabaseRecords) -> Node:
     from agent.alerts.loop import Alerts  # imported lazily, because it loads mail and HTTP clients
 
-    alerts = Alerts(node, records)
+    alerts = Alerts(
+        node.settings.alerts,
+        node.identity,
+        problems=node.problems,
+        engine=node.runner.engine,
+        records=records,
+        clock_offsets=node.clock_skew.offsets,
+        publish=node.host.set_extra_health,
+    )
     await alerts.open()
     node.dispatcher.deferred.append(alerts.on_change)
     return dataclasses.replace(node, alerts=alerts)

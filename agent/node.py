@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import TYPE_CHECKING
 
 from agent.access.logins import Logins
 from agent.change_dispatcher import ChangeDispatcher
@@ -20,7 +20,7 @@ from agent.membership.key_rotation import KeyRotation
 from agent.membership.leave import Departure
 from agent.membership.members import MemberAdmin
 from agent.membership.removal import MemberRemoval
-from agent.responses.service import DeliveryJson
+from agent.problems.collector import Problems
 from agent.settings.schema import Settings
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.clock_skew import ClockSkew
@@ -29,15 +29,8 @@ from agent.view.single_flight import SingleFlight
 from gossip.runner import Runner
 from store.codes.entry import Code
 
-
-class AlertService(Protocol):
-    """The interface of `agent.alerts.loop.Alerts`, which depends on the node and is imported only if a destination is configured."""
-
-    async def run(self) -> None:
-        """Send the alerts that are due, until cancelled."""
-
-    async def test(self, *, large: bool = False) -> list[DeliveryJson]:
-        """Send a test alert to every destination and return the results."""
+if TYPE_CHECKING:
+    from agent.alerts.loop import Alerts  # it is loaded only if a destination is configured
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,6 +41,7 @@ class Node:
     identity: NodeIdentity
     runner: Runner
     view: ClusterView
+    problems: Problems
     writer: EditWriter
     host: Host
     members: MemberAdmin
@@ -73,5 +67,5 @@ class Node:
     """Serializes searches, because every busy thread makes the event loop wait longer for the GIL."""
     port_errors: dict[Code, str] = field(default_factory=dict)
     """The reasons why configured ports are not being served, by code."""
-    alerts: AlertService | None = None
+    alerts: "Alerts | None" = None
     """None if no alert destination is configured."""

@@ -9,18 +9,16 @@ from typing import NamedTuple
 
 from agent.alerts.delivery_state import AGENT_CELL, AgentFindings
 from agent.alerts.problem_tracker import NO_IO_CODES, AlertProblem, PathSummary
-from agent.diagnosis.cluster import RESOURCE_KINDS, Evidence, diagnose_cluster
-from agent.diagnosis.direct_use import direct_use_findings, with_direct_use
+from agent.diagnosis.cluster import RESOURCE_KINDS, Evidence, diagnose_cluster, row_findings, rowless_findings
 from agent.diagnosis.nagios import diagnose_current
 from agent.diagnosis.outages import Outages
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.diagnosis.rows.nvme import affected_namespaces
-from agent.node import Node
-from agent.reports.audit_problems import audit_problems
-from agent.reports.diagnose import collect_evidence, direct_uses
+from agent.problems.collector import Problems
 from agent.view.matrix.cell_json import failed_paths
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.situations import split_cell
+from gossip.engine import Engine
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.hints import placeholders
@@ -45,53 +43,49 @@ class ProblemScan(NamedTuple):
 class ProblemCollector:
     """A collector of per-node problems from the cluster view. The problems of a row are cached until the row object is replaced."""
 
-    def __init__(self, node: Node) -> None:
-        self._node = node
+    def __init__(self, problems: Problems, engine: Engine) -> None:
+        self._problems = problems
+        self._view = problems.view
+        self._engine = engine
         self._row_cache: dict[tuple[str, str], tuple[Row, list[AlertProblem]]] = {}
+        self._cache_inputs: object = None
+        """The other inputs of `row_findings`, for which the cached rows are valid."""
+        self._outdated: set[tuple[str, str]] = set()
 
     async def collect(self) -> ProblemScan:
         """Return the problems as of the moment this method returns.
 
         A first pass fills the cache in batches and yields to the event loop between them, so the final, uninterrupted pass is short.
         """
-        view = self._node.view
-        await view.prepare_config()
-        await view.prepare_diagnosis()
-        for count, row in enumerate(self._rows_with_findings(), 1):
-            self._row_problems(row)
-            if count % view.matrix.rows_per_batch == 0:
+        await self._view.prepare_diagnosis()
+        evidence = self._problems.of_resources()
+        for count, row in enumerate(self._rows_with_findings(evidence), 1):
+            self._row_problems(evidence, row)
+            if count % self._view.matrix.rows_per_batch == 0:
                 await asyncio.sleep(0)
-        await view.matrix.refresh_in_batches()
-        self._row_cache = {(row.kind, row.id): (row, self._row_problems(row)) for row in self._rows_with_findings()}
-        evidence = collect_evidence(self._node)
+        evidence = await self._problems.current()
+        self._row_cache = {(row.kind, row.id): (row, self._row_problems(evidence, row)) for row in self._rows_with_findings(evidence)}
         diagnosis, epochs = diagnose_cluster(evidence), self._boot_epochs()
         general = [item for item in diagnosis.findings if not (item.ids and item.nodes) and item not in diagnosis.local_findings]
         problems = [AlertProblem(_strip_node_prefix(problem)) for problem in _split_by_node(general)]
         general_keys = {problem.key for problem in problems}
         problems += [problem for _, row_problems in self._row_cache.values() for problem in row_problems if problem.key not in general_keys]
         problems += [problem for problem in self._agent_problems(epochs) if problem.key not in general_keys]
-        problems += _san_problems(evidence)
-        problems += map(AlertProblem, audit_problems(view, set(view.fresh_nodes()).difference(view.maintenance())).luns)
-        problems = self._with_direct_uses(problems)
-        if evidence.setups.ids:
-            problems = [problem._replace(finding=item) for problem in problems for item in evidence.setups.findings([problem.finding])]
-        outages = view.outages()
-        state = diagnose_current(evidence).state if outages.maintenance else diagnosis.state
-        return ProblemScan([*_with_outages(problems, outages)], epochs, state in _HEALTHY_STATES)
+        # One problem for each LUN, so that an error that affects fewer LUNs than before does not count as new.
+        problems += [AlertProblem(item._replace(ids=(name,))) for item in _split_by_node(rowless_findings(evidence)) for name in item.ids]
+        state = diagnose_current(evidence).state if evidence.outages.maintenance else diagnosis.state
+        return ProblemScan([*_with_outages(problems, evidence.outages)], epochs, state in _HEALTHY_STATES)
 
-    def _with_direct_uses(self, problems: list[AlertProblem]) -> list[AlertProblem]:
-        """Add the LUNs that are used through one path device. They need not have a row."""
-        if not (uses := direct_uses(self._node)):
-            return problems
-        explained = [problem._replace(finding=item) for problem in problems for item in with_direct_use(problem.finding, uses)]
-        return [*explained, *map(AlertProblem, direct_use_findings(uses, self._node.view.matrix.rows_by_kind()))]
+    def _rows_with_findings(self, evidence: Evidence) -> list[Row]:
+        """Return the rows, and mark their cached problems as outdated if another input has changed."""
+        if (evidence.direct, evidence.distributions) != self._cache_inputs:
+            self._cache_inputs, self._outdated = (evidence.direct, evidence.distributions), set(self._row_cache)
+        return [row for kind in RESOURCE_KINDS for row in evidence.rows[kind].values() if row.findings]
 
-    def _rows_with_findings(self) -> list[Row]:
-        return [row for kind in RESOURCE_KINDS for row in self._node.view.matrix.rows(kind).values() if row.findings]
-
-    def _row_problems(self, row: Row) -> list[AlertProblem]:
+    def _row_problems(self, evidence: Evidence, row: Row) -> list[AlertProblem]:
         cached = self._row_cache.get((row.kind, row.id))
-        if cached is None or cached[0] is not row:
+        if cached is None or cached[0] is not row or (row.kind, row.id) in self._outdated:
+            self._outdated.discard((row.kind, row.id))
             cells = row.nodes if row.kind in KINDS_WITH_PATHS else {}
             # A recovering cell mixes its former reasons with the current paths and flags, which would look like a new problem.
             recovering = {name for name, cell in cells.items() if RECOVERING in cell.reasons}
@@ -104,7 +98,7 @@ class ProblemCollector:
                     recovering=node in recovering,
                     namespaces=_namespaces(node_finding, cells.get(node)),
                 )
-                for node_finding in _split_by_node(row.findings)
+                for node_finding in _split_by_node(row_findings(evidence, row))
                 if (node := "".join(node_finding.nodes)) not in carried_over
             ]
             cached = self._row_cache[row.kind, row.id] = (row, problems)
@@ -112,7 +106,7 @@ class ProblemCollector:
 
     def _boot_epochs(self) -> dict[str, int | None]:
         """Return the boot epoch of each node that has not left and is not in maintenance, or None if the state of its LUNs is unknown."""
-        view, streams = self._node.view, self._node.runner.engine.health.streams
+        view, streams = self._view, self._engine.health.streams
         unhealthy_rows = (row for row in view.matrix.rows(MULTIPATH_MAP).values() if row.state not in _HEALTHY_STATES)
         unknown_nodes = {name for row in unhealthy_rows for name, cell in row.nodes.items() if cell.state in _UNKNOWN_STATES}
         in_maintenance = view.maintenance()
@@ -123,19 +117,12 @@ class ProblemCollector:
         }
 
     def _agent_problems(self, names: Iterable[str]) -> Iterator[AlertProblem]:
-        view = self._node.view
+        view = self._view
         for name in set(view.fresh_nodes()).intersection(names):
             if (cell := view.cell(name, *AGENT_CELL)) is not None:
                 codes = CONDITIONS.keys() & cell.read(AgentFindings).codes
                 findings = _split_by_node(_agent_finding(code, name) for code in codes)
                 yield from (AlertProblem(agent_finding, from_agent=True) for agent_finding in findings)
-
-
-def _san_problems(evidence: Evidence) -> Iterator[AlertProblem]:
-    """Yield one problem for each LUN, so that an error that affects fewer LUNs than before does not count as new."""
-    for error in evidence.san_errors:
-        shared = error.finding(evidence.rows[MULTIPATH_MAP])
-        yield from (AlertProblem(shared._replace(ids=(name,))) for name in shared.ids)
 
 
 def _with_outages(problems: Iterable[AlertProblem], outages: Outages) -> Iterator[AlertProblem]:

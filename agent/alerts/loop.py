@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -16,14 +17,15 @@ from agent.alerts.problem_tracker import ProblemSnapshot, ProblemTracker
 from agent.alerts.schedule import AlertKind, DueAlert, Schedule
 from agent.debounce import Debouncer
 from agent.diagnosis.impact.collect import impact_on_node
-from agent.node import Node
-from agent.reports.causes import affected_by
-from agent.reports.diagnose import storages_on
-from agent.reports.node_findings import persistent_findings
+from agent.problems.causes import affected_by
+from agent.problems.collector import Problems, storages_on
 from agent.responses.cells import ImpactJson
 from agent.responses.service import DeliveryJson
+from agent.settings.schema import AlertsSettings
+from agent.statedir.node_identity import NodeIdentity
 from agent.view.display_names import display_names
 from agent.view.san.path_labels import path_labeller
+from gossip.engine import Engine
 from gossip.events import Publish
 from store.codes.entry import Severity
 from store.codes.finding import encode_note
@@ -62,16 +64,31 @@ class _Channel:
 class Alerts:
     """The alert service of one node."""
 
-    def __init__(self, node: Node, records: Records) -> None:
-        settings = node.settings.alerts
+    def __init__(
+        self,
+        settings: AlertsSettings,
+        identity: NodeIdentity,
+        *,
+        problems: Problems,
+        engine: Engine,
+        records: Records,
+        clock_offsets: Callable[[], Mapping[str, float]],
+        publish: Callable[[Sequence[Cell], Sequence[str]], None],
+    ) -> None:
+        """Create the service. `publish` replaces the cells and the notes that it adds to this node's health."""
         self._debouncer = Debouncer(COALESCE_SECONDS)
-        self._node = node
+        self._identity = identity
+        self._problems = problems
+        self._view = problems.view
+        self._engine = engine
         self._records = records
-        self._collector = ProblemCollector(node)
+        self._clock_offsets = clock_offsets
+        self._publish_health = publish
+        self._collector = ProblemCollector(problems, engine)
         self._tracker = ProblemTracker(settings.grace_seconds)
         self._channels = [
-            _Channel(destination, Schedule(node.identity.name, settings.gather_seconds, settings.remind_seconds, settings.grace_seconds))
-            for destination in configured_destinations(settings, node.identity.cluster_name, limit("alert_seconds"))
+            _Channel(destination, Schedule(identity.name, settings.gather_seconds, settings.remind_seconds, settings.grace_seconds))
+            for destination in configured_destinations(settings, identity.cluster_name, limit("alert_seconds"))
         ]
         self._agent_findings = AgentFindings()
         self._quiet_until = time.monotonic() + STARTUP_WAIT_SECONDS
@@ -127,16 +144,16 @@ class Alerts:
     async def _check(self, group: asyncio.TaskGroup) -> bool:
         """Start sending the alerts that are due. Return whether a change is still pending."""
         scan, now = await self._collector.collect(), time.monotonic()
-        snapshot = self._tracker.update(scan.problems, scan.epochs, now, healthy=scan.healthy, maintenance=self._node.view.maintenance())
-        codes = {finding.code for finding in persistent_findings(self._node) if finding.severity is not Severity.INFO}
+        snapshot = self._tracker.update(scan.problems, scan.epochs, now, healthy=scan.healthy, maintenance=self._view.maintenance())
+        codes = {finding.code for finding in self._problems.own().persistent if finding.severity is not Severity.INFO}
         self._agent_findings = AgentFindings(sorted(codes))
-        reachable = {name for name, freshness in self._node.view.freshness_by_node().items() if freshness in _REACHABLE}
+        reachable = {name for name, freshness in self._view.freshness_by_node().items() if freshness in _REACHABLE}
         may_send = self._may_send(now)
         for channel in self._channels:
             reports = self._peer_reports(channel)
             if may_send and not channel.sending.locked() and (due := channel.schedule.due(snapshot, reports, reachable, now)) is not None:
                 group.create_task(self._send(channel, due))
-            elif channel.schedule.report.sent.by == self._node.identity.name and channel.saved != channel.schedule.report.sent:
+            elif channel.schedule.report.sent.by == self._identity.name and channel.saved != channel.schedule.report.sent:
                 group.create_task(self._save())  # the last alert was extended without a message
         self._publish()
         await self._save()
@@ -147,7 +164,7 @@ class Alerts:
 
         A node that has left, or is a clone of another, reaches no peers and would wrongly report a partition.
         """
-        engine = self._node.runner.engine
+        engine = self._engine
         if engine.member is None or not engine.member.active or engine.name_taken or CLONED in self._agent_findings.codes:
             return False
         if not self._unreachable():
@@ -155,12 +172,12 @@ class Alerts:
         return now >= self._quiet_until
 
     def _unreachable(self) -> list[str]:
-        others = (item for item in self._node.view.freshness_by_node().items() if item[0] != self._node.identity.name)
+        others = (item for item in self._view.freshness_by_node().items() if item[0] != self._identity.name)
         return [name for name, freshness in others if freshness not in (*_REACHABLE, Freshness.LEFT)]
 
     def _peer_reports(self, channel: _Channel) -> dict[str, DeliveryReport]:
         """Return the delivery reports of the peers that have this destination, and merge their last alerts into the schedule."""
-        view, reports = self._node.view, {}
+        view, reports = self._view, {}
         for name in view.node_names():
             if name != view.own_name and (cell := view.cell(name, DESTINATION_KIND, channel.destination.id)) is not None:
                 reports[name] = cell.read(DeliveryReport)
@@ -169,10 +186,10 @@ class Alerts:
 
     def _merge_sent(self, channel: _Channel, sent: SentAlert) -> None:
         if sent != channel.schedule.report.sent:
-            channel.schedule.merge_sent(sent, time.time() + self._node.clock_skew.offsets().get(sent.by, 0.0) - sent.at, time.monotonic())
+            channel.schedule.merge_sent(sent, time.time() + self._clock_offsets().get(sent.by, 0.0) - sent.at, time.monotonic())
 
     async def _send(self, channel: _Channel, due: DueAlert, *, large: bool = False) -> DeliveryError | Shortened | None:
-        identity, view, label = self._node.identity, self._node.view, channel.destination.label
+        identity, view, label = self._identity, self._view, channel.destination.label
         in_maintenance = sorted(view.maintenance())
         cut_off = [name for name in self._unreachable() if name not in in_maintenance]
         names = display_names(view)
@@ -202,7 +219,7 @@ class Alerts:
         return outcome
 
     def _impact_of(self, wwid: str, node: str) -> ImpactJson:
-        view = self._node.view
+        view = self._view
         row = view.matrix.rows(MULTIPATH_MAP).get(wwid)
         return impact_on_node(node, [row] if row is not None else [], storages_on(view))
 
@@ -212,7 +229,7 @@ class Alerts:
             for channel in self._channels
         ]
         cells.append(Cell(*AGENT_CELL, "healthy", detail=self._agent_findings.to_plain()))
-        self._node.host.set_extra_health(cells, [channel.error for channel in self._channels if channel.schedule.failing])
+        self._publish_health(cells, [channel.error for channel in self._channels if channel.schedule.failing])
 
     async def _save(self) -> None:
         """Save the last alert of each destination. A database error does not block alerts: at worst, one is repeated after a restart."""

@@ -49,7 +49,7 @@ class ConfigWrite:
         view, body = self._node.view, result.json()
         if self.trial is not None and self._watch is not None:
             if result.edit is not None:
-                self._watch.remember(view, result.edit)
+                self._watch.remember(result.edit)
             body["trial"] = {
                 "id": body["edit"],
                 "canaries": list(self.trial.canaries),
@@ -84,7 +84,7 @@ class ConfigWrite:
         from agent.trials.watch import prepare_watch  # imported lazily, because trials are rare
 
         assert self.trial is not None
-        self._watch = prepare_watch(self._node, self.trial.canaries, before, after)
+        self._watch = prepare_watch(self._node.problems, self._node.host, self.trial.canaries, before, after)
 
     async def _files(self, after: Document) -> PreviewJson:
         preview = await run_in_worker(prepare_preview(self._node.view, after))

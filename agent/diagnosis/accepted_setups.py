@@ -20,6 +20,16 @@ class Setups(NamedTuple):
     ids: Mapping[tuple[Code, str, str], str] = {}
     accepted: Set[str] = frozenset()
 
+    @staticmethod
+    def union(parts: Iterable["Setups"]) -> "Setups":
+        """Return the warnings and the acceptances of all parts."""
+        ids: dict[tuple[Code, str, str], str] = {}
+        accepted: set[str] = set()
+        for part in parts:
+            ids.update(part.ids)
+            accepted.update(part.accepted)
+        return Setups(ids, accepted)
+
     def findings(self, findings: Iterable[Finding]) -> Iterator[Finding]:
         """Yield ungrouped findings without the nodes on which they are accepted. Where they can be, the hint says how."""
         for problem in findings:

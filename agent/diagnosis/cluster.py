@@ -5,6 +5,7 @@ Each row of the health matrix is diagnosed when it changes, so this step only ag
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 
 from agent.diagnosis.accepted_setups import NO_SETUPS, Setups
 from agent.diagnosis.direct_use import DirectUses, direct_use_findings, with_direct_use
@@ -29,7 +30,6 @@ RESOURCE_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
 """The kinds of resource that hold data, and whose states therefore determine the cluster's state."""
 _DAEMON_BLOCKERS = frozenset({DISABLED_CMDLINE, MODULE_MISSING})
 """Codes that explain why multipathd cannot run."""
-_BEING_RETIRED = "The LUN is being retired with `--dead`. Stop its users, and do not add its paths to the map"
 _SEVERITY_RANK = {severity: rank for rank, severity in enumerate(Severity)}
 _UNREACHABLE_CODES: Mapping[Freshness, Code] = {
     Freshness.OFFLINE: REPORTER_OFFLINE,
@@ -64,12 +64,10 @@ class Evidence:
     aliases: Mapping[str, str] = field(default_factory=dict)
     direct: DirectUses = field(default_factory=dict)
     outages: Outages = NO_OUTAGES
-    single_points: Sequence[Finding] = ()
-    """The warnings of the SAN's audit."""
+    contributed: Sequence[Finding] = ()
+    """The findings of features that belong to no row."""
     distributions: Mapping[str, Distribution] = field(default_factory=dict)
     """The distributions of the nodes that need other hints than Debian."""
-    dead_luns: Sequence[Finding] = ()
-    """The reasons why `lun retire --dead` is waiting, each for one LUN on one node."""
     san_errors: Sequence[SanError] = ()
     setups: Setups = NO_SETUPS
     """The warnings that an admin can accept. `rows` already lack the accepted ones."""
@@ -91,13 +89,10 @@ class ClusterDiagnosis:
 
 def diagnose_cluster(evidence: Evidence) -> ClusterDiagnosis:
     """Diagnose the cluster. All interfaces report this one result."""
-    of_hosts = [*_unreachable_findings(evidence.reporters), *_row_findings(evidence, MULTIPATH_APPLY), *_note_findings(evidence)]
-    hosts = group_findings(with_host_commands(of_hosts, evidence.distributions), evidence.name_of, node_count=evidence.node_count)
+    hosts = group_findings(_host_findings(evidence), evidence.name_of, node_count=evidence.node_count)
     first = [*evidence.own, *_config_findings(evidence), *_not_yet_reported(hosts, evidence.own)]
-    resources = group_findings(
-        with_host_commands(_resource_findings(evidence), evidence.distributions), evidence.name_of, evidence.aliases, evidence.node_count
-    )
-    active = [*first, *_not_yet_reported(resources, first), *evidence.single_points]
+    resources = group_findings(resource_findings(evidence), evidence.name_of, evidence.aliases, evidence.node_count)
+    active = [*first, *_not_yet_reported(resources, first), *_general_contributions(evidence)]
     active_codes = {item.code for item in active}
     recent = [item for item in evidence.recent if item.code not in active_codes]
     combined = [*with_path_labels(active, evidence.label_paths), *recent]
@@ -105,22 +100,51 @@ def diagnose_cluster(evidence: Evidence) -> ClusterDiagnosis:
     return ClusterDiagnosis(_cluster_state(evidence, active), tuple(findings), (*evidence.own, *recent))
 
 
-def _resource_findings(evidence: Evidence) -> Iterator[Finding]:
-    yield from evidence.dead_luns
-    yield from (error.finding(evidence.rows[MULTIPATH_MAP]) for error in evidence.san_errors)
-    dead = {item.wwid for item in evidence.dead_luns}
+def all_findings(evidence: Evidence) -> Iterator[Finding]:
+    """Yield every finding that is not the local agent's own, before grouping."""
+    yield from _config_findings(evidence)
+    yield from _host_findings(evidence)
+    yield from resource_findings(evidence)
+    yield from _general_contributions(evidence)
+
+
+def resource_findings(evidence: Evidence) -> Iterator[Finding]:
+    """Yield every ungrouped finding about a LUN, a subsystem or a storage, with its cause and its final hint."""
+    yield from rowless_findings(evidence)
     for kind in RESOURCE_KINDS:
-        for item in _row_findings(evidence, kind):
-            # The usual hints would bring the paths back, and a stale one among them.
-            advised = item._replace(hint=_BEING_RETIRED) if dead and item.wwid in dead else item
-            for problem in with_direct_use(advised, evidence.direct):
+        for row in _troubled_rows(evidence, kind):
+            for problem in row_findings(evidence, row):
                 yield from evidence.outages.with_causes(problem)
-    yield from evidence.setups.findings(direct_use_findings(evidence.direct, evidence.rows))
 
 
-def _row_findings(evidence: Evidence, kind: str) -> Iterator[Finding]:
-    rows = sorted((row for row in evidence.rows[kind].values() if row.findings), key=lambda row: row.rank)
-    return (item for row in rows for item in row.findings)
+def row_findings(evidence: Evidence, row: Row) -> Iterable[Finding]:
+    """Return a row's part of `resource_findings`, before it is split by cause. It depends only on the row, `direct` and `distributions`."""
+    findings: Iterable[Finding] = row.findings
+    if evidence.direct:
+        findings = [item for problem in findings for item in with_direct_use(problem, evidence.direct)]
+    return with_host_commands(findings, evidence.distributions) if evidence.distributions else findings
+
+
+def rowless_findings(evidence: Evidence) -> Iterator[Finding]:
+    """Yield the rest of `resource_findings`. No cause explains them."""
+    contributed = (problem for problem in evidence.contributed if problem.ids)
+    errors = (error.finding(evidence.rows[MULTIPATH_MAP]) for error in evidence.san_errors)
+    direct = evidence.setups.findings(direct_use_findings(evidence.direct, evidence.rows))
+    return with_host_commands(chain(contributed, errors, direct), evidence.distributions)
+
+
+def _general_contributions(evidence: Evidence) -> Iterator[Finding]:
+    return (problem for problem in evidence.contributed if not problem.ids)
+
+
+def _host_findings(evidence: Evidence) -> Iterator[Finding]:
+    of_applies = (problem for row in _troubled_rows(evidence, MULTIPATH_APPLY) for problem in row.findings)
+    findings = chain(_unreachable_findings(evidence.reporters), of_applies, _note_findings(evidence))
+    return with_host_commands(findings, evidence.distributions)
+
+
+def _troubled_rows(evidence: Evidence, kind: str) -> list[Row]:
+    return sorted((row for row in evidence.rows[kind].values() if row.findings), key=lambda row: row.rank)
 
 
 def _not_yet_reported(findings: Iterable[Finding], reported: Iterable[Finding]) -> Iterator[Finding]:

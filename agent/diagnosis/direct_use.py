@@ -74,12 +74,10 @@ def with_direct_use(problem: Finding, uses: DirectUses) -> list[Finding]:
     return [*explained, problem._replace(nodes=others)] if others else explained
 
 
-def findings_with_direct_use(uses: DirectUses, rows: Mapping[str, Mapping[str, Row]]) -> Iterator[Finding]:
-    """Yield every finding that names one of these uses, whether it is a problem of its own or explains a missing map."""
-    yield from direct_use_findings(uses, rows)
-    for wwid in sorted({wwid for wwid, _ in uses} & rows[MULTIPATH_MAP].keys()):
-        for problem in rows[MULTIPATH_MAP][wwid].findings:
-            yield from (item for item in with_direct_use(problem, uses) if item.message != problem.message)
+def names_direct_use(problem: Finding, uses: DirectUses) -> bool:
+    """Return whether an ungrouped finding names one of these uses, as a problem of its own or as the reason for a missing map."""
+    explains_missing_map = problem.code in _UNEXPLAINED_CODES and any((problem.wwid, node) in uses for node in problem.nodes)
+    return problem.code == PATH_USED_DIRECTLY or explains_missing_map
 
 
 def _is_reported(row: Row, node: str, disks: Sequence[DirectDisk], storages: Iterable[Row]) -> bool:

@@ -30,9 +30,8 @@ def scope_to_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
         notes={name: notes for name, notes in evidence.notes.items() if name in nodes},
         direct={key: disks for key, disks in evidence.direct.items() if key[1] in reporters},
         own=tuple(_findings_on(evidence.own, reporters)),
-        dead_luns=tuple(_findings_on(evidence.dead_luns, reporters)),
         san_errors=[error for error in evidence.san_errors if error.node in reporters],
-        single_points=tuple(_findings_on(evidence.single_points, reporters)),
+        contributed=tuple(_findings_on(evidence.contributed, reporters)),
         recent=tuple(_findings_on(evidence.recent, reporters)),
     )
 
@@ -86,7 +85,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         aliases=evidence.aliases,
         label_paths=evidence.label_paths,
         direct=direct,
-        dead_luns=[item for item in evidence.dead_luns if item.wwid in ids.get(MULTIPATH_MAP, ())],
+        contributed=[item for item in evidence.contributed if item.ids and item.wwid in ids.get(MULTIPATH_MAP, ())],
         san_errors=list(errors_of(evidence.san_errors, [name for kind in KINDS_WITH_PATHS for name in ids.get(kind, ())])),
         setups=evidence.setups,
         outages=evidence.outages,

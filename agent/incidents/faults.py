@@ -12,7 +12,7 @@ from agent.diagnosis.cluster import RESOURCE_KINDS
 from agent.diagnosis.impact.collect import bounded_guests
 from agent.diagnosis.outages import SYMPTOM_CODES
 from agent.incidents.model import ACCESS, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level, fewest
-from agent.incidents.unusable_luns import unusable_luns
+from agent.problems.collector import Problems
 from agent.san.causes import Cause, CauseKind
 from agent.san.direct_paths import lost_direct_paths
 from agent.san.graph import San
@@ -24,9 +24,11 @@ from agent.view.display_names import display_names
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import SessionsDetail
 from store.codes import maps, storages
+from store.codes.audit.paths import LARGE_FRAMES_LOST
 from store.codes.entry import Code, Severity
 from store.codes.finding import decode_note
 from store.codes.host import DAEMON_CODES
+from store.codes.retire import RETIRE_CODES
 from store.codes.table import lookup_condition, worst_first
 from store.health.cells import MULTIPATH_APPLY, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, Freshness
@@ -37,6 +39,8 @@ _PATH_CODES = SYMPTOM_CODES | {maps.LUN_UNMAPPED, maps.PATH_PHANTOM, maps.ANA_IN
 _PATH_CODES |= {maps.FEWER_THAN_PEERS, maps.UNLIKE_PEER}
 _STORAGE_SYMPTOMS = {storages.PROXMOX_LUN_DEGRADED, storages.PROXMOX_LUN_LOST, storages.VG_LUN_LOST, storages.MAP_UNKNOWN, maps.IO_HANGS}
 """The problems of a storage that only repeat those of a LUN."""
+_NO_OUTAGE = {LARGE_FRAMES_LOST, *RETIRE_CODES.entries}
+"""The problems of the setup and of tasks, which are no event on the SAN."""
 _PATH_STATES = {maps.PATH_SLOW: PathState.SICK, maps.PATH_ERRORS: PathState.SICK, maps.FLAPPING: PathState.FLAPPING}
 """The problems of paths that are up, with the state that identifies these paths."""
 _SILENT_CODES = {
@@ -72,9 +76,9 @@ class Fault(NamedTuple):
 class Observation:
     """The cluster at one moment. Use it without yielding to the event loop."""
 
-    def __init__(self, view: ClusterView) -> None:
-        self._view = view
-        self._rows = view.matrix.rows_by_kind()
+    def __init__(self, source: Problems) -> None:
+        view = self._view = source.view
+        self._rows = source.rows().rows
         self._maintenance = view.maintenance()
         left = view.excluded_nodes().difference(self._maintenance)
         self._freshness = {node: state for node, state in view.freshness_by_node().items() if node not in left}
@@ -260,10 +264,8 @@ class Observation:
                 for item in row.findings:
                     alike[item.code, item.severity, item.nodes or tuple(row.nodes)].append(row.id)
             for (code, severity, nodes), ids in alike.items():
-                for node in self._watched.intersection(nodes) if severity is not Severity.INFO else ():
+                for node in self._watched.intersection(nodes) if severity is not Severity.INFO and code not in _NO_OUTAGE else ():
                     problems["storage" if kind == STORAGE else "lun", code, node].update(ids)
-        for code, node, luns in unusable_luns(self._view, self._watched):
-            problems["lun", code, node].update(luns)
         if self._view.san_index.has_down_paths():
             for path in lost_direct_paths(self._san, {path.link for cause in self._causes for path in cause.direct}):
                 if path.link.node in self._watched:

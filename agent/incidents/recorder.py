@@ -23,7 +23,7 @@ from agent.incidents.archive import Archive
 from agent.incidents.faults import Observation
 from agent.incidents.model import Gap, GapReason, Incident, TrackerState
 from agent.incidents.tracker import Tracker
-from agent.view.cluster_view import ClusterView
+from agent.problems.collector import Problems
 from agent.view.display_names import display_names
 from gossip.runner import boottime_ms
 from store.document import WWID_PREFIX
@@ -47,8 +47,9 @@ log = structlog.get_logger("incidents")
 class IncidentRecorder:
     """The incidents of one node. Hold `lock` while you use the `archive`."""
 
-    def __init__(self, view: ClusterView, events: EventLog, archive: Archive) -> None:
-        self.view = view
+    def __init__(self, problems: Problems, events: EventLog, archive: Archive) -> None:
+        self.view = problems.view
+        self._problems = problems
         self.archive = archive
         self.lock = asyncio.Lock()
         self._events = events
@@ -102,7 +103,7 @@ class IncidentRecorder:
         return Tracker(state, lambda: secrets.token_hex(4), self._changes)
 
     def _observe(self) -> None:
-        seen, tracker = Observation(self.view), self._tracker
+        seen, tracker = Observation(self._problems), self._tracker
         now, uptime = time.time(), _uptime()
         if self._is_observing and uptime - self._ticked > STALL_SECONDS:
             self._is_observing, self._waiting_since = False, uptime

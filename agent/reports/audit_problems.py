@@ -1,12 +1,8 @@
-"""The audit's effect on the status, the check and alerts: what is broken now is a problem, unless an admin has accepted it."""
+"""The audit's part of the list of problems: what is broken now is a problem, unless an admin has accepted it."""
 
-from collections import defaultdict
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping
+from functools import partial
 from operator import is_
-from weakref import WeakKeyDictionary
-
-from msgspec.structs import replace
 
 from agent.audit.acceptances import Acceptances
 from agent.audit.check import Warn
@@ -14,7 +10,9 @@ from agent.audit.evidence import AuditEvidence
 from agent.audit.results import own_results
 from agent.audit.table import CHECKS
 from agent.diagnosis.accepted_setups import Setups
-from agent.diagnosis.redundancy import with_rank
+from agent.diagnosis.grouping import group_findings
+from agent.problems.sources import Contribution, Scope
+from agent.reports.san_audit import audit_findings, current_setups
 from agent.view.cluster_view import ClusterView
 from agent.view.display_names import display_names
 from store.codes.entry import Code
@@ -24,68 +22,57 @@ from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Row
 
 
-@dataclass
 class AuditProblems:
-    """Ungrouped findings. Those of `luns` concern one LUN that has a row, and those of `nodes` no such LUN."""
+    """The `ProblemSource` of the checks. Its result is cached while the nodes, their reports and the configuration are the same."""
 
-    luns: list[Finding] = field(default_factory=list)
-    nodes: list[Finding] = field(default_factory=list)
-    accepted: dict[tuple[Code, str, str], str] = field(default_factory=dict)
-    """The ID of each acceptance by code, node and LUN. It also ends a row's own finding with that code."""
+    def __init__(self) -> None:
+        self._nodes: list[str] = []
+        self._inputs: list[object] = []
+        self._cached = Contribution()
 
-    def added_to(self, rows: Mapping[str, Row]) -> Mapping[str, Row]:
-        """Return the rows of the maps with these findings."""
-        if not self.luns:
-            return rows
-        by_lun = defaultdict(list)
-        for problem in self.luns:
-            by_lun[problem.wwid].append(problem)
-        changed = {
-            wwid: with_rank(replace(rows[wwid], findings=(*rows[wwid].findings, *by_lun[wwid]))) for wwid in by_lun.keys() & rows.keys()
-        }
-        return {**rows, **changed}
-
-    def extend(self, setups: Setups) -> Setups:
-        """Return the acceptances of the SAN's audit together with these."""
-        return Setups({**setups.ids, **self.accepted}, {*setups.accepted, *self.accepted.values()})
+    def __call__(self, scope: Scope) -> Contribution:
+        view = scope.view
+        nodes, inputs = sorted(scope.nodes), [view.config, *map(view.entries, view.node_names())]
+        is_unchanged = nodes == self._nodes and len(inputs) == len(self._inputs) and all(map(is_, inputs, self._inputs))
+        if not is_unchanged:
+            self._cached = _find_problems(view, nodes, scope.rows[MULTIPATH_MAP])
+            self._nodes, self._inputs = nodes, inputs
+        return self._cached
 
 
-_cache: WeakKeyDictionary[ClusterView, tuple[list[str], list[object], AuditProblems]] = WeakKeyDictionary()
-"""The last result of each view, with the nodes and the immutable objects that it was computed from."""
+def san_problems(scope: Scope) -> Contribution:
+    """Return the weaknesses of the SAN that belong in the status, and the warnings of rows that `pathmesh san accept` can end."""
+    accepted = current_setups(scope.view, scope.rows, scope.direct)
+    return Contribution(accepted=accepted, weaknesses=partial(audit_findings, scope.view, scope.nodes))
 
 
-def audit_problems(view: ClusterView, nodes: Collection[str]) -> AuditProblems:
-    """Return the problems of these nodes."""
-    names, inputs = sorted(nodes), [view.config, *map(view.entries, view.node_names())]
-    cached = _cache.get(view)
-    if cached is None or cached[0] != names or not all(map(is_, cached[1], inputs)):
-        evidence = AuditEvidence(view, names, config=view.config, name_of=display_names(view).short)
-        cached = _cache[view] = (names, inputs, _find_problems(evidence, Acceptances(view.config.san), view.matrix.rows(MULTIPATH_MAP)))
-    return cached[2]
-
-
-def _find_problems(evidence: AuditEvidence, acceptances: Acceptances, rows: Mapping[str, Row]) -> AuditProblems:
-    problems = AuditProblems()
+def _find_problems(view: ClusterView, nodes: list[str], rows: Mapping[str, Row]) -> Contribution:
+    evidence = AuditEvidence(view, nodes, config=view.config, name_of=display_names(view).short)
+    acceptances = Acceptances(view.config.san)
+    problems: list[Finding] = []
+    accepted: dict[tuple[Code, str, str], str] = {}  # an acceptance also ends a row's own finding with the check's code
     for check in CHECKS:
         if not check.in_status and check.code not in acceptances.codes:
             continue
         warnings = [result for result in own_results(check, evidence) if isinstance(result, Warn)]
         for warning, acceptance in (part for whole in warnings for part in acceptances.split(check.code, whole)):
             if acceptance is not None and not check.in_status:
-                problems.accepted |= {(check.code, warning.node, lun): acceptance.id for lun in warning.luns}
+                accepted |= {(check.code, warning.node, lun): acceptance.id for lun in warning.luns}
             elif acceptance is None and check.in_status and warning.broken:
-                _add_problem(problems, finding(check.code, warning.evidence, warning.cure, nodes=[warning.node]), warning, rows)
-    return problems
+                problems += _findings(finding(check.code, warning.evidence, warning.cure, nodes=[warning.node]), warning, rows)
+    of_nodes = group_findings((problem for problem in problems if not problem.ids), str, node_count=len(view.node_names()))
+    return Contribution([*(problem for problem in problems if problem.ids), *of_nodes], Setups(accepted, set(accepted.values())))
 
 
-def _add_problem(problems: AuditProblems, problem: Finding, warning: Warn, rows: Mapping[str, Row]) -> None:
+def _findings(problem: Finding, warning: Warn, rows: Mapping[str, Row]) -> Iterator[Finding]:
+    """Yield one finding for each of the warning's LUNs that has a row, and one for the node that names the others."""
     without_row = []
     for lun in sorted(warning.luns):
         if lun in rows and warning.node in rows[lun].nodes:
-            problems.luns.append(problem._replace(about=Subject.LUN, ids=(lun,)))
+            yield problem._replace(about=Subject.LUN, ids=(lun,))
         else:
             without_row.append(lun)
     if without_row:
-        problems.nodes.append(problem._replace(message=f"{abbreviate_list(without_row, 3)}: {problem.message}"))
+        yield problem._replace(message=f"{abbreviate_list(without_row, 3)}: {problem.message}")
     elif not warning.luns:
-        problems.nodes.append(problem)
+        yield problem

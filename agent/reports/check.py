@@ -7,41 +7,16 @@ from agent.diagnosis.nagios import PluginResult, PluginStatus, check_cluster, ch
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.diagnosis.scope import evidence_per_lun, scope_to_node, scope_to_nodes, scope_to_resources
 from agent.node import Node
-from agent.reports.diagnose import collect_evidence
+from agent.problems.collector import stale_view_reason
 from agent.reports.storages import storages_json
 from agent.responses.service import CheckJson, CheckResultJson, LunCheckJson
 from agent.responses.storages import StorageJson
 from agent.view.lun_names import lun_names, resolve_lun
-from store.codes.cluster import CATCHING_UP, JOINING, LEFT, NAME_TAKEN, RETIRED
-from store.codes.revocation import KEY_REPLACED
 from store.errors import UsageError, abbreviate_list
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
-from store.health.matrix import CellState, Freshness, RollUp, Row
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
+from store.health.matrix import CellState, RollUp, Row
 from store.shell import shell_command
 from store.threads import run_in_thread
-
-_STALE_VIEW_CODES = frozenset({JOINING, CATCHING_UP, LEFT, RETIRED, NAME_TAKEN, KEY_REPLACED})
-
-
-async def snapshot_evidence(node: Node) -> Evidence:
-    """Return a copy of the current evidence that a worker thread may read.
-
-    A node that has not polled its host yet is treated as not having reported.
-    """
-    view = node.view
-    await view.prepare_config()
-    await view.prepare_diagnosis()
-    current = collect_evidence(node)
-    reporters = {
-        name: Freshness.UNHEARD if freshness is Freshness.FRESH and view.cell(name, NODE_FACTS, "node") is None else freshness
-        for name, freshness in current.reporters.items()
-    }
-    return replace(current, rows={kind: dict(rows) for kind, rows in current.rows.items()}, reporters=reporters)
-
-
-def stale_view_reason(whole: Evidence) -> str:
-    """Return the reason why this node's view does not reflect the cluster, or an empty string if it does."""
-    return next((f"{item.message} ({item.code})" for item in whole.own if item.code in _STALE_VIEW_CODES), "")
 
 
 def scope_to_storage(whole: Evidence, storage: StorageJson) -> Evidence:
@@ -59,7 +34,7 @@ async def check_document(node: Node, *, lun: str | None, on: str | None, storage
 
     Raises `UsageError` if the intersection is empty.
     """
-    part = await snapshot_evidence(node)
+    part = await node.problems.copy()
     if reason := stale_view_reason(part):
         return _check_json(_result_json(PluginResult(PluginStatus.UNKNOWN, reason, {})), [] if per_lun else None)
     in_maintenance = sorted(name for name in node.view.maintenance() if on in (None, name))

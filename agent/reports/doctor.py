@@ -4,10 +4,10 @@ import shutil
 from collections.abc import Collection, Iterator
 from ipaddress import ip_address
 
+from agent.diagnosis.cluster import diagnose_cluster
 from agent.diagnosis.disks import DATA_RISK_CODES
 from agent.diagnosis.outages import cause_finding
 from agent.node import Node
-from agent.reports.diagnose import current_diagnosis
 from agent.reports.node_findings import list_names
 from agent.settings.file import DEFAULT_PATH, load_settings
 from agent.settings.notify_file import notify_findings
@@ -52,7 +52,7 @@ def doctor_findings(node: Node) -> list[Finding]:
     """
     name = node.identity.name
     local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.view.matrix.rows(kind).values() if name in row.nodes}
-    cluster_findings = current_diagnosis(node, include_self=True).findings
+    cluster_findings = diagnose_cluster(node.problems.snapshot(including=name)).findings
     relevant = [item for item in cluster_findings if name in item.nodes or not item.nodes or _affects_local_resource(item, local_ids)]
     outages = node.view.outages()
     of_luns = [cause_finding(outage, relevant) for outage in outages.lun_causes if name in outage.nodes]

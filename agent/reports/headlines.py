@@ -3,8 +3,7 @@
 from agent.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.diagnosis.impact.collect import impact_on_node
 from agent.node import Node
-from agent.reports.causes import causes_json
-from agent.reports.diagnose import collect_evidence
+from agent.problems.causes import causes_json
 from agent.responses.headlines import HeadlineJson, HeadlinesJson
 from agent.view.cluster_view import ClusterView
 from agent.view.time_format import format_timestamp
@@ -20,8 +19,7 @@ MAX_NAMES = 4
 async def headlines_json(node: Node) -> HeadlinesJson:
     """Return the errors and causes that the status has now."""
     view = node.view
-    await view.prepare_diagnosis()
-    evidence = collect_evidence(node)
+    evidence = await node.problems.current()
     errors = [finding for finding in diagnose_cluster(evidence).findings if finding.severity is Severity.ERROR]
     listed = [_headline(view, evidence, error) for error in errors[:MAX_ERRORS]]
     return {"errors": listed, "omitted": len(errors) - len(listed), "causes": causes_json(view)}

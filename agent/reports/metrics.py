@@ -15,9 +15,10 @@ from agent.diagnosis.cluster import Evidence
 from agent.diagnosis.nagios import PluginStatus, check_lun_health, diagnose_current, plugin_status
 from agent.diagnosis.scope import evidence_per_lun, scope_to_node
 from agent.node import Node
+from agent.problems.causes import PortCounts, port_counts
+from agent.problems.collector import stale_view_reason
 from agent.reports.audit.cluster import run_audit
-from agent.reports.causes import PortCounts, port_counts
-from agent.reports.check import scope_to_storage, snapshot_evidence, stale_view_reason
+from agent.reports.check import scope_to_storage
 from agent.reports.status import node_json
 from agent.reports.storages import storages_json
 from agent.responses.status import NodeJson
@@ -112,7 +113,7 @@ class _Scrape(Collector):
 
 async def metrics_text(node: Node) -> bytes:
     """Return the metrics in version 0.0.4 of the text format. The text is rendered in a worker thread."""
-    whole, name = await snapshot_evidence(node), node.identity.name
+    whole, name = await node.problems.copy(), node.identity.name
     scrape = _Scrape(node.identity.cluster_name, name, stale=bool(stale_view_reason(whole)))
     scrape.add("up", 1)
     scrape.add("report_timestamp_seconds", time.time())

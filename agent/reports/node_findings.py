@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from agent.membership.admins import admin_names
 from agent.node import Node
+from agent.problems.collector import OwnFindings
 from agent.statedir.node_identity import rejoin_steps
 from agent.view.time_format import approximate_duration
 from gossip.sync import quotas
@@ -37,6 +38,12 @@ LOG_FILL_THRESHOLD = 0.1
 _MAX_LISTED = 5
 STARTUP_ALARMS = frozenset({DATABASE_RESTORED, DATABASE_LOST, DATABASE_DAMAGED, GUARD_MISSING})
 """Alarms from startup that explain in more detail why a node counts as restored."""
+
+
+def own_findings(node: Node) -> OwnFindings:
+    """Return this agent's part of the list of problems."""
+    persistent = persistent_findings(node)
+    return OwnFindings(persistent, recent_alarms(node, {item.code for item in persistent}))
 
 
 def persistent_findings(node: Node) -> list[Finding]:

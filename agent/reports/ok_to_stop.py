@@ -1,7 +1,6 @@
 """The report for `pathmesh san ok-to-stop`: the evidence from this node's view, and the new poll on all nodes that confirms a yes."""
 
 import asyncio
-import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -9,6 +8,7 @@ from functools import cache
 from typing import NamedTuple
 
 from agent.diagnosis.impact.collect import cell_guests_json
+from agent.loops.new_polls import CONFIRM_SECONDS, poll_all_nodes
 from agent.node import Node
 from agent.reports.stop_evidence import UPGRADE_HERE, node_ages, report_doubts, reported_no_guests
 from agent.responses.cells import GuestsJson
@@ -28,15 +28,11 @@ from agent.view.lun_names import resolve_lun
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.paths import PathFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
-from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
 from store.document import SAN_PREFIX
 from store.errors import UsageError, quote_for_message
 from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP
 from store.replica.feature_level import MAX_LEVEL
 
-CONFIRM_SECONDS = 10.0
-"""How long the nodes have to answer a request for a new poll."""
-_CONFIRM_CHECK_SECONDS = 0.05
 SCOPE = "This answer covers only the hosts' paths. Hosts cannot see a takeover inside the array, so also run the array's own check."
 Losses = Mapping[str, Sequence[Group]]
 
@@ -64,7 +60,7 @@ async def ok_to_stop_json(node: Node, request: StopRequest) -> OkToStopJson:
     await view.matrix.refresh_in_batches()  # the names of LUNs are read from the rows
     body, losses = evaluate(view, await view.prepare_san(), request, None)
     if request.confirm:  # the first evaluation has rejected unknown parts
-        confirmed_by = await poll_all_nodes(node)
+        confirmed_by = await poll_all_nodes(node.view, node.host)
         body, losses = evaluate(view, await view.prepare_san(), request, confirmed_by)
     return body | {"would_lose": await _losses_json(view, losses)}
 
@@ -173,19 +169,6 @@ def _maintenance_state(view: ClusterView, san: San, part: Part) -> str:
     if not entries:
         return "off"
     return "expired" if entries.isdisjoint(view.san_maintenance()) else "on"
-
-
-async def poll_all_nodes(node: Node, seconds: float | None = None) -> set[str]:
-    """Ask all nodes for a new poll, and return those whose current report comes from such a poll."""
-    view, deadline = node.view, time.monotonic() + (seconds or CONFIRM_SECONDS)
-    first = node.host.request_polls()
-    while True:
-        cells = {name: cell for name in view.fresh_nodes() if (cell := view.cell(name, *LINK_AGES_CELL)) is not None}
-        answers = {name: cell.read(LinkAges).answered.get(view.own_name, 0) for name, cell in cells.items()}
-        confirmed = {name for name, number in answers.items() if first <= number <= node.host.last_poll_request}
-        if len(confirmed) == len(cells) or time.monotonic() >= deadline:
-            return confirmed
-        await asyncio.sleep(_CONFIRM_CHECK_SECONDS)
 
 
 async def _losses_json(view: ClusterView, losses: Losses) -> list[LossJson]:

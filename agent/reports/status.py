@@ -9,8 +9,8 @@ from agent.diagnosis.cluster import diagnose_cluster
 from agent.diagnosis.impact.collect import impact_json
 from agent.diagnosis.outages import with_cause_findings
 from agent.node import Node
-from agent.reports.causes import causes_json
-from agent.reports.diagnose import collect_evidence, storages_on
+from agent.problems.causes import causes_json
+from agent.problems.collector import storages_on
 from agent.reports.drift import status_drift
 from agent.reports.nvme import subsystem_json
 from agent.responses.cells import CellJson
@@ -67,7 +67,7 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
     view = node.view
     config = view.config
     rows = view.matrix.rows(MULTIPATH_MAP)
-    evidence = collect_evidence(node)
+    evidence = node.problems.snapshot()
     diagnosis = diagnose_cluster(evidence)
     document: StatusJson = {
         "schema": STATUS_SCHEMA,

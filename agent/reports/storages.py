@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
+from agent.diagnosis.cluster import resource_findings
+from agent.diagnosis.scope import scope_to_resources
 from agent.node import Node
 from agent.responses.storages import StorageDetailsJson, StorageJson, StorageStatusJson, VolumeJson, VolumesJson, VolumeUseJson
 from agent.view.cluster_view import ClusterView
@@ -27,8 +29,15 @@ def storages_json(node: Node) -> list[StorageJson]:
     model = view.config.model
     expectations = {name: Expectation(_enabled_nodes(storage, view), wanted=True) for name, storage in model.storages.items()}
     rows = view.matrix.rows(STORAGE)
-    managed = [_storage_json(storage, expectations[name], rows.get(name), view) for name, storage in sorted(model.storages.items())]
-    return [*managed, *(_proxmox_json(name, kind, rows.get(name), view) for name, kind in sorted(view.proxmox.storages.items()))]
+    storages = [_storage_json(storage, expectations[name], rows.get(name), view) for name, storage in sorted(model.storages.items())]
+    storages += [_proxmox_json(name, kind, rows.get(name), view) for name, kind in sorted(view.proxmox.storages.items())]
+    if troubled := [storage for storage in storages if storage["id"] in rows and rows[storage["id"]].findings]:
+        evidence = node.problems.of_resources()
+        for storage in troubled:
+            storage["findings"] = [
+                finding.json() for finding in resource_findings(scope_to_resources(evidence, {STORAGE: [storage["id"]]}))
+            ]
+    return storages
 
 
 def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> StorageJson:
@@ -45,7 +54,7 @@ def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> S
         "state": row.state.value if row is not None else "unknown",
         "luns": [{"wwid": w, "state": rows[w].state.value if w in rows else "unknown"} for w in luns],
         "status": {node: _combine_cells(node, [cell], cell.cell, view) for node, cell in row.nodes.items()} if row is not None else {},
-        "findings": [finding.json() for finding in row.findings] if row is not None else [],
+        "findings": [],
         "problems": [],
     }
 
@@ -66,7 +75,7 @@ def _storage_json(storage: Storage, expectation: Expectation, row: Row | None, v
         "state": roll_up(counted, expectation).value,
         "luns": [{"wwid": w, "state": rows[w].state.value if w in rows else "unknown"} for w in sorted(luns)],
         "status": status,
-        "findings": [finding.json() for finding in row.findings] if row is not None else [],
+        "findings": [],
         "problems": [p.problem_json() for p in config.problems if p.key == STORAGE_PREFIX + storage.id],
     }
 

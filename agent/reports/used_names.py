@@ -4,6 +4,7 @@ from collections.abc import Collection
 
 from agent.edits.renames import Renames, unchecked_notes, user_warnings
 from agent.edits.write_result import WriteResult
+from agent.loops.new_polls import poll_all_nodes
 from agent.node import Node
 from agent.view.cluster_view import ClusterView
 from agent.view.reported_cells import CellsSnapshot, ReportedCells
@@ -45,13 +46,11 @@ def _is_starting(view: ClusterView, name: str) -> bool:
 
 async def _refresh(node: Node) -> Collection[str]:
     """Ask the nodes to read their facts again unless the cluster is too large, and return those that did."""
-    # These modules are imported lazily, because renames are rare.
-    from agent.reports.audit.cluster import MAX_REFRESHED_MAPS
-    from agent.reports.ok_to_stop import poll_all_nodes
+    from agent.reports.audit.cluster import MAX_REFRESHED_MAPS  # imported lazily, because renames are rare
 
     if sum(len(node.view.maps(name).cells) for name in node.view.node_names()) > MAX_REFRESHED_MAPS:
         return ()
-    return await poll_all_nodes(node, REFRESH_SECONDS)
+    return await poll_all_nodes(node.view, node.host, REFRESH_SECONDS)
 
 
 def findings_for(renames: Renames, cells: ReportedCells, fresh: Collection[str], current: Collection[str]) -> list[Finding]:

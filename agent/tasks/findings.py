@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterator
 
+from agent.problems.sources import Contribution, Scope
 from agent.tasks.report import task_report
 from agent.view.cluster_view import ClusterView
 from apply.cells.tasks import StepState
@@ -11,8 +12,16 @@ from store.codes.finding import Finding, Subject, finding
 from store.codes.table import lookup_condition
 from store.shell import shell_command
 
+_BEING_RETIRED = "The LUN is being retired with `--dead`. Stop its users, and do not add its paths to the map"
 
-def dead_lun_findings(view: ClusterView, nodes: Collection[str]) -> Iterator[Finding]:
+
+def task_problems(scope: Scope) -> Contribution:
+    """Return why retirements of dead LUNs wait. The usual hints for such a LUN would bring its paths back, and a stale one among them."""
+    findings = list(_dead_lun_findings(scope.view, scope.nodes))
+    return Contribution(findings, hints={problem.wwid: _BEING_RETIRED for problem in findings})
+
+
+def _dead_lun_findings(view: ClusterView, nodes: Collection[str]) -> Iterator[Finding]:
     """Yield a finding for each of these nodes on which `lun retire --dead` waits, with the commands to run there."""
     for entry in view.config.tasks.values():
         task = entry.task

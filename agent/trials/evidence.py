@@ -3,12 +3,9 @@
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
-from agent.audit.check import Warn
-from agent.audit.evidence import AuditEvidence
-from agent.audit.results import own_results
-from agent.audit.table import CHECKS
-from agent.node import Node
-from agent.reports.diagnose import collect_evidence
+from agent.audit.path_groups import path_group_findings
+from agent.diagnosis.cluster import all_findings
+from agent.problems.collector import Problems
 from agent.trials.coverage import Coverage, unsuitable_reason
 from agent.trials.verdict import Observation, ProblemKey
 from agent.view.cluster_view import ClusterView
@@ -16,9 +13,9 @@ from agent.view.display_names import display_names
 from apply.cells.apply_outcome import APPLY_ID, ApplyDetail, ApplyState, ReportedError
 from apply.cells.node_maps import NodeMaps
 from store.codes import host, maps
-from store.codes.audit.peers import ALUA_IGNORED, MIXED_PATH_GROUP
 from store.codes.entry import Code, Severity
-from store.codes.finding import Finding, Subject, decode_note, finding
+from store.codes.finding import Finding, Subject, finding
+from store.codes.retire import RETIRE_CODES
 from store.health.cells import MULTIPATH_APPLY, STORAGE
 from store.health.matrix import CellState
 
@@ -27,6 +24,7 @@ DEFAULT_CHECK_SECONDS, MAX_CHECK_SECONDS = 20, 60
 _WAITING = {host.MAP_AT_RISK, host.WAITING_IO, host.RECONFIGURE_PENDING, host.APPLY_BEHIND, host.AGENT_OVERLOADED, host.STOPPING}
 _NOT_IN_EFFECT = {maps.MAP_DIFFERS, host.PRUNE_DEFERRED, host.RESTART_REQUIRED, host.RENDER_UNSUPPORTED_OPTION}
 _UNRELATED = {host.INITRAMFS_STALE, host.ALERT_FAILED, host.STORAGE_CFG_OLD, maps.MORE_THAN_PEERS, maps.UNLIKE_PEER, maps.SIZES_DIFFER}
+_UNRELATED |= {maps.SINGLE_POINT_OF_FAILURE, *RETIRE_CODES.entries}
 """Problems that follow from any change or from none, and those that one node has because of another node's state."""
 _NO_HARM = _WAITING | _NOT_IN_EFFECT | _UNRELATED
 _UNSETTLED = (CellState.PENDING, CellState.UNKNOWN)
@@ -44,12 +42,12 @@ class HealthSnapshot(NamedTuple):
 UNKNOWN_HEALTH = HealthSnapshot({}, {}, ())
 
 
-def health_snapshot(node: Node) -> HealthSnapshot:
-    """Return the current state."""
-    view = node.view
+def health_snapshot(source: Problems) -> HealthSnapshot:
+    """Return the current state. The audit's warnings about path groups count too, because a change of the options can cause them."""
+    view = source.view
     names = set(view.fresh_nodes()).difference(view.maintenance())
     problems = {}
-    for problem in _findings(node, sorted(names)):
+    for problem in (*all_findings(source.snapshot()), *path_group_findings(view, sorted(names))):
         if problem.severity is Severity.INFO or problem.code in _NO_HARM:
             continue
         for name in names.intersection(problem.nodes):
@@ -58,9 +56,9 @@ def health_snapshot(node: Node) -> HealthSnapshot:
     return HealthSnapshot(problems, {name: view.maps(name) for name in names}, unapplied)
 
 
-def observe(node: Node, coverage: Coverage, before: HealthSnapshot) -> Observation:
+def observe(source: Problems, coverage: Coverage, before: HealthSnapshot) -> Observation:
     """Compare the current state with the state `before` the trial."""
-    view, now = node.view, health_snapshot(node)
+    view, now = source.view, health_snapshot(source)
     others = [facts for name in now.maps.keys() - coverage.canaries if (facts := view.node_facts(name)).daemon in ("running", "busy")]
     failures = [error for name in coverage.canaries if name in now.maps for error in _apply_failures(view, name)]
     doubt = ""
@@ -79,24 +77,6 @@ def observe(node: Node, coverage: Coverage, before: HealthSnapshot) -> Observati
         doubt=doubt,
         detection_seconds=min(interval, MAX_CHECK_SECONDS),
     )
-
-
-def _findings(node: Node, names: list[str]) -> Iterator[Finding]:
-    """Yield the problems of the status before they are grouped, and the audit's warnings about path groups."""
-    evidence = collect_evidence(node)
-    for rows in evidence.rows.values():
-        for row in rows.values():
-            yield from row.findings
-    for name, notes in evidence.notes.items():
-        for note in notes:
-            yield decode_note(note)._replace(nodes=(name,))
-    audit = AuditEvidence(node.view, names, config=node.view.config)
-    for check in CHECKS:
-        if check.code not in (ALUA_IGNORED, MIXED_PATH_GROUP):
-            continue
-        for result in own_results(check, audit):
-            if isinstance(result, Warn):
-                yield from (finding(check.code, result.evidence, about=Subject.LUN, ids=[lun], nodes=[result.node]) for lun in result.luns)
 
 
 def _lost_paths(view: ClusterView, before: HealthSnapshot, now: HealthSnapshot) -> Iterator[tuple[ProblemKey, Finding]]:

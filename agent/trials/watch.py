@@ -7,8 +7,9 @@ from dataclasses import replace
 from weakref import WeakKeyDictionary
 
 from agent.diagnosis.grouping import group_findings
-from agent.node import Node
-from agent.reports.ok_to_stop import poll_all_nodes
+from agent.loops.host import Host
+from agent.loops.new_polls import poll_all_nodes
+from agent.problems.collector import Problems
 from agent.responses.trials import TrialRecoveryJson, TrialVerdictJson
 from agent.trials.coverage import Coverage
 from agent.trials.evidence import UNKNOWN_HEALTH, HealthSnapshot, health_snapshot, observe
@@ -34,42 +35,45 @@ _latest: WeakKeyDictionary[ClusterView, tuple[Dot, "TrialWatch"]] = WeakKeyDicti
 class TrialWatch:
     """One trial, with the nodes' health from before it."""
 
-    def __init__(self, coverage: Coverage, before: HealthSnapshot) -> None:
+    def __init__(self, problems: Problems, host: Host, coverage: Coverage, before: HealthSnapshot) -> None:
+        self._problems = problems
+        self._view = problems.view
+        self._host = host
         self.coverage = coverage
         self._before = before
         self._last: Assessment | None = None
         self._confirmed_at = 0.0
         self._lock = asyncio.Lock()
 
-    def remember(self, view: ClusterView, edit: Dot) -> None:
+    def remember(self, edit: Dot) -> None:
         """Keep this watch for the trial that `edit` has started."""
-        _latest[view] = (edit, self)
+        _latest[self._view] = (edit, self)
 
-    async def verdict(self, node: Node, trial: Trial) -> TrialVerdictJson:
+    async def verdict(self, trial: Trial) -> TrialVerdictJson:
         """Observe the nodes, and return the verdict. A new poll of all nodes confirms the start of the soak and each decision."""
         async with self._lock:
-            assessment = assess(self._last, await self._observe(node), trial.soak, time.monotonic())
+            assessment = assess(self._last, await self._observe(), trial.soak, time.monotonic())
             if self._needs_confirmation(assessment):
-                assessment = assess(self._last, await self._observe(node, confirm=True), trial.soak, time.monotonic())
+                assessment = assess(self._last, await self._observe(confirm=True), trial.soak, time.monotonic())
                 self._confirmed_at = assessment.at
             self._last = assessment
         return {
-            **trial_json(node.view.config, trial),
+            **trial_json(self._view.config, trial),
             "verdict": assessment.verdict.value,
             "message": assessment.message,
             "soaked_seconds": min(int(assessment.soaked_seconds), trial.soak),
-            "problems": _problems_json(node.view, assessment.problems),
+            "problems": _problems_json(self._view, assessment.problems),
             "notes": list(self.coverage.notes_after()) if assessment.verdict is Verdict.PASSED else [],
         }
 
-    async def recovery(self, node: Node) -> TrialRecoveryJson:
+    async def recovery(self) -> TrialRecoveryJson:
         """Return whether the canaries have applied the current configuration, and have no more problems than before the trial."""
         names = ", ".join(self.coverage.canaries)
         for confirm in (False, True):
-            seen = await self._observe(node, confirm=confirm)
+            seen = await self._observe(confirm=confirm)
             if problems := [*seen.failures, *seen.new_problems().values()]:
                 message = "; ".join([f"problems remain on {names}", *seen.obstacles])
-                return {"recovered": False, "message": message, "problems": _problems_json(node.view, problems)}
+                return {"recovered": False, "message": message, "problems": _problems_json(self._view, problems)}
             if seen.obstacles:
                 return {"recovered": False, "message": f"the recovery is not confirmed: {'; '.join(seen.obstacles)}", "problems": []}
         return {"recovered": True, "message": f"{names} recovered", "problems": []}
@@ -80,10 +84,10 @@ class TrialWatch:
             return is_new or assessment.at - self._confirmed_at >= CONFIRMATION_SECONDS
         return is_new and assessment.verdict is Verdict.SOAKING
 
-    async def _observe(self, node: Node, *, confirm: bool = False) -> Observation:
-        silent = set(self.coverage.canaries) - await poll_all_nodes(node) if confirm else ()
-        await node.view.prepare_diagnosis()
-        seen, config = observe(node, self.coverage, self._before), node.view.config
+    async def _observe(self, *, confirm: bool = False) -> Observation:
+        silent = set(self.coverage.canaries) - await poll_all_nodes(self._view, self._host) if confirm else ()
+        await self._view.prepare_diagnosis()
+        seen, config = observe(self._problems, self.coverage, self._before), self._view.config
         if config.hold is not None and config.hold.in_conflict:
             return Observation(canaries=seen.canaries, obstacles=["the trial has a conflict (see `pathmesh conflicts`)"])
         if config.hold is not None and self.coverage.unprovable and not seen.obstacles:
@@ -95,34 +99,34 @@ class TrialWatch:
         return seen
 
 
-def prepare_watch(node: Node, canaries: Collection[str], before: Document, after: Document) -> TrialWatch:
+def prepare_watch(problems: Problems, host: Host, canaries: Collection[str], before: Document, after: Document) -> TrialWatch:
     """Check a trial that is about to start, and note the nodes' health. Raises UsageError: `not-triable`, `canary-unsuitable`."""
     check_triable(before, after)
-    coverage = Coverage(node.view, canaries, before, after)
+    coverage = Coverage(problems.view, canaries, before, after)
     coverage.check()
-    return TrialWatch(coverage, health_snapshot(node))
+    return TrialWatch(problems, host, coverage, health_snapshot(problems))
 
 
-async def trial_verdict(node: Node, edit: Dot) -> TrialVerdictJson:
+async def trial_verdict(problems: Problems, host: Host, edit: Dot) -> TrialVerdictJson:
     """Return the verdict on an open trial. Raises UsageError `not-found` for any other edit."""
-    view, config = node.view, node.view.config
+    view, config = problems.view, problems.view.config
     trial = _open_trial(view, edit)
     if trial is None:
         raise UsageError(f"change {edit} is not an open trial", code="not-found", hint="Run `pathmesh config rollout`")
     watch = _watch_of(view, edit)
     if watch is None:
-        watch = TrialWatch(Coverage(view, trial.canaries, config.held.document, config.document), UNKNOWN_HEALTH)
-        watch.remember(view, edit)
-    return await watch.verdict(node, trial)
+        watch = TrialWatch(problems, host, Coverage(view, trial.canaries, config.held.document, config.document), UNKNOWN_HEALTH)
+        watch.remember(edit)
+    return await watch.verdict(trial)
 
 
-async def trial_recovery(node: Node, edit: Dot) -> TrialRecoveryJson:
+async def trial_recovery(view: ClusterView, edit: Dot) -> TrialRecoveryJson:
     """Return the state of the canaries after a trial. Raises UsageError `not-found` unless this agent has watched it last."""
-    watch = _watch_of(node.view, edit)
-    if watch is None or _open_trial(node.view, edit) is not None:
+    watch = _watch_of(view, edit)
+    if watch is None or _open_trial(view, edit) is not None:
         message = f"change {edit} is not a finished trial that this agent has watched"
         raise UsageError(message, code="not-found", hint="Run `pathmesh status` to check the canaries")
-    return await watch.recovery(node)
+    return await watch.recovery()
 
 
 def _open_trial(view: ClusterView, edit: Dot) -> Trial | None:

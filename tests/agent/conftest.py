@@ -50,6 +50,7 @@ from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica.auth.members import Role
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
+from tests.agent.problems_of import problems_of
 
 Result = TypeVar("Result")
 
@@ -143,7 +144,9 @@ class MemoryNode:
             "key_rotation": SimpleNamespace(awaits_signature=False),
             "port_errors": {},
         }
-        return SimpleNamespace(**vars(self) | rest | parts)
+        node = SimpleNamespace(**vars(self) | rest | parts)
+        node.problems = problems_of(node)
+        return node
 
     def status(self, **parts: Any) -> dict[str, Any]:
         """Build the status document synchronously, bypassing the cache of encoded rows."""

@@ -16,7 +16,7 @@ async def get_audit_report(node: Node, request: Request) -> JsonResponse[AuditRe
     from agent.reports.audit.cluster import audit_report_json
 
     refresh = query_flag(request, "refresh") if "refresh" in request.query_params else None
-    return json_response(await audit_report_json(node, refresh=refresh))
+    return json_response(await audit_report_json(node.problems, node.host, node.identity.cluster_name, refresh=refresh))
 
 
 async def post_audit_accept(node: Node, request: Request) -> JsonResponse[AuditChangeJson]:
@@ -25,7 +25,7 @@ async def post_audit_accept(node: Node, request: Request) -> JsonResponse[AuditC
     body, dry_run = await body_as(request, AuditAcceptBody), query_flag(request, "dry_run")
     if not body.revoke and not body.reason.strip():
         raise UsageError("a reason is required to accept a warning", code="malformed", hint="Add --reason TEXT")
-    changed, edit = await accept_warnings(node, body.ids, reason=body.reason, revoke=body.revoke, dry_run=dry_run)
+    changed, edit = await accept_warnings(node.problems, node.writer, body.ids, reason=body.reason, revoke=body.revoke, dry_run=dry_run)
     return json_response({"ids": changed, "accepted": not body.revoke, "edit": str(edit) if edit else None, "dry_run": dry_run})
 
 

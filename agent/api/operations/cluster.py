@@ -7,13 +7,12 @@ from starlette.requests import Request
 from agent.api.requests import JsonResponse, etag_header, json_response, query_flag, query_int, untyped_response
 from agent.api.routes import WRITE, Operation, ParameterKind, QueryParam
 from agent.api.startup_gate import is_caught_up
-from agent.diagnosis.direct_use import findings_with_direct_use
+from agent.diagnosis.cluster import resource_findings, rowless_findings
+from agent.diagnosis.direct_use import names_direct_use
 from agent.diagnosis.grouping import group_findings
+from agent.diagnosis.scope import scope_to_resources
 from agent.edits.host_facts import parse_tools_version, reported_backports
 from agent.node import Node
-from agent.reports.diagnose import direct_uses
-from agent.reports.san_audit import current_setups
-from agent.reports.san_errors import san_error_findings
 from agent.reports.status import apply_json, grouped_status_body, node_json, status_body
 from agent.responses.cells import MapListJson
 from agent.responses.history import TraceJson
@@ -27,7 +26,7 @@ from apply.cells.multipath_map import MapDetail
 from apply.files.render import render_drop_ins
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
 from store.errors import UnavailableError, UsageError
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE
 from store.health.matrix import EffectiveCell, Freshness, effective_cell
 from store.threads import run_in_thread
 
@@ -44,15 +43,18 @@ async def get_grouped_status(node: Node, _: Request) -> JsonResponse[GroupedStat
 
 
 async def get_nodes(node: Node, _: Request) -> JsonResponse[NodesJson]:
-    view, uses = node.view, direct_uses(node)
-    problems = []
-    if uses:
-        rows = view.matrix.rows_by_kind()
-        unaccepted = current_setups(view, rows, uses).findings(findings_with_direct_use(uses, rows))
-        problems = group_findings(unaccepted, view.config.model.alias_or_wwid, view.config.command_aliases)
-    errors = [problem.json() for problem in san_error_findings(view)]
-    nodes = [node_json(node, name) for name in view.node_names()]
-    return json_response({"nodes": nodes, "direct_use": [problem.json() for problem in problems], "san_errors": errors})
+    view, evidence = node.view, node.problems.of_resources()
+    of_direct_uses = scope_to_resources(evidence, {MULTIPATH_MAP: [wwid for wwid, _ in evidence.direct], STORAGE: evidence.rows[STORAGE]})
+    direct = [problem for problem in resource_findings(of_direct_uses) if names_direct_use(problem, evidence.direct)]
+    error_codes = {error.template.code for error in evidence.san_errors}
+    errors = [problem for problem in rowless_findings(evidence) if problem.code in error_codes]
+    return json_response(
+        {
+            "nodes": [node_json(node, name) for name in view.node_names()],
+            "direct_use": [problem.json() for problem in group_findings(direct, view.config.model.alias_or_wwid, evidence.aliases)],
+            "san_errors": [problem.json() for problem in group_findings(errors, evidence.name_of, evidence.aliases)],
+        }
+    )
 
 
 async def get_node(node: Node, request: Request) -> JsonResponse[NodeJson]:

@@ -18,9 +18,9 @@ from agent.api.operations.membership import connectivity_json
 from agent.api.operations.san.listing import san_document
 from agent.api.requests import JsonResponse
 from agent.api.routes import Operation, QueryParam
+from agent.diagnosis.cluster import diagnose_cluster
 from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.node import Node
-from agent.reports.diagnose import current_diagnosis
 from agent.reports.doctor import doctor_findings
 from agent.reports.san_audit import audit_json
 from agent.reports.status import status_body
@@ -101,7 +101,7 @@ async def _rollout(node: Node) -> RolloutJson | None:
 
 
 def _findings(node: Node) -> list[FindingJson]:
-    cluster = current_diagnosis(node).findings
+    cluster = diagnose_cluster(node.problems.snapshot()).findings
     reported = {(finding.code, finding.message) for finding in cluster}
     return [
         finding.json() for finding in (*cluster, *(local for local in doctor_findings(node) if (local.code, local.message) not in reported))

@@ -8,20 +8,17 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, untyped_response
 from agent.api.routes import DRY_RUN, WRITE, Operation
-from agent.diagnosis.direct_use import direct_use_findings, with_direct_use
+from agent.diagnosis.cluster import resource_findings
 from agent.diagnosis.disks import identity_of
-from agent.diagnosis.distributions import with_host_commands
 from agent.diagnosis.grouping import group_findings, with_path_labels
+from agent.diagnosis.scope import scope_to_resources
 from agent.edits.accept.adapter import accept_adapter
 from agent.edits.accept.disks import accept_size, confirm_disk
 from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
 from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
 from agent.node import Node
-from agent.reports.diagnose import direct_uses, other_distributions
 from agent.reports.drift import lun_drift
 from agent.reports.nvme import find_namespace, subsystem_json
-from agent.reports.san_audit import current_setups
-from agent.reports.san_errors import san_error_findings
 from agent.reports.status import lun_json
 from agent.responses.cells import LunPathsJson
 from agent.responses.luns import (
@@ -37,10 +34,11 @@ from agent.responses.luns import (
 from agent.responses.status import LunDetailsJson, SubsystemDetailsJson
 from agent.view.lun_names import lun_names, resolve_lun
 from agent.view.matrix.cell_json import cell_json, map_json
-from agent.view.san.path_labels import path_labeller, path_labels, sample_cells
+from agent.view.san.path_labels import path_labels, sample_cells
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.unconfigured_luns import is_local
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
+from store.codes.finding import Subject
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import EffectiveCell, RollUp, Row
 from store.threads import run_in_thread
 
@@ -124,33 +122,24 @@ def _resolve_lun(node: Node, request: Request, nodes: list[str] | None = None, *
 
 
 async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson | SubsystemDetailsJson]:
-    wwid, _ = _resolve_lun(node, request)
-    uses = {key: disks for key, disks in direct_uses(node).items() if key[0] == wwid}
-    setups = current_setups(node.view, node.view.matrix.rows_by_kind(), uses)
-    if (subsystem := node.view.matrix.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
-        findings = [*san_error_findings(node.view, wwid), *group_findings(setups.findings(subsystem.findings), str)]
-        problems = [finding.json() for finding in with_path_labels(findings, path_labeller(node.view))]
-        labels = path_labels(node.view, (effective.cell for effective in subsystem.nodes.values()))
-        return json_response({"wwid": wwid, **subsystem_json(node.view, subsystem), "findings": problems, "path_labels": labels})
-    row = node.view.matrix.rows(MULTIPATH_MAP).get(wwid)
-    if row is None and uses:  # no node has a map of this LUN
+    view, (wwid, _) = node.view, _resolve_lun(node, request)
+    await view.prepare_diagnosis()
+    kind = NVME_SUBSYSTEM if wwid in view.matrix.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
+    whole = node.problems.of_resources()
+    # A storage's row decides whether a direct use is reported as that storage's problem.
+    evidence = scope_to_resources(whole, {kind: (wwid,), STORAGE: whole.rows[STORAGE]})
+    row = evidence.rows[kind].get(wwid)
+    if row is None and evidence.direct:  # no node has a map of this LUN
         row = Row(MULTIPATH_MAP, wwid, RollUp.DEGRADED, {})
     if row is None:
-        raise lun_names(node.view).not_found_error(request.path_params["wwid"])
-    row = setups.rows({wwid: row})[wwid]
-    of_row = with_host_commands(row.findings, other_distributions(node.view))
-    outages = node.view.outages()
-    explained = [item for problem in of_row for item in with_direct_use(problem, uses)]
-    explained = [item for problem in explained for item in outages.with_causes(problem)]
-    findings = group_findings(
-        [*explained, *setups.findings(direct_use_findings(uses, node.view.matrix.rows_by_kind()))],
-        lambda _: "",
-        node.view.config.command_aliases,
-        len(node.view.node_names()),
-    )
-    findings = [*san_error_findings(node.view, wwid), *findings, *lun_drift(node.view, row)]
-    problems = [finding.json() for finding in with_path_labels(findings, path_labeller(node.view))]
-    labels = path_labels(node.view, (effective.cell for effective in row.nodes.values()))
+        raise lun_names(view).not_found_error(request.path_params["wwid"])
+    own = [problem for problem in resource_findings(evidence) if problem.about is not Subject.STORAGE]
+    findings = group_findings(own, str if kind == NVME_SUBSYSTEM else lambda _: "", evidence.aliases, evidence.node_count)
+    findings += lun_drift(view, row) if kind == MULTIPATH_MAP else ()
+    problems = [finding.json() for finding in with_path_labels(findings, evidence.label_paths)]
+    labels = path_labels(view, (effective.cell for effective in row.nodes.values()))
+    if kind == NVME_SUBSYSTEM:
+        return json_response({"wwid": wwid, **subsystem_json(view, row), "findings": problems, "path_labels": labels})
     return json_response({**lun_json(node, row), "findings": problems, "path_labels": labels})
 
 

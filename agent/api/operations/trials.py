@@ -26,13 +26,13 @@ async def get_trials(node: Node, _: Request) -> JsonResponse[TrialsJson]:
 async def get_trial(node: Node, request: Request) -> JsonResponse[TrialVerdictJson]:
     from agent.trials.watch import trial_verdict
 
-    return json_response(await trial_verdict(node, node.history.resolve(request.path_params["edit"])))
+    return json_response(await trial_verdict(node.problems, node.host, node.history.resolve(request.path_params["edit"])))
 
 
 async def get_trial_recovery(node: Node, request: Request) -> JsonResponse[TrialRecoveryJson]:
     from agent.trials.watch import trial_recovery
 
-    return json_response(await trial_recovery(node, node.history.resolve(request.path_params["edit"])))
+    return json_response(await trial_recovery(node.view, node.history.resolve(request.path_params["edit"])))
 
 
 async def post_continue(node: Node, request: Request) -> JsonResponse[WriteJson]:

@@ -107,7 +107,7 @@ def _fetch_selected(console: Console, selection: StatusFilter, *, show_all: bool
     selection.require_known_node(status["nodes"])
     health_by_wwid = {entry["wwid"]: entry for entry in status["luns"]}
     luns: list[dict[str, Any]] = []
-    ranks = {}
+    ranks, errors = {}, _worst_errors(status, selection.node)
     sections: Sequence[Mapping[str, Any]] = _with_unconfigured(body, health_by_wwid) if show_all else body["wwids"]
     for section in sections:
         health = health_by_wwid.get(section["wwid"], {"state": "unknown", "nodes": {}})
@@ -120,10 +120,21 @@ def _fetch_selected(console: Console, selection: StatusFilter, *, show_all: bool
                 filtered = selection.filter_cells(health)
                 ranks[section["wwid"]] = lun_rank(filtered | {"state": state if state in LUN_SEVERITY or state == "missing" else "unused"})
                 facts["last_path"] = last_path_nodes(filtered)
+                facts["error"] = errors.get(section["wwid"])
             luns.append({**section, "state": state, **facts})
     if ranks:
         luns.sort(key=lambda entry: ranks[entry["wwid"]])
     return {**body, "wwids": luns, **_subsystems(selection, status)}
+
+
+def _worst_errors(status: Mapping[str, Any], node: str | None) -> dict[str, str]:
+    """Return the code of each LUN's worst error, on one node or on any."""
+    errors: dict[str, str] = {}
+    for problem in status.get("findings", ()):
+        if problem["severity"] == "error" and (node is None or node in problem["nodes"]):
+            for wwid in problem["ids"]:
+                errors.setdefault(wwid, problem["code"])
+    return errors
 
 
 def _with_unconfigured(body: "LunConfigsJson", health_by_wwid: Mapping[str, Any]) -> list[dict[str, Any]]:
@@ -136,6 +147,8 @@ def _with_unconfigured(body: "LunConfigsJson", health_by_wwid: Mapping[str, Any]
 
 def _list_state(entry: Mapping[str, Any]) -> ColouredCell:
     state = entry["state"]
+    if state == "healthy" and entry.get("error"):  # the state describes only the paths
+        return ColouredCell(f"paths up, but {entry['error']}", "failed")
     if entry.get("last_path"):
         return ColouredCell(f"{state}, {LAST_PATH_LABEL} on {abbreviate_list(entry['last_path'], 1)}", "single")
     return ColouredCell(state, "dim" if state == "disabled" else state)

@@ -5,7 +5,7 @@ in its own asyncio task, so a slow one delays neither the rounds nor the tasks o
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import cached_property, partial
 from typing import NamedTuple
@@ -23,7 +23,6 @@ from agent.loops.tasks.passes import Exclusive, run_pass, skipped
 from agent.loops.tasks.peers import PeerReports
 from agent.loops.tasks.recency import answered_age, is_recent
 from agent.loops.tasks.report import TaskReport, open_retirements
-from agent.tasks.cleanup import TaskCleanup
 from agent.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_done_before_restore
 from agent.tasks.peer_sizes import nodes_without_size
 from agent.tasks.resize_risks import proxmox_nodes
@@ -95,8 +94,8 @@ class TaskLoop:
         perform: Perform = _perform_operation,
     ) -> None:
         """Create the loop. `open_host` is called on first use. `finish_poll()` waits for the end of a poll that is in progress."""
-        self.cleanup: TaskCleanup | None = None
-        """The deleter of old tasks. It needs the edit writer, which is created after the host."""
+        self.cleanup: Callable[[Mapping[str, float | None], float], Awaitable[None]] | None = None
+        """Deletes old tasks, given their ages and the time. It needs the edit writer, which is created after the host."""
         self._state = state
         self._view = view
         self._store = store
@@ -224,7 +223,7 @@ class TaskLoop:
             await store.save_clock()
             self._clock_saved_at = store.now()
         if self.cleanup is not None:
-            await self.cleanup.run({task_id: store.age(task_id) for task_id in entries}, store.now())
+            await self.cleanup({task_id: store.age(task_id) for task_id in entries}, store.now())
         return wait
 
     def _expire_creations(self) -> None:

@@ -13,10 +13,11 @@ from agent.audit.table import CHECKS
 from agent.diagnosis.cluster import Evidence
 from agent.diagnosis.nagios import diagnose_current
 from agent.edits.accept.audit import accept_weaknesses
-from agent.node import Node
+from agent.edits.writer import EditWriter
+from agent.loops.host import Host
+from agent.loops.new_polls import poll_all_nodes
+from agent.problems.collector import Problems, stale_view_reason
 from agent.reports.audit.document import report_json
-from agent.reports.check import snapshot_evidence, stale_view_reason
-from agent.reports.ok_to_stop import poll_all_nodes
 from agent.reports.san_audit import all_weaknesses, audit_json
 from agent.responses.audit import AuditReportJson
 from agent.responses.san import AuditJson
@@ -47,16 +48,16 @@ class ClusterAudit(NamedTuple):
     san: AuditJson
 
 
-async def audit_report_json(node: Node, *, refresh: bool | None) -> AuditReportJson:
+async def audit_report_json(problems: Problems, host: Host, cluster: str, *, refresh: bool | None) -> AuditReportJson:
     """Return the report. With `refresh`, all nodes first read their facts again. None decides that by the size of the cluster."""
-    view, late = node.view, set()
+    view, late = problems.view, set()
     if refresh is None:
         refresh = sum(len(view.maps(name).cells) for name in view.node_names()) <= MAX_REFRESHED_MAPS
     if refresh:
-        answered = await poll_all_nodes(node)
+        answered = await poll_all_nodes(view, host)
         late = set(view.fresh_nodes()) - answered
-    audit = await run_audit(view, await snapshot_evidence(node), late)
-    report = report_json(audit.outcomes, audit.evidence, cluster=node.identity.cluster_name, refreshed=refresh)
+    audit = await run_audit(view, await problems.copy(), late)
+    report = report_json(audit.outcomes, audit.evidence, cluster=cluster, refreshed=refresh)
     used = {item.id for outcome in audit.outcomes for item in outcome.warnings}
     report["unused_acceptances"] += audit.san["unused_acceptances"]
     for name, value in Acceptances(view.config.san).values.items():
@@ -109,13 +110,15 @@ def _add_san_findings(outcome: Outcome, san: AuditJson) -> None:
     outcome.not_checked.update({text: [] for text in san["not_checked"]})
 
 
-async def accept_warnings(node: Node, ids: Sequence[str], *, reason: str, revoke: bool, dry_run: bool) -> tuple[list[str], Dot | None]:
+async def accept_warnings(
+    problems: Problems, writer: EditWriter, ids: Sequence[str], *, reason: str, revoke: bool, dry_run: bool
+) -> tuple[list[str], Dot | None]:
     """Accept warnings, or revoke their acceptance. Return the IDs that changed, and the last edit.
 
     Raises UsageError `not-found` for an unknown ID, before anything is written.
     """
-    view = node.view
-    audit = await run_audit(view, await snapshot_evidence(node))
+    view = problems.view
+    audit = await run_audit(view, await problems.copy())
     current = {item.id: (outcome.check.code, item) for outcome in audit.outcomes for item in outcome.warnings}
     of_san = {item["id"] for item in audit.san["findings"]}
     changes: dict[str, dict[str, str] | None] = {}
@@ -131,7 +134,7 @@ async def accept_warnings(node: Node, ids: Sequence[str], *, reason: str, revoke
             code, item = current[name]
             changes[key] = acceptance_value(code, item.warning, item.places, reason)
     san_ids, weaknesses = [name for name in ids if name in of_san], await all_weaknesses(view)
-    changed, edit = await accept_weaknesses(view, node.writer, weaknesses, san_ids, reason=reason, revoke=revoke, dry_run=dry_run)
+    changed, edit = await accept_weaknesses(view, writer, weaknesses, san_ids, reason=reason, revoke=revoke, dry_run=dry_run)
     if changes:
-        edit = await node.writer.record(changes, reason=reason, dry_run=dry_run)
+        edit = await writer.record(changes, reason=reason, dry_run=dry_run)
     return [*changed, *(key.removeprefix(ACCEPTED_PREFIX) for key in changes)], edit

@@ -2,13 +2,11 @@
 
 import asyncio
 from collections.abc import Iterator, Set
-from dataclasses import replace
 
 from agent.diagnosis.cluster import diagnose_cluster
 from agent.diagnosis.outages import with_cause_findings
 from agent.diagnosis.scope import scope_to_nodes, scope_to_resources
 from agent.node import Node
-from agent.reports.diagnose import collect_evidence
 from agent.reports.guests.hosts import guest_hosts
 from agent.reports.guests.migration import SCOPE, MigrationCheck, map_state
 from agent.responses.guests import GuestDetailsJson, GuestDiskJson, GuestGapJson, GuestListJson, GuestSummaryJson
@@ -31,7 +29,8 @@ class GuestReport:
 
     def __init__(self, node: Node) -> None:
         view = self._view = node.view
-        self._evidence = collect_evidence(node)
+        self._problems = node.problems
+        self._evidence = node.problems.snapshot()
         self._san = view.san()
         self._hosts = guest_hosts(view)
         self._members = [name for name, member in self._san.nodes.items() if not member.left]
@@ -150,7 +149,7 @@ class GuestReport:
         """Return the problems of the guest's LUNs and storages on its node, with their causes."""
         evidence, host = self._evidence, self._san.nodes[guest.node]
         if host.maintenance:  # the cluster's diagnosis omits this node, but its guests still have the problems
-            evidence = replace(evidence, rows=self._view.matrix.rows_including(guest.node), reporters={guest.node: host.freshness})
+            evidence = self._problems.snapshot(including=guest.node)
         storages = evidence.storages_on.of_luns(guest.luns, guest.node)
         evidence = scope_to_resources(evidence, {MULTIPATH_MAP: sorted(guest.luns), STORAGE: sorted(storages)})
         findings = diagnose_cluster(scope_to_nodes(evidence, [guest.node])).findings

@@ -3,7 +3,6 @@
 from typing import Any
 
 from agent.alerts.delivery_state import AGENT_CELL, AgentFindings
-from agent.alerts.findings_by_node import ProblemCollector
 from agent.alerts.message import Origin, compose
 from agent.alerts.schedule import AlertKind, DueAlert
 from apply.cells.multipath_map import no_paths
@@ -21,10 +20,11 @@ from store.codes.maps import (
     RECOVERING,
 )
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
+from tests.agent.problems_of import alert_collector
 
 
 def test_a_recovering_lun_is_no_new_problem_and_a_flapping_lun_is_not_healthy(lone: Any) -> None:
-    survey = ProblemCollector(lone.node)
+    survey = alert_collector(lone.node)
 
     def seen(state: str, usable: int, *reasons: Code) -> list[tuple[str, int]]:
         lone.observe(Cell(MULTIPATH_MAP, "3600a", state, reasons, {"paths": {**no_paths(), "usable": usable}}))
@@ -40,12 +40,12 @@ def test_an_alert_lists_luns_in_the_order_of_the_status_tables(lone: Any) -> Non
     lone.observe(
         *(Cell(MULTIPATH_MAP, name, state, (why,), {"paths": {**no_paths(), "usable": n}}) for name, (state, n, why) in luns.items())
     )
-    due = DueAlert(AlertKind.PROBLEM, {}, lone.run(ProblemCollector(lone.node).collect()).problems)
+    due = DueAlert(AlertKind.PROBLEM, {}, lone.run(alert_collector(lone.node).collect()).problems)
     assert [each["wwid"] for each in compose(due, Origin("san", "n1"), 0)["luns"]] == list("cab")
 
 
 def test_an_outage_is_unchanged_until_its_end_is_confirmed(lone: Any) -> None:
-    survey = ProblemCollector(lone.node)
+    survey = alert_collector(lone.node)
     lone.observe(Cell(MULTIPATH_MAP, "3600a", "failed", (ALL_PATHS_FAILED,), {"paths": no_paths(), "flags": [IO_HANGS]}))
     outage = lone.run(survey.collect()).problems
     lone.observe(Cell(MULTIPATH_MAP, "3600a", "failed", (ALL_PATHS_FAILED, RECOVERING), {"paths": {**no_paths(), "usable": 2}}))
@@ -54,13 +54,13 @@ def test_an_outage_is_unchanged_until_its_end_is_confirmed(lone: Any) -> None:
 
 def test_the_controllers_of_an_nvme_subsystem_count_as_paths(lone: Any) -> None:
     lone.observe(Cell(NVME_SUBSYSTEM, "nqn.a", "degraded", (CONTROLLER_LOST,), {"paths": {**no_paths(), "usable": 2, "expected": 4}}))
-    assert [each.paths[:2] for each in lone.run(ProblemCollector(lone.node).collect()).problems] == [(2, 4)]
+    assert [each.paths[:2] for each in lone.run(alert_collector(lone.node).collect()).problems] == [(2, 4)]
 
 
 def test_the_hints_of_an_alert_have_real_arguments_and_name_the_host(lone: Any) -> None:
     grown = Cell(MULTIPATH_MAP, "3600a", "degraded", (MAP_NOT_RESIZED,), {"alias": "vm-01", "paths": {**no_paths(), "usable": 2}})
     lone.observe(grown, Cell(*AGENT_CELL, "healthy", detail=AgentFindings([FLOOR_BLOCKED]).to_plain()))
-    due = DueAlert(AlertKind.PROBLEM, {}, lone.run(ProblemCollector(lone.node).collect()).problems)
+    due = DueAlert(AlertKind.PROBLEM, {}, lone.run(alert_collector(lone.node).collect()).problems)
     hints = {each["code"]: each["hint"] for each in compose(due, Origin("san", "n1"), 0)["findings"]}
     assert "`multipathd resize map vm-01`" in hints[MAP_NOT_RESIZED] and "n1" in hints[MAP_NOT_RESIZED]
     assert hints[FLOOR_BLOCKED] == "Run `pathmesh doctor` (on n1) for details"
@@ -74,5 +74,5 @@ def test_a_problem_of_a_subsystem_knows_the_affected_namespaces(lone: Any) -> No
     ]
     detail = {"paths": {**no_paths(), "usable": 2}, "namespaces": namespaces, "lost_namespaces": [{"wwid": "eui.4"}]}
     lone.observe(Cell(NVME_SUBSYSTEM, "nqn.a", "failed", (ANA_INACCESSIBLE, ALL_PATHS_FAILED, NAMESPACE_LOST), detail))
-    affected = {each.finding.code: each.namespaces for each in lone.run(ProblemCollector(lone.node).collect()).problems}
+    affected = {each.finding.code: each.namespaces for each in lone.run(alert_collector(lone.node).collect()).problems}
     assert affected == {ANA_INACCESSIBLE: {"eui.2"}, ALL_PATHS_FAILED: {"eui.3"}, NAMESPACE_LOST: {"eui.4"}}

@@ -12,13 +12,13 @@ from typing import Any
 import pytest
 
 from agent.alerts.delivery_state import DESTINATION_KIND
-from agent.alerts.loop import Alerts
 from agent.alerts.schedule import AlertKind, DueAlert
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
 from scripts.memory_records import MemoryRecords
 from tests.agent.conftest import make_settings
+from tests.agent.problems_of import alerts_of
 
 
 def start(node: Node) -> None:
@@ -114,7 +114,7 @@ def test_a_sent_alert_is_stored_although_the_agent_stops_while_the_database_is_b
 
     async def send_and_stop() -> dict[str, bytes]:
         records = BusyRecords()
-        alerts = Alerts(node, records)
+        alerts = alerts_of(node, records)
         sending = asyncio.create_task(alerts._send(alerts._channels[0], DueAlert(AlertKind.RESOLVED, {})))
         await records.queued.wait()
         sending.cancel()

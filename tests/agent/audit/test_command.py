@@ -2,17 +2,15 @@
 
 import csv
 import json
-from dataclasses import replace
 
 import pytest
 
-from agent.alerts.findings_by_node import ProblemCollector
 from agent.audit.check import Check, Warn
 from agent.audit.table import CHECKS
 from agent.cli.root import root
+from agent.problems.collector import OwnFindings
 from agent.reports.audit import local
 from agent.reports.audit.cluster import audit_report_json
-from agent.reports.check import snapshot_evidence
 from agent.statedir.bootstrap import init_cluster
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED
 from store.codes.cluster import CATCHING_UP
@@ -20,6 +18,7 @@ from store.codes.finding import finding
 from tests.agent.audit.test_files import WWID, device, section
 from tests.agent.cli.conftest import runner
 from tests.agent.conftest import LiveNode, make_settings
+from tests.agent.problems_of import alert_collector
 from tests.apply.volumes.test_direct_scan import Host
 
 LUNS = f'[[lun]]\nwwid = "{WWID}"\nvendor = "DellEMC"\nproduct = "ME5"\nsize_bytes = 67108864\n' + "".join(
@@ -87,7 +86,7 @@ def test_something_broken_is_a_problem_everywhere_until_it_is_accepted(node, mon
         monkeypatch.setattr(f"agent.reports.{module}.CHECKS", (*CHECKS, broken))
 
     def alerts():
-        return [problem.finding.code for problem in node.run(ProblemCollector(node.node).collect()).problems]
+        return [problem.finding.code for problem in node.run(alert_collector(node.node).collect()).problems]
 
     [warning] = checks(node.settings, status=1)[broken.code]["warnings"]
     assert "it is broken" in run(node.settings, "status")
@@ -113,7 +112,7 @@ def unchecked(node, **options):
 
 
 def test_a_node_that_does_not_refresh_its_facts_passes_no_check(node, monkeypatch):
-    async def poll_without_answers(_):
+    async def poll_without_answers(*_):
         return set()
 
     assert not unchecked(node, refresh=True)
@@ -122,11 +121,8 @@ def test_a_node_that_does_not_refresh_its_facts_passes_no_check(node, monkeypatc
 
 
 def test_a_node_with_a_stale_view_passes_no_check(node, monkeypatch):
-    async def evidence_while_catching_up(node):
-        return replace(await snapshot_evidence(node), own=[finding(CATCHING_UP)])
-
     assert not unchecked(node, refresh=False)
-    monkeypatch.setattr("agent.reports.audit.cluster.snapshot_evidence", evidence_while_catching_up)
+    monkeypatch.setattr(node.node.problems, "own", lambda: OwnFindings([finding(CATCHING_UP)]))
     assert CATCHING_UP in unchecked(node, refresh=False)
 
 

@@ -13,8 +13,8 @@ from agent.demo.changes import REFRESH_SECONDS
 from agent.demo.directory import demo_directory
 from agent.demo.run import prepare_cluster
 from agent.demo.san import SimulatedSan
+from agent.loops.new_polls import CONFIRM_SECONDS
 from agent.loops.tasks.host_access import HostAccess
-from agent.reports.ok_to_stop import CONFIRM_SECONDS
 from agent.settings.file import load_settings
 from agent.settings.schema import effective_settings
 from agent.settings.value_types import is_loopback

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from agent.alerts.findings_by_node import ProblemCollector
 from agent.alerts.message import AlertMessage, Origin, compose
 from agent.alerts.problem_tracker import ProblemTracker
 from agent.alerts.schedule import Schedule
@@ -35,6 +34,7 @@ from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Freshness, RowInputs
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from tests.agent.problems_of import alert_collector
 
 pytestmark = pytest.mark.anyio
 
@@ -72,7 +72,7 @@ class San:
         self.extra: dict[str, list[Cell]] = {}
         """Further cells for the next reports, by node."""
         self._tracker, self._schedule, self._now = ProblemTracker(0), Schedule("n1", 5, 86_400), 0
-        self._collector = ProblemCollector(self.n1.shown())
+        self._collector = alert_collector(self.n1.shown())
 
     async def report(self, is_down: IsDown, recovering: bool = False) -> None:
         cells = {name: [lun_cell(name, wwid, is_down, recovering) for wwid in LUNS] + self.extra.get(name, []) for name in NODES}
@@ -310,7 +310,7 @@ async def test_the_maintenance_of_a_portal_explains_only_its_own_missing_session
         node.runner.observe(
             [lun, Cell(STORAGE, "net", "degraded", (SESSION_MISSING,), {"sessions": 1, "expected": 2, "missing": [missing]})]
         )
-        codes = {problem.finding.code for problem in (await ProblemCollector(node.shown()).collect()).problems}
+        codes = {problem.finding.code for problem in (await alert_collector(node.shown()).collect()).problems}
         assert (SESSION_MISSING not in codes) == silenced and PATH_FAILED not in codes
 
 

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from agent.alerts.findings_by_node import ProblemCollector
 from agent.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.diagnosis.direct_use import single_path_uses
 from agent.diagnosis.nagios import check_cluster
@@ -22,6 +21,7 @@ from store.codes.entry import Code
 from store.codes.maps import NAMES_DIFFER
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell
 from store.health.matrix import Expectation, Freshness, Row, RowInputs
+from tests.agent.problems_of import alert_collector
 
 A = "36001405a"
 DISK = DirectDisk(A, "sdb", "fc:a>b", 2, ["mount:/srv", "open:kvm 104"], confirmed=True)
@@ -136,7 +136,7 @@ async def test_another_node_shows_both_but_alerts_only_for_the_direct_use(memory
     assert (drifted["cluster_state"], drifted["findings"]) == ("healthy", uniform["findings"])
     status = await report("mpathd", direct_disk_cells([replace(DISK, wwid="36002")], 0.0), lambda status: status["findings"])
     assert status["cluster_state"] == "degraded" and status["nodes"][1]["direct_disks"]["complete"]
-    problems = (await ProblemCollector(n1.shown()).collect()).problems
+    problems = (await alert_collector(n1.shown()).collect()).problems
     assert [(problem.key, problem.finding.ids, problem.finding.message) for problem in problems] == [
         ("n2 path-used-directly", ("36002",), USE)
     ]

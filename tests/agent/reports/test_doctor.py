@@ -12,7 +12,6 @@ import pytest
 from agent.edits import host_facts
 from agent.edits.host_facts import LocalMultipathd
 from agent.reports import doctor
-from agent.reports.diagnose import current_diagnosis
 from agent.reports.doctor import doctor_findings
 from agent.reports.node_findings import persistent_findings
 from agent.settings.file import load_settings
@@ -30,6 +29,7 @@ from store.codes.finding import Finding
 from store.health.cells import ALERT_DESTINATION, MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.replica.auth.members import MemberState, member_value
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
+from tests.agent.problems_of import current_diagnosis
 
 pytestmark = pytest.mark.anyio
 

@@ -7,7 +7,7 @@ import pytest
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from agent.reports import diagnose
+from agent.problems.sources import Contribution
 from agent.reports.audit_problems import AuditProblems
 from agent.reports.guests import migration
 from agent.view.cluster_view import ClusterView
@@ -182,7 +182,7 @@ def test_luns_that_are_only_monitored_are_listed_and_checked(site):
 
 def test_a_guest_whose_io_fails_on_working_paths_is_not_healthy(site, monkeypatch):
     failing = finding(IO_FAILING, about=Subject.LUN, ids=[site.hosts.wwids["vm-01"]], nodes=["n1"])
-    monkeypatch.setattr(diagnose, "audit_problems", lambda *_: AuditProblems([failing]))
+    monkeypatch.setattr(AuditProblems, "__call__", lambda *_: Contribution([failing]))
     assert [guest["state"] for guest in site.cluster.get("/v1/guests")["guests"]] == ["failed", "healthy"]
 
 

@@ -5,7 +5,6 @@ from typing import Any
 
 import pytest
 
-from agent.alerts.findings_by_node import ProblemCollector
 from agent.edits.accept.audit import accept_weaknesses
 from agent.reports.check import check_document
 from agent.reports.san_audit import all_weaknesses, audit_json
@@ -14,6 +13,7 @@ from apply.cells.multipath_map import no_paths
 from store.codes.maps import PATH_LOST, SINGLE_FAILURE_DOMAIN, SINGLE_PATH
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from tests.agent.problems_of import alert_collector
 
 pytestmark = pytest.mark.anyio
 
@@ -53,7 +53,7 @@ async def accept(node: Any, ids: list[str], revoke: bool = False) -> None:
 async def warnings(node: Any) -> set[str]:
     """Return the codes in the status, on which the alerts and the check must agree."""
     codes = {item["code"] for item in node.status()["findings"] if item["severity"] != "info" and item["code"] != "common-cause"}
-    assert codes == {problem.finding.code for problem in (await ProblemCollector(node.shown()).collect()).problems}
+    assert codes == {problem.finding.code for problem in (await alert_collector(node.shown()).collect()).problems}
     check = await check_document(node.shown(), lun=None, on=None, storage=None, per_lun=True)
     assert {result["status"] for result in (check, *check["luns"])} == {"WARNING" if codes else "OK"}
     return codes

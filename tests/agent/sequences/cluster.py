@@ -16,7 +16,6 @@ from typing import Any
 from unittest.mock import patch
 
 from agent.alerts.destinations import DeliveryError, Destination
-from agent.alerts.loop import Alerts
 from agent.alerts.message import AlertMessage
 from agent.edits.writer import EditWriter, ExpectedDigests
 from agent.events.alarms import Alarms
@@ -42,6 +41,7 @@ from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.health.storage_format import decode_stream, encode_stream
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.conftest import MemoryLog
+from tests.agent.problems_of import alerts_of, problems_of
 from tests.agent.sequences.truth import LUNS, NODES, PATHS, HostLun, PathState, Truth
 
 
@@ -162,8 +162,9 @@ class Agent:
         self.root = host.root
         self.path_io = dict
         self.logins, self.key_rotation = SimpleNamespace(server_error=""), SimpleNamespace(awaits_signature=False)
+        self.problems = problems_of(self)
         with patch("agent.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
-            self.alerts = Alerts(self, disk.records)
+            self.alerts = alerts_of(self, disk.records)
         self.runner._perform(engine.start(boottime_ms()))
 
     @property

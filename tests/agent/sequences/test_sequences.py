@@ -7,7 +7,7 @@ import pytest
 from hypothesis import settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from agent.reports.diagnose import current_diagnosis
+from tests.agent.problems_of import current_diagnosis
 from tests.agent.sequences.machine import Sequences
 from tests.agent.sequences.scenarios import LUN, SCENARIOS, Scenario, play
 from tests.agent.sequences.truth import NODES

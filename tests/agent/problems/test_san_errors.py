@@ -1,15 +1,16 @@
 """The errors that the SAN shows, in every report: last paths through a part in maintenance, and lost disks without a map."""
 
+import json
 from pathlib import Path
 from typing import Any
 
 import msgspec
 import pytest
 
+from agent.api.operations.cluster import get_nodes
 from agent.edits.san_maintenance import outage_warnings
 from agent.loops.health.link_ages import LinkAgeTracker
 from agent.reports.check import check_document
-from agent.reports.san_errors import san_error_findings
 from agent.view.san import watch
 from agent.view.san.watch import RESTART_RECORD, RESTART_RECORD_KIND, MaintenanceWatch
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
@@ -44,7 +45,7 @@ async def test_a_second_fault_during_a_maintenance_is_an_error_everywhere(san: S
     assert (error["code"], error["ids"], error["nodes"]) == ("last-path-in-maintenance", LUNS[:2], ["n1"])
     assert "in maintenance (guests: VM 101 (db))" in error["message"]
     assert error["message"] in check.summary and error["message"] in alert["text"] and alert["severity"] == "error"
-    assert [item.json() for item in san_error_findings(san.n1.view)] == [error]
+    assert json.loads((await get_nodes(san.n1.shown(), None)).body)["san_errors"] == [error]
     assert [await status_of(san, LUNS[0]), await status_of(san, LUNS[2]), await status_of(san, on="n2")] == ["CRITICAL", "OK", "OK"]
     assert [line[-3:] for line in await san.metrics("lun_status")] == ["2.0"] * 2 + ["0.0"] * 10
     await san.report(ports())

@@ -3,20 +3,17 @@
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 
-from agent.diagnosis.grouping import group_findings
-from agent.diagnosis.san_errors import SanError, errors_of
+from agent.diagnosis.san_errors import SanError
 from agent.san.checks.last_paths import find_last_paths
 from agent.san.direct_paths import DirectPath, lost_direct_paths
 from agent.san.parts import Link
 from agent.san.paths import Attachment
 from agent.san.ports import path_ends
 from agent.view.cluster_view import ClusterView
-from agent.view.display_names import display_names
 from apply.cells.direct_disks import DirectDisk
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import DIRECT_PATH_DOWN, LAST_PATH_IN_MAINTENANCE
 from store.errors import abbreviate_list
-from store.health.cells import MULTIPATH_MAP
 
 
 def san_errors(view: ClusterView, nodes: Collection[str]) -> list[SanError]:
@@ -62,11 +59,3 @@ def _maintenance_errors(view: ClusterView, lost: Collection[DirectPath]) -> Iter
             disks = disks_on(view, node, [DirectPath(link, wwids) for part in pending for link in part.links])
             template = template._replace(message=f"in use without a map through {parts}")
             yield _direct_error(template, node, [disk for disk in disks if disk not in already_lost])
-
-
-def san_error_findings(view: ClusterView, wwid: str | None = None) -> list[Finding]:
-    """Return the grouped findings of all LUNs, or of one LUN or subsystem, on the current nodes outside maintenance."""
-    errors = san_errors(view, sorted(set(view.fresh_nodes()).difference(view.maintenance())))
-    selected = errors if wwid is None else errors_of(errors, [wwid])
-    findings = [error.finding(view.matrix.rows(MULTIPATH_MAP)) for error in selected]
-    return group_findings(findings, display_names(view).short, view.config.command_aliases)

@@ -4,8 +4,8 @@ from functools import cache
 from typing import NamedTuple
 
 from agent.diagnosis.impact.collect import impact_on_node
-from agent.reports.diagnose import storages_on
-from agent.reports.san_errors import disks_on
+from agent.problems.collector import storages_on
+from agent.problems.san_errors import disks_on
 from agent.responses.cells import ImpactJson
 from agent.responses.status import OutageJson
 from agent.san.causes import Cause

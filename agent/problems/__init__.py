@@ -1,0 +1,1 @@
+"""What is wrong now: the one list of problems, which every interface reads."""

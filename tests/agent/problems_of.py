@@ -1,0 +1,25 @@
+"""The list of problems and its readers, wired as in `agent.main` for a stand-in of `Node`."""
+
+from agent.alerts.findings_by_node import ProblemCollector
+from agent.alerts.loop import Alerts
+from agent.diagnosis.cluster import diagnose_cluster
+from agent.main import problem_sources
+from agent.problems.collector import Problems
+from agent.reports.node_findings import own_findings
+
+
+def problems_of(node):
+    return Problems(node.view, node.writer.hosts, lambda: own_findings(node), problem_sources())
+
+
+def current_diagnosis(node):
+    return diagnose_cluster(node.problems.snapshot())
+
+
+def alert_collector(node):
+    return ProblemCollector(node.problems, node.runner.engine)
+
+
+def alerts_of(node, records):
+    services = {"engine": node.runner.engine, "clock_offsets": node.clock_skew.offsets, "publish": node.host.set_extra_health}
+    return Alerts(node.settings.alerts, node.identity, problems=node.problems, records=records, **services)
