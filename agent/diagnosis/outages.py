@@ -28,7 +28,7 @@ from store.codes.maps import (
     SINGLE_FAILURE_DOMAIN,
     SINGLE_PATH,
 )
-from store.codes.storages import LOGIN_FAILED, PORTAL_UNREACHABLE, SESSION_MISSING
+from store.codes.storages import LOGIN_FAILED, PORTAL_UNREACHABLE, PROXMOX_LUN_DEGRADED, SESSION_MISSING
 from store.codes.table import hint_for
 from store.health.matrix import RollUp, Row
 
@@ -39,7 +39,7 @@ SYMPTOM_CODES = frozenset(
 """The warnings that the loss of some paths can produce."""
 SICK_CODES = frozenset({PATH_SLOW, PATH_ERRORS})
 """The warnings that a cause of sick paths explains, on a LUN without down paths. Maintenance never silences them."""
-EXPLAINABLE_CODES = SYMPTOM_CODES | SICK_CODES | {FLAPPING}
+EXPLAINABLE_CODES = SYMPTOM_CODES | SICK_CODES | {FLAPPING, PROXMOX_LUN_DEGRADED}
 _GENERAL_HINTS = {code: hint_for(code) for code in ON_WORKING_LINKS}
 """The hints that list every part that can fail."""
 

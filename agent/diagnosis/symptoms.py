@@ -1,7 +1,7 @@
 """The rules that decide which findings are symptoms of an outage or of a part in maintenance. This module does no I/O.
 
 A finding is explained only if it follows from the loss of some paths, all of the LUN's down paths on that node belong to a cause, and
-the LUN still works there. Errors are never explained.
+the LUN still works there. Errors are never explained. A storage of Proxmox VE is explained by its LUNs.
 """
 
 from collections import defaultdict
@@ -12,7 +12,7 @@ from agent.diagnosis.outages import EXPLAINABLE_CODES, SICK_CODES, SYMPTOM_CODES
 from agent.diagnosis.rows.layouts import Layout, layout_of
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import MapCell, Situation, split_cell
-from apply.cells.storage import SessionsDetail
+from apply.cells.storage import SessionsDetail, VolumeGroupDetail
 from apply.health.classify import USABLE
 from apply.health.identify_paths import single_failure_domain
 from store.codes.maps import (
@@ -22,8 +22,9 @@ from store.codes.maps import (
     RECOVERING,
     SINGLE_FAILURE_DOMAIN,
 )
+from store.codes.storages import PROXMOX_LUN_DEGRADED
 from store.health.cells import STORAGE
-from store.health.matrix import CellState, Row
+from store.health.matrix import CellState, EffectiveCell, Row
 
 
 class Blame(NamedTuple):
@@ -74,7 +75,21 @@ def explain_rows(
     for kind, by_id in rows.items():
         for node, affected in _explainable_rows(by_id.values()).items():
             explained[node] |= _explain_on_node(node, affected, blame_portal if kind == STORAGE else blame_path)
+    for row in rows.get(STORAGE, {}).values():
+        for node in (node for problem in row.findings if problem.code == PROXMOX_LUN_DEGRADED for node in problem.nodes):
+            if explanation := _explain_by_luns(row.nodes[node], explained.get(node, {})):
+                explained[node][row.id] = explanation
     return dict(explained)
+
+
+def _explain_by_luns(storage: EffectiveCell, explained: Mapping[str, Explanation]) -> Explanation | None:
+    """Return the explanation of a storage that only repeats the state of its LUNs, if all of its degraded LUNs have one."""
+    luns = storage.cell.read(VolumeGroupDetail).luns if storage.cell is not None else ()
+    if not luns or any(wwid not in explained for wwid in luns):
+        return None
+    causes = {path: cause for wwid in luns for path, cause in explained[wwid].causes.items()}
+    planned = all(explained[wwid].planned for wwid in luns)
+    return Explanation(causes, planned, frozenset({PROXMOX_LUN_DEGRADED}))
 
 
 def _explainable_rows(rows: Iterable[Row]) -> dict[str, list[dict[str, Row]]]:

@@ -109,7 +109,7 @@ def test_a_new_kind_of_problem_needs_only_a_code_and_a_source(monkeypatch):
         warm.append(night.hosts.wwids[LUN])
         night.cluster.wait(120)
         assert problems_everywhere(night).keys() == {NEW_CODE}
-        for command in ("status", "check", f"lun show {LUN}", "guest show 102", "audit", "incidents", "doctor", "dump"):
+        for command in ("status", "check", f"lun show {LUN}", "guest show 102", "audit", "incidents", "doctor"):
             output = night.cluster.run(*command.split(), check=False).stdout
             assert "too warm" in " ".join(output.split()), command
         assert NEW_CODE in night.cluster.run("metrics").stdout

@@ -29,9 +29,9 @@ from agent.view.san.path_labels import path_labeller
 from apply.cells.multipath_map import no_paths
 from apply.health.path_history import PathHistory, record_poll
 from store.codes.maps import ALL_PATHS_FAILED, BELOW_EXPECTED, FLAPPING, IO_HANGS, PATH_FAILED, PATH_SLOW, RECOVERING, SINGLE_PATH
-from store.codes.storages import SESSION_MISSING
+from store.codes.storages import PROXMOX_LUN_DEGRADED, SESSION_MISSING
 from store.errors import UsageError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell
 from store.health.matrix import Freshness, RowInputs
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
 from tests.agent.problems_of import alert_collector
@@ -426,3 +426,15 @@ async def test_the_end_of_queueing_is_reported_with_its_guests(san: San) -> None
         await san.report(ports())
         [alert] = await san.alerts(10)
         assert ("I/O to 3600b on n1 now fails: affects VM 101 (db)" in alert["text"]) == fails
+
+
+@pytest.mark.parametrize("other_fault", [False, True])
+async def test_a_proxmox_storage_is_a_symptom_only_if_all_its_luns_are(san: San, other_fault: bool) -> None:
+    storages = {"storages": {"proxmox:vms": {"type": "lvm", "luns": LUNS[:2]}}}
+    degraded = Cell(STORAGE, "proxmox:vms", "degraded", (PROXMOX_LUN_DEGRADED,), {"type": "lvm", "luns": LUNS[:2]})
+    san.extra["n1"] = [degraded, Cell(PROXMOX_STORAGES, "storages", "healthy", (), storages)]
+    await san.maintain(A0)
+    await san.report(lambda node, wwid, port: port == A0 or (other_fault and (node, wwid, port) == ("n1", LUNS[1], B1)))
+    [problem] = [item for item in san.n1.status()["findings"] if item["code"] == PROXMOX_LUN_DEGRADED]
+    check, alerts = await san.check(), await san.alerts(100)
+    assert ("cause" not in problem, check.status != "OK", any("vms" in alert["text"] for alert in alerts)) == (other_fault,) * 3
