@@ -35,9 +35,11 @@ from agent.edits.writer import EditWriter
 from agent.events.alarms import Alarms
 from agent.events.log import EventLog
 from agent.events.producer import EventProducer
+from agent.events.task_events import TaskEvents
 from agent.incidents.archive import Archive
 from agent.incidents.recorder import IncidentRecorder
 from agent.listeners import Listeners
+from agent.loops.audit.table import SOURCES
 from agent.loops.host import Host
 from agent.membership.address import AddressUpdater
 from agent.membership.feature_level import FeatureLevels
@@ -245,7 +247,15 @@ class _NodeBuilder:
         dispatcher = ChangeDispatcher(lambda key: engine.replica.registers.in_conflict(key), state.identity.name)
         self._stack.callback(dispatcher.flush)
         runner = self._runner = self._open_runner(transport, dispatcher)
-        host = Host(settings, records=self._records, applied_clock=self._applied_clock, view=view, runner=runner, clock_skew=self._skew)
+        host = Host(
+            settings,
+            records=self._records,
+            applied_clock=self._applied_clock,
+            view=view,
+            runner=runner,
+            clock_skew=self._skew,
+            readers=SOURCES,
+        )
         writer = EditWriter(engine, runner, view, host.portals.cached)
         host.tasks.cleanup = TaskCleanup(engine, view, writer).run
         departure = Departure(engine, runner, writer, host, state.database, done=DEPARTED_META_KEY in state.meta)
@@ -270,7 +280,7 @@ class _NodeBuilder:
             counters=partial(_counters, engine, transport),
             history=EditHistory(engine, view, writer, state.database),
             events=events,
-            event_producer=EventProducer(engine, view, events, members.status_of),
+            event_producer=EventProducer(engine, view, events, members.status_of, [TaskEvents(view)]),
             incidents=IncidentRecorder(problems, events, Archive(settings.node.state_dir)),
             logins=Logins(settings.web.listen, state.identity.actor.hex()[:8], public_url=settings.web.public_url),
             removals=removals,

@@ -6,8 +6,9 @@ many changes, and is rate-limited to a small share of the CPU.
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
+from typing import Any, Protocol
 
 from agent import __version__
 from agent.debounce import Debouncer
@@ -16,8 +17,7 @@ from agent.events.cause_events import SETTLE_SECONDS, CauseEvents
 from agent.events.direct_use_events import DirectUseEvents
 from agent.events.kinds import AGENT_STOPPED
 from agent.events.log import EventLog
-from agent.events.matrix_events import EventDraft, MatrixEvents
-from agent.events.task_events import TASK_KINDS, TaskEvents
+from agent.events.matrix_events import Drafts, EventDraft, MatrixEvents
 from agent.view.cluster_view import ClusterView
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -49,10 +49,29 @@ _MATRIX_KINDS = ("path-lost", "path-failed", "path-back", "paths-expected", "lun
 _COMPACTED, _SNAPSHOTS = "edits_collected", "snapshots_taken"
 
 
+class EventSource(Protocol):
+    """A feature's events. `kinds` lists them in the order in which they are logged."""
+
+    kinds: Sequence[str]
+
+    def start(self, history: Iterable[Mapping[str, Any]]) -> None:
+        """Adopt the current state. `history` has the recent events of these kinds, oldest first."""
+
+    def on_change(self, change: Publish) -> Drafts:
+        """Return the events that a change causes, by kind."""
+
+
 class EventProducer:
     """Observer of a node's engine and cluster view that writes to its event log."""
 
-    def __init__(self, engine: Engine, view: ClusterView, events: EventLog, member_status: Callable[[str, int], str]) -> None:
+    def __init__(
+        self,
+        engine: Engine,
+        view: ClusterView,
+        events: EventLog,
+        member_status: Callable[[str, int], str],
+        sources: Sequence[EventSource] = (),
+    ) -> None:
         """Create the producer. `member_status(name, now_ms)` returns `online`, `suspect`, `offline`, `left` or `retired`."""
         self.after_comparison: list[Callable[[], None]] = []
         """Called while the diagnosis is current: shortly after each change, and every `IDLE_COMPARE_SECONDS`."""
@@ -73,7 +92,7 @@ class EventProducer:
         self._causes = CauseEvents()
         self._matrix = MatrixEvents(view, self._causes.group_by_cause)
         self._direct_use = DirectUseEvents(view, events)
-        self._tasks = TaskEvents(view)
+        self._sources = sources
         self._epochs: dict[str, int] = {name: stream.head.epoch for name, stream in engine.health.streams.items()}
         """The boot counter of each node's agent at its last change."""
 
@@ -82,7 +101,8 @@ class EventProducer:
         now = boottime_ms()
         self._logged_status = {name: self._member_status(name, now) for name in self._members}
         self._view.matrix.track_row_changes()
-        self._tasks.start(self._events.recent(TASK_KINDS))
+        for source in self._sources:
+            source.start(self._events.recent(source.kinds))
         name, epoch = self._engine.identity.name, self._engine.identity.epoch
         self._events.append("agent-started", f"the agent on {name} started", node=name, version=__version__, epoch=epoch)
 
@@ -107,9 +127,10 @@ class EventProducer:
         for name in change.health:
             self._check_restart(name)
             self._direct_use.check(name)
-        task_drafts = self._tasks.on_change(change)
-        for kind in TASK_KINDS if task_drafts else ():
-            self._log_drafts(kind, task_drafts[kind])
+        for source in self._sources:
+            drafts = source.on_change(change)
+            for kind in source.kinds if drafts else ():
+                self._log_drafts(kind, drafts[kind])
 
     def on_alarm(self, alarm: Finding) -> None:
         """Log an alarm, unless the same alarm was logged recently."""

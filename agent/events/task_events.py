@@ -5,7 +5,7 @@ event log at the start. If the log no longer reaches back to a task's creation, 
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -51,6 +51,8 @@ class _Logged:
 
 class TaskEvents:
     """Comparison of the tasks with what was logged about them. Without tasks, a change costs one pass over its keys."""
+
+    kinds: Sequence[str] = TASK_KINDS
 
     def __init__(self, view: ClusterView) -> None:
         self._view = view

@@ -17,8 +17,7 @@ from agent.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
 from agent.loops.apply_loop import ApplyLoop
 from agent.loops.audit.loop import AuditLoop
 from agent.loops.audit.snapshots import SharedSnapshot
-from agent.loops.audit.source import AuditHost
-from agent.loops.audit.table import SOURCES
+from agent.loops.audit.source import AuditHost, Source
 from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
 from agent.loops.health.hba_ports import port_sysfs
 from agent.loops.health.poll import PollLoop
@@ -87,7 +86,15 @@ class Host:
     """The host side of one node."""
 
     def __init__(
-        self, settings: Settings, *, records: Records, applied_clock: AppliedClock, view: ClusterView, runner: Runner, clock_skew: ClockSkew
+        self,
+        settings: Settings,
+        *,
+        records: Records,
+        applied_clock: AppliedClock,
+        view: ClusterView,
+        runner: Runner,
+        clock_skew: ClockSkew,
+        readers: Sequence[Source],
     ) -> None:
         multipath, engine, name = settings.multipath, runner.engine, view.own_name
         self.monitor_only = multipath.monitor_only
@@ -150,7 +157,7 @@ class Host:
             )
             self._direct_disks = DirectDiskLoop(scan, multipath.poll_interval_ms / 1000, self._state.poll.set, names=names)
         self._audit = AuditLoop(
-            SOURCES,
+            readers,
             AuditHost(
                 name,
                 settings,

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from agent.tasks.report import UNKNOWN, task_report
 from agent.view.cluster_view import ClusterView
+from agent.view.proxmox_nodes import proxmox_nodes
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage_lock import StorageLock
 from apply.cells.tasks import DiskUsers, LunInspection, StepState
@@ -12,7 +13,7 @@ from apply.tasks.writes.users import GUEST_DISK_HINT, LunInUse, check_users
 from apply.volumes.vg_commands import autoactivation_advice
 from store.codes.resize import PVRESIZE_FAILED
 from store.errors import ConflictError, UnavailableError, UsageError, abbreviate_list, list_nodes
-from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES
+from store.health.cells import MULTIPATH_MAP
 from store.shell import shell_command
 
 _MAX_NAMED = 8
@@ -20,12 +21,6 @@ _MAY_STILL_RUN = frozenset({StepState.PENDING, StepState.RUNNING, StepState.WAIT
 
 Inspected = Mapping[str, LunInspection]
 """The inspection of each node that has a map of the LUN. It is empty for a node that has not answered."""
-
-
-def proxmox_nodes(view: ClusterView, wwid: str) -> list[str]:
-    """Return the nodes that report the LUN, and also report a storage of Proxmox VE on any LUN. A rescan has no `wwid`."""
-    with_lun = (node for node in sorted(view.config.members) if not wwid or view.cell(node, MULTIPATH_MAP, wwid) is not None)
-    return [node for node in with_lun if view.cell(node, PROXMOX_STORAGES, "storages") is not None]
 
 
 def choose_pvresize_node(view: ClusterView, wwid: str, inspected: Inspected) -> str:

@@ -25,11 +25,11 @@ from agent.loops.tasks.recency import answered_age, is_recent
 from agent.loops.tasks.report import TaskReport, open_retirements
 from agent.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_done_before_restore
 from agent.tasks.peer_sizes import nodes_without_size
-from agent.tasks.resize_risks import proxmox_nodes
 from agent.tasks.rules import AGE_STEP_SECONDS, Verdict, known_age
 from agent.view.agentless_nodes import agentless_users
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
+from agent.view.proxmox_nodes import proxmox_nodes
 from agent.view.remote_usage import complete_answers
 from apply.cells.tasks import TASK_PROGRESS, Answers, LunInspection, StepState, TaskProgress
 from apply.tasks.context import Outcome, TaskContext, TaskHost

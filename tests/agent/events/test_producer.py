@@ -19,7 +19,7 @@ from agent.events.flap_damping import FLAP_CHANGES
 from agent.events.kinds import AGENT_STOPPED, EVENT_KINDS
 from agent.events.log import EventLog
 from agent.events.producer import EventProducer
-from agent.events.task_events import TASK_KINDS
+from agent.events.task_events import TASK_KINDS, TaskEvents
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.tasks.entry import Operation, Task, creation_changes
 from gossip.events import Publish
@@ -58,7 +58,7 @@ class EventRecorder:
     def __init__(self, node: Any) -> None:
         self.node = node
         self.events = EventLog(Journal())
-        self.producer = EventProducer(node.engine, node.view, self.events, node.members.status_of)
+        self.producer = EventProducer(node.engine, node.view, self.events, node.members.status_of, [TaskEvents(node.view)])
         self._fed = len(node.published)
         self._read = 0
         self.producer.on_start()

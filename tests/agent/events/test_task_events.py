@@ -8,7 +8,7 @@ import pytest
 from agent.edits.tasks import cancel_task, create_task
 from agent.events.log import EventLog
 from agent.events.producer import EventProducer
-from agent.events.task_events import TASK_KINDS
+from agent.events.task_events import TASK_KINDS, TaskEvents
 from apply.cells.tasks import TASK_PROGRESS, TaskProgress
 from apply.tasks.task import Operation, Task
 from store.health.cells import Cell
@@ -46,7 +46,7 @@ def restart(recorder: EventRecorder, *, keeps_log: bool) -> EventRecorder:
     node.runner.observe([])
     restarted = EventRecorder(node)
     restarted.events = recorder.events if keeps_log else EventLog(Journal())
-    restarted.producer = EventProducer(node.engine, node.view, restarted.events, node.members.status_of)
+    restarted.producer = EventProducer(node.engine, node.view, restarted.events, node.members.status_of, [TaskEvents(node.view)])
     restarted.producer.on_start()
     restarted.new_events()
     return restarted

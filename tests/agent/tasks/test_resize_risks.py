@@ -6,7 +6,8 @@ import pytest
 
 from agent.edits.tasks import create_task
 from agent.tasks.plans import plan_resize
-from agent.tasks.resize_risks import activation_warnings, proxmox_nodes
+from agent.tasks.resize_risks import activation_warnings
+from agent.view.proxmox_nodes import proxmox_nodes
 from apply.cells.tasks import TASK_PROGRESS, DiskUsers
 from store.errors import PathmeshError
 from store.health.cells import NODE_FACTS, PROXMOX_STORAGES, Cell
