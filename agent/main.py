@@ -2,7 +2,7 @@
 
 Startup order:
 
-1. The state directory (see `agent.statedir.recovery`). The database is locked and the boot epoch is durable before anything is sent.
+1. The state directory (see `agent.base.statedir.recovery`). The database is locked and the boot epoch is durable before anything is sent.
 2. The local socket and the peer sockets, so that an occupied address aborts the start before the cluster notices the node.
 3. The loops.
 
@@ -25,46 +25,46 @@ from typing import NamedTuple
 import structlog
 import uvloop
 
-from agent.access.logins import Logins
 from agent.api.app import make_app
 from agent.api.connections import make_local_protocol
 from agent.api.server import LocalServer, make_server
-from agent.change_dispatcher import ChangeDispatcher
+from agent.base.access.logins import Logins
+from agent.base.change_dispatcher import ChangeDispatcher
+from agent.base.settings.schema import Settings
+from agent.base.statedir.applied_clock import AppliedClock
+from agent.base.statedir.bootstrap import advertised_endpoint
+from agent.base.statedir.health_writeback import HealthWriteback
+from agent.base.statedir.recovery import OpenedState, open_state
+from agent.base.statedir.watermark import WatermarkFile
+from agent.base.statedir.watermarked_log import WatermarkedLog
+from agent.base.systemd import configure_logging, forbid_core_dumps, notify
+from agent.cluster.events.alarms import Alarms
+from agent.cluster.events.log import EventLog
+from agent.cluster.events.producer import EventProducer
+from agent.cluster.problems.collector import Problems
+from agent.cluster.problems.sources import ProblemSource
+from agent.cluster.view.clock_skew import ClockSkew
+from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.history.log import EditHistory
 from agent.edits.writer import EditWriter
-from agent.events.alarms import Alarms
-from agent.events.log import EventLog
-from agent.events.producer import EventProducer
-from agent.events.task_events import TaskEvents
-from agent.incidents.archive import Archive
-from agent.incidents.recorder import IncidentRecorder
-from agent.listeners import Listeners
-from agent.loops.audit.table import SOURCES
-from agent.loops.host import Host
-from agent.membership.address import AddressUpdater
-from agent.membership.feature_level import FeatureLevels
-from agent.membership.key_rotation import KeyRotation
-from agent.membership.leave import DEPARTED_META_KEY, Departure
-from agent.membership.members import MemberAdmin
-from agent.membership.removal import MemberRemoval
-from agent.membership.restored_copy import announce_clone, is_original_running, restored_copy_error
+from agent.features.audit.problems import AuditProblems, san_problems
+from agent.features.audit.readers.table import SOURCES
+from agent.features.incidents.archive import Archive
+from agent.features.incidents.recorder import IncidentRecorder
+from agent.features.membership.address import AddressUpdater
+from agent.features.membership.feature_level import FeatureLevels
+from agent.features.membership.key_rotation import KeyRotation
+from agent.features.membership.leave import DEPARTED_META_KEY, Departure
+from agent.features.membership.members import MemberAdmin
+from agent.features.membership.removal import MemberRemoval
+from agent.features.membership.restored_copy import announce_clone, is_original_running, restored_copy_error
+from agent.features.tasks.cleanup import TaskCleanup
+from agent.features.tasks.events import TaskEvents
+from agent.features.tasks.findings import task_problems
+from agent.host.loops import Host
 from agent.node import Node
-from agent.problems.collector import Problems
-from agent.problems.sources import ProblemSource
-from agent.reports.audit_problems import AuditProblems, san_problems
-from agent.reports.node_findings import own_findings
-from agent.settings.schema import Settings
-from agent.statedir.applied_clock import AppliedClock
-from agent.statedir.bootstrap import advertised_endpoint
-from agent.statedir.health_writeback import HealthWriteback
-from agent.statedir.recovery import OpenedState, open_state
-from agent.statedir.watermark import WatermarkFile
-from agent.statedir.watermarked_log import WatermarkedLog
-from agent.systemd import configure_logging, forbid_core_dumps, notify
-from agent.tasks.cleanup import TaskCleanup
-from agent.tasks.findings import task_problems
-from agent.view.clock_skew import ClockSkew
-from agent.view.cluster_view import ClusterView
+from agent.reports.own_node.node_findings import own_findings
+from agent.web.listeners import Listeners
 from agent.web.serving import MetricsService, PageService, PortService
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -377,7 +377,7 @@ def _subscribe(node: Node, health_writeback: HealthWriteback, watermark: Waterma
 
 
 async def _with_alerts(node: Node, records: DatabaseRecords) -> Node:
-    from agent.alerts.loop import Alerts  # imported lazily, because it loads mail and HTTP clients
+    from agent.features.alerts.loop import Alerts  # imported lazily, because it loads mail and HTTP clients
 
     alerts = Alerts(
         node.settings.alerts,

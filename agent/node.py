@@ -5,32 +5,32 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from agent.access.logins import Logins
-from agent.change_dispatcher import ChangeDispatcher
+from agent.base.access.logins import Logins
+from agent.base.change_dispatcher import ChangeDispatcher
+from agent.base.settings.schema import Settings
+from agent.base.statedir.node_identity import NodeIdentity
+from agent.cluster.events.alarms import Alarms
+from agent.cluster.events.log import EventLog
+from agent.cluster.events.producer import EventProducer
+from agent.cluster.problems.collector import Problems
+from agent.cluster.view.clock_skew import ClockSkew
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.single_flight import SingleFlight
 from agent.edits.history.log import EditHistory
 from agent.edits.writer import EditWriter
-from agent.events.alarms import Alarms
-from agent.events.log import EventLog
-from agent.events.producer import EventProducer
-from agent.incidents.recorder import IncidentRecorder
-from agent.loops.host import Host
-from agent.membership.address import AddressUpdater
-from agent.membership.feature_level import FeatureLevels
-from agent.membership.key_rotation import KeyRotation
-from agent.membership.leave import Departure
-from agent.membership.members import MemberAdmin
-from agent.membership.removal import MemberRemoval
-from agent.problems.collector import Problems
-from agent.settings.schema import Settings
-from agent.statedir.node_identity import NodeIdentity
-from agent.view.clock_skew import ClockSkew
-from agent.view.cluster_view import ClusterView
-from agent.view.single_flight import SingleFlight
+from agent.features.incidents.recorder import IncidentRecorder
+from agent.features.membership.address import AddressUpdater
+from agent.features.membership.feature_level import FeatureLevels
+from agent.features.membership.key_rotation import KeyRotation
+from agent.features.membership.leave import Departure
+from agent.features.membership.members import MemberAdmin
+from agent.features.membership.removal import MemberRemoval
+from agent.host.loops import Host
 from gossip.runner import Runner
 from store.codes.entry import Code
 
 if TYPE_CHECKING:
-    from agent.alerts.loop import Alerts  # it is loaded only if a destination is configured
+    from agent.features.alerts.loop import Alerts  # it is loaded only if a destination is configured
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

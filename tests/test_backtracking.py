@@ -5,14 +5,14 @@ from contextlib import suppress
 
 import pytest
 
-from agent.alerts.short_message import neutralize
 from agent.cli.commands.events import _cursor
 from agent.cli.explanations.manual_pages import with_installed_pages
-from agent.cli.output import printable_line
 from agent.cli.screens.layout import _wrap
 from agent.cli.screens.matrix import _natural_key
-from agent.diagnosis.path_text import label_paths
-from agent.incidents.query import guest_in_label
+from agent.cli.terminal.output import printable_line
+from agent.cluster.diagnosis.path_text import label_paths
+from agent.features.alerts.short_message import neutralize
+from agent.features.incidents.query import guest_in_label
 from apply.files.dracut import _ASSIGNMENT
 from apply.host.scsi.scan_scope import _MANUAL_SCAN
 from apply.multipathd.backports import parse_backports

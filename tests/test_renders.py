@@ -6,7 +6,8 @@ from typing import Any
 import pytest
 
 import apply.files.render
-from agent.loops import apply_loop, host
+from agent.host import apply_loop
+from agent.host import loops as host
 from apply.config.model import build_model
 from apply.files.render import MAIN_DROP_IN, render_drop_ins
 

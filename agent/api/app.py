@@ -15,8 +15,6 @@ from starlette.responses import Response
 from starlette.routing import Route, Router
 from starlette.types import Receive, Scope, Send
 
-from agent.access.clients import Client, require_writer
-from agent.access.usernames import acting_for, username_cache
 from agent.api.errors import handle_http_error, handle_pathmesh_error, handle_unexpected_error
 from agent.api.openapi import openapi_document
 from agent.api.operations import (
@@ -50,6 +48,8 @@ from agent.api.operations.tasks.table import OPERATIONS as TASK_OPERATIONS
 from agent.api.requests import check_no_body, check_parameters, json_decoder_for, json_response, with_normalized_query
 from agent.api.routes import Access, Operation
 from agent.api.startup_gate import StartupGate, is_caught_up
+from agent.base.access.clients import Client, require_writer
+from agent.base.access.usernames import acting_for, username_cache
 from agent.node import Node
 from store.errors import PathmeshError, redact_tokens
 

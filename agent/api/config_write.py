@@ -19,7 +19,7 @@ from store.errors import UsageError, abbreviate_list
 from store.threads import run_in_worker
 
 if TYPE_CHECKING:
-    from agent.trials.watch import TrialWatch
+    from agent.features.trials.watch import TrialWatch
 
 TRIAL_QUERY = (QueryParam("canary", ParameterKind.LIST), QueryParam("soak", ParameterKind.NUMBER))
 """The nodes that try a change first, separated by commas, and the seconds for which they are watched."""
@@ -69,7 +69,7 @@ class ConfigWrite:
         return body
 
     def _hold_warning(self, after: Document) -> Finding:
-        from agent.trials.scope import unequal_option
+        from agent.features.trials.scope import unequal_option
 
         config = self._node.view.config
         held = abbreviate_list(sorted(filter(config.is_held, config.members)), 5)
@@ -81,7 +81,7 @@ class ConfigWrite:
         return finding_at("held-by-trial", "", message, hint=hint, severity=Severity.WARNING)
 
     def _check_trial(self, before: Document, after: Document) -> None:
-        from agent.trials.watch import prepare_watch  # imported lazily, because trials are rare
+        from agent.features.trials.watch import prepare_watch  # imported lazily, because trials are rare
 
         assert self.trial is not None
         self._watch = prepare_watch(self._node.problems, self._node.host, self.trial.canaries, before, after)

@@ -4,12 +4,12 @@ import os
 from http import HTTPStatus
 from typing import Any, ClassVar
 
-from agent.access import name_service
-from agent.access.clients import Client, peer_credentials
-from agent.access.quotas import SlotHolder, SlotQuota, UserTier, slot_holder_of
-from agent.access.usernames import username_cache
 from agent.api.errors import problem_response
 from agent.api.timeouts import TimeoutProtocol
+from agent.base.access import name_service
+from agent.base.access.clients import Client, peer_credentials
+from agent.base.access.quotas import SlotHolder, SlotQuota, UserTier, slot_holder_of
+from agent.base.access.usernames import username_cache
 from store.errors import UsageError
 from store.limits import limit
 

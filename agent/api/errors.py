@@ -9,8 +9,8 @@ from starlette.responses import Response
 
 from agent.edits.history.log import ChangedSince
 from agent.edits.writer import ConflictOpen, EditRejected, StaleDigest
+from agent.features.tasks.retirement import RetirementRefused
 from agent.responses.writes import ErrorDetailsJson, ErrorJson
-from agent.tasks.retirement import RetirementRefused
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
 from store.codes.finding import finding_at
 from store.codes.host import INTERNAL, MONITOR_MODE, PURGE_FAILED, STOPPING

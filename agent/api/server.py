@@ -12,9 +12,9 @@ from typing import cast
 import uvicorn
 from starlette.types import ASGIApp
 
-from agent.access.name_service import group_id
 from agent.api.timeouts import TimeoutProtocol
-from agent.settings.schema import ApiSettings
+from agent.base.access.name_service import group_id
+from agent.base.settings.schema import ApiSettings
 from store.codes.node_lifecycle import SOCKET_FAILED, SOCKET_IN_USE
 from store.errors import UnavailableError
 from store.limits import limit

@@ -8,11 +8,11 @@ from typing import Any, NoReturn
 
 import click
 
-from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED, EXIT_USAGE
-from agent.cli.output import printable_line
 from agent.cli.param_types import Seconds
 from agent.cli.process import EXIT_INTERRUPTED, run_command
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import printable_line
 from store.text_decoding import clean_argument, decode_comment, escape_undecoded_bytes, has_undecoded_bytes
 
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"

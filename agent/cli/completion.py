@@ -14,9 +14,9 @@ import click
 from click.shell_completion import BashComplete, CompletionItem, ZshComplete, add_completion_class, shell_complete
 
 from agent.cli.client import DEFAULTS_ROUTE, STORAGES_ROUTE, WWIDS_ROUTE, section_path
-from agent.cli.console import Console
-from agent.cli.output import format_edit
 from agent.cli.screens.filters import LUN_STATES
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_edit
 from store.errors import PathmeshError, UsageError
 
 CandidateSource = Callable[[click.Context, str], Iterable[str]]

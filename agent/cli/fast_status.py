@@ -5,8 +5,8 @@ Importing click would take a third of the command's run time. Every other comman
 
 from collections.abc import Mapping, Sequence
 
-from agent.cli.console import Console
 from agent.cli.process import run_command
+from agent.cli.terminal.console import Console
 
 
 def parse_plain_status(arguments: Sequence[str], environment: Mapping[str, str]) -> Console | None:

@@ -5,8 +5,8 @@ import sys
 from collections.abc import Callable
 from io import TextIOWrapper
 
-from agent.cli.console import Console
 from agent.cli.errors import exit_status
+from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
 
 EXIT_INTERRUPTED = 130

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from agent.cli.client import section_path
-from agent.cli.console import Console
-from agent.cli.output import (
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import (
     MISSING,
     ColouredCell,
     TableCell,

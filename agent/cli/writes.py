@@ -18,11 +18,11 @@ import click
 
 from agent.cli.base import CliUsageError, exit_with
 from agent.cli.client import DEFAULTS_ROUTE, AgentClient
-from agent.cli.console import Console
 from agent.cli.errors import ApiError
-from agent.cli.output import format_edit, printable_line, short_digest
 from agent.cli.param_types import IntParamType
-from agent.diagnosis.impact.text import running_guest_lines
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_edit, printable_line, short_digest
+from agent.cluster.diagnosis.impact.text import running_guest_lines
 from store.errors import ConflictError, UsageError, abbreviate_list, amount
 from store.limits import limit
 from store.text_bounds import check_length

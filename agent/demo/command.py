@@ -6,8 +6,8 @@ from pathlib import Path
 import click
 
 from agent.cli.base import CliUsageError, CommandGroup
-from agent.cli.console import Console
 from agent.cli.running_demo import DIRECTORY_VARIABLE, find_demo
+from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
 from store.shell import shell_command
 

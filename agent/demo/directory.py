@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from agent.base.settings.value_types import UNIX_PATH_BYTES
 from agent.cli.running_demo import MARKER
 from agent.demo.san import STATE_FILE
-from agent.settings.value_types import UNIX_PATH_BYTES
 from store.errors import UsageError
 
 _LONGEST_SOCKET = "n32/run/pathmesh.sock"

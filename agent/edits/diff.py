@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Sequence
 from difflib import unified_diff
 
-from agent.view.config_text_cache import ConfigText
+from agent.cluster.view.config_text_cache import ConfigText
 from apply.files.line_diff import DiffChunk, unified_chunk_diff
 from store.document import OVERRIDES, config_keys
 from store.section_config import to_display_text

@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from itertools import accumulate, pairwise
 
+from agent.cluster.view.config_text_cache import ConfigTextCache
 from agent.responses.writes import LunChangeJson
-from agent.view.config_text_cache import ConfigTextCache
 from apply.config.checks.unseen_luns import check_unseen_luns, with_suggestions
 from apply.config.checks.validate import canonical_document, check_affected_sections, check_edit, has_errors, sections_to_check
 from apply.config.expected_nodes import expected_nodes

@@ -8,11 +8,11 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from pathlib import PurePosixPath
 
-from agent.diagnosis.impact.collect import impact_on_node, no_storages
-from agent.edits.host_facts import parse_tools_version, reported_backports
+from agent.cluster.diagnosis.impact.collect import impact_on_node, no_storages
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.host_facts import parse_tools_version, reported_backports
 from agent.responses.cells import ImpactJson
 from agent.responses.writes import NodesPreviewJson, PreviewJson
-from agent.view.cluster_view import ClusterView
 from apply.config.model import Model
 from apply.files.render import render_diff, render_drop_ins
 from apply.options.option import ToolsVersion

@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from agent.view.cluster_view import ClusterView
-from agent.view.lun_names import lun_names
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.lun_names import lun_names
 from apply.config.lun_names import LunNames
 from apply.options.lookup import storage_scope
 from apply.options.option import Scope

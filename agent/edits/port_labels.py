@@ -3,13 +3,13 @@
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from agent.cluster.san.graph import San
+from agent.cluster.san.labels import CONFIRMED_PREFIX, LABEL_PREFIX, PortLabel, label_changes
+from agent.cluster.san.parts import NAMED_KINDS, Part, PartKind
+from agent.cluster.san.ports import names_port
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.expiry.maintenance import SAN_MAINTENANCE_PREFIX, maintenance_value
 from agent.edits.writer import EditWriter
-from agent.san.graph import San
-from agent.san.labels import CONFIRMED_PREFIX, LABEL_PREFIX, PortLabel, label_changes
-from agent.san.parts import NAMED_KINDS, Part, PartKind
-from agent.san.ports import names_port
-from agent.view.cluster_view import ClusterView
-from agent.view.expiry.maintenance import SAN_MAINTENANCE_PREFIX, maintenance_value
 from store.errors import UsageError, abbreviate_list
 from store.replica.clocks import Dot
 from store.shell import shell_command

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from agent.view.reported_cells import ReportedCells
+from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.audit.names import NameFacts
 from apply.cells.node_maps import NodeMaps
 from store.codes.entry import Severity

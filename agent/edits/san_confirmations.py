@@ -4,11 +4,11 @@ from collections.abc import Sequence
 from itertools import combinations
 from typing import Literal
 
+from agent.cluster.san.graph import San
+from agent.cluster.san.labels import CONFIRMED_PREFIX, independence_id
+from agent.cluster.san.parts import PartKind
+from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import EditWriter
-from agent.san.graph import San
-from agent.san.labels import CONFIRMED_PREFIX, independence_id
-from agent.san.parts import PartKind
-from agent.view.cluster_view import ClusterView
 from store.errors import UsageError, quote_for_message
 from store.replica.clocks import Dot
 

@@ -2,12 +2,12 @@
 
 import time
 
+from agent.cluster.san.checks.exposure import Exposures
+from agent.cluster.san.checks.last_paths import covered_arrays, with_certain_links
+from agent.cluster.san.graph import San
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.expiry.maintenance import SAN_MAINTENANCE_PREFIX, maintenance_reason, maintenance_value
 from agent.edits.writer import EditWriter
-from agent.san.checks.exposure import Exposures
-from agent.san.checks.last_paths import covered_arrays, with_certain_links
-from agent.san.graph import San
-from agent.view.cluster_view import ClusterView
-from agent.view.expiry.maintenance import SAN_MAINTENANCE_PREFIX, maintenance_reason, maintenance_value
 from store.errors import UsageError
 from store.replica.clocks import Dot
 

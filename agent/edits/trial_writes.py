@@ -4,8 +4,8 @@ import secrets
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 
+from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.draft import Draft
-from agent.view.cluster_view import ClusterView
 from apply.config.checks.validate import check_edit
 from apply.config.host_facts import NO_HOST_FACTS
 from apply.config.message_aliases import document_aliases

@@ -15,16 +15,16 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 
-from agent.access.usernames import acting_user
+from agent.base.access.usernames import acting_user
+from agent.cluster.san.labels import CONFIRMED_PREFIX
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.host_facts import ReportedHostFacts
 from agent.edits.draft import Draft, ValidationContext, make_draft, make_small_draft, summarize_draft
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
-from agent.edits.host_facts import ReportedHostFacts
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
 from agent.edits.renames import find_renames
 from agent.edits.trial_writes import TrialRequest, check_independent, check_may_start, end_draft, restart_draft, start_draft
 from agent.edits.write_result import WriteResult
-from agent.san.labels import CONFIRMED_PREFIX
-from agent.view.cluster_view import ClusterView
 from apply.config.login_portals import PortalPolicy
 from apply.config.message_aliases import findings_with_aliases
 from gossip.engine import Engine

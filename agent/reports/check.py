@@ -2,16 +2,16 @@
 
 from dataclasses import replace
 
-from agent.diagnosis.cluster import Evidence
-from agent.diagnosis.nagios import PluginResult, PluginStatus, check_cluster, check_lun_health
-from agent.diagnosis.redundancy import KINDS_WITH_PATHS
-from agent.diagnosis.scope import evidence_per_lun, scope_to_node, scope_to_nodes, scope_to_resources
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.nagios import PluginResult, PluginStatus, check_cluster, check_lun_health
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node, scope_to_nodes, scope_to_resources
+from agent.cluster.problems.collector import stale_view_reason
+from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
 from agent.node import Node
-from agent.problems.collector import stale_view_reason
 from agent.reports.storages import storages_json
 from agent.responses.service import CheckJson, CheckResultJson, LunCheckJson
 from agent.responses.storages import StorageJson
-from agent.view.lun_names import lun_names, resolve_lun
 from store.errors import UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, RollUp, Row

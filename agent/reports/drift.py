@@ -5,8 +5,8 @@ Drift is information. It is kept out of the cluster's diagnosis, so it cannot af
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from agent.diagnosis.rows.layouts import Layout, inventories_of, layout_of
-from agent.view.cluster_view import ClusterView
+from agent.cluster.diagnosis.rows.layouts import Layout, inventories_of, layout_of
+from agent.cluster.view.cluster_view import ClusterView
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.cells.situations import split_cell
 from store.codes.entry import Code

@@ -1,12 +1,12 @@
 """The errors and causes of the status without its LUNs and nodes, so that the web page can reload them after every change."""
 
-from agent.diagnosis.cluster import Evidence, diagnose_cluster
-from agent.diagnosis.impact.collect import impact_on_node
+from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
+from agent.cluster.diagnosis.impact.collect import impact_on_node
+from agent.cluster.problems.causes import causes_json
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
-from agent.problems.causes import causes_json
 from agent.responses.headlines import HeadlineJson, HeadlinesJson
-from agent.view.cluster_view import ClusterView
-from agent.view.time_format import format_timestamp
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.health.cells import MULTIPATH_MAP

@@ -9,15 +9,15 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from agent import __version__
-from agent.audit.acceptances import Place
-from agent.audit.results import Outcome
-from agent.diagnosis.cluster import Evidence
-from agent.diagnosis.nagios import PluginStatus, check_lun_health, diagnose_current, plugin_status
-from agent.diagnosis.scope import evidence_per_lun, scope_to_node
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.nagios import PluginStatus, check_lun_health, diagnose_current, plugin_status
+from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node
+from agent.cluster.problems.causes import PortCounts, port_counts
+from agent.cluster.problems.collector import stale_view_reason
+from agent.features.audit.acceptances import Place
+from agent.features.audit.report.cluster import run_audit
+from agent.features.audit.results import Outcome
 from agent.node import Node
-from agent.problems.causes import PortCounts, port_counts
-from agent.problems.collector import stale_view_reason
-from agent.reports.audit.cluster import run_audit
 from agent.reports.check import scope_to_storage
 from agent.reports.status import node_json
 from agent.reports.storages import storages_json

@@ -2,9 +2,9 @@
 
 from collections.abc import Collection, Mapping
 
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.matrix.cell_json import cell_json, map_cell_json
 from agent.responses.status import NamespaceJson, SubsystemCellJson, SubsystemJson
-from agent.view.cluster_view import ClusterView
-from agent.view.matrix.cell_json import cell_json, map_cell_json
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from store.health.cells import NVME_SUBSYSTEM
 from store.health.matrix import CellState, EffectiveCell, Expectation, Row, read_state, roll_up

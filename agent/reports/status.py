@@ -5,25 +5,25 @@ from typing import Any
 
 import msgspec
 
-from agent.diagnosis.cluster import diagnose_cluster
-from agent.diagnosis.impact.collect import impact_json
-from agent.diagnosis.outages import with_cause_findings
+from agent.cluster.diagnosis.cluster import diagnose_cluster
+from agent.cluster.diagnosis.impact.collect import impact_json
+from agent.cluster.diagnosis.outages import with_cause_findings
+from agent.cluster.problems.causes import causes_json
+from agent.cluster.problems.collector import storages_on
+from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.matrix.cell_json import map_cell_json, reported_map_name
+from agent.cluster.view.matrix.shared_json import CellEncoder, CellGroups
+from agent.cluster.view.matrix.state_since import StateSince
+from agent.cluster.view.queries.trials import trials_json
+from agent.cluster.view.san.path_labels import path_labels, sample_cells
+from agent.cluster.view.single_flight import join_json_array
+from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
-from agent.problems.causes import causes_json
-from agent.problems.collector import storages_on
 from agent.reports.drift import status_drift
 from agent.reports.nvme import subsystem_json
 from agent.responses.cells import CellJson
 from agent.responses.host import ApplyJson, FaultJson
 from agent.responses.status import AffectedLunJson, GroupedLunJson, LunIdentityJson, LunJson, NodeJson, StatusJson
-from agent.view.config_view import ConfigView
-from agent.view.matrix.cell_json import map_cell_json, reported_map_name
-from agent.view.matrix.shared_json import CellEncoder, CellGroups
-from agent.view.matrix.state_since import StateSince
-from agent.view.san.path_labels import path_labels, sample_cells
-from agent.view.single_flight import join_json_array
-from agent.view.time_format import format_timestamp
-from agent.view.trials import trials_json
 from apply.cells.apply_outcome import ApplyDetail, ReportedError
 from apply.cells.situations import split_cell
 from apply.options.wwid import device_path

@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping, Sequence
 
-from agent.diagnosis.cluster import resource_findings
-from agent.diagnosis.scope import scope_to_resources
+from agent.cluster.diagnosis.cluster import resource_findings
+from agent.cluster.diagnosis.scope import scope_to_resources
+from agent.cluster.view.cluster_view import ClusterView
 from agent.node import Node
 from agent.responses.storages import StorageDetailsJson, StorageJson, StorageStatusJson, VolumeJson, VolumesJson, VolumeUseJson
-from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import PROXMOX_PREFIX, SessionsDetail, StorageDetail, VolumeGroupDetail, VolumeGroupMeasures
 from apply.config.model import Storage

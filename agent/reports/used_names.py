@@ -2,12 +2,12 @@
 
 from collections.abc import Collection
 
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.reported_cells import CellsSnapshot, ReportedCells
 from agent.edits.renames import Renames, unchecked_notes, user_warnings
 from agent.edits.write_result import WriteResult
-from agent.loops.new_polls import poll_all_nodes
+from agent.host.new_polls import poll_all_nodes
 from agent.node import Node
-from agent.view.cluster_view import ClusterView
-from agent.view.reported_cells import CellsSnapshot, ReportedCells
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts
 from apply.config.message_aliases import findings_with_aliases
@@ -46,7 +46,7 @@ def _is_starting(view: ClusterView, name: str) -> bool:
 
 async def _refresh(node: Node) -> Collection[str]:
     """Ask the nodes to read their facts again unless the cluster is too large, and return those that did."""
-    from agent.reports.audit.cluster import MAX_REFRESHED_MAPS  # imported lazily, because renames are rare
+    from agent.features.audit.report.cluster import MAX_REFRESHED_MAPS  # imported lazily, because renames are rare
 
     if sum(len(node.view.maps(name).cells) for name in node.view.node_names()) > MAX_REFRESHED_MAPS:
         return ()

@@ -5,7 +5,7 @@ from typing import Literal, NotRequired, TypedDict
 
 from agent.responses.cells import NodeMapJson, NodeReportJson
 from agent.responses.history import EventJson, HistoryJson, RolloutJson
-from agent.responses.members import MemberJson, ReachJson
+from agent.responses.membership import MemberJson, ReachJson
 from agent.responses.san import AuditJson, SanJson
 from agent.responses.status import StatusJson
 from agent.responses.storages import StorageJson

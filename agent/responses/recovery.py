@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import NotRequired, TypedDict
 
-from agent.responses.members import TokenJson
+from agent.responses.membership import TokenJson
 
 
 class KeysJson(TypedDict):

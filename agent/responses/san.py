@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NotRequired, TypedDict
 
-from agent.responses.members import MaintenanceJson
+from agent.responses.membership import MaintenanceJson
 from agent.responses.writes import RecordedJson
 
 

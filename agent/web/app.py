@@ -17,11 +17,11 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from agent.access.clients import Client
-from agent.access.logins import Logins
-from agent.access.web_sessions import SECRET_CHARS, WebSession
 from agent.api.errors import handle_pathmesh_error, problem_response
 from agent.api.requests import body_as
+from agent.base.access.clients import Client
+from agent.base.access.logins import Logins
+from agent.base.access.web_sessions import SECRET_CHARS, WebSession
 from agent.web.headers import HTTPS_COOKIE_PREFIX, SECURITY_HEADERS, check_origin, cookie_of, is_public_host, set_cookie
 from agent.web.static_files import StaticFile
 from store.errors import PathmeshError, UsageError

@@ -2,7 +2,7 @@
 
 import json
 
-from agent.events.kinds import EVENT_KINDS
+from agent.cluster.events.kinds import EVENT_KINDS
 from agent.web.static_files import StaticFile, load_files, make_static_file
 from store.codes.table import CONDITIONS
 

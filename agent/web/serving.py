@@ -13,9 +13,9 @@ from starlette.applications import Starlette
 from starlette.routing import Route
 from starlette.types import ASGIApp
 
-from agent.access.logins import Logins
 from agent.api.operations.monitoring import get_metrics
 from agent.api.server import LocalServer, make_server
+from agent.base.access.logins import Logins
 from agent.node import Node
 from agent.web.connections import PageProtocol, ProxiedPageProtocol, detach_session
 from store.codes.cluster import METRICS_FAILED

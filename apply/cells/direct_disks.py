@@ -24,7 +24,7 @@ class DirectDisk(Detail, frozen=True):
     wwid: str = ""
     dev: str = ""
     path: str = ""
-    """The identity of the path, in the same form as the paths of a map (`apply.host.path_identity`)."""
+    """The identity of the path, in the same form as the paths of a map (`apply.host.identity.path_identity`)."""
     paths: int = 1
     """The number of paths that the host has to this disk, including this one."""
     used_by: Sequence[str] = []

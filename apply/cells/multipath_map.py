@@ -1,6 +1,6 @@
 """The contents of a multipath map's cell (its health on one node): the detail, and volatile measures such as counters.
 
-Paths are named by their identities (`apply.host.path_identity`).
+Paths are named by their identities (`apply.host.identity.path_identity`).
 """
 
 from collections.abc import Iterator, Mapping, Sequence

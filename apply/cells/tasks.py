@@ -61,9 +61,9 @@ class TaskProgress(Detail, frozen=True):
     """The size of the map after a resize."""
     found: Sequence[FoundLun] = ()
     age_seconds: int | None = None
-    """The task's age, rounded up to the end of its step (see `agent.tasks.rules.reported_age`), or None if the node does not know it."""
+    """The task's age, rounded up to the end of its step (see `agent.host.tasks.rules.reported_age`), or None if the node cannot tell."""
     age_request: int = 0
-    """The number with which this node asks the author for the task's exact age (see `agent.loops.tasks.recency`), or 0."""
+    """The number with which this node asks the author for the task's exact age (see `agent.host.tasks.recency`), or 0."""
     answered_requests: Sequence[int] = ()
     """The other nodes' `age_request` numbers that `age_answer` answers."""
     age_answer: int = 0

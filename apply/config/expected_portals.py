@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from apply.config.model import Storage
-from apply.host.path_identity import ANY_ENDPOINT, PathIdentity, PathKind, parse_path_identity
+from apply.host.identity.path_identity import ANY_ENDPOINT, PathIdentity, PathKind, parse_path_identity
 from apply.options.option import Scope
 from apply.options.portals import DEFAULT_INTERFACE, canonical_portal
 from apply.options.values import split_list

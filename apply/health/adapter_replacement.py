@@ -8,7 +8,7 @@ from typing import NamedTuple
 from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import Baseline, most_common_count
 from apply.health.classify import USABLE
-from apply.host.path_identity import ANY_ENDPOINT, parse_path_identity
+from apply.host.identity.path_identity import ANY_ENDPOINT, parse_path_identity
 from store.codes.maps import BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED, SINGLE_PATH
 
 _SUPPRESSED_REASONS = (SINGLE_PATH, BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED)

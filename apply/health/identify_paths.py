@@ -1,4 +1,4 @@
-"""Identification of a map's paths from daemon and kernel data. `apply.host.path_identity` defines the identity format."""
+"""Identification of a map's paths from daemon and kernel data. `apply.host.identity.path_identity` defines the identity format."""
 
 import re
 from collections import Counter
@@ -8,8 +8,7 @@ from operator import attrgetter
 
 import msgspec
 
-from apply.host.path_facts import NoFacts, PathFacts
-from apply.host.path_identity import (
+from apply.host.identity.path_identity import (
     PHANTOM,
     UNKNOWN_ENDPOINT,
     UNREADABLE_PORT,
@@ -20,6 +19,7 @@ from apply.host.path_identity import (
     parse_path_identity,
     with_count_suffix,
 )
+from apply.host.path_facts import NoFacts, PathFacts
 from apply.multipathd.topology import DaemonPath, sanitize
 
 _UNKNOWN = ("", "[undef]", UNREADABLE_PORT, "(null)", "-")

@@ -23,7 +23,7 @@ from apply.health.baseline import Baseline
 from apply.health.nvme.cells import Controller, Subsystem
 from apply.health.observation import MapView
 from apply.host.adapters import LocalDisk
-from apply.host.path_identity import UNKNOWN_ENDPOINT, PathIdentity, PathKind, nvme_identity, parse_path_identity
+from apply.host.identity.path_identity import UNKNOWN_ENDPOINT, PathIdentity, PathKind, nvme_identity, parse_path_identity
 from apply.host.port_sysfs import FcHost, PortSysfs, SasHost, wwn_digits
 from apply.multipathd.topology import sanitize
 from store.errors import PathmeshError
@@ -41,7 +41,7 @@ MAX_NAME_CHARS = 40
 """The limit for a vendor or product, which SCSI limits to 16 characters."""
 
 PathEnds = Callable[[str], tuple[str, str]]
-"""The function that returns the IDs of the host port and the array port of a path identity (`agent.san.ports.path_ends`)."""
+"""The function that returns the IDs of the host port and the array port of a path identity (`agent.cluster.san.ports.path_ends`)."""
 _Port = TypeVar("_Port", HostPort, ArrayPort)
 
 

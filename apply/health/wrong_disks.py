@@ -10,7 +10,7 @@ The kernel's cached WWID can be out of date in both directions, so the answer of
 | `INCONCLUSIVE` | its answer cannot be compared with the map's WWID | if its cached WWID differs |
 | `OTHER_DISK` | it answers with the WWID of another disk | yes, until it answers with the map's WWID or leaves the map |
 
-`agent.loops.health.path_questions` asks the devices.
+`agent.host.health.path_questions` asks the devices.
 """
 
 from collections import defaultdict
@@ -23,7 +23,7 @@ from operator import attrgetter
 from apply.health.classify import USABLE, classify_path
 from apply.health.disk_identity import proves_other_disk
 from apply.health.maps.inputs import WrongPaths
-from apply.host.cached_identity import CachedIdentities
+from apply.host.identity.cached_identity import CachedIdentities
 from apply.multipathd.topology import LunPaths, Topology
 from store.codes.maps import PATH_REASSIGNED
 from store.health.cells import Cell

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from apply.host.iscsi_sessions import IscsiSession
+from apply.host.iscsi.sessions import IscsiSession
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from apply.host.iscsi_sessions import IscsiSession, logged_in_sessions
+from apply.host.iscsi.sessions import IscsiSession, logged_in_sessions
 from apply.host.path_facts import IscsiPortal, NvmeAddress, nvme_address
 from apply.host.vpd_page83 import target_port
 

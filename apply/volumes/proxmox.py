@@ -12,7 +12,7 @@ import msgspec
 
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.config.model import Model, Storage
-from apply.host.path_identity import PathKind, parse_path_identity
+from apply.host.identity.path_identity import PathKind, parse_path_identity
 from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, wwid_in_base
 from apply.volumes.vg_health import LvmState, group_cell
 from store.codes.entry import Code

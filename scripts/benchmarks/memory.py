@@ -11,8 +11,8 @@ from random import Random
 
 import msgspec
 
-from agent.diagnosis.rows.builder import diagnosed_rows
-from agent.view.matrix.cell_json import row_json
+from agent.cluster.diagnosis.rows.builder import diagnosed_rows
+from agent.cluster.view.matrix.cell_json import row_json
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.health.maps.derive import PollState, derive_map_cells

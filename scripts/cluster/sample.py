@@ -1,6 +1,6 @@
 """The sample cluster of the demo: two LUNs with two paths each on every node, a multipath storage, and an lvm storage on LUN A."""
 
-from apply.host.path_identity import PathIdentity, PathKind
+from apply.host.identity.path_identity import PathIdentity, PathKind
 from scripts.cluster.nodes import Node
 
 LUN_A = "3600140500000000a0000000000000001"

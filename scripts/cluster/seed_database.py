@@ -3,9 +3,9 @@
 import contextlib
 from collections.abc import AsyncIterator, Mapping
 
-from agent.settings.schema import Settings
-from agent.statedir.node_identity import NodeIdentity, decode_node_identity
-from agent.statedir.watermark import Watermark, write_watermark
+from agent.base.settings.schema import Settings
+from agent.base.statedir.node_identity import NodeIdentity, decode_node_identity
+from agent.base.statedir.watermark import Watermark, write_watermark
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
 from scripts.cluster.ports import free_ports

@@ -7,9 +7,9 @@ from dataclasses import fields
 
 import click
 
+from agent.base.settings.file import DEFAULT_PATH
+from agent.base.settings.schema import SETTINGS_TABLES, value_type_of
 from agent.cli.root import root
-from agent.settings.file import DEFAULT_PATH
-from agent.settings.schema import SETTINGS_TABLES, value_type_of
 
 
 def man_pages(version: str, date: str) -> dict[str, str]:

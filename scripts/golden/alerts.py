@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.alerts.delivery_state import DeliveryReport, SentAlert
-from agent.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.delivery_state import DeliveryReport, SentAlert
+from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
 from store.codes.finding import Subject, finding
 from store.codes.maps import PATH_FAILED
 

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from agent.settings.schema import Settings
-from agent.statedir.backup import create_backup
-from agent.statedir.backup_format import pack_backup, unpack_backup
-from agent.statedir.bootstrap import init_cluster
-from agent.statedir.recovery import COPY_MARKER, open_state
-from agent.statedir.restore_swap import STAGED_KEYS
+from agent.base.settings.schema import Settings
+from agent.base.statedir.backup import create_backup
+from agent.base.statedir.backup_format import pack_backup, unpack_backup
+from agent.base.statedir.bootstrap import init_cluster
+from agent.base.statedir.recovery import COPY_MARKER, open_state
+from agent.base.statedir.restore_swap import STAGED_KEYS
 from store.replica.edits import Edit, encode_body, seal
 
 _GOLDEN_BACKUP = Path(__file__).parents[2] / "tests/data/golden/backups-1/0002.backup"

@@ -11,11 +11,11 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from agent.loops.storage.iscsi_logins import IscsiLogins
+from agent.cluster.view.connectivity import Connectivity, connectivity_cell
+from agent.cluster.view.matrix.brief_json import brief_cell
+from agent.cluster.view.matrix.cell_json import cell_json, map_json
+from agent.host.storage.iscsi_logins import IscsiLogins
 from agent.reports.status import apply_json
-from agent.view.connectivity import Connectivity, connectivity_cell
-from agent.view.matrix.brief_json import brief_cell
-from agent.view.matrix.cell_json import cell_json, map_json
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.cells.node_facts import NodeFacts, VisibleLun
 from apply.config.expected_nodes import ExpectedNodes

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from agent.statedir.node_identity import NodeIdentity, encode_node_identity
+from agent.base.statedir.node_identity import NodeIdentity, encode_node_identity
 from scripts.golden.sample_members import CLUSTER, SampleWriter, sample_actor, sample_key, sample_member
 from store.database.sqlite import Database, DatabaseRecords
 from store.health.cells import MULTIPATH_MAP, Cell

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import msgspec
 
-from agent.incidents.archive import FILE_NAME, Archive
-from agent.incidents.model import ACCESS, Episode, Gap, GapReason, GuestDisk, Headline, Incident, Level, Step, TrackerState
+from agent.features.incidents.archive import FILE_NAME, Archive
+from agent.features.incidents.model import ACCESS, Episode, Gap, GapReason, GuestDisk, Headline, Incident, Level, Step, TrackerState
 from store.codes.maps import COMMON_CAUSE
 
 START = 1_700_000_000.0

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import msgspec
 
-from agent.loops.last_applied import LastAppliedSections
-from agent.statedir.key_change import KEY_CHANGE_FILE, prepare_key_change, write_key_change
-from agent.statedir.node_identity import NodeIdentity
-from agent.view.config_view import ConfigView
-from agent.view.expiry.maintenance import MAINTENANCE_PREFIX
-from agent.view.expiry.timers import ClockReading, PersistentTime, ValidityPeriod
+from agent.base.statedir.key_change import KEY_CHANGE_FILE, prepare_key_change, write_key_change
+from agent.base.statedir.node_identity import NodeIdentity
+from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX
+from agent.cluster.view.expiry.timers import ClockReading, PersistentTime, ValidityPeriod
+from agent.host.last_applied import LastAppliedSections
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
 from scripts.memory_records import MemoryRecords

@@ -9,7 +9,7 @@ from agent.api.app import OPERATIONS
 from agent.api.errors import HTTP_STATUSES
 from agent.api.openapi import response_types, schema_name
 from agent.api.routes import Access
-from agent.events.kinds import EVENT_KINDS
+from agent.cluster.events.kinds import EVENT_KINDS
 
 _HEAD = """\
 # HTTP API

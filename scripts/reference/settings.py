@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import Field, fields
 from typing import Any
 
-from agent.settings.schema import SETTINGS_TABLES, value_type_of
+from agent.base.settings.schema import SETTINGS_TABLES, value_type_of
 
 _HEAD = """\
 # Settings

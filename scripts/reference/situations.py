@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from agent.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
-from agent.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
+from agent.cluster.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
+from agent.cluster.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
 from apply.cells.apply_outcome import BEHIND_SECONDS
 from apply.cells.storage import PROXMOX_PREFIX
 from store.codes.entry import Code

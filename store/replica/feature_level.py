@@ -39,7 +39,7 @@ ARRAYS_LEVEL = 7
 GROUPED_MAPS_LEVEL = 8
 """From this level on, nodes report their maps grouped by situation. See `apply.cells.map_reports`."""
 MAP_PLACEHOLDERS_LEVEL = 9
-"""From this level on, nodes also group the maps that they are not expected to have. See `agent.loops.health.map_format`."""
+"""From this level on, nodes also group the maps that they are not expected to have. See `agent.host.health.map_format`."""
 TRIALS_LEVEL = 9
 """From this level on, a change can be tried on some nodes while the others are held. See `store.replica.trials`."""
 MAX_LEVEL = 9

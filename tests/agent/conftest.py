@@ -19,18 +19,18 @@ from typing import Any, TypeVar
 import pytest
 
 from agent.api.server import LocalServer
+from agent.base.settings.file import load_settings
+from agent.base.settings.schema import Settings
+from agent.base.statedir.bootstrap import init_cluster
+from agent.base.statedir.node_identity import NodeIdentity
+from agent.cluster.events.alarms import Alarms
+from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import EditWriter
-from agent.events.alarms import Alarms
+from agent.features.membership.members import MemberAdmin
+from agent.features.membership.removal import MemberRemoval
 from agent.main import open_agent
-from agent.membership.members import MemberAdmin
-from agent.membership.removal import MemberRemoval
 from agent.node import Node
 from agent.reports.status import _document, lun_json
-from agent.settings.file import load_settings
-from agent.settings.schema import Settings
-from agent.statedir.bootstrap import init_cluster
-from agent.statedir.node_identity import NodeIdentity
-from agent.view.cluster_view import ClusterView
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve_simulated_host
 from gossip.engine import Engine

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir import bootstrap
+from agent.base.statedir import bootstrap
 from scripts.cluster.nodes import wait_for
 
 A = "360014050000000100004000800000000"

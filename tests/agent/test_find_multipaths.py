@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Any
 
 from agent.api.operations.cluster import _render_for_node
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 
 FIXED, VOLUME = "360014050000000100004000800000000", "3600a0980383030300000000000000a02"

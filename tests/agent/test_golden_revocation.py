@@ -5,11 +5,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.loops.last_applied import LastAppliedSections
-from agent.statedir.key_change import read_key_change
-from agent.view.config_view import ConfigView
-from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
-from agent.view.expiry.timers import ClockReading, ExpiryTimers
+from agent.base.statedir.key_change import read_key_change
+from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
+from agent.cluster.view.expiry.timers import ClockReading, ExpiryTimers
+from agent.host.last_applied import LastAppliedSections
 from gossip.wire.ed25519 import verify_signature
 from scripts.memory_records import MemoryRecords
 from store.replica.edits import decode_edit

@@ -8,8 +8,8 @@ import pytest
 from click.testing import CliRunner
 
 from agent.cli.root import root
-from agent.diagnosis.grouping import group_findings
-from agent.diagnosis.rows.builder import diagnosed_rows
+from agent.cluster.diagnosis.grouping import group_findings
+from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from apply.cells.storage import PROXMOX_PREFIX
 from scripts.cluster.nodes import Cluster, running, wait_for
 from store.codes.host import DAEMON_CODES

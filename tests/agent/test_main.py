@@ -12,9 +12,9 @@ import pytest
 from anyio.to_thread import run_sync
 from structlog.testing import capture_logs
 
+from agent.base.statedir.bootstrap import init_cluster
+from agent.base.statedir.watermark import WATERMARK_FILE
 from agent.main import open_agent
-from agent.statedir.bootstrap import init_cluster
-from agent.statedir.watermark import WATERMARK_FILE
 from store.database.sqlite import DATABASE_FILE_NAME, Database
 from store.errors import PathmeshError
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir import bootstrap
+from agent.base.statedir import bootstrap
 from scripts.cluster.nodes import wait_for
 from tests.agent.test_versions import Peer
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from agent.cli.writes import locate_in_file
-from agent.edits.history.edit_json import MAINTENANCE_PREFIX, edit_line
+from agent.cluster.view.history.edit_json import MAINTENANCE_PREFIX, edit_line
 
 
 @pytest.mark.parametrize(("message", "column", "location"), [("line 3: bad", 0, "f:3"), ("line 3, column 7: bad", 7, "f:3:7")])

@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 
 A = "360014050000000100004000800000000"

@@ -16,9 +16,9 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
+from agent.base.statedir.bootstrap import join_cluster
 from agent.cli.root import root
 from agent.edits.writer import ExpectedDigests
-from agent.statedir.bootstrap import join_cluster
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.reference.situations import GROUP, SITUATIONS, SUBSYSTEM, Situation
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from apply.config.checks.validate import check_edit, check_overrides, has_errors
 from apply.files.render import OVERRIDES_DROP_IN
 from scripts.cluster.nodes import wait_for

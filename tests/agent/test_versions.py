@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from gossip.wire.codec import encode_message
 from gossip.wire.keys import NodeKeys
 from gossip.wire.messages import Delta, Hello, WireMessage

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import parse_qs, urlparse
 
-from agent.events.kinds import EVENT_KINDS
+from agent.cluster.events.kinds import EVENT_KINDS
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device
 

@@ -5,10 +5,10 @@ from typing import Any
 
 from playwright.sync_api import Page, Route, expect
 
-from agent.view.time_format import format_timestamp
+from agent.cluster.view.time_format import format_timestamp
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.san import SimulatedSan
-from tests.agent.incidents.seeding import seed_incident
+from tests.agent.features.incidents.seeding import seed_incident
 
 PHONE = {"viewport": {"width": 360, "height": 740}, "is_mobile": True, "has_touch": True}
 

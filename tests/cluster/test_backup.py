@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from agent.settings.file import load_settings
-from agent.settings.schema import Settings
-from agent.statedir.backup import create_backup
-from agent.statedir.restore import restore_node
+from agent.base.settings.file import load_settings
+from agent.base.settings.schema import Settings
+from agent.base.statedir.backup import create_backup
+from agent.base.statedir.restore import restore_node
 from scripts.cluster.nodes import Node, together, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B

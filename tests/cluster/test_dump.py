@@ -14,7 +14,7 @@ import msgspec
 import pytest
 
 from agent import __version__
-from agent.access.name_service import user_name
+from agent.base.access.name_service import user_name
 from agent.responses.dump import DumpJson
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device, write_luns

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from agent.statedir.key_change import read_key_change
+from agent.base.statedir.key_change import read_key_change
 from scripts.cluster.nodes import together, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B

@@ -8,7 +8,7 @@ import shlex
 
 import pytest
 
-from agent.audit.checks.boot import CHECKS
+from agent.features.audit.checks.boot import CHECKS
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.image import RELEASES
 from scripts.hostlab.manual_hosts import install_storage_lock

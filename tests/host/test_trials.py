@@ -76,7 +76,7 @@ def reboot_a_held_node(n1: Node, n2: Node, n3: Node, release: str) -> None:
     assert all("service-time" in table(node) for node in (n1, n2, n3))
 
 
-@pytest.mark.nightly  # tests/agent/trials covers the same rules on simulated hosts.
+@pytest.mark.nightly  # tests/agent/features/trials covers the same rules on simulated hosts.
 def test_trials(guests: Any, release: str) -> None:
     with guests("n1", "n2", "n3") as nodes:
         n1, n2, n3 = nodes

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.statedir.node_identity import NodeIdentity
-from agent.statedir.watermark import Watermark, encode_watermark
+from agent.base.statedir.node_identity import NodeIdentity
+from agent.base.statedir.watermark import Watermark, encode_watermark
 from scripts.manual.pages import ROOT
 
 ROLE = ROOT / "packaging/ansible/roles/pathmesh"

@@ -12,9 +12,9 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from agent.settings.file import load_settings
-from agent.settings.schema import Settings
-from agent.statedir import bootstrap
+from agent.base.settings.file import load_settings
+from agent.base.settings.schema import Settings
+from agent.base.statedir import bootstrap
 from gossip.join.messages import JoinCode, JoinReply, JoinRequest
 from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken, TokenRecord, TokenStore

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 import msgspec
 import pytest
 
-import agent.statedir.recovery
+import agent.base.statedir.recovery
 import store.replica.registers
 import store.replica.snapshot_merge
 from gossip.causal_stability import Stability
@@ -198,7 +198,7 @@ def retired_authors_believed(patch: Patch) -> None:
 
 def keys_not_checked(patch: Patch) -> None:
     """A node starts without checking its keys."""
-    patch.setattr(agent.statedir.recovery, "check_keys", lambda *args: None)
+    patch.setattr(agent.base.statedir.recovery, "check_keys", lambda *args: None)
 
 
 def damaged_edit_believed(patch: Patch) -> None:

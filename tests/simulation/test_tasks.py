@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from agent.tasks import history, rules
+from agent.host.tasks import history, rules
 from apply.tasks import entry as entries
 from apply.tasks.entry import cancellation_changes, creation_changes, task_key, task_options
 from apply.tasks.task import Operation, Task

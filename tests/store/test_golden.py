@@ -11,8 +11,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.settings.schema import Settings
-from agent.statedir.node_identity import NodeIdentity, decode_node_identity
+from agent.base.settings.schema import Settings
+from agent.base.statedir.node_identity import NodeIdentity, decode_node_identity
 from gossip.wire.ed25519 import verify_signature
 from scripts.golden import databases, sample_members
 from scripts.golden.__main__ import main

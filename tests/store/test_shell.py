@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from agent.cli.output import printable_line
+from agent.cli.terminal.output import printable_line
 from store.codes.hints import fill_placeholders
 from store.shell import shell_command
 from tests.store.command_scan import unquoted_commands

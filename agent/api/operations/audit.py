@@ -13,14 +13,14 @@ from store.errors import UsageError
 
 async def get_audit_report(node: Node, request: Request) -> JsonResponse[AuditReportJson]:
     """With `refresh`, all nodes first read their facts again. That is the default in a cluster of up to 2,000 maps."""
-    from agent.reports.audit.cluster import audit_report_json
+    from agent.features.audit.report.cluster import audit_report_json
 
     refresh = query_flag(request, "refresh") if "refresh" in request.query_params else None
     return json_response(await audit_report_json(node.problems, node.host, node.identity.cluster_name, refresh=refresh))
 
 
 async def post_audit_accept(node: Node, request: Request) -> JsonResponse[AuditChangeJson]:
-    from agent.reports.audit.cluster import accept_warnings
+    from agent.features.audit.report.cluster import accept_warnings
 
     body, dry_run = await body_as(request, AuditAcceptBody), query_flag(request, "dry_run")
     if not body.revoke and not body.reason.strip():

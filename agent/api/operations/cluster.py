@@ -7,11 +7,14 @@ from starlette.requests import Request
 from agent.api.requests import JsonResponse, etag_header, json_response, query_flag, query_int, untyped_response
 from agent.api.routes import WRITE, Operation, ParameterKind, QueryParam
 from agent.api.startup_gate import is_caught_up
-from agent.diagnosis.cluster import resource_findings, rowless_findings
-from agent.diagnosis.direct_use import names_direct_use
-from agent.diagnosis.grouping import group_findings
-from agent.diagnosis.scope import scope_to_resources
-from agent.edits.host_facts import parse_tools_version, reported_backports
+from agent.cluster.diagnosis.cluster import resource_findings, rowless_findings
+from agent.cluster.diagnosis.direct_use import names_direct_use
+from agent.cluster.diagnosis.grouping import group_findings
+from agent.cluster.diagnosis.scope import scope_to_resources
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.matrix.cell_json import cell_json, map_json
+from agent.cluster.view.queries.host_facts import parse_tools_version, reported_backports
+from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.node import Node
 from agent.reports.status import apply_json, grouped_status_body, node_json, status_body
 from agent.responses.cells import MapListJson
@@ -19,9 +22,6 @@ from agent.responses.history import TraceJson
 from agent.responses.host import ApplyResultJson, ApplyStateJson, OwnRenderJson, PeerRenderJson
 from agent.responses.service import AliveJson, ReadyJson
 from agent.responses.status import GroupedStatusJson, NodeJson, NodesJson, StatusJson
-from agent.view.cluster_view import ClusterView
-from agent.view.matrix.cell_json import cell_json, map_json
-from agent.view.san.path_labels import path_labels, sample_cells
 from apply.cells.multipath_map import MapDetail
 from apply.files.render import render_drop_ins
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN

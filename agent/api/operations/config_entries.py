@@ -20,6 +20,8 @@ from agent.api.requests import (
     request_reason,
 )
 from agent.api.routes import DRY_RUN, DRY_RUN_REASON, PREVIEW_QUERY, WRITE, Operation
+from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.queries.lun_names import lun_names
 from agent.edits.lun_references import storages_by_wwid
 from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests
 from agent.node import Node
@@ -33,8 +35,6 @@ from agent.responses.config import (
     StorageConfigsJson,
 )
 from agent.responses.writes import WriteJson
-from agent.view.config_view import ConfigView
-from agent.view.lun_names import lun_names
 from apply.config.checks.validate import canonical_document
 from apply.options.lookup import storage_scope
 from apply.options.normalize import normalize_option_name, option_texts

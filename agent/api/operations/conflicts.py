@@ -7,14 +7,14 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, OptionValues, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
-from agent.edits.history.edit_json import explain_winner
-from agent.edits.history.previous_values import PreviousValue
+from agent.cluster.view.history.edit_json import explain_winner
+from agent.cluster.view.history.previous_values import PreviousValue
+from agent.cluster.view.queries.lun_names import lun_names
+from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
 from agent.reports.used_names import used_name_warnings
 from agent.responses.config import AncestorJson, ConflictJson, ConflictsJson, SiblingJson
 from agent.responses.writes import WriteJson
-from agent.view.lun_names import lun_names
-from agent.view.time_format import format_timestamp
 from apply.options.normalize import option_texts
 from store.document import TRIAL_KEY, WWID_PREFIX
 from store.errors import UsageError

@@ -18,16 +18,16 @@ from agent.api.operations.membership import connectivity_json
 from agent.api.operations.san.listing import san_document
 from agent.api.requests import JsonResponse
 from agent.api.routes import Operation, QueryParam
-from agent.diagnosis.cluster import diagnose_cluster
+from agent.cluster.diagnosis.cluster import diagnose_cluster
 from agent.edits.history.rollout import newest_config_edit, rollout_json
+from agent.features.audit.san_report import audit_json
+from agent.features.tasks.report import task_reports
 from agent.node import Node
-from agent.reports.doctor import doctor_findings
-from agent.reports.san_audit import audit_json
+from agent.reports.own_node.doctor import doctor_findings
 from agent.reports.status import status_body
 from agent.reports.storages import storages_json
 from agent.responses.dump import DumpJson, NodeVersionsJson, VersionsJson
 from agent.responses.history import HistoryJson, RolloutJson
-from agent.tasks.report import task_reports
 from apply.cells.multipath_map import MapDetail
 from store.codes.finding_json import FindingJson
 from store.errors import UnavailableError, UsageError

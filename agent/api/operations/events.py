@@ -8,22 +8,22 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from starlette.requests import Request
 
-from agent.access import name_service
-from agent.access.clients import Client
-from agent.access.quotas import SlotHolder, UserTier, slot_holder_of
 from agent.api.event_stream import EVENT_STREAM_TYPE, EventStream, encode_sse
 from agent.api.operations.incidents import FILTERS, read_query
 from agent.api.operations.matrix import matrix_version
 from agent.api.requests import JsonResponse, json_response, query_flag, query_int
 from agent.api.routes import Operation, ParameterKind, QueryParam
-from agent.events.log import EventPage, has_gap_between
+from agent.base.access import name_service
+from agent.base.access.clients import Client
+from agent.base.access.quotas import SlotHolder, UserTier, slot_holder_of
+from agent.cluster.events.log import EventPage, has_gap_between
 from agent.node import Node
 from agent.responses.history import EventsJson
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 
 if TYPE_CHECKING:
-    from agent.incidents.event_filter import EventFilter
+    from agent.features.incidents.event_filter import EventFilter
 
 _KEEPALIVE_SECONDS = 5
 MATRIX_INTERVAL_SECONDS = 0.1
@@ -72,7 +72,7 @@ async def get_events(node: Node, request: Request) -> JsonResponse[EventsJson] |
 def _selection(node: Node, request: Request) -> "EventFilter | None":
     if not any(name in request.query_params for name, _ in _SELECTION):
         return None
-    from agent.incidents.event_filter import EventFilter
+    from agent.features.incidents.event_filter import EventFilter
 
     return EventFilter(node.incidents, read_query(request, "from"))
 

@@ -13,7 +13,7 @@ from agent.responses.incidents import IncidentDetailJson, IncidentsJson, Inciden
 from store.errors import UsageError
 
 if TYPE_CHECKING:
-    from agent.incidents.query import Query
+    from agent.features.incidents.query import Query
 
 FILTERS = tuple(map(QueryParam, ("lun", "node", "guest", "part")))
 _RANGE = (QueryParam("since"), QueryParam("until"))
@@ -22,7 +22,7 @@ _DEFAULT_LISTED, _MAX_LISTED = 100, 1000
 
 def read_query(request: Request, start: str = "since") -> "Query":
     """Return the range and the filters of a request. `start` is the name of the parameter that begins the range."""
-    from agent.incidents.query import Query
+    from agent.features.incidents.query import Query
 
     since, until = _time(request, start, 0.0), _time(request, "until", math.inf)
     if since > until:
@@ -43,20 +43,20 @@ def _time(request: Request, name: str, default: float) -> float:
 
 
 async def get_incidents(node: Node, request: Request) -> JsonResponse[IncidentsJson]:
-    from agent.incidents.query import list_incidents
+    from agent.features.incidents.query import list_incidents
 
     most = query_int(request, "limit", _DEFAULT_LISTED, _MAX_LISTED)
     return json_response(await list_incidents(node.incidents, read_query(request), most))
 
 
 async def get_incident_summary(node: Node, request: Request) -> JsonResponse[IncidentSummaryJson]:
-    from agent.incidents.query import summarize_incidents
+    from agent.features.incidents.query import summarize_incidents
 
     return json_response(await summarize_incidents(node.incidents, read_query(request)))
 
 
 async def get_incident(node: Node, request: Request) -> JsonResponse[IncidentDetailJson]:
-    from agent.incidents.query import show_incident
+    from agent.features.incidents.query import show_incident
 
     return json_response(await show_incident(node.incidents, request.path_params["id"].lower()))
 

@@ -8,10 +8,13 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, untyped_response
 from agent.api.routes import DRY_RUN, WRITE, Operation
-from agent.diagnosis.cluster import resource_findings
-from agent.diagnosis.disks import identity_of
-from agent.diagnosis.grouping import group_findings, with_path_labels
-from agent.diagnosis.scope import scope_to_resources
+from agent.cluster.diagnosis.cluster import resource_findings
+from agent.cluster.diagnosis.disks import identity_of
+from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
+from agent.cluster.diagnosis.scope import scope_to_resources
+from agent.cluster.view.matrix.cell_json import cell_json, map_json
+from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
+from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.edits.accept.adapter import accept_adapter
 from agent.edits.accept.disks import accept_size, confirm_disk
 from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
@@ -32,9 +35,6 @@ from agent.responses.luns import (
     VisibleLunJson,
 )
 from agent.responses.status import LunDetailsJson, SubsystemDetailsJson
-from agent.view.lun_names import lun_names, resolve_lun
-from agent.view.matrix.cell_json import cell_json, map_json
-from agent.view.san.path_labels import path_labels, sample_cells
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.unconfigured_luns import is_local
 from store.codes.finding import Subject

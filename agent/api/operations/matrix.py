@@ -10,11 +10,11 @@ from starlette.responses import Response
 
 from agent.api.requests import JsonResponse, etag_header, query_flag, query_int
 from agent.api.routes import Operation, ParameterKind, QueryParam
+from agent.cluster.view.matrix.rows import ROW_KINDS
+from agent.cluster.view.queries.lun_names import lun_names
+from agent.cluster.view.single_flight import join_json_array
 from agent.node import Node
 from agent.responses.cells import BriefMatrixJson, MatrixJson
-from agent.view.lun_names import lun_names
-from agent.view.matrix.rows import ROW_KINDS
-from agent.view.single_flight import join_json_array
 from store.errors import UsageError
 from store.health.matrix import CellState, RollUp
 from store.limits import limit

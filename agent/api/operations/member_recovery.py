@@ -5,7 +5,7 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
-from agent.membership.split_brain import changes_since_split
+from agent.features.membership.split_brain import changes_since_split
 from agent.node import Node
 from agent.responses.recovery import AcceptedKeysJson, AddressJson, KeysJson, PromotionJson, RevokedJson, RotationJson, SplitJson, VoteJson
 from agent.responses.writes import RecordedJson

@@ -8,11 +8,12 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, request_reason
 from agent.api.routes import DRY_RUN, DRY_RUN_REASON, WRITE, Operation, ParameterKind, QueryParam
-from agent.membership.admins import admin_names
+from agent.cluster.view.connectivity import connectivity_document, read_connectivity
+from agent.features.membership.admins import admin_names
 from agent.node import Node
-from agent.reports.doctor import doctor_findings, recommendations
+from agent.reports.own_node.doctor import doctor_findings, recommendations
 from agent.responses.cells import LivenessJson
-from agent.responses.members import (
+from agent.responses.membership import (
     LeaveJson,
     LevelJson,
     MaintenanceChangeJson,
@@ -25,7 +26,6 @@ from agent.responses.members import (
 )
 from agent.responses.recovery import EvictedNodeJson, RemovalJson
 from agent.responses.service import DoctorJson
-from agent.view.connectivity import connectivity_document, read_connectivity
 from gossip.runner import boottime_ms
 from store.health.cells import GOSSIP_REACH
 

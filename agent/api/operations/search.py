@@ -6,10 +6,10 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import Operation, QueryParam
+from agent.cluster.view.queries.search import SearchJson, search
+from agent.cluster.view.reported_cells import CellsSnapshot
+from agent.cluster.view.san.path_labels import port_labeller
 from agent.node import Node
-from agent.view.reported_cells import CellsSnapshot
-from agent.view.san.path_labels import port_labeller
-from agent.view.search import SearchJson, search
 from store.errors import UsageError
 from store.limits import limit
 from store.threads import run_in_thread

@@ -8,6 +8,7 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation, QueryParam
+from agent.cluster.view.queries.lun_names import lun_names
 from agent.node import Node
 from agent.reports.storages import storages_json, volumes_json
 from agent.responses.storages import (
@@ -19,7 +20,6 @@ from agent.responses.storages import (
     StoragesJson,
     VolumesJson,
 )
-from agent.view.lun_names import lun_names
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.options.portals import MAX_PORTALS, canonical_portal
 from store.errors import PathmeshError, UsageError

@@ -1,14 +1,14 @@
-"""API operations that show, continue and abort a trial. The package `agent.trials` is imported lazily, because trials are rare."""
+"""API operations that show, continue and abort a trial. The package `agent.features.trials` is imported lazily, because trials are rare."""
 
 import msgspec
 from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
+from agent.cluster.view.queries.trials import trials_json
 from agent.node import Node
 from agent.responses.trials import TrialRecoveryJson, TrialsJson, TrialVerdictJson
 from agent.responses.writes import WriteJson
-from agent.view.trials import trials_json
 from apply.config.login_portals import check_leftover_sessions
 from store.threads import run_in_worker
 
@@ -24,13 +24,13 @@ async def get_trials(node: Node, _: Request) -> JsonResponse[TrialsJson]:
 
 
 async def get_trial(node: Node, request: Request) -> JsonResponse[TrialVerdictJson]:
-    from agent.trials.watch import trial_verdict
+    from agent.features.trials.watch import trial_verdict
 
     return json_response(await trial_verdict(node.problems, node.host, node.history.resolve(request.path_params["edit"])))
 
 
 async def get_trial_recovery(node: Node, request: Request) -> JsonResponse[TrialRecoveryJson]:
-    from agent.trials.watch import trial_recovery
+    from agent.features.trials.watch import trial_recovery
 
     return json_response(await trial_recovery(node.view, node.history.resolve(request.path_params["edit"])))
 

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from starlette.requests import Request
 
 from agent import __version__
-from agent.access import name_service
-from agent.access.clients import Client, may_write
-from agent.access.web_sessions import WebSession
 from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import WRITE, Operation
+from agent.base.access import name_service
+from agent.base.access.clients import Client, may_write
+from agent.base.access.web_sessions import WebSession
+from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
 from agent.responses.service import EndedSessionsJson, WebLinkJson, WebSessionJson, WebSessionsJson, WhoamiJson
-from agent.view.time_format import format_timestamp
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 

@@ -5,9 +5,9 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CommandGroup, exit_with
-from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.output import FormattedValue
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import FormattedValue
 from store.limits import limit
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ import click
 import msgspec
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.console import Console
+from agent.cli.terminal.console import Console
 from store.errors import UsageError
 
 
@@ -31,7 +31,7 @@ def backup(console: Console, file: Path) -> None:
     Example:
       pathmesh backup /root/n1.backup
     """
-    from agent.statedir.backup import create_backup
+    from agent.base.statedir.backup import create_backup
     from store.codes.node_lifecycle import NOT_A_MEMBER
 
     try:
@@ -65,7 +65,7 @@ def restore(console: Console, file: Path) -> None:
     Example:
       systemctl stop pathmesh && pathmesh restore /root/n1.backup && systemctl start pathmesh
     """
-    from agent.statedir.restore import restore_node
+    from agent.base.statedir.restore import restore_node
 
     label, previous = restore_node(console.settings(), file)
     if console.output == "json":

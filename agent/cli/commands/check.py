@@ -14,10 +14,10 @@ import click
 
 from agent import __version__
 from agent.cli.base import Command, exit_with
-from agent.cli.console import Console
 from agent.cli.errors import SocketDenied
-from agent.cli.output import printable_line
 from agent.cli.param_types import Seconds
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import printable_line
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:

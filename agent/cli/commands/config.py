@@ -9,11 +9,11 @@ import click
 from agent.cli.base import CommandGroup, exit_with
 from agent.cli.client import TEXT, AgentClient
 from agent.cli.commands.history import history, revert, rollout
-from agent.cli.console import Console
+from agent.cli.commands.trials import finish_change, trial_options
 from agent.cli.errors import EXIT_USAGE, ApiError, exit_status
-from agent.cli.output import printable_line
-from agent.cli.problems import problem_text
-from agent.cli.trials import finish_change, trial_options
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import printable_line
+from agent.cli.terminal.problems import problem_text
 from agent.cli.writes import (
     WriteOptions,
     digest_for,

@@ -11,9 +11,9 @@ import click
 
 from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import DEFAULTS_ROUTE, OVERRIDES_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
-from agent.cli.console import Console
 from agent.cli.errors import EXIT_CONFLICT, ApiError
-from agent.cli.output import format_edit, format_edit_author, format_reason, printable, printable_line
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_edit, format_edit_author, format_reason, printable, printable_line
 from agent.cli.writes import (
     WriteOptions,
     canonical_option_name,

@@ -6,8 +6,8 @@ import click
 
 from agent.cli.base import CommandGroup
 from agent.cli.client import DEFAULTS_ROUTE
-from agent.cli.console import Console
-from agent.cli.trials import finish_change, trial_options
+from agent.cli.commands.trials import finish_change, trial_options
+from agent.cli.terminal.console import Console
 from agent.cli.writes import WriteOptions, canonical_option_name, digest_for, parse_assignments, write_options
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import Command, exit_with
-from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable
+from agent.cli.terminal.console import Console
 
 if TYPE_CHECKING:
     from agent.responses.service import DoctorJson
@@ -42,7 +42,7 @@ def doctor(console: Console) -> None:
 
 
 def _offline_findings(console: Console, error: AgentUnreachable) -> "list[FindingJson]":
-    from agent.reports.offline_doctor import check_offline
+    from agent.reports.own_node.offline_doctor import check_offline
     from store.codes.cluster import AGENT_UNREACHABLE
     from store.codes.finding import finding
 

@@ -7,8 +7,8 @@ import click
 
 from agent.cli.base import CliUsageError, Command
 from agent.cli.client import Response
-from agent.cli.console import Console
 from agent.cli.errors import ApiError
+from agent.cli.terminal.console import Console
 from store.errors import UsageError
 from store.shell import shell_command
 

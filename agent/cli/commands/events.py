@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, NamedTuple
 import click
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.console import Console
+from agent.cli.commands.incidents.options import selection_options, selection_query
 from agent.cli.errors import AgentUnreachable, ApiError
-from agent.cli.incidents.options import selection_options, selection_query
-from agent.cli.output import format_records, printable, printable_line
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_records, printable, printable_line
 
 if TYPE_CHECKING:
     from agent.responses.history import EventJson, EventsJson

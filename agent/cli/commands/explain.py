@@ -7,9 +7,9 @@ from difflib import get_close_matches
 import click
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.console import Console
 from agent.cli.explanations.manual_pages import installed_page, troubleshooting_page, with_installed_pages
 from agent.cli.explanations.usual_causes import USUAL_CAUSES
+from agent.cli.terminal.console import Console
 from apply.host.distribution import host_distribution
 from store.codes.distributions import adapt_hint
 from store.codes.entry import Code

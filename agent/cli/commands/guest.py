@@ -8,13 +8,13 @@ import click
 
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import percent_encode
-from agent.cli.console import Console
+from agent.cli.commands.incidents.options import selection_query
+from agent.cli.commands.incidents.text import print_incidents
 from agent.cli.errors import ApiError
-from agent.cli.incidents.options import selection_query
-from agent.cli.incidents.text import print_incidents
-from agent.cli.output import MISSING, ColouredCell, FormattedValue, TableCell, format_value, printable_line, state_cell
 from agent.cli.screens.layout import wrap_lines
-from agent.diagnosis.impact.text import guest_label
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import MISSING, ColouredCell, FormattedValue, TableCell, format_value, printable_line, state_cell
+from agent.cluster.diagnosis.impact.text import guest_label
 from store.errors import abbreviate_list
 from store.shell import shell_command
 

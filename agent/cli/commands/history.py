@@ -8,12 +8,12 @@ import click
 
 from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import percent_encode
-from agent.cli.console import Console
+from agent.cli.commands.trials import end_trial, finish_change, open_trials, print_open_trial, trial_options
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.output import format_edit, format_edit_author, format_reason, printable, printable_line
 from agent.cli.param_types import Seconds
 from agent.cli.rollout import ROLLOUT_ROUTE, ROLLOUT_WAIT_SECONDS, report_unfinished, show_rollout, wait_for_rollout
-from agent.cli.trials import end_trial, finish_change, open_trials, print_open_trial, trial_options
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_edit, format_edit_author, format_reason, printable, printable_line
 from agent.cli.writes import WriteOptions, preview_and_write, resolve_digest, write_options
 from store.errors import ConflictError, UsageError
 

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, Command, exit_with
-from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.output import TableCell, format_value, printable, printable_line, short_digest, state_cell
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import TableCell, format_value, printable, printable_line, short_digest, state_cell
 from store.codes.host import MAP_AT_RISK
 from store.errors import UsageError
 

@@ -6,8 +6,8 @@ import click
 
 from agent.cli.base import CommandGroup
 from agent.cli.commands.member_recovery import print_revocations, wait_for_new_keys, warn_backups_obsolete
-from agent.cli.console import Console
-from agent.cli.output import format_value
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_value
 from agent.cli.writes import WriteOptions, checked_client, read_document, write_options
 from store.errors import abbreviate_list
 from store.section_config import free_text_start

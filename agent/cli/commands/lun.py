@@ -8,16 +8,25 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import EDITS_ROUTE, LUNS_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
 from agent.cli.commands.lun_accept import accept, accept_adapter, accept_size, confirm_disk
-from agent.cli.console import Console
+from agent.cli.commands.trials import finish_change, trial_options
 from agent.cli.errors import ApiError
-from agent.cli.output import LUN_SEVERITY, MISSING, ColouredCell, FormattedValue, TableCell, format_array, format_size, format_value
 from agent.cli.screens.filters import LUN_STATES, StatusFilter
 from agent.cli.screens.layout import fitted_table
 from agent.cli.screens.lun import show_lun
 from agent.cli.screens.nvme import nvme_list_lines, show_subsystem
 from agent.cli.screens.sort_order import last_path_nodes, lun_rank
 from agent.cli.screens.watch import show_list, watch_options
-from agent.cli.trials import finish_change, trial_options
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import (
+    LUN_SEVERITY,
+    MISSING,
+    ColouredCell,
+    FormattedValue,
+    TableCell,
+    format_array,
+    format_size,
+    format_value,
+)
 from agent.cli.writes import (
     WriteOptions,
     canonical_option_name,
@@ -28,7 +37,7 @@ from agent.cli.writes import (
     resolve_digest,
     write_options,
 )
-from agent.diagnosis.rank import LAST_PATH_LABEL
+from agent.cluster.diagnosis.rank import LAST_PATH_LABEL
 from store.errors import PathmeshError, abbreviate_list
 
 if TYPE_CHECKING:

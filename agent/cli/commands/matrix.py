@@ -8,10 +8,10 @@ import click
 
 from agent.cli.base import Command
 from agent.cli.client import WWIDS_ROUTE, percent_encode
-from agent.cli.console import Console
 from agent.cli.screens.filters import StatusFilter
 from agent.cli.screens.matrix import NO_RESOURCES_MESSAGE, matrix_screen
 from agent.cli.screens.watch import poll_and_show, watch_options
+from agent.cli.terminal.console import Console
 
 if TYPE_CHECKING:
     from agent.responses.cells import MatrixJson, RowJson

@@ -8,8 +8,8 @@ import click
 
 from agent.cli.base import Command
 from agent.cli.client import percent_encode
-from agent.cli.console import Console
-from agent.cli.output import FormattedValue, format_edit
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import FormattedValue, format_edit
 from agent.cli.writes import (
     WriteOptions,
     checked_client,
@@ -313,7 +313,7 @@ def take_over(console: Console) -> None:
     """
     import asyncio
 
-    from agent.membership.restored_copy import replace_original
+    from agent.features.membership.restored_copy import replace_original
 
     name, changed = asyncio.run(replace_original(console.settings()))
     if console.output == "json":
@@ -342,7 +342,7 @@ def force_new(console: Console, as_it_is: bool, dry_run: bool) -> None:
     """
     import asyncio
 
-    from agent.membership.force_new_cluster import force_new_cluster
+    from agent.features.membership.force_new_cluster import force_new_cluster
 
     settings = console.settings()
     if not dry_run and is_interactive():

@@ -6,7 +6,7 @@ import click
 
 from agent.cli.base import CliUsageError, Command
 from agent.cli.client import TEXT
-from agent.cli.console import Console
+from agent.cli.terminal.console import Console
 from store import atomic_file
 from store.errors import PathmeshError
 

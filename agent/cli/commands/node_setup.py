@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, Command, CommandGroup, exit_with
-from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.output import format_value
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_value
 
 if TYPE_CHECKING:
-    from agent.settings.schema import Settings
+    from agent.base.settings.schema import Settings
 
 _name_option = click.option("--name", metavar="N", help="The name of this node. Default: the setting node.name, or else the host name.")
 _address_option = click.option(
@@ -58,8 +58,8 @@ def init(
         _print_unit(console)
         return
     settings = console.settings()
+    from agent.base.statedir.bootstrap import init_cluster
     from agent.cli.setup.steps import set_up_node
-    from agent.statedir.bootstrap import init_cluster
 
     node_name = name or settings.node.name
 
@@ -91,8 +91,8 @@ def join(console: Console, token: tuple[str, ...], name: str | None, address: st
       ssh root@n1 pathmesh token create | pathmesh join - --name n2 --start
     """
     settings = console.settings()
+    from agent.base.statedir.bootstrap import join_cluster
     from agent.cli.setup.steps import set_up_node
-    from agent.statedir.bootstrap import join_cluster
 
     node_name = name or settings.node.name
     text = _read_token() if token == ("-",) else " ".join(token)  # a mail client may have inserted spaces
@@ -162,9 +162,9 @@ def check(console: Console) -> None:
 
     The CHAP credentials file and the file in `alerts.notify` are checked too, if you may read them. Their contents are never shown.
     """
-    from agent.settings.file import DEFAULT_PATH, check_settings
-    from agent.settings.schema import effective_settings
-    from agent.settings.warnings import settings_warnings
+    from agent.base.settings.file import DEFAULT_PATH, check_settings
+    from agent.base.settings.schema import effective_settings
+    from agent.base.settings.warnings import settings_warnings
 
     path = Path(console.config) if console.config else None
     loaded, errors = check_settings(path)
@@ -195,8 +195,8 @@ def _check_notify_file(console: Console, file: Path | None) -> list[dict[str, st
         return []
     import asyncio
 
-    from agent.alerts.notify.client import check_notify_file
-    from agent.settings.notify_file import apprise_issues
+    from agent.base.settings.notify_file import apprise_issues
+    from agent.features.alerts.notify.client import check_notify_file
 
     if os.access(file, os.F_OK) and not os.access(file, os.R_OK):
         console.info(f"{file} was not checked, because you do not have permission to read it")

@@ -7,12 +7,12 @@ import click
 
 from agent.cli.base import CommandGroup
 from agent.cli.client import percent_encode
-from agent.cli.console import Console
 from agent.cli.errors import ApiError
-from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, state_cell
 from agent.cli.screens.filters import NODE_STATES, StatusFilter, apply_state
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.watch import show_list, watch_options
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, state_cell
 
 if TYPE_CHECKING:
     from agent.responses.cells import MapListJson
@@ -23,14 +23,14 @@ class _NodeGroup(CommandGroup):
     """The `node` group, which also offers the `member` commands. Its own commands take precedence and do not import the others."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        from agent.cli.commands.members import member
+        from agent.cli.commands.membership import member
 
         return sorted({*super().list_commands(ctx), *member.list_commands(ctx)})
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if (command := super().get_command(ctx, cmd_name)) is not None:
             return command
-        from agent.cli.commands.members import member
+        from agent.cli.commands.membership import member
 
         return member.get_command(ctx, cmd_name)
 

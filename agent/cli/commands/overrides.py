@@ -7,10 +7,10 @@ import click
 
 from agent.cli.base import CommandGroup, exit_with
 from agent.cli.client import DEFAULTS_ROUTE, OVERRIDES_ROUTE, TEXT, AgentClient
-from agent.cli.console import Console
+from agent.cli.commands.trials import finish_change, trial_options
 from agent.cli.errors import EXIT_FAILED, ApiError
-from agent.cli.output import short_digest
-from agent.cli.trials import finish_change, trial_options
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import short_digest
 from agent.cli.writes import (
     WriteOptions,
     digest_for,

@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from agent.cli.base import Command
-from agent.cli.console import Console
+from agent.cli.terminal.console import Console
 
 
 @click.command(cls=Command)

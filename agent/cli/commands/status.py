@@ -6,11 +6,11 @@ from typing import Any
 import click
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.console import Console
 from agent.cli.screens.filters import LUN_STATES, NODE_STATES, StatusFilter
 from agent.cli.screens.status import show_filtered_status, show_status, status_screen
 from agent.cli.screens.status_groups import fetch_status
 from agent.cli.screens.watch import poll_and_show, watch_options
+from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
 
 

@@ -9,8 +9,9 @@ import click
 
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import EDITS_ROUTE, STORAGES_ROUTE, percent_encode, section_path
-from agent.cli.console import Console
-from agent.cli.output import (
+from agent.cli.commands.trials import finish_change, trial_options
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import (
     LUN_SEVERITY,
     MISSING,
     ColouredCell,
@@ -21,7 +22,6 @@ from agent.cli.output import (
     format_value,
     state_cell,
 )
-from agent.cli.trials import finish_change, trial_options
 from agent.cli.writes import (
     WriteOptions,
     canonical_option_name,

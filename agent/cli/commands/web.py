@@ -6,8 +6,8 @@ import click
 
 from agent.cli.base import CliUsageError, Command
 from agent.cli.client import percent_encode
-from agent.cli.console import Console
-from agent.cli.output import FormattedValue, format_value
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import FormattedValue, format_value
 from store.shell import shell_command
 
 if TYPE_CHECKING:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from agent.cli.output import CELL_SEVERITY, LUN_SEVERITY
+from agent.cli.terminal.output import CELL_SEVERITY, LUN_SEVERITY
 from store.errors import UsageError
 
 if TYPE_CHECKING:

@@ -5,8 +5,8 @@ import re
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 
-from agent.cli.console import Console
-from agent.cli.output import MISSING, ColouredCell, TableCell, printable
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import MISSING, ColouredCell, TableCell, printable
 
 _GAP = 2
 _WORD = re.compile(r"( *)((?:`[^`]*`|[^ ])+)")

@@ -3,8 +3,11 @@
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from agent.cli.console import Console
-from agent.cli.output import (
+from agent.cli.screens.layout import wrap_lines
+from agent.cli.screens.sort_order import cell_rank
+from agent.cli.screens.status_luns import format_cell_state, format_paths
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import (
     ColouredCell,
     TableCell,
     format_age,
@@ -15,11 +18,8 @@ from agent.cli.output import (
     printable_line,
     state_cell,
 )
-from agent.cli.screens.layout import wrap_lines
-from agent.cli.screens.sort_order import cell_rank
-from agent.cli.screens.status_luns import format_cell_state, format_paths
-from agent.diagnosis.impact.text import ALL_GUESTS, describe_impact, guest_label, running_guest_lines
-from agent.diagnosis.path_text import Labeller, labeller_of
+from agent.cluster.diagnosis.impact.text import ALL_GUESTS, describe_impact, guest_label, running_guest_lines
+from agent.cluster.diagnosis.path_text import Labeller, labeller_of
 from store.codes.table import describe_code, worst_first
 
 if TYPE_CHECKING:

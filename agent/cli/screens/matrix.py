@@ -7,8 +7,10 @@ from collections.abc import Mapping, Sequence
 from itertools import accumulate
 from typing import TYPE_CHECKING
 
-from agent.cli.console import Console
-from agent.cli.output import (
+from agent.cli.screens.sort_order import cell_rank, lun_rank, on_last_path
+from agent.cli.screens.status_luns import format_paths
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import (
     CELL_SEVERITY,
     MISSING,
     ColouredCell,
@@ -19,9 +21,7 @@ from agent.cli.output import (
     severity_rank,
     state_cell,
 )
-from agent.cli.screens.sort_order import cell_rank, lun_rank, on_last_path
-from agent.cli.screens.status_luns import format_paths
-from agent.diagnosis.rank import LAST_PATH_LABEL
+from agent.cluster.diagnosis.rank import LAST_PATH_LABEL
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, SIZES_DIFFER, WRONG_DISK
 from store.codes.table import describe_code, worst_first
 

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from agent.cli.console import Console
-from agent.cli.output import ColouredCell, TableCell, format_age, format_array, format_size, format_value, printable
 from agent.cli.screens.status_luns import format_cell_state
-from agent.diagnosis.path_text import Labeller, labeller_of
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import ColouredCell, TableCell, format_age, format_array, format_size, format_value, printable
+from agent.cluster.diagnosis.path_text import Labeller, labeller_of
 
 if TYPE_CHECKING:
     from agent.responses.cells import MapListJson, NodeMapJson, PathIoJson, PathJson

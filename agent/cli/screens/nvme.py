@@ -4,8 +4,10 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from agent.cli.console import Console
-from agent.cli.output import (
+from agent.cli.screens.layout import fitted_table, wrap_lines
+from agent.cli.screens.sort_order import cell_rank, lun_rank
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import (
     LUN_SEVERITY,
     MISSING,
     TableCell,
@@ -18,9 +20,7 @@ from agent.cli.output import (
     severity_rank,
     state_cell,
 )
-from agent.cli.screens.layout import fitted_table, wrap_lines
-from agent.cli.screens.sort_order import cell_rank, lun_rank
-from agent.diagnosis.path_text import labeller_of
+from agent.cluster.diagnosis.path_text import labeller_of
 from store.errors import list_nodes
 
 if TYPE_CHECKING:

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from agent.cli.console import Console
-from agent.cli.output import format_value
-from agent.diagnosis.path_text import labeller_of
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_value
+from agent.cluster.diagnosis.path_text import labeller_of
 
 
 def path_list(console: Console, response: Mapping[str, Any], paths: Iterable[str] | None) -> str:

@@ -4,8 +4,8 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from agent.cli.console import Console
-from agent.cli.output import ColouredCell, TableCell, printable_line
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import ColouredCell, TableCell, printable_line
 
 if TYPE_CHECKING:
     from agent.responses.san import SanJson, SanPartJson

@@ -1,10 +1,10 @@
-"""Sort keys for LUNs and cells (one LUN's health on one node) in the API's JSON, in the order of `agent.diagnosis.rank`."""
+"""Sort keys for LUNs and cells (one LUN's health on one node) in the API's JSON, in the order of `agent.cluster.diagnosis.rank`."""
 
 from collections.abc import Mapping
 from typing import Any
 
-from agent.cli.output import CELL_SEVERITY, LUN_SEVERITY, severity_rank
-from agent.diagnosis.rank import RANK_DOWN, RANK_OK, is_last_path, paths_rank
+from agent.cli.terminal.output import CELL_SEVERITY, LUN_SEVERITY, severity_rank
+from agent.cluster.diagnosis.rank import RANK_DOWN, RANK_OK, is_last_path, paths_rank
 
 
 def on_last_path(cell: Mapping[str, Any]) -> bool:

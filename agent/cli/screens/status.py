@@ -4,8 +4,15 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from agent.cli.console import Console
-from agent.cli.output import (
+from agent.cli.screens.filters import NO_FILTER, StatusFilter, apply_state, is_node_healthy
+from agent.cli.screens.layout import fitted_table, wrap_lines
+from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
+from agent.cli.screens.sort_order import lun_rank
+from agent.cli.screens.status_causes import cause_lines, explained_nodes, is_folded
+from agent.cli.screens.status_groups import fetch_status, once_per_group, path_name
+from agent.cli.screens.status_luns import lun_name, lun_section
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import (
     CELL_SEVERITY,
     ColouredCell,
     TableCell,
@@ -18,16 +25,9 @@ from agent.cli.output import (
     severity_rank,
     short_digest,
 )
-from agent.cli.problems import group_problems, problem_text
-from agent.cli.screens.filters import NO_FILTER, StatusFilter, apply_state, is_node_healthy
-from agent.cli.screens.layout import fitted_table, wrap_lines
-from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
-from agent.cli.screens.sort_order import lun_rank
-from agent.cli.screens.status_causes import cause_lines, explained_nodes, is_folded
-from agent.cli.screens.status_groups import fetch_status, once_per_group, path_name
-from agent.cli.screens.status_luns import lun_name, lun_section
-from agent.diagnosis.impact.text import describe_impact
-from agent.diagnosis.path_text import Labeller, labeller_of
+from agent.cli.terminal.problems import group_problems, problem_text
+from agent.cluster.diagnosis.impact.text import describe_impact
+from agent.cluster.diagnosis.path_text import Labeller, labeller_of
 from store.codes.cluster import CONFLICTS
 from store.codes.finding import decode_note
 from store.codes.table import describe_code, hint_for

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from agent.cli.console import Console
-from agent.cli.output import printable_line
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import printable_line
 from store.codes.maps import COMMON_CAUSE
 
 if TYPE_CHECKING:

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
-from agent.cli.console import Console
 from agent.cli.errors import ApiError
+from agent.cli.terminal.console import Console
 
 _Json = Mapping[str, Any]
 _Result = TypeVar("_Result")

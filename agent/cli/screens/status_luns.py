@@ -3,8 +3,12 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
-from agent.cli.console import Console
-from agent.cli.output import (
+from agent.cli.screens.filters import StatusFilter
+from agent.cli.screens.layout import wrap_lines
+from agent.cli.screens.sort_order import cell_rank, last_path_nodes, lun_rank, on_last_path
+from agent.cli.screens.status_groups import once_per_group, path_name
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import (
     LUN_SEVERITY,
     TableCell,
     format_array,
@@ -14,12 +18,8 @@ from agent.cli.output import (
     printable_line,
     state_cell,
 )
-from agent.cli.screens.filters import StatusFilter
-from agent.cli.screens.layout import wrap_lines
-from agent.cli.screens.sort_order import cell_rank, last_path_nodes, lun_rank, on_last_path
-from agent.cli.screens.status_groups import once_per_group, path_name
-from agent.diagnosis.path_text import Labeller, labeller_of
-from agent.diagnosis.rank import LAST_PATH_LABEL
+from agent.cluster.diagnosis.path_text import Labeller, labeller_of
+from agent.cluster.diagnosis.rank import LAST_PATH_LABEL
 from store.codes.maps import PATH_FAILED, PATH_LOST, PATHS_NOT_LEARNED, SINGLE_PATH
 from store.codes.table import code_in_sentence
 from store.errors import abbreviate_list, amount, format_author, list_nodes

@@ -8,10 +8,10 @@ from typing import Any, TypeVar
 
 import click
 
-from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
-from agent.cli.output import TableCell, clip_line, printable_line
 from agent.cli.param_types import Seconds
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import TableCell, clip_line, printable_line
 
 _WatchCommand = TypeVar("_WatchCommand", bound=Callable[..., Any])
 _Result = TypeVar("_Result")

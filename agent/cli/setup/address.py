@@ -4,11 +4,11 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import click
 
+from agent.base.settings.own_addresses import InterfaceAddress, external_addresses, host_of, interface_addresses, listens_on, with_host
+from agent.base.settings.schema import GossipSettings
+from agent.base.settings.value_types import WILDCARDS
 from agent.cli.base import CliUsageError
 from agent.cli.setup.terminal import Terminal
-from agent.settings.own_addresses import InterfaceAddress, external_addresses, host_of, interface_addresses, listens_on, with_host
-from agent.settings.schema import GossipSettings
-from agent.settings.value_types import WILDCARDS
 
 
 def is_address_ambiguous(gossip: GossipSettings) -> bool:

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Iterator
 
-from agent.settings.schema import MultipathSettings
+from agent.base.settings.schema import MultipathSettings
 from apply.multipathd.client import MultipathdClient, MultipathdError
 from store.errors import abbreviate_list
 

@@ -7,9 +7,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
+from agent.base.settings.append import adding_settings
+from agent.base.settings.schema import Settings
 from agent.cli.base import CliUsageError
-from agent.settings.append import adding_settings
-from agent.settings.schema import Settings
 from store import atomic_file
 from store.text_decoding import read_text
 

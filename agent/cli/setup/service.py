@@ -4,10 +4,10 @@ import subprocess
 from os import geteuid
 from pathlib import Path
 
+from agent.base.settings import file
+from agent.base.settings.schema import Settings
 from agent.cli.setup.terminal import Terminal
 from agent.cli.setup.unit import INSTALL_COMMAND, is_unit_installed
-from agent.settings import file
-from agent.settings.schema import Settings
 from store.codes.cluster import AGENT_UNREACHABLE
 from store.errors import UnavailableError
 

@@ -4,16 +4,16 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from agent.base.settings import file
+from agent.base.settings.append import adding_settings
+from agent.base.settings.schema import Settings
 from agent.cli.base import CliUsageError
-from agent.cli.console import Console
 from agent.cli.setup import service
 from agent.cli.setup.address import choose_address, is_address_ambiguous
 from agent.cli.setup.maps import preview_map_changes
 from agent.cli.setup.mode import choose_mode, save_mode
 from agent.cli.setup.terminal import open_terminal
-from agent.settings import file
-from agent.settings.append import adding_settings
-from agent.settings.schema import Settings
+from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
 
 
@@ -41,7 +41,7 @@ def set_up_node(
         added: dict[str, Any] = {}
         needs_address = address is not None or is_address_ambiguous(settings.gossip)
         if needs_address or new_mode:
-            from agent.statedir.bootstrap import check_not_set_up
+            from agent.base.statedir.bootstrap import check_not_set_up
 
             check_not_set_up(settings, token)  # fail before prompting the user or changing the settings
         if needs_address:

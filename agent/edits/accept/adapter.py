@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from agent.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import EditWriter
-from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.health.adapter_replacement import Replacement, block_if_hiding_problems, find_replacements
 from apply.health.baseline import Baseline

@@ -7,10 +7,10 @@ values that the admin was shown.
 from collections.abc import Collection
 from typing import NamedTuple
 
-from agent.diagnosis.disks import DiskDetail, identity_of
-from agent.diagnosis.rows.maps import disk_reports
+from agent.cluster.diagnosis.disks import DiskDetail, identity_of
+from agent.cluster.diagnosis.rows.maps import disk_reports
+from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import EditWriter
-from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX, confirmation_options, size_options

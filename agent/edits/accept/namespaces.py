@@ -3,9 +3,9 @@
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.paths import expiry_fields
 from agent.edits.writer import EditWriter
-from agent.view.cluster_view import ClusterView
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, path_entry
 from store.errors import UsageError

@@ -4,9 +4,9 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
 from agent.edits.writer import EditWriter
-from agent.view.cluster_view import ClusterView
-from agent.view.display_names import display_names
 from apply.cells.multipath_map import MapDetail
 from apply.config.lun_names import WwidDigits
 from apply.health.collect import NON_OPTIMIZED

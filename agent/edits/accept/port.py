@@ -10,12 +10,12 @@ from typing import NamedTuple
 
 import msgspec
 
-from agent.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.san.ports import path_ends
+from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.adapter import acceptance_batches
 from agent.edits.accept.paths import NodePaths
 from agent.edits.writer import EditWriter
-from agent.san.ports import path_ends
-from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.health.adapter_replacement import Replacement, block_if_hiding_problems
 from apply.health.classify import USABLE

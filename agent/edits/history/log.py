@@ -13,14 +13,14 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import structlog
 
-from agent.edits.history.edit_json import history_entry_json, writer_of
-from agent.edits.history.previous_values import CheckpointState, DotRanges, KeyHistory, PreviousValue, edit_sort_key
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.history.edit_json import history_entry_json, writer_of
+from agent.cluster.view.history.previous_values import CheckpointState, DotRanges, KeyHistory, PreviousValue, edit_sort_key
+from agent.cluster.view.queries.lun_names import lun_names
 from agent.edits.trial_writes import TrialRequest
 from agent.edits.write_result import WriteResult
 from agent.edits.writer import ConflictOpen, EditWriter, ExpectedDigests
 from agent.responses.history import EditDetailsJson, HistoryPageJson
-from agent.view.cluster_view import ClusterView
-from agent.view.lun_names import lun_names
 from gossip.engine import Engine
 from store.document import DEFAULTS, OVERRIDES, SAN_PREFIX, STORAGE_PREFIX, TASK_PREFIXES, TRIAL_KEY, WWID_PREFIX, Options, in_document
 from store.errors import ConflictError, UsageError, append_hint, format_author

@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.trials import trials_json
+from agent.cluster.view.time_format import approximate_duration, format_timestamp
 from agent.edits.history.log import EditHistory
 from agent.responses.history import NodeRolloutJson, RolloutJson
-from agent.view.cluster_view import ClusterView
-from agent.view.time_format import approximate_duration, format_timestamp
-from agent.view.trials import trials_json
 from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
 from gossip.engine import Engine
 from store.codes.host import MONITOR_MODE, PRUNE_DEFERRED

@@ -5,10 +5,10 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence, S
 from dataclasses import dataclass
 from functools import cache
 
-from agent.reports.stop_evidence import report_doubts
-from agent.san.paths import SanNode
-from agent.view.cluster_view import ClusterView
-from agent.view.guests import luns_with_unlisted_guests
+from agent.cluster.san.paths import SanNode
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.guests import luns_with_unlisted_guests
+from agent.reports.san.stop_evidence import report_doubts
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import Inventory
 from apply.volumes.usage import MAX_USES

@@ -13,13 +13,13 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Set
 from typing import NamedTuple
 
-from agent.diagnosis.cluster import Evidence
-from agent.diagnosis.disks import DATA_RISK_CODES
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.disks import DATA_RISK_CODES
+from agent.cluster.san.graph import San
+from agent.cluster.view.queries.guests import RunningGuest
 from agent.reports.drift import map_differences
 from agent.reports.guests.hosts import GuestHost
 from agent.responses.guests import GuestTargetJson
-from agent.san.graph import San
-from agent.view.guests import RunningGuest
 from apply.cells.situations import split_cell
 from apply.health.disk_identity import is_generic_wwid
 from store.codes.entry import Severity

@@ -3,14 +3,14 @@
 import asyncio
 from collections.abc import Iterator, Set
 
-from agent.diagnosis.cluster import diagnose_cluster
-from agent.diagnosis.outages import with_cause_findings
-from agent.diagnosis.scope import scope_to_nodes, scope_to_resources
+from agent.cluster.diagnosis.cluster import diagnose_cluster
+from agent.cluster.diagnosis.outages import with_cause_findings
+from agent.cluster.diagnosis.scope import scope_to_nodes, scope_to_resources
+from agent.cluster.view.queries.guests import RunningGuest, running_guests
 from agent.node import Node
 from agent.reports.guests.hosts import guest_hosts
 from agent.reports.guests.migration import SCOPE, MigrationCheck, map_state
 from agent.responses.guests import GuestDetailsJson, GuestDiskJson, GuestGapJson, GuestListJson, GuestSummaryJson
-from agent.view.guests import RunningGuest, running_guests
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import VolumeGroupDetail

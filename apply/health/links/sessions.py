@@ -4,9 +4,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.iscsi_sessions import Connection, session_details
+from apply.host.iscsi.sessions import Connection, session_details
+from apply.host.network.routes import Routes
 from apply.host.network.tcp_info import TcpInfo
-from apply.host.routes import Routes
 from apply.host.sysfs import read_or_empty
 
 

@@ -11,8 +11,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from apply.health.observation import MapObservations
+from apply.host.identity.path_identity import parse_path_identity, with_any_target
 from apply.host.io_counters import DiskTable
-from apply.host.path_identity import parse_path_identity, with_any_target
 from store.limits import limit
 
 HISTORY_SECONDS = 3600

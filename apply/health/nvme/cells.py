@@ -28,7 +28,7 @@ from apply.health.classify import (
 )
 from apply.health.identify_paths import single_failure_domain
 from apply.health.nvme.namespaces import BASELINE_PREFIX, PresentNamespace, SubsystemLosses, find_losses
-from apply.host.path_identity import with_count_suffix
+from apply.host.identity.path_identity import with_count_suffix
 from apply.multipathd.topology import sanitize
 from store.codes.entry import MaybeCode
 from store.codes.maps import (

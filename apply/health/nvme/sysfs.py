@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.health.nvme.cells import Controller, Namespace, Subsystem
+from apply.host.identity.path_identity import nvme_identity
 from apply.host.path_facts import nvme_address
-from apply.host.path_identity import nvme_identity
 from apply.host.sysfs import read_or_empty
 from store.limits import limit
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.iscsi_records import ISCSI_RECORD_DIRS, session_records
+from apply.host.iscsi.records import ISCSI_RECORD_DIRS, session_records
 from apply.host.scsi.listing import sysfs_location
 from apply.host.sysfs import read_or_empty
 from apply.options.portals import DEFAULT_INTERFACE

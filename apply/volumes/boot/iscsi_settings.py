@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.iscsi_records import ISCSI_RECORD_DIRS
-from apply.host.iscsi_sessions import portal_text
+from apply.host.iscsi.records import ISCSI_RECORD_DIRS
+from apply.host.iscsi.sessions import portal_text
 from apply.host.run_command import ProgramRunner
 from apply.host.sysfs import read_bytes_or_empty
 from apply.options.portals import DEFAULT_INTERFACE

@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from apply.cells.audit.boot import Login, Logins
-from apply.host.iscsi_sessions import SOFTWARE_DRIVER, SessionDetail
+from apply.host.iscsi.sessions import SOFTWARE_DRIVER, SessionDetail
 from apply.host.sysfs import read_or_empty
 from apply.multipathd.topology import sanitize
 from apply.options.portals import DEFAULT_INTERFACE

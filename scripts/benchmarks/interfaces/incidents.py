@@ -2,7 +2,7 @@
 
 import time
 
-from agent.incidents.archive import FILE_NAME, Archive
+from agent.features.incidents.archive import FILE_NAME, Archive
 from scripts.benchmarks.interfaces.cli import RUNS, WARM_UP, demo_node, status_command, time_command
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.golden.incidents import sample_incident

@@ -7,7 +7,7 @@ import dataclasses
 import sys
 
 from agent.cli import main
-from agent.tasks import cleanup
+from agent.features.tasks import cleanup
 from store.limits import LIMITS
 
 KEEP_TASK_SECONDS = 10

@@ -4,9 +4,9 @@ import asyncio
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from agent.settings.file import load_settings
+from agent.base.settings.file import load_settings
 from apply.cells.multipath_map import ListedPath, MapDetail, PathCounts
-from apply.host.path_identity import PathIdentity, PathKind
+from apply.host.identity.path_identity import PathIdentity, PathKind
 from gossip.runner import boottime_ms
 from scripts.cluster.nodes import Node
 from scripts.cluster.seed_database import seed_database

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from agent.statedir.bootstrap import advertised_endpoint
+from agent.base.statedir.bootstrap import advertised_endpoint
 from apply.cells.map_reports import MapWriter
 from apply.cells.node_maps import MapReader
 from apply.cells.situations import MapCell

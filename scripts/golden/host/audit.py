@@ -5,9 +5,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.audit.acceptances import Place, acceptance_value, warning_id
-from agent.audit.check import Warn
-from agent.san.checks.audit import ACCEPTED_PREFIX
+from agent.features.audit.acceptances import Place, acceptance_value, warning_id
+from agent.features.audit.check import Warn
+from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.files import FileFacts, FileFault
 from store.codes.audit.files import HOST_PROBLEM

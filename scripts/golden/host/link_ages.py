@@ -5,10 +5,10 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.san.checks.audit import ACCEPTED_PREFIX, Weakness, identify
-from agent.san.checks.maintenance_progress import Phase, Restart, Window
-from agent.san.parts import Link, Part, PartKind
-from agent.view.san.watch import encode_restarts
+from agent.cluster.san.checks.maintenance_progress import Phase, Restart, Window
+from agent.cluster.san.parts import Link, Part, PartKind
+from agent.cluster.view.san.watch import encode_restarts
+from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness, identify
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAge, LinkAges
 from store.health.cells import Cell
 

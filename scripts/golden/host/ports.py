@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.san.labels import CONFIRMED_PREFIX, LABEL_PREFIX, PortLabel, confirmation_id, independence_id
+from agent.cluster.san.labels import CONFIRMED_PREFIX, LABEL_PREFIX, PortLabel, confirmation_id, independence_id
 from apply.cells.ports import ArrayPort, HostPort, LocalLun, PortFacts
 from apply.health.ports import encode_ports, ports_cell
 

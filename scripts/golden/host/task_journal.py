@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.loops.tasks.journal import TaskRecord
-from agent.view.expiry.timers import ClockReading, PersistentTime
+from agent.cluster.view.expiry.timers import ClockReading, PersistentTime
+from agent.host.tasks.journal import TaskRecord
 from apply.cells.tasks import StepState, TaskProgress
 from apply.tasks.activation import ActiveVolumes
 from apply.tasks.rescan import RescanRecord

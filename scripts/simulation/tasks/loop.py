@@ -7,8 +7,8 @@ operation only consists of a random number of passes. In monitor mode, the last 
 from dataclasses import replace
 from random import Random
 
-from agent.tasks import history, rules
-from agent.tasks.report import NodeReport, build_report
+from agent.features.tasks.report import NodeReport, build_report
+from agent.host.tasks import history, rules
 from apply.cells.tasks import TASK_PROGRESS, StepState, TaskProgress
 from apply.tasks.entry import TaskEntry, read_tasks
 from gossip.sync.actor_choice import Continuity

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from agent.tasks.history import TaskHistory
+from agent.host.tasks.history import TaskHistory
 from scripts.simulation.world.product_hooks import checkpoint_clock
 from store.replica.clocks import Dot
 

@@ -8,8 +8,8 @@ from random import Random
 import msgspec
 
 import gossip.repair.compactor
-from agent.statedir import recovery
-from agent.statedir.node_identity import NodeIdentity
+from agent.base.statedir import recovery
+from agent.base.statedir.node_identity import NodeIdentity
 from gossip.engine import Engine
 from gossip.state import EngineIdentity
 from gossip.wire import codec

@@ -1,4 +1,4 @@
-"""A model of a planned key rotation, which follows the steps of `agent.membership.key_rotation` in virtual time."""
+"""A model of a planned key rotation, which follows the steps of `agent.features.membership.key_rotation` in virtual time."""
 
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Hello

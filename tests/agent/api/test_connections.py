@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from agent.access import clients
 from agent.api import connections
-from agent.statedir.bootstrap import init_cluster
+from agent.base.access import clients
+from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.client import Client
 from scripts.cluster.nodes import wait_for
 from store.limits import limit

@@ -8,7 +8,7 @@ import pytest
 
 from agent.api.app import OPERATIONS
 from agent.api.routes import ParameterKind, QueryParam
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from gossip.sync import actor_choice
 from store.limits import LIMITS, Limit
 from store.replica import feature_level
@@ -18,14 +18,14 @@ WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 NEW = WWID[:-1] + "6"
 CONF = f"multipaths {{\n\tmultipath {{\n\t\twwid {WWID}\n\t\talias other\n\t}}\n}}\n"
 ON_THE_HOST = {"POST /v1/storages/{id}/activate", "POST /v1/storages/{id}/create-vg"}
-"""Operations that create no edit. The tests of `agent.loops.storage.actions` cover them."""
+"""Operations that create no edit. The tests of `agent.host.storage.actions` cover them."""
 WITH_PEERS = {"POST /v1/keys/rotate", "POST /v1/keys/accept", "POST /v1/cluster/admin", "POST /v1/cluster/fallen"}
 """Operations that need other nodes. They are covered in tests/cluster."""
 WITH_PATHS = {
     "POST /v1/adapters/accept",
     "POST /v1/san/forget",
     "PUT /v1/san/maintenance",
-    "POST /v1/audit/accept",  # see tests/agent/audit/test_command.py
+    "POST /v1/audit/accept",  # see tests/agent/features/audit/test_command.py
     "POST /v1/san/audit/accept",
     "POST /v1/san/confirmations",
 }
@@ -34,7 +34,7 @@ tests/cluster/test_ok_to_stop.py."""
 TASKS = {"POST /v1/tasks/resize", "POST /v1/tasks/retire", "POST /v1/tasks/{id}/cancel"}
 """Operations that depend on the nodes' progress and inspections. See tests/agent/cli/commands/test_tasks.py."""
 TRIALS = {"POST /v1/trials/{edit}/continue", "POST /v1/trials/{edit}/abort"}
-"""Operations that need an open trial. See tests/agent/trials."""
+"""Operations that need an open trial. See tests/agent/features/trials."""
 ALLOWED_WITH_FULL_LOG = {"DELETE /v1/members/{name}", "POST /v1/leave", "PUT /v1/cluster/level", "POST /v1/portals/allow"}
 """Operations that are allowed even when the log is full."""
 

@@ -8,7 +8,7 @@ import pytest
 
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access, Operation, ParameterKind, QueryParam
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 BODIES: dict[str, Any] = {

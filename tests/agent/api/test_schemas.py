@@ -8,8 +8,8 @@ import pytest
 
 from agent.api.app import OPERATIONS
 from agent.api.openapi import response_types, schema_definitions
-from agent.san.checks.audit import ACCEPTED_PREFIX
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
+from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.apply_outcome import ApplyDetail, ReportedError
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.paths import CounterGrowth, PathFacts
@@ -24,14 +24,14 @@ from scripts.cluster.nodes import wait_for
 from scripts.reference import dump
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.api.schema_check import SchemaCheck
-from tests.agent.incidents.seeding import seed_incident
+from tests.agent.features.incidents.seeding import seed_incident
 
 A, B, C = (f"3624a9370e92ace0b12e941bf000cb4d{n}" for n in range(3))
 NQN = "nqn.2014-08.com.example:one"
 PORT, LOST_PORT = "0x5001438024200000", "0x5001438024200001"
 READS = [operation for operation in OPERATIONS if operation.method == "GET" and response_types(operation)]
 QUERIES = {
-    "/v1/trials/{edit}": [],  # see tests/agent/trials
+    "/v1/trials/{edit}": [],  # see tests/agent/features/trials
     "/v1/trials/{edit}/recovery": [],
     "/v1/check": ["luns"],
     "/v1/dump": ["", "sections=all"],

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from agent.api.server import bind_socket
-from agent.settings.schema import ApiSettings
+from agent.base.settings.schema import ApiSettings
 from store.errors import UnavailableError
 
 

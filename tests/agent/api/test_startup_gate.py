@@ -10,7 +10,7 @@ import pytest
 
 from agent.api import startup_gate
 from agent.api.startup_gate import StartupGate
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from gossip.engine import Engine
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.nodes import wait_for

@@ -13,11 +13,11 @@ import click
 import pytest
 from click.testing import CliRunner, Result
 
-from agent.cli import console
+from agent.base.settings import file as settings
+from agent.base.settings import schema
 from agent.cli.base import CommandGroup
 from agent.cli.root import root
-from agent.settings import file as settings
-from agent.settings import schema
+from agent.cli.terminal import console
 
 Run = Callable[..., Result]
 Spawn = Callable[..., "subprocess.CompletedProcess[str]"]

@@ -5,9 +5,9 @@ from itertools import product
 import pytest
 from click.testing import CliRunner
 
-from agent.cli.console import Console
 from agent.cli.fast_status import parse_plain_status
 from agent.cli.root import root
+from agent.cli.terminal.console import Console
 
 WORDS = ("status", "--json", "--socket", "--config", "/a_b", "", "--", "--help", "-v", "agent")
 

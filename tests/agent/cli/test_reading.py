@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from agent.cli.problems import problem_text
 from agent.cli.screens.status_luns import format_paths
+from agent.cli.terminal.problems import problem_text
 from store.codes.host import MODULE_MISSING
 from store.codes.table import CODE_TABLE
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from agent.cli import running_demo
-from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable
 from agent.cli.running_demo import DIRECTORY_VARIABLE, find_demo
+from agent.cli.terminal.console import Console
 
 
 @pytest.fixture

@@ -10,13 +10,13 @@ from ipaddress import ip_address
 
 import pytest
 
+from agent.base.settings.append import adding_settings
+from agent.base.settings.file import load_settings
+from agent.base.settings.own_addresses import InterfaceAddress
+from agent.base.statedir.bootstrap import advertised_endpoint
+from agent.base.statedir.watermark import read_watermark
 from agent.cli.setup.maps import preview_map_changes
 from agent.cli.setup.terminal import Terminal
-from agent.settings.append import adding_settings
-from agent.settings.file import load_settings
-from agent.settings.own_addresses import InterfaceAddress
-from agent.statedir.bootstrap import advertised_endpoint
-from agent.statedir.watermark import read_watermark
 from store.errors import UnavailableError
 
 ONE_USABLE_ADDRESS = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "docker0", "2001:db8::1": "vmbr0", "10.0.0.1": "vmbr0"}
@@ -25,9 +25,9 @@ ONE_USABLE_ADDRESS = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "
 @pytest.fixture(autouse=True)
 def addresses(monkeypatch):
     has = dict(ONE_USABLE_ADDRESS)
-    for module in ("agent.cli.setup.address", "agent.settings.own_addresses"):
+    for module in ("agent.cli.setup.address", "agent.base.settings.own_addresses"):
         monkeypatch.setattr(f"{module}.interface_addresses", lambda: [InterfaceAddress(ip_address(ip), name) for ip, name in has.items()])
-    monkeypatch.setattr("agent.statedir.bootstrap._routed_address", lambda: None)
+    monkeypatch.setattr("agent.base.statedir.bootstrap._routed_address", lambda: None)
     return has
 
 
@@ -35,7 +35,7 @@ def addresses(monkeypatch):
 def file(tmp_path, monkeypatch):
     path = tmp_path / "pathmesh.toml"
     path.write_text(f'[node]\nstate_dir = "{tmp_path}/state"\nkeys_dir = "{tmp_path}/keys"\n[multipath]\nsocket = "{tmp_path}/none"\n')
-    monkeypatch.setattr("agent.settings.file.DEFAULT_PATH", path)
+    monkeypatch.setattr("agent.base.settings.file.DEFAULT_PATH", path)
     return path
 
 
@@ -205,7 +205,7 @@ def test_the_kernels_addresses_are_read():
         pytest.skip("no network namespaces")
     made = "ip link add name a type veth peer name b; ip link set dev a up; ip link set lo up; ip address add 10.0.2.1/24 dev b;"
     made += "".join(f"ip address add {each} dev a;" for each in ("10.0.0.1/24", "10.0.1.1/24", "2001:db8::1/64"))
-    program = "from agent.settings.own_addresses import external_addresses as f; print(*(each.ip for each in f('tcp://[::]:1')))"
+    program = "from agent.base.settings.own_addresses import external_addresses as f; print(*(each.ip for each in f('tcp://[::]:1')))"
     output = subprocess.check_output(["unshare", "--net", "sh", "-ec", f'{made} "$@"', "sh", sys.executable, "-c", program], text=True)
     assert output == "10.0.0.1 10.0.1.1 2001:db8::1\n"
 
@@ -249,7 +249,7 @@ def test_monitor_mode_is_saved_together_with_the_address(run, file):
 
 def test_monitor_mode_is_saved_before_the_node_exists(run, file, monkeypatch):
     modes = []
-    monkeypatch.setattr("agent.statedir.bootstrap.init_cluster", lambda *_: modes.append(load_settings(file).multipath.mode))
+    monkeypatch.setattr("agent.base.statedir.bootstrap.init_cluster", lambda *_: modes.append(load_settings(file).multipath.mode))
     run("init", "--monitor")
     assert modes == ["monitor"]
 

@@ -1,8 +1,8 @@
 """The notes and the problems on the status screen."""
 
-from agent.cli.console import Console
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.status import FINDINGS_SHOWN, status_screen
+from agent.cli.terminal.console import Console
 
 
 def status_text(**document):

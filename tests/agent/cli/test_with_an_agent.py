@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.node_facts import NodeFacts
 from scripts.cluster.nodes import wait_for
 from store.replica.feature_level import MAX_LEVEL

@@ -12,7 +12,7 @@ from click.testing import Result
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.cli.console import Console
+from agent.cli.terminal.console import Console
 from agent.cli.writes import Duration, parse_assignments, print_affected_luns
 
 Run = Callable[..., Result]

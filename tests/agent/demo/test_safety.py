@@ -9,15 +9,15 @@ from unittest.mock import Mock
 
 import pytest
 
+from agent.base.settings.file import load_settings
+from agent.base.settings.schema import effective_settings
+from agent.base.settings.value_types import is_loopback
 from agent.demo.changes import REFRESH_SECONDS
 from agent.demo.directory import demo_directory
 from agent.demo.run import prepare_cluster
 from agent.demo.san import SimulatedSan
-from agent.loops.new_polls import CONFIRM_SECONDS
-from agent.loops.tasks.host_access import HostAccess
-from agent.settings.file import load_settings
-from agent.settings.schema import effective_settings
-from agent.settings.value_types import is_loopback
+from agent.host.access import HostAccess
+from agent.host.new_polls import CONFIRM_SECONDS
 from apply.simulated.lun_file import parse_host
 from apply.simulated.tree.ports import PortTree
 from apply.tasks.inspection.stack import StackUsageCheck

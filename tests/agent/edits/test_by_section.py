@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from agent.cluster.view.config_text_cache import ConfigTextCache
+from agent.cluster.view.config_view import ConfigView
 from agent.edits import writer
 from agent.edits.draft import ValidationContext, make_draft, make_small_draft, summarize_draft
 from agent.edits.writer import ExpectedDigests
-from agent.view.config_text_cache import ConfigTextCache
-from agent.view.config_view import ConfigView
 from apply.config.checks import validate
 from apply.config.host_facts import ArrayModel, NoHostFacts, ReportedLun
 from apply.config.model import build_model

@@ -6,8 +6,8 @@ import time
 from hypothesis import given
 from hypothesis import strategies as st
 
+from agent.cluster.view.config_text_cache import ConfigText
 from agent.edits import diff as module
-from agent.view.config_text_cache import ConfigText
 from store.document import OVERRIDES, WWID_PREFIX, Document, changed_keys
 from store.section_config import format_document
 

@@ -1,6 +1,6 @@
 """The options that the local multipathd uses for a LUN, by precedence: its own section, `overrides`, `devices`, `defaults`."""
 
-from agent.edits.host_facts import LocalMultipathd
+from agent.cluster.view.queries.host_facts import LocalMultipathd
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, Topology
 from apply.syntax.reader import read_conf
 

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from agent.edits.tasks import create_task
 from agent.edits.trial_writes import TrialInProgress, TrialRequest
 from agent.edits.writer import ConflictOpen, ExpectedDigests
+from agent.features.tasks.edits import create_task
 from apply.tasks.task import Operation, Task
 from store.document import TRIAL_KEY
 from store.errors import PathmeshError

@@ -8,24 +8,24 @@ from typing import Any
 
 import pytest
 
-from agent.alerts.message import AlertMessage, Origin, compose
-from agent.alerts.problem_tracker import ProblemTracker
-from agent.alerts.schedule import Schedule
-from agent.cli.console import Console
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.status import SCREEN_LINES, status_screen
-from agent.diagnosis.impact.collect import impact_on_node, no_storages
-from agent.diagnosis.rows.builder import diagnosed_rows
-from agent.diagnosis.symptoms import Blame, explain_rows
+from agent.cli.terminal.console import Console
+from agent.cluster.diagnosis.impact.collect import impact_on_node, no_storages
+from agent.cluster.diagnosis.rows.builder import diagnosed_rows
+from agent.cluster.diagnosis.symptoms import Blame, explain_rows
+from agent.cluster.events.cause_events import SETTLE_SECONDS, CauseEvents
+from agent.cluster.events.matrix_events import MatrixEvents
+from agent.cluster.view.connectivity import Connectivity
+from agent.cluster.view.san.path_labels import path_labeller
 from agent.edits.san_maintenance import set_part_maintenance
-from agent.events.cause_events import SETTLE_SECONDS, CauseEvents
-from agent.events.matrix_events import MatrixEvents
+from agent.features.alerts.message import AlertMessage, Origin, compose
+from agent.features.alerts.problem_tracker import ProblemTracker
+from agent.features.alerts.schedule import Schedule
 from agent.reports.check import check_document
-from agent.reports.doctor import doctor_findings
 from agent.reports.metrics import metrics_text
-from agent.reports.ok_to_stop import StopRequest, ok_to_stop_json
-from agent.view.connectivity import Connectivity
-from agent.view.san.path_labels import path_labeller
+from agent.reports.own_node.doctor import doctor_findings
+from agent.reports.san.ok_to_stop import StopRequest, ok_to_stop_json
 from apply.cells.multipath_map import no_paths
 from apply.health.path_history import PathHistory, record_poll
 from store.codes.maps import ALL_PATHS_FAILED, BELOW_EXPECTED, FLAPPING, IO_HANGS, PATH_FAILED, PATH_SLOW, RECOVERING, SINGLE_PATH
@@ -257,7 +257,7 @@ async def test_maintenance_ends_by_command_or_by_itself(san: San, monkeypatch: p
     assert (await san.check()).status == "WARNING"
     await san.maintain(A0, expires=3600)
     assert (await san.check()).status == "OK" and "planned maintenance" in " ".join(san.screen().split())
-    monkeypatch.setattr("agent.view.cluster_view.time", SimpleNamespace(time=lambda: time.time() + 3601))
+    monkeypatch.setattr("agent.cluster.view.cluster_view.time", SimpleNamespace(time=lambda: time.time() + 3601))
     assert (await san.check()).status == "WARNING" and len(await san.alerts(100)) == 1
     with pytest.raises(UsageError):
         await san.maintain("no-such-port")

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from agent.diagnosis.cluster import Evidence, diagnose_cluster
-from agent.diagnosis.direct_use import single_path_uses
-from agent.diagnosis.nagios import check_cluster
-from agent.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
-from agent.diagnosis.scope import scope_to_node
-from agent.loops.storage.direct_disks import STALE_SECONDS, DirectDiskLoop
+from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
+from agent.cluster.diagnosis.direct_use import single_path_uses
+from agent.cluster.diagnosis.nagios import check_cluster
+from agent.cluster.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
+from agent.cluster.diagnosis.scope import scope_to_node
+from agent.host.storage.direct_disks import STALE_SECONDS, DirectDiskLoop
 from agent.reports.drift import drift_findings, map_differences
 from agent.reports.status import status_body
 from apply.cells.direct_disks import DirectDisk, DirectDiskReport, DirectDisks, direct_disk_cells

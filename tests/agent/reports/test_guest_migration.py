@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from agent.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.san.graph import San
+from agent.cluster.san.paths import SanNode
+from agent.cluster.view.queries.guests import RunningGuest
 from agent.reports.guests.hosts import GuestHost
 from agent.reports.guests.migration import MigrationCheck
-from agent.san.graph import San
-from agent.san.paths import SanNode
-from agent.view.guests import RunningGuest
 from apply.cells.guests import Guest
 from store.codes.finding import finding
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell

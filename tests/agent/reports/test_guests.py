@@ -7,10 +7,10 @@ import pytest
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from agent.problems.sources import Contribution
-from agent.reports.audit_problems import AuditProblems
+from agent.cluster.problems.sources import Contribution
+from agent.cluster.view.cluster_view import ClusterView
+from agent.features.audit.problems import AuditProblems
 from agent.reports.guests import migration
-from agent.view.cluster_view import ClusterView
 from apply.cells.storage import VolumeGroupDetail
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import configure
@@ -18,9 +18,9 @@ from store.codes.audit.usable import IO_FAILING
 from store.codes.finding import Subject, finding
 from store.codes.maps import NAMES_DIFFER
 from store.health.cells import STORAGE, Cell
-from tests.agent.incidents.night import running_night
-from tests.agent.incidents.seeding import seed_incident
-from tests.agent.san.setups.cluster import POLL_SECONDS, virtual_cluster
+from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, virtual_cluster
+from tests.agent.features.incidents.night import running_night
+from tests.agent.features.incidents.seeding import seed_incident
 
 pytestmark = pytest.mark.slow
 

@@ -7,21 +7,21 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.cli.console import Console
 from agent.cli.screens.filters import NO_FILTER, StatusFilter
 from agent.cli.screens.status import status_screen
 from agent.cli.screens.status_groups import with_cells
+from agent.cli.terminal.console import Console
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.expiry.maintenance import maintenance_value
 from agent.edits.writer import ExpectedDigests
 from agent.reports.status import grouped_status_body, node_json, status_body
-from agent.view.cluster_view import ClusterView
-from agent.view.expiry.maintenance import maintenance_value
 from gossip.events import Publish
 from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.health.streams import OwnStream
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
-from tests.agent.view.random_maps import NODES, RandomMaps
+from tests.agent.cluster.view.random_maps import NODES, RandomMaps
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 
@@ -165,8 +165,8 @@ async def test_the_cached_status_equals_a_freshly_built_one(
     await report_all_healthy(cluster, eventually)
     node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Freshness.FRESH)
     ages: dict[str, float | None] = {}
-    monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 2)
-    monkeypatch.setattr("agent.view.single_flight.BYTES_PER_YIELD", 1000)
+    monkeypatch.setattr("agent.cluster.view.matrix.rows.VIEW_BATCH_SIZE", 2)
+    monkeypatch.setattr("agent.cluster.view.single_flight.BYTES_PER_YIELD", 1000)
     monkeypatch.setattr(ClusterView, "age_seconds", lambda _, name: ages[name])
     monkeypatch.setattr(node.engine, "published_freshness", word.get)
     for _ in range(80):
@@ -201,7 +201,7 @@ async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) 
 
 
 async def test_a_change_while_the_response_is_encoded_is_not_in_it(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.view.single_flight.BYTES_PER_YIELD", 1)
+    monkeypatch.setattr("agent.cluster.view.single_flight.BYTES_PER_YIELD", 1)
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
     before = msgspec.json.decode(await status_body(node.shown()))["luns"]

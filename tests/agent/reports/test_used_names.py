@@ -5,18 +5,18 @@ from pathlib import Path
 
 import pytest
 
-from agent.cli.problems import group_problems
+from agent.base.statedir.bootstrap import init_cluster
+from agent.cli.terminal.problems import group_problems
+from agent.cluster.view.reported_cells import GivenCells
 from agent.edits.renames import find_renames
 from agent.edits.writer import ExpectedDigests
 from agent.reports.used_names import NO_REPORT, OLD_REPORT, findings_for, used_name_warnings
-from agent.statedir.bootstrap import init_cluster
-from agent.view.reported_cells import GivenCells
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.names import NameFacts, UsedName
 from scripts.cluster.nodes import wait_for
 from store.health.cells import MULTIPATH_MAP, Cell
-from tests.agent.audit.test_command import checks, run
 from tests.agent.conftest import LiveNode, make_settings
+from tests.agent.features.audit.test_command import checks, run
 
 A, B = "3624a93700000000000000000000000a1", "3624a93700000000000000000000000b2"
 LOST, GIVEN, UNCHECKED = "used-name-lost", "used-name-given", "used-names-unchecked"
@@ -158,6 +158,6 @@ def test_every_command_finds_a_guest_that_was_just_defined(tmp_path, monkeypatch
         file.write_text(f"wwid: {B}\n\talias files\n")
         assert warnings("config", "import", file, "--dry-run")[0] == [GIVEN]
         assert warnings("config", "revert", edit, "--dry-run")[0] == [GIVEN]
-        monkeypatch.setattr("agent.reports.audit.cluster.MAX_REFRESHED_MAPS", 0)
+        monkeypatch.setattr("agent.features.audit.report.cluster.MAX_REFRESHED_MAPS", 0)
         assert warnings("lun", "set", "old", "alias=files", "--dry-run")[0] == [GIVEN, UNCHECKED]
         assert warnings("lun", "add", B, "--alias", "files")[0] == [GIVEN]

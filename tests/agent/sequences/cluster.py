@@ -15,17 +15,17 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
-from agent.alerts.destinations import DeliveryError, Destination
-from agent.alerts.message import AlertMessage
+from agent.base.settings.schema import GossipSettings, MultipathSettings, NodeSettings, Settings
+from agent.base.statedir.node_identity import NodeIdentity
+from agent.cluster.events.alarms import Alarms
+from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import EditWriter, ExpectedDigests
-from agent.events.alarms import Alarms
-from agent.loops.health.poll import PollLoop
-from agent.loops.host import Host
-from agent.loops.shared_state import HostState
-from agent.membership.members import MemberAdmin
-from agent.settings.schema import GossipSettings, MultipathSettings, NodeSettings, Settings
-from agent.statedir.node_identity import NodeIdentity
-from agent.view.cluster_view import ClusterView
+from agent.features.alerts.destinations import DeliveryError, Destination
+from agent.features.alerts.message import AlertMessage
+from agent.features.membership.members import MemberAdmin
+from agent.host.health.poll import PollLoop
+from agent.host.loops import Host
+from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.health.collect import HealthCollector
 from apply.host.path_facts import NoFacts
@@ -64,7 +64,7 @@ class Clock:
         collector = partial(HealthCollector, monotonic=self.monotonic, wall=self.wall)
         with (
             patch.multiple(time, monotonic=self.monotonic, time=self.wall, clock_gettime_ns=lambda _: self.gossip_ms * 1_000_000),
-            patch("agent.loops.health.poll.HealthCollector", collector),
+            patch("agent.host.health.poll.HealthCollector", collector),
         ):
             yield
 
@@ -163,7 +163,7 @@ class Agent:
         self.path_io = dict
         self.logins, self.key_rotation = SimpleNamespace(server_error=""), SimpleNamespace(awaits_signature=False)
         self.problems = problems_of(self)
-        with patch("agent.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
+        with patch("agent.features.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
             self.alerts = alerts_of(self, disk.records)
         self.runner._perform(engine.start(boottime_ms()))
 

@@ -8,8 +8,8 @@ from starlette.requests import Request
 
 from agent.api.operations.matrix import get_matrix
 from agent.reports.check import check_document
-from agent.reports.doctor import doctor_findings
 from agent.reports.metrics import metrics_text
+from agent.reports.own_node.doctor import doctor_findings
 from agent.reports.status import status_body
 from tests.agent.sequences.truth import LUNS, Level
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from agent.alerts.message import AlertMessage
+from agent.features.alerts.message import AlertMessage
 from tests.agent.sequences.interfaces import UNKNOWN, Answers, Problem, cell_level, problems, worst
 from tests.agent.sequences.truth import LUNS, Level, Truth
 

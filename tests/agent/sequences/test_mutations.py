@@ -6,12 +6,12 @@ from typing import Any
 import msgspec
 import pytest
 
-import agent.alerts.pending
-import agent.diagnosis.rows.maps
+import agent.cluster.diagnosis.rows.maps
+import agent.features.alerts.pending
 import apply.health.holddown
 import apply.health.maps.lun_fields
-from agent.alerts.problem_tracker import ProblemTracker
-from agent.alerts.schedule import Schedule
+from agent.features.alerts.problem_tracker import ProblemTracker
+from agent.features.alerts.schedule import Schedule
 from store.codes.entry import Severity
 from store.codes.maps import FLAPPING
 from tests.agent.sequences import scenarios
@@ -43,11 +43,11 @@ def flapping_reads_healthy(patch: Patch) -> None:
         return msgspec.structs.replace(with_history(cell, history), state=cell.state)
 
     patch.setattr(apply.health.holddown, "with_history", mutant)
-    patch.setattr(agent.diagnosis.rows.maps, "_is_up_but_flapping", lambda _: False)
+    patch.setattr(agent.cluster.diagnosis.rows.maps, "_is_up_but_flapping", lambda _: False)
 
 
 def errors_wait_for_the_gathering_time(patch: Patch) -> None:
-    patch.setattr(agent.alerts.pending, "has_new_error", lambda *_: False)
+    patch.setattr(agent.features.alerts.pending, "has_new_error", lambda *_: False)
 
 
 def every_change_is_sent_immediately(patch: Patch) -> None:
@@ -62,9 +62,11 @@ def maintenance_resolves_problems(patch: Patch) -> None:
 
 def risk_ends_with_the_agent(patch: Patch) -> None:
     """The last report of an unreachable node does not count."""
-    disk_reports = agent.diagnosis.rows.maps.disk_reports
+    disk_reports = agent.cluster.diagnosis.rows.maps.disk_reports
     patch.setattr(
-        agent.diagnosis.rows.maps, "disk_reports", lambda shown: {n: each for n, each in disk_reports(shown).items() if each.current}
+        agent.cluster.diagnosis.rows.maps,
+        "disk_reports",
+        lambda shown: {n: each for n, each in disk_reports(shown).items() if each.current},
     )
 
 

@@ -15,10 +15,10 @@ from typing import Any
 
 import pytest
 
-from agent.access.clients import Client
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access
-from agent.statedir.bootstrap import init_cluster
+from agent.base.access.clients import Client
+from agent.base.statedir.bootstrap import init_cluster
 from agent.web.headers import SECURITY_HEADERS
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
@@ -182,7 +182,7 @@ def test_a_session_of_a_reader_is_read_only(web_node: Any) -> None:
 
 def test_a_session_loses_the_rights_that_its_user_loses(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """A group counts only if the user was a member both when the link was requested and at the time of the write."""
-    monkeypatch.setattr("agent.access.name_service.LOOKUP_CACHE_SECONDS", 0)
+    monkeypatch.setattr("agent.base.access.name_service.LOOKUP_CACHE_SECONDS", 0)
     groups = {pwd.getpwuid(STRANGER).pw_name: [STRANGER, ADMINS]}
     monkeypatch.setattr(os, "getgrouplist", lambda name, primary: groups.get(name, [primary]))
     member, late = acting_for(web_node, STRANGER, ADMINS), acting_for(web_node, STRANGER, STRANGER)

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from agent.web.connections import PageProtocol
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from agent.reports.offline_doctor import check_offline
-from agent.settings.file import load_settings
-from agent.settings.value_types import HttpsOrigin
-from agent.statedir.bootstrap import init_cluster
+from agent.base.settings.file import load_settings
+from agent.base.settings.value_types import HttpsOrigin
+from agent.base.statedir.bootstrap import init_cluster
+from agent.reports.own_node.offline_doctor import check_offline
 from agent.web.headers import check_origin
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports

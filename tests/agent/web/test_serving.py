@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
 

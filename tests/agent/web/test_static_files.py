@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.events.kinds import EVENT_KINDS
+from agent.cluster.events.kinds import EVENT_KINDS
 from agent.web.page import CODES, EVENTS, badge_icons, page_files
 from agent.web.static_files import MEDIA_TYPES, STATIC, load_files
 from store.codes.table import CONDITIONS

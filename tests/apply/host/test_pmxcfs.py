@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.loops.storage.guests.names import GuestNames
-from agent.loops.storage.proxmox_polling import StorageCfgWatcher
+from agent.host.storage.guests.names import GuestNames
+from agent.host.storage.proxmox_polling import StorageCfgWatcher
 from apply.cells.guests import Guest
 from apply.host.pmxcfs import run_reader
 from apply.host.run_command import HostProgramRunner

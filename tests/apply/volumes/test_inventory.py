@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from agent.loops.storage.open_counts import OpenerTracker
+from agent.host.storage.open_counts import OpenerTracker
 from apply.health.identify_paths import identify_path
 from apply.host.run_command import ProgramOutput
 from apply.host.scsi.devices import ScsiDevice

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.host import iscsi_records
-from apply.host.iscsi_records import discovery_records, session_records, update_iscsi_record, with_values
+from apply.host.iscsi import records as iscsi_records
+from apply.host.iscsi.records import discovery_records, session_records, update_iscsi_record, with_values
 from apply.volumes import chap_file, iscsi
 from apply.volumes.iscsi import login, prepare_discovery
 from store.errors import UnavailableError

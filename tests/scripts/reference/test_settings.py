@@ -5,8 +5,8 @@ import tomllib
 from dataclasses import fields
 from pathlib import Path
 
-from agent.settings.file import check_settings
-from agent.settings.schema import SETTINGS_TABLES, effective_settings
+from agent.base.settings.file import check_settings
+from agent.base.settings.schema import SETTINGS_TABLES, effective_settings
 from scripts.reference import settings
 
 

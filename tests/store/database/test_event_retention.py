@@ -1,6 +1,6 @@
 """The classification of event kinds as frequent or rare, which are retained separately."""
 
-from agent.events.kinds import EVENT_KINDS
+from agent.cluster.events.kinds import EVENT_KINDS
 from store.database.event_retention import FREQUENT_KINDS, KIND_PREFIX_BYTES, is_rare
 
 

@@ -8,14 +8,14 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, query_int
 from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
-from agent.edits.accept.audit import accept_weaknesses
+from agent.cluster.san.checks.question import DEFAULT_SETTLE_SECONDS
+from agent.cluster.san.checks.restart import RestartClaim
+from agent.features.audit.san.accept import accept_weaknesses
+from agent.features.audit.san_report import all_weaknesses, audit_json
 from agent.node import Node
-from agent.reports.ok_to_stop import StopRequest, ok_to_stop_json
-from agent.reports.san_audit import all_weaknesses, audit_json
+from agent.reports.san.ok_to_stop import StopRequest, ok_to_stop_json
 from agent.responses.ok_to_stop import OkToStopJson
 from agent.responses.san import AuditChangeJson, AuditJson
-from agent.san.checks.question import DEFAULT_SETTLE_SECONDS
-from agent.san.checks.restart import RestartClaim
 from store.errors import UsageError
 
 MAX_PARTS = 64

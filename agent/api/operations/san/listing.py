@@ -4,10 +4,10 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import Operation, QueryParam
+from agent.cluster.san.listing import san_json
+from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.node import Node
 from agent.responses.san import ConfirmationJson, PartLunsJson, SanJson
-from agent.san.listing import san_json
-from agent.view.san.path_labels import path_labels, sample_cells
 from store.errors import UsageError
 
 

@@ -8,6 +8,8 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
+from agent.cluster.san.labels import PortLabel
+from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.edits.accept.port import forget_ports
 from agent.edits.port_labels import label_ports, resolve_array_port
 from agent.edits.san_confirmations import Action, change_confirmations
@@ -21,8 +23,6 @@ from agent.responses.san import (
     LabelsJson,
     PortLunJson,
 )
-from agent.san.labels import PortLabel
-from agent.view.san.path_labels import path_labels, sample_cells
 from store.limits import limit
 
 PortNames = Annotated[list[Annotated[str, Meta(max_length=512)]], Meta(min_length=1, max_length=limit("array_ports"))]

@@ -4,10 +4,10 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import Operation
+from agent.cluster.san.parts import host_port_id
+from agent.cluster.san.ports import path_ends
 from agent.node import Node
 from agent.responses.traffic import LinkTrafficJson, TrafficJson, TrafficPointJson
-from agent.san.parts import host_port_id
-from agent.san.ports import path_ends
 from apply.health.links.traffic import HISTORY_SECONDS, Interval, TrafficHistory
 
 

@@ -9,15 +9,15 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
-from agent.edits.tasks import create_task, new_task_id
 from agent.edits.writer import ConflictOpen
-from agent.membership.admins import require_admin
+from agent.features.membership.admins import require_admin
+from agent.features.tasks.agentless import agentless_warnings
+from agent.features.tasks.edits import create_task, new_task_id
+from agent.features.tasks.plans import Plan, plan_rescan, plan_resize, resizable_wwid
+from agent.features.tasks.report import resolve_task_id, task_report
+from agent.features.tasks.retirement import draft_retirement, plan_retirement
 from agent.node import Node
 from agent.responses.tasks import TaskCreationJson
-from agent.tasks.agentless import agentless_warnings
-from agent.tasks.plans import Plan, plan_rescan, plan_resize, resizable_wwid
-from agent.tasks.report import resolve_task_id, task_report
-from agent.tasks.retirement import draft_retirement, plan_retirement
 from store.document import TASK_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError, UsageError
 from store.limits import limit

@@ -8,11 +8,11 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
-from agent.edits.tasks import cancel_task
-from agent.membership.admins import require_admin
+from agent.features.membership.admins import require_admin
+from agent.features.tasks.edits import cancel_task
+from agent.features.tasks.report import TaskState, resolve_task_id, task_report, task_reports
 from agent.node import Node
 from agent.responses.tasks import TaskCancellationJson, TaskJson, TasksJson
-from agent.tasks.report import TaskState, resolve_task_id, task_report, task_reports
 from apply.cells.tasks import StepState
 from store.document import ADMIN_TASK_PREFIX
 from store.replica.clocks import covers

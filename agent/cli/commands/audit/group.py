@@ -10,8 +10,8 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup, exit_with
 from agent.cli.commands.audit.text import RECORD_FIELDS, records, report_lines
 from agent.cli.commands.san.audit import send_acceptance
-from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable
+from agent.cli.terminal.console import Console
 from agent.cli.writes import WriteOptions, write_options
 from store.errors import PathmeshError, UsageError
 
@@ -89,9 +89,9 @@ def _local_report(console: Console) -> "AuditReportJson":
     import asyncio
     from contextlib import redirect_stdout
 
-    from agent.reports.audit.local import local_report_json
-    from agent.settings.file import check_settings
-    from agent.settings.schema import Settings
+    from agent.base.settings.file import check_settings
+    from agent.base.settings.schema import Settings
+    from agent.features.audit.report.local import local_report_json
 
     settings = Settings()
     if console.config:

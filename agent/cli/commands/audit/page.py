@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from html import escape
 
 from agent.cli.commands.audit.text import STATUS_ORDER, details, summary
-from agent.cli.output import printable_line
+from agent.cli.terminal.output import printable_line
 from agent.responses.audit import AuditCheckJson, AuditReportJson
 
 _STYLE = """

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from agent.cli.console import Console
-from agent.cli.output import printable_line
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import printable_line
 from agent.responses.audit import AuditCheckJson, AuditPlaceJson, AuditReportJson
 from store.errors import amount
 

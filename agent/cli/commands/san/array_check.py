@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from contextlib import suppress
 
-from agent.cli.output import printable_line
+from agent.cli.terminal.output import printable_line
 
 _MAX_OUTPUT_BYTES = 200
 

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, Command
-from agent.cli.console import Console
-from agent.cli.output import format_value, printable_line
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_value, printable_line
 from agent.cli.writes import WriteOptions, checked_client, write_options
 from store.shell import shell_command
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, Command, CommandGroup
-from agent.cli.console import Console
+from agent.cli.terminal.console import Console
 from agent.cli.writes import WriteOptions, checked_client, write_options
 
 if TYPE_CHECKING:

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import Command
-from agent.cli.console import Console
 from agent.cli.screens.san import TSV_FIELDS, san_screen
+from agent.cli.terminal.console import Console
 
 if TYPE_CHECKING:
     from agent.responses.san import SanJson

@@ -8,11 +8,11 @@ import click
 from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.commands.san.array_check import run_check
 from agent.cli.commands.san.stop_wait import StopInquiry
-from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.output import printable_line
 from agent.cli.param_types import Seconds
-from agent.diagnosis.impact.text import describe_guests
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import printable_line
+from agent.cluster.diagnosis.impact.text import describe_guests
 
 if TYPE_CHECKING:
     from agent.responses.ok_to_stop import OkToStopJson

@@ -8,9 +8,9 @@ import click
 
 from agent.cli.base import CliUsageError, Command
 from agent.cli.commands.lun_accept import confirm_and_write, preview_write
-from agent.cli.console import Console
-from agent.cli.output import format_value
 from agent.cli.screens.path_lists import path_list
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_value
 from agent.cli.writes import WriteOptions, checked_client, write_options
 from store.errors import abbreviate_list
 from store.shell import shell_command

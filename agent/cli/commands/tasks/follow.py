@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Protocol
 import click
 
 from agent.cli.commands.tasks.screens import node_detail, progress_lines
-from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
-from agent.cli.output import clip_line
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import clip_line
 from store.shell import shell_command
 
 if TYPE_CHECKING:

@@ -7,10 +7,10 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import TASKS_ROUTE, section_path
 from agent.cli.commands.tasks.screens import show_task, state_cell
-from agent.cli.console import Console
-from agent.cli.output import FormattedValue, TableCell, format_value
 from agent.cli.screens.layout import fitted_table
 from agent.cli.screens.watch import show_list, watch_options
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import FormattedValue, TableCell, format_value
 from agent.cli.writes import WriteOptions
 
 if TYPE_CHECKING:

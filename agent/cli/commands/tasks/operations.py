@@ -10,9 +10,9 @@ from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import TASKS_ROUTE, section_path
 from agent.cli.commands.tasks.follow import display_for, follow, succeeded
 from agent.cli.commands.tasks.screens import lun_title, plan_lines, show_task
-from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.output import printable_line
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import printable_line
 from agent.cli.writes import Duration, WriteOptions, is_interactive
 from store.errors import UsageError, abbreviate_list, amount
 from store.shell import shell_command

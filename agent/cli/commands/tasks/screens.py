@@ -3,9 +3,18 @@
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from agent.cli.console import Console
-from agent.cli.output import ColouredCell, TableCell, format_array, format_reason, format_size, format_value, printable, printable_line
 from agent.cli.screens.layout import wrap_lines
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import (
+    ColouredCell,
+    TableCell,
+    format_array,
+    format_reason,
+    format_size,
+    format_value,
+    printable,
+    printable_line,
+)
 from store.errors import abbreviate_list
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"

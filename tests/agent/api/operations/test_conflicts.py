@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.names import NameFacts, UsedName
 

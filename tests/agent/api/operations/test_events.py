@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from agent.api.operations.events import _KEEPALIVE_SECONDS
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from agent.web.static_files import load_files
 from gossip.peers.heartbeats import STALE_MS
 from scripts.cluster.nodes import wait_for

@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.apply_outcome import APPLIED_CLOCK
 from scripts.cluster.nodes import wait_for
 

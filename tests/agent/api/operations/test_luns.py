@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 import pytest
 
-from agent.access.name_service import user_name
+from agent.base.access.name_service import user_name
 from scripts.cluster.nodes import wait_for
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, VISIBLE_LUNS, Cell
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35"

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.cli.console import Console
+from agent.cli.terminal.console import Console
 
 
 def test_a_socket_without_a_settings_file_leads_to_a_hint_at_config(

@@ -19,9 +19,9 @@ from click.testing import Result
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.access.quotas import SlotHolder, SlotQuota, UserTier
+from agent.base.access.quotas import SlotHolder, SlotQuota, UserTier
+from agent.base.statedir.bootstrap import init_cluster
 from agent.cli.commands.events import ServerSentEvent, parse_event_stream
-from agent.statedir.bootstrap import init_cluster
 
 Run = Callable[..., Result]
 

@@ -1,7 +1,7 @@
 """The actions that `render --diff` lists in addition to the files, and the output of `apply`."""
 
 from agent.cli.commands.host import _apply_lines, _other_changes
-from agent.cli.console import Console
+from agent.cli.terminal.console import Console
 
 
 def test_every_planned_apply_action_has_a_line() -> None:

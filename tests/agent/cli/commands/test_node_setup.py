@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from agent.settings.file import load_settings
-from agent.settings.schema import Settings
-from agent.settings.warnings import settings_findings
+from agent.base.settings.file import load_settings
+from agent.base.settings.schema import Settings
+from agent.base.settings.warnings import settings_findings
 from gossip.join.messages import JoinReply
 from gossip.join.token_text import decode_token_text, encode_token_text
 from store.errors import UnavailableError, UsageError
@@ -48,8 +48,8 @@ class FakeModule(ModuleType):
 
 @pytest.fixture
 def bootstrap(monkeypatch: pytest.MonkeyPatch) -> FakeModule:
-    module = FakeModule("agent.statedir.bootstrap")
-    monkeypatch.setitem(sys.modules, "agent.statedir.bootstrap", module)
+    module = FakeModule("agent.base.statedir.bootstrap")
+    monkeypatch.setitem(sys.modules, "agent.base.statedir.bootstrap", module)
     return module
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.cli.console import Console
+from agent.cli.terminal.console import Console
 
 Run = Any
 

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from agent.cli.commands.tasks.follow import GRACE_SECONDS, RECONNECT_SECONDS, display_for, follow, succeeded
-from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable
+from agent.cli.terminal.console import Console
 
 LIMIT = 600.0
 

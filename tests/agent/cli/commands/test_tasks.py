@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init_cluster
+from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, LunInspection, TaskProgress
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica import feature_level

@@ -6,13 +6,13 @@ from typing import Any
 import pytest
 
 from agent.cli.client import AgentClient
-from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.node_maps import maps_screen
 from agent.cli.screens.status import status_screen
-from agent.diagnosis.grouping import group_findings
+from agent.cli.terminal.console import Console
+from agent.cluster.diagnosis.grouping import group_findings
 from store.codes.finding import Subject, finding
 from store.codes.maps import PATH_FAILED, SINGLE_PATH
 

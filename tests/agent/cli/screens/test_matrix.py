@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from agent.cli.console import Console
 from agent.cli.screens.matrix import matrix_screen
+from agent.cli.terminal.console import Console
 
 
 @pytest.fixture(autouse=True)

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from agent.cli.console import Console
+from agent.base.statedir.bootstrap import init_cluster
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.status import status_screen
-from agent.statedir.bootstrap import init_cluster
+from agent.cli.terminal.console import Console
 from apply.health.nvme.sysfs import NvmeSysfs
 from scripts.cluster.nodes import wait_for
 
@@ -73,7 +73,7 @@ class Shelf:
 @pytest.fixture
 def shelf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, settings_in: Any, live_node: Any, run: Any) -> Iterator[Shelf]:
     shelf = Shelf(tmp_path / "sys", run)
-    monkeypatch.setattr("agent.loops.health.poll.NvmeSysfs", lambda _: NvmeSysfs(tmp_path / "sys"))
+    monkeypatch.setattr("agent.host.health.poll.NvmeSysfs", lambda _: NvmeSysfs(tmp_path / "sys"))
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     with live_node(settings, luns=("3624a9370e92ace0b12e941bf000cb4d5",)) as shelf.node:

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from agent.san.causes import find_causes
-from agent.san.listing import san_json
-from agent.san.paths import PathState
-from tests.agent.san.scenarios import Scenario, scenario
+from agent.cluster.san.faults.causes import find_causes
+from agent.cluster.san.listing import san_json
+from agent.cluster.san.paths import PathState
+from tests.agent.cluster.san.scenarios import Scenario, scenario
 
 
 @pytest.fixture

@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from agent.cli.console import Console
 from agent.cli.screens import matrix
 from agent.cli.screens import status as status_screen
 from agent.cli.screens.filters import NO_FILTER
+from agent.cli.terminal.console import Console
 
 
 def lun(name: str, state: str, usable: int, expected: int = 4, **cell: Any) -> dict[str, Any]:

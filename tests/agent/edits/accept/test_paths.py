@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.diagnosis.rows.builder import diagnosed_rows
+from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from agent.edits.accept.paths import accept_paths
 from apply.config.model import Lun
 from apply.health import baseline as expected

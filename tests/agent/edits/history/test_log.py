@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.access.usernames import acting_for
+from agent.base.access.usernames import acting_for
 from agent.edits.history.log import ChangedSince, EditHistory
 from agent.edits.writer import ConflictOpen, ExpectedDigests, StaleDigest
 from store.document import OVERRIDES, WWID_PREFIX, is_config_key

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from agent.diagnosis.rows.builder import diagnosed_rows
-from agent.loops.health.boot_grace import BootGrace
+from agent.cluster.diagnosis.rows.builder import diagnosed_rows
+from agent.host.health.boot_grace import BootGrace
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.cells.multipath_map import with_uses
 from apply.config.model import Lun

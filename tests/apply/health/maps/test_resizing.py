@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from agent.diagnosis.rows.builder import diagnosed_rows
+from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from apply.multipathd.topology import parse_paths
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.matrix import Freshness, RowInputs

@@ -1,0 +1,1 @@
+"""The node's own foundations: settings, state directory, access control, systemd and timers."""

@@ -1,0 +1,81 @@
+"""The `pathmesh incidents` and `pathmesh incidents show` commands."""
+
+import re
+from typing import TYPE_CHECKING
+
+import click
+
+from agent.cli.base import CliUsageError, CommandGroup
+from agent.cli.commands.incidents.options import selection_options, selection_query
+from agent.cli.commands.incidents.text import detail_lines, print_incidents, print_summary
+from agent.cli.errors import ApiError
+from agent.cli.terminal.console import Console
+
+if TYPE_CHECKING:
+    from agent.responses.incidents import IncidentDetailJson
+
+INCIDENTS_ROUTE = "/v1/incidents"
+
+
+@click.group(cls=CommandGroup, invoke_without_command=True, no_args_is_help=False)
+@click.option("--since", metavar="TIME", help="Start at this time.")
+@selection_options
+@click.option("--summary", is_flag=True, help="Show the count and the total time for each part and guest.")
+@click.option("--limit", type=click.IntRange(1, 1000), default=50, show_default=True, metavar="N", help="List the latest N incidents.")
+@click.pass_context
+def incidents(ctx: click.Context, /, summary: bool, limit: int, **selection: str | None) -> None:
+    """Show past outages and the guests that they affected.
+
+    TIME is a duration (90m, 7d), a local date or time (2026-03-01, 02:00), `today` or `yesterday`. Periods that this node did not observe
+    are listed too. For these, run the command on another node.
+
+    \b
+    Examples:
+      pathmesh incidents --since yesterday --guest 102
+      pathmesh incidents --since 90d --summary
+    """
+    console: Console = ctx.obj
+    query = selection_query(selection)
+    if ctx.invoked_subcommand is not None:
+        if query or summary:
+            raise CliUsageError("`incidents show` accepts no times, filters or --summary")
+        return
+    route, query = (f"{INCIDENTS_ROUTE}/summary", query) if summary else (INCIDENTS_ROUTE, {**query, "limit": str(limit)})
+    try:
+        body = console.get(route, query)
+    except ApiError as error:
+        if error.status != 404:
+            raise
+        hint = "Upgrade and restart the agent, or run `pathmesh events`"
+        raise ApiError(404, "this version of the agent records no incidents", code=error.code, hint=hint, problems=[]) from None
+    if console.output == "json":
+        console.json(body)
+    elif summary:
+        print_summary(console, body)
+    else:
+        print_incidents(console, body)
+        if body["omitted"]:
+            console.info(f"earlier incidents are not shown ({body['omitted']}): use --until or --limit")
+
+
+@incidents.command()
+@click.argument("incident_id", metavar="ID")
+@click.pass_obj
+def show(console: Console, incident_id: str) -> None:
+    """Show the course of an incident, as text for a ticket.
+
+    With --verbose, all LUNs and guests are listed.
+
+    \b
+    Examples:
+      pathmesh incidents show 3fa2c81e
+    """
+    if not re.fullmatch(r"[0-9a-fA-F]{8}", incident_id):
+        raise CliUsageError(f"{incident_id[:40]!r} is not the ID of an incident: use the first column of `pathmesh incidents`")
+    body: IncidentDetailJson = console.get(f"{INCIDENTS_ROUTE}/{incident_id}")
+    if console.output == "json":
+        console.json(body)
+    elif console.output == "tsv":
+        console.records(("at", "kind", "message"), [*body["before"], *body["course"]])
+    else:
+        console.lines(detail_lines(body, verbose=console.verbose))

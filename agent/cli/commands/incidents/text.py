@@ -1,0 +1,152 @@
+"""The tables and texts of incidents, in local time."""
+
+import time
+from collections import defaultdict
+from collections.abc import Iterator
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_table, format_value, printable_line
+from store.errors import abbreviate_list, amount
+
+if TYPE_CHECKING:
+    from agent.responses.cells import GuestsJson
+    from agent.responses.incidents import IncidentDetailJson, IncidentJson, IncidentRangeJson, IncidentsJson, IncidentSummaryJson
+
+_HEADER = ("ID", "START", "DURATION", "WHAT", "LUNS", "FEWEST PATHS", "GUESTS")
+_FULL_TIME = "%Y-%m-%d %H:%M:%S"
+_WEEKDAY_SECONDS = 6 * 86400
+"""Up to this age, a weekday is unambiguous."""
+_MAX_NAMES, _MAX_PERIODS = 20, 10
+
+
+def print_incidents(console: Console, body: "IncidentsJson") -> None:
+    """Print one line for each incident, and the unobserved periods."""
+    console.table(_HEADER, [_row(incident) for incident in body["incidents"]], empty=_none_recorded(body))
+    _print_caveats(console, body)
+
+
+def print_summary(console: Console, body: "IncidentSummaryJson") -> None:
+    """Print the totals of each subject and guest, and the unobserved periods."""
+    rows = []
+    for total in (*body["subjects"], *body["guests"]):
+        name = f"guest {_guest(total['id'], total['name'])}" if total["kind"] == "guest" else total["name"]
+        rows.append([name, str(total["incidents"]), str(total["planned"]), str(total["failures"]), _duration(total["seconds"])])
+    console.table(("SUBJECT", "INCIDENTS", "PLANNED", "FAILURES", "TOTAL TIME"), rows, empty=_none_recorded(body))
+    if body["incomplete_guests"]:
+        console.info(f"{amount(body['incomplete_guests'], 'incident')} may have affected further guests")
+    _print_caveats(console, body)
+
+
+def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[str]:
+    """Yield the plain text of an incident for a ticket."""
+    most = max(len(incident["luns"]), len(incident["guests"]["running"])) if verbose else _MAX_NAMES
+    down = f", down for {_duration(incident['down_seconds'])}" if incident["failures"] > 1 else ""
+    yield printable_line(f"Incident {incident['id']}, recorded by {incident['node']}: {_what(incident)}")
+    facts = {
+        "Start:": _local(incident["start"], f"{_FULL_TIME} %z"),
+        "End:": _local(incident["end"], f"{_FULL_TIME} %z") if incident["end"] else "ongoing",
+        "Duration:": _duration(incident["seconds"]) + down,
+        "Nodes:": ", ".join(incident["nodes"]),
+        "LUNs:": abbreviate_list([lun["name"] for lun in incident["luns"]], most) or "-",
+        "Fewest paths:": format_value(incident["fewest_paths"]),
+        "Guests:": _guests(incident["guests"], most),
+    }
+    yield from format_table(("", ""), facts.items(), color=False)
+    for title, steps in (("Changes and tasks shortly before:", incident["before"]), ("Course:", incident["course"])):
+        yield from ("", title if steps else f"{title} none recorded")
+        rows = [(_local(step["at"], _FULL_TIME), step["kind"], step["message"]) for step in steps]
+        yield from format_table(("", "", ""), rows, color=False, indent="  ")
+    if incident["omitted_steps"]:
+        yield f"  ({amount(incident['omitted_steps'], 'step')} in the middle omitted)"
+    yield ""
+    yield from _stopped_lines(incident, most)
+
+
+def _stopped_lines(incident: "IncidentDetailJson", most: int) -> Iterator[str]:
+    if not incident["stopped_io"]:
+        is_known = incident["fewest_paths"] and not incident["partly_observed"]
+        yield "This failure left each LUN a working path." if is_known else "No queued or failed I/O was seen, but it is not ruled out."
+    alike = defaultdict(list)
+    for lun in incident["stopped_io"]:
+        times = (("was queued", lun["queued_seconds"]), ("failed", lun["failed_seconds"]))
+        outcome = " and ".join(f"{verb} for {_duration(seconds)}" for verb, seconds in times if seconds)
+        alike[outcome or "stopped", ", ".join(lun["nodes"])].append(lun["name"])
+    for (outcome, nodes), names in alike.items():
+        yield printable_line(f"I/O {outcome}: {abbreviate_list(names, most)} on {nodes}")
+    if incident["omitted_stopped_io"]:
+        yield f"I/O also stopped on {amount(incident['omitted_stopped_io'], 'other LUN')}."
+
+
+def _row(incident: "IncidentJson") -> list[TableCell]:
+    age = time.time() - datetime.fromisoformat(incident["start"]).timestamp()
+    return [
+        incident["id"],
+        _local(incident["start"], "%a %H:%M" if 0 <= age < _WEEKDAY_SECONDS else "%Y-%m-%d %H:%M"),
+        _duration(incident["seconds"]),
+        ColouredCell(_what(incident), incident["severity"]),
+        str(incident["lun_count"]),
+        format_value(incident["fewest_paths"]),
+        FormattedValue(_guests(incident["guests"], 2), _guests(incident["guests"], _MAX_NAMES)),
+    ]
+
+
+def _what(incident: "IncidentJson") -> str:
+    marks = {
+        "planned": incident["planned"],
+        "ongoing": incident["end"] is None,
+        "partly unobserved": incident["partly_observed"],
+        "possible match": incident["uncertain_match"],
+    }
+    notes = ", ".join(mark for mark, applies in marks.items() if applies)
+    return f"{incident['what']} ({notes})" if notes else incident["what"]
+
+
+def _guest(number: str, name: str) -> str:
+    return f"{number} ({name})" if number and name and number != name else number or name
+
+
+def _guests(guests: "GuestsJson", most: int) -> str:
+    names = [_guest(str(guest["id"] or ""), guest["name"] or "") for guest in guests["running"][:most]]
+    if more := len(guests["running"]) - len(names) + guests["omitted"]:
+        names.append(f"+{more}")
+    if not guests["complete"]:
+        names.append("possibly others" if names else "unknown")
+    return ", ".join(names) or "none"
+
+
+def _none_recorded(body: "IncidentRangeJson") -> str:
+    since = f" since {_local(body['since'], _FULL_TIME)}" if body["since"] else ""
+    return f"{body['node']} has recorded no matching incidents{since}"
+
+
+def _print_caveats(console: Console, body: "IncidentRangeJson") -> None:
+    """Print the reasons why incidents may be missing."""
+    for name in body.get("unknown_filters", ()):
+        console.warn(f"--{name} matches nothing in the cluster now: check the spelling")
+    periods = body["unobserved"] if console.verbose else body["unobserved"][-_MAX_PERIODS:]
+    if earlier := len(body["unobserved"]) - len(periods):
+        console.warn(f"earlier unobserved periods are not shown ({earlier}): add --verbose")
+    for period in periods:
+        start = f" from {_local(period['start'], _FULL_TIME)}" if period["start"] else ""
+        end = _local(period["end"], _FULL_TIME) if period["end"] else "now"
+        line = printable_line(f"unobserved{start} until {end}: {period['message']}")
+        if console.output == "table":
+            console.lines([console.paint(line, "unknown")])
+        else:
+            console.warn(line)
+
+
+def _local(timestamp: str, layout: str) -> str:
+    return FormattedValue(datetime.fromisoformat(timestamp).astimezone().strftime(layout), timestamp)
+
+
+def _duration(seconds: int) -> str:
+    """Format a duration in its two largest units."""
+    rest, parts = seconds, list[str]()
+    for size, unit in ((86400, "d"), (3600, "h"), (60, "min"), (1, "s")):
+        count, rest = divmod(rest, size)
+        if count or parts:
+            parts.append(f"{count} {unit}" if count else "")
+    return FormattedValue(" ".join(parts[:2]).strip() or "<1 s", seconds)

@@ -1,0 +1,62 @@
+"""The text of problems in the API's JSON format, and their grouping by kind, so that thousands of one kind cannot hide another kind."""
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from agent.cli.terminal.output import printable_line
+from store.errors import abbreviate_list
+
+ProblemJson = Mapping[str, Any]
+
+_MAX_LISTED = 5
+_ORDER = {"error": 0, "warning": 1, "info": 2}
+_PLURAL_MESSAGES = {"alias-changed": "maps are renamed", "map-removed": "maps are removed", "alias-digit": "names end in a digit"}
+_NEVER_MERGED = frozenset({"used-name-lost", "used-name-given"})
+"""Each of these warnings lists other guests and files, which the admin must change."""
+
+
+def group_problems(problems: Iterable[ProblemJson], *, verbose: bool) -> list[ProblemJson]:
+    """Return every error, then one warning per kind, then one note per kind. With `verbose`, nothing is merged."""
+    kinds: dict[object, list[ProblemJson]] = {}
+    for index, problem in enumerate(sorted(problems, key=_severity_rank)):
+        mergeable = problem.get("code") and problem["code"] not in _NEVER_MERGED and _severity_rank(problem) > _ORDER["error"]
+        kinds.setdefault((problem["severity"], problem["code"], problem.get("option")) if mergeable else index, []).append(problem)
+    return [entry for group in kinds.values() for entry in (group if verbose or len(group) == 1 else [_merge(group)])]
+
+
+def _severity_rank(problem: ProblemJson) -> int:
+    return _ORDER.get(str(problem.get("severity")), 0)
+
+
+def _merge(group: Sequence[ProblemJson]) -> ProblemJson:
+    """Merge problems of one kind, with the first as the example.
+
+    The affected entries are listed, because a completed write cannot be repeated to see them.
+    """
+    first, names = group[0], list(dict.fromkeys(str(problem["key"]).removeprefix("wwid/") for problem in group if problem.get("key")))
+    if len(names) > 1 and first["code"] in _PLURAL_MESSAGES:
+        message = (
+            f"{len(names)} {_PLURAL_MESSAGES[first['code']]}: {abbreviate_list(names, _MAX_LISTED)} "
+            f"(--verbose shows all). For example: {first.get('message')}"
+        )
+        return {**first, "key": None, "option": None, "message": message}
+    others = f": {abbreviate_list(names[1:], _MAX_LISTED)}" if len(names) > 1 else ""
+    return {**first, "message": f"{first.get('message')} (and {len(group) - 1} similar{others}; --verbose shows all)"}
+
+
+def problem_text(problem: ProblemJson) -> tuple[str, str]:
+    """Return `: location: message` and the hint of a problem, each as one line. A location that the message names is omitted."""
+    message = str(problem.get("message") or problem.get("code") or "")
+    has_location = _mentions_section(message, str(problem.get("key") or ""))
+    location = "" if has_location else " ".join(str(problem[part]) for part in ("key", "option") if problem.get(part))
+    return printable_line(f": {location}: {message}" if location else f": {message}"), printable_line(str(problem.get("hint") or ""))
+
+
+def _mentions_section(message: str, key: str) -> bool:
+    """Return whether a message already names its section: anywhere for a LUN or storage, at the start for any other key."""
+    kind, slash, name = key.partition("/")
+    if slash and kind in ("wwid", "storage"):
+        title = rf"(?:storage |storage/){re.escape(name)}" if kind == "storage" else re.escape(name)
+        return re.search(rf"(?<![\w.-]){title}(?![\w-])", message) is not None
+    return bool(key) and message.startswith(f"{key}:")

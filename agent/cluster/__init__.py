@@ -1,0 +1,1 @@
+"""What this node knows about all nodes. It changes neither the configuration nor the host."""

@@ -1,0 +1,245 @@
+"""Outages: the causes in the SAN, with the findings that each cause or a part in maintenance explains. This module does no I/O."""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass, field
+from functools import cached_property
+from itertools import groupby
+from operator import itemgetter
+from typing import NamedTuple
+
+import msgspec
+
+from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, FLAPPING_HINT, MAPPING_HINT, ON_WORKING_LINKS, PLANNED_HINT, SICK_HINT
+from store.codes.entry import Code, Severity
+from store.codes.finding import Finding, Subject, finding
+from store.codes.maps import (
+    BELOW_EXPECTED,
+    BELOW_MIN_PATHS,
+    COMMON_CAUSE,
+    CONTROLLER_LOST,
+    FLAPPING,
+    NO_OPTIMIZED,
+    PATH_ERRORS,
+    PATH_FAILED,
+    PATH_LOST,
+    PATH_SLOW,
+    PATH_SUSPECT,
+    SINGLE_FAILURE_DOMAIN,
+    SINGLE_PATH,
+)
+from store.codes.storages import LOGIN_FAILED, PORTAL_UNREACHABLE, PROXMOX_LUN_DEGRADED, SESSION_MISSING
+from store.codes.table import hint_for
+from store.health.matrix import RollUp, Row
+
+SYMPTOM_CODES = frozenset(
+    {PATH_FAILED, PATH_LOST, PATH_SUSPECT, CONTROLLER_LOST, SINGLE_PATH, BELOW_MIN_PATHS, BELOW_EXPECTED, NO_OPTIMIZED}
+    | {SINGLE_FAILURE_DOMAIN, SESSION_MISSING, PORTAL_UNREACHABLE, LOGIN_FAILED}
+)
+"""The warnings that the loss of some paths can produce."""
+SICK_CODES = frozenset({PATH_SLOW, PATH_ERRORS})
+"""The warnings that a cause of sick paths explains, on a LUN without down paths. Maintenance never silences them."""
+EXPLAINABLE_CODES = SYMPTOM_CODES | SICK_CODES | {FLAPPING, PROXMOX_LUN_DEGRADED}
+_GENERAL_HINTS = {code: hint_for(code) for code in ON_WORKING_LINKS}
+"""The hints that list every part that can fail."""
+
+Rows = Mapping[str, Mapping[str, Row]]
+Location = tuple[str, str]
+"""A node, and the ID of a LUN, an NVMe subsystem or a storage."""
+Link = tuple[str, str, str]
+"""A node, a host port and an array port."""
+
+
+class Outage(NamedTuple):
+    """A cause as reports show it. `planned` means that all of its links belong to parts in maintenance."""
+
+    id: str
+    name: str
+    message: str
+    parts: tuple[str, ...]
+    paths: int
+    paths_left: int
+    luns: tuple[str, ...]
+    nodes: tuple[str, ...]
+    links: frozenset[Link]
+    planned: bool = False
+    sick: bool = False
+    """Whether the paths are up, but slow, erring or flapping."""
+    summary: str = ""
+    """The first sentence of `message`, without its full stop."""
+    flapping: bool = False
+    """Whether the part fails repeatedly. It is `sick` while it is up."""
+    subsystems: frozenset[str] = frozenset()
+    """The NVMe subsystems of the namespaces among `luns`."""
+
+    @property
+    def headline(self) -> str:
+        """The sentences that describe the outage."""
+        return f"{self.message} This is planned maintenance." if self.planned else self.message
+
+    def finding(self) -> Finding:
+        """Return the finding that names the cause."""
+        severity = Severity.INFO if self.planned else Severity.WARNING
+        result = finding(COMMON_CAUSE, self.headline, self._hint(), severity, about=Subject.LUN, ids=self.luns, nodes=self.nodes)
+        return result._replace(cause=self.id)
+
+    def _hint(self) -> str:
+        if self.planned:
+            return PLANNED_HINT
+        if not self.parts:
+            return MAPPING_HINT
+        if self.flapping:
+            return FLAPPING_HINT
+        return SICK_HINT if self.sick else ""
+
+
+class Explanation(NamedTuple):
+    """Why a resource is degraded on one node.
+
+    `causes` has the outage of each down path, and is empty unless all of them have one. `planned` means that maintenance explains
+    all down paths. `codes` are the findings that follow from these paths.
+    """
+
+    causes: Mapping[str, str]
+    planned: bool
+    codes: frozenset[Code]
+
+
+@dataclass(frozen=True)
+class Outages:
+    """The current outages, and the resources whose problems they or the parts in maintenance explain."""
+
+    causes: Sequence[Outage] = ()
+    explained: Mapping[str, Mapping[str, Explanation]] = field(default_factory=dict)
+    """By node, then by the ID of the resource."""
+    maintenance: Sequence[str] = ()
+    """The names of the parts in maintenance."""
+    lun_causes: Sequence[Outage] = ()
+    """The causes that name LUNs instead of a part. They explain nothing, because the problems of these LUNs are errors."""
+    on_working_links: Mapping[str, Set[str]] = field(default_factory=dict)
+    """By node, the LUNs whose down paths lead through ports that work."""
+    behind_failed_parts: Mapping[str, Set[str]] = field(default_factory=dict)
+    """By node, the LUNs whose down paths all belong to causes. It is filled only if a LUN has no path left."""
+
+    @property
+    def all_causes(self) -> list[Outage]:
+        """The causes of both kinds."""
+        return [*self.lun_causes, *self.causes]
+
+    @cached_property
+    def locations(self) -> Mapping[str, Mapping[str, frozenset[str]]]:
+        """The resources that each cause explains, by the ID of the cause and by node."""
+        locations: dict[str, dict[str, frozenset[str]]] = defaultdict(dict)
+        shared: dict[frozenset[str], frozenset[str]] = {}  # a cause usually explains the same LUNs on all nodes
+        for node, by_name in self.explained.items():
+            names_by_cause: dict[str, list[str]] = defaultdict(list)
+            # Long runs of LUNs share one explanation.
+            for _, run in groupby(zip(map(id, by_name.values()), by_name, strict=True), itemgetter(0)):
+                names = [name for _, name in run]
+                for cause in dict.fromkeys(by_name[names[0]].causes.values()):
+                    names_by_cause[cause] += names
+            for cause, names in names_by_cause.items():
+                distinct = frozenset(names)
+                locations[cause][node] = shared.setdefault(distinct, distinct)
+        return dict(locations)
+
+    def planned_locations(self) -> set[Location]:
+        """Return the resources that the maintenance of a part explains."""
+        if not self.maintenance:
+            return set()
+        return {(node, name) for node, by_name in self.explained.items() for name, why in by_name.items() if why.planned}
+
+    def explanation(self, problem: Finding, node: str) -> Explanation | None:
+        """Return what explains an ungrouped finding on one node, or None."""
+        if problem.severity is not Severity.WARNING or not problem.ids:
+            return None
+        explanation = self.explained.get(node, {}).get(problem.ids[0])
+        return explanation if explanation is not None and problem.code in explanation.codes else None
+
+    def with_causes(self, problem: Finding) -> Iterator[Finding]:
+        """Yield an ungrouped finding, split by the outage that explains it on each node."""
+        is_explainable = problem.code in EXPLAINABLE_CODES and problem.severity is Severity.WARNING
+        if not (self.causes and is_explainable and problem.ids and problem.nodes):
+            yield from self.with_hints(problem)
+            return
+        name, code, nodes_by_cause = problem.ids[0], problem.code, defaultdict(list)
+        for node in problem.nodes:
+            why = self.explained.get(node, {}).get(name)
+            nodes_by_cause[next(iter(why.causes.values()), "") if why and code in why.codes else ""].append(node)
+        for cause, nodes in nodes_by_cause.items():
+            yield from self.with_hints(problem._replace(cause=cause, nodes=tuple(nodes)))
+
+    def with_hints(self, problem: Finding) -> Iterator[Finding]:
+        """Yield an ungrouped finding, split by node so that no hint lists parts that are known to work. A special hint is kept."""
+        if problem.hint != _GENERAL_HINTS.get(problem.code) or not problem.nodes:
+            yield problem
+            return
+        part_hint = BEHIND_FAILED_PART.get(problem.code, problem.hint)
+        if problem.cause:
+            yield problem._replace(hint=part_hint)
+            return
+        wwid, nodes_by_hint = problem.wwid, defaultdict(list)
+        for node in problem.nodes:
+            if wwid in self.on_working_links.get(node, ()):
+                nodes_by_hint[ON_WORKING_LINKS[problem.code]].append(node)
+            elif wwid in self.behind_failed_parts.get(node, ()):
+                nodes_by_hint[part_hint].append(node)
+            else:
+                nodes_by_hint[problem.hint].append(node)
+        yield from (problem._replace(hint=hint, nodes=tuple(nodes)) for hint, nodes in nodes_by_hint.items())
+
+    def affecting(self, ids: Set[str], nodes: Set[str]) -> Iterator[Outage]:
+        """Yield the unplanned causes that affect these resources and nodes, whether or not they explain a finding."""
+        for outage in self.all_causes:
+            if outage.planned or nodes.isdisjoint(outage.nodes):
+                continue
+            resources = (outage.luns, outage.subsystems, *self.locations.get(outage.id, {}).values())
+            if not all(map(ids.isdisjoint, resources)):
+                yield outage
+
+    def behind(self, rows: Rows) -> list[Outage]:
+        """Return the outages that explain a finding of these rows."""
+        locations = ((node, row.id) for by_id in rows.values() for row in by_id.values() for item in row.findings for node in item.nodes)
+        causes = {cause for node, name in locations if (why := self.explained.get(node, {}).get(name)) for cause in why.causes.values()}
+        return [outage for outage in self.causes if outage.id in causes]
+
+    def without_planned(self, rows: Rows) -> Rows:
+        """Return the rows without the findings that maintenance explains."""
+        return self._without(rows, lambda explanation: explanation.planned) if self.maintenance else rows
+
+    def without_symptoms(self, rows: Rows) -> Rows:
+        """Return the rows without the findings that an outage explains."""
+        return self._without(rows, lambda explanation: bool(explanation.causes)) if self.causes else rows
+
+    def _without(self, rows: Rows, applies: Callable[[Explanation], bool]) -> Rows:
+        return {kind: {name: self._row_without(row, applies) for name, row in by_id.items()} for kind, by_id in rows.items()}
+
+    def _row_without(self, row: Row, applies: Callable[[Explanation], bool]) -> Row:
+        findings = []
+        for problem in row.findings:
+            nodes = tuple(node for node in problem.nodes if not ((why := self.explanation(problem, node)) and applies(why)))
+            if nodes or not problem.nodes:
+                findings.append(problem._replace(nodes=nodes))
+        if tuple(findings) == row.findings:
+            return row
+        cleared = row.state is RollUp.DEGRADED and all(problem.severity is Severity.INFO for problem in findings)
+        return msgspec.structs.replace(row, findings=tuple(findings), state=RollUp.HEALTHY if cleared else row.state)
+
+
+NO_OUTAGES = Outages()
+
+
+def cause_finding(outage: Outage, findings: Iterable[Finding]) -> Finding:
+    """Return the finding that names a cause. It is only information if it names LUNs that have no problem, such as unused ones."""
+    result = outage.finding()
+    if outage.parts:
+        return result
+    troubled = {name for problem in findings if problem.severity is not Severity.INFO for name in problem.ids}
+    return result._replace(severity=Severity.INFO) if troubled.isdisjoint((*outage.luns, *outage.subsystems)) else result
+
+
+def with_cause_findings(findings: Iterable[Finding], outages: Iterable[Outage]) -> list[Finding]:
+    """Return the findings, which must be sorted worst first, with those of the outages after the errors."""
+    listed = list(findings)
+    errors = sum(problem.severity is Severity.ERROR for problem in listed)
+    return [*listed[:errors], *(cause_finding(outage, listed) for outage in outages), *listed[errors:]]

@@ -1,0 +1,265 @@
+"""Diagnosis of a LUN from the reports of all nodes: whether they see the same disk and size, and whether the LUN is in use.
+
+The identity of the disk and the risks to its data are compared in `agent.cluster.diagnosis.disks`. This module does no I/O.
+
+LUNs share their diagnosis. A new rule that reads the inventory, counts nodes, or puts names into a message needs an exception in
+`agent.cluster.diagnosis.rows.map_classes`.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from operator import attrgetter
+
+from msgspec import UNSET
+
+from agent.cluster.diagnosis.disks import DATA_RISK_CODES, DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
+from agent.cluster.diagnosis.redundancy import fewer_paths_than_peers
+from agent.cluster.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, with_monitor_hints
+from agent.cluster.diagnosis.rows.wrong_disks import with_wrong_disk_advice
+from apply.cells.multipath_map import LastMap, MapDetail
+from apply.cells.situations import Situation
+from apply.health.disk_identity import is_generic_wwid
+from store.codes.entry import Code
+from store.codes.finding import Finding, Subject
+from store.codes.maps import (
+    ALL_PATHS_FAILED,
+    BELOW_MIN_PATHS,
+    FEWER_THAN_PEERS,
+    FLAPPING,
+    IO_HANGS,
+    LUN_SHRUNK,
+    MAP_NOT_RESIZED,
+    MAP_READ_ONLY,
+    MERGED_LUNS,
+    PATH_ERRORS,
+    PATH_FAILED,
+    PATH_MARGINAL,
+    PATH_SIZES_DIFFER,
+    PATH_SLOW,
+    PRODUCT_DIFFERS,
+    REPORTER_LEFT,
+    SINGLE_PATH,
+    SIZES_DIFFER,
+    WRONG_DISK,
+)
+from store.errors import abbreviate_list, format_precise_size
+from store.health.matrix import CellState, EffectiveCell, Expectation, RollUp, RowDiagnosis, read_state
+
+_LOCAL_SIZE_CODES = frozenset({PATH_SIZES_DIFFER, MAP_NOT_RESIZED})
+_VISIBLE_STATES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
+_SHRUNK_AND_NOT_ENABLED = (
+    "Restore the LUN's former size on the array before any data is written. "
+    "Only if the LUN was shrunk on purpose, rescan its paths on NODE and run `multipathd resize map MAP`"
+)
+"""Nodes remember the sizes of enabled LUNs only, so no other LUN has a size to accept."""
+_FEW_PATHS_AND_NOT_CONFIGURED = "Restore the other paths. If they were removed on purpose, run `pathmesh lun accept LUN --node NODE`"
+"""The usual hint sets `min-paths`, which only a configured LUN has."""
+_HANGS_AND_NOT_WANTED = (
+    "Restore a path. If the array has removed the LUN, run `pathmesh lun retire LUN --dead` (the queued I/O is lost). By hand: "
+    "run `multipathd disablequeueing map MAP` on NODE, stop the processes that use the map, then run `multipath -f MAP`"
+)
+"""How to remove a map that is no longer wanted but still has queued I/O."""
+_MAY_BE_DIFFERENT_DISKS = (
+    "This WWID is not unique, and the nodes do not reach it through one target, so they may see different disks. "
+    "Give each disk its own WWID on the storage server"
+)
+_NAMED_PATHS = {
+    FLAPPING: (attrgetter("flapping_paths"), "flapping"),
+    PATH_MARGINAL: (attrgetter("formerly_marginal_paths"), "still in the recovery time after being marginal"),
+    PATH_SLOW: (attrgetter("slow_paths"), "much slower than the rest of the path group"),
+    PATH_ERRORS: (attrgetter("erring_paths"), "causing I/O errors or timeouts"),
+}
+"""The problems of paths that may be up: the field that lists the paths, and their condition."""
+
+
+class _LastDisk(DiskDetail, frozen=True):
+    reasons: Sequence[Code] = []
+
+
+class _ReportedDisk(DiskDetail, frozen=True):
+    last: _LastDisk | None = None
+
+
+def has_data_risk(situation: Situation) -> bool:
+    """Return whether the node has found a risk to the LUN's data, now or when it last saw the map."""
+    last = situation.detail.last or LastMap()
+    return not DATA_RISK_CODES.isdisjoint((*situation.fields.reasons, *situation.detail.flags, *last.reasons, *last.flags))
+
+
+def names_paths(situation: Situation) -> bool:
+    """Return whether a finding about this situation can contain the identities of paths."""
+    return any(listed(situation.detail) for listed, _ in _NAMED_PATHS.values())
+
+
+def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
+    """Diagnose one LUN. Return its effective cells, its findings, and a lower bound for the severity of the row's state."""
+    details = {
+        node: cell.cell.read(MapDetail) for node, cell in reported.items() if cell.cell is not None and cell.state in _VISIBLE_STATES
+    }
+    min_state = RollUp.HEALTHY if any(map(_is_used, details.values())) else _state_if_use_unknown(reported, excluded)
+    fewer = fewer_paths_than_peers(reported, expectation, excluded)
+    cells = {node: _adjust_for_use(cell, details[node]) if node in details else cell for node, cell in reported.items()}
+    counted = {node: detail for node, detail in details.items() if node not in excluded}
+    reports = disk_reports(reported)
+    disks = compare_reports(reports, excluded)
+    at_risk = {MERGED_LUNS: disks.merging | disks.apart, LUN_SHRUNK: disks.shrunk, WRONG_DISK: disks.wrong}
+    unsafe = any(node not in excluded for nodes in at_risk.values() for node in nodes)
+    behind = {} if unsafe else _undersized_nodes(counted, reported)
+    sized = _nodes_of_grown_disk(counted, reported) if behind and is_generic_wwid(wwid) else counted
+    if behind and (sized or not expectation.nodes):  # different disks are a problem only if the nodes are meant to share the LUN
+        behind = _undersized_nodes(sized, reported)
+    flags = {node: list(detail.flags) for node, detail in details.items()}
+    for code, nodes in at_risk.items():
+        for node in nodes:
+            flags.setdefault(node, []).append(code)
+            cells[node] = _with_risk(cells[node], code, current=node in details)
+    cells.update({node: _escalate(cells[node], CellState.DEGRADED, PRODUCT_DIFFERS) for node in disks.renamed})
+    cells.update({node: _escalate(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in behind})
+    cells.update({node: _escalate(cells[node], CellState.DEGRADED, FEWER_THAN_PEERS) for node in fewer})
+    cells.update({node: _escalate(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in _read_only_nodes(counted, cells)})
+    # Older versions report a flapping map as healthy while its paths are up.
+    cells.update({node: _escalate(cell, CellState.DEGRADED, FLAPPING) for node, cell in cells.items() if _is_up_but_flapping(cell)})
+    findings = cell_findings(Subject.LUN, wwid, cells, expectation, excluded, flags)
+    if disks.apart:
+        message = f"data at risk: nodes see different disks with the same WWID: {describe_disks(reports, disks.apart)}"
+        findings[MERGED_LUNS] = findings[MERGED_LUNS]._replace(message=message)
+    if disks.renamed:
+        message = f"nodes see different product names: {describe_disks(reports, disks.renamed)}"
+        findings[PRODUCT_DIFFERS] = findings[PRODUCT_DIFFERS]._replace(message=message)
+    if LUN_SHRUNK in findings and all(reports[node].disk.accepted_size for node in findings[LUN_SHRUNK].nodes):
+        findings[LUN_SHRUNK] = _not_resized(findings[LUN_SHRUNK], reports)
+    elif LUN_SHRUNK in findings and (expectation.stray or _is_disabled([reported[node] for node in details])):
+        findings[LUN_SHRUNK] = findings[LUN_SHRUNK]._replace(hint=_SHRUNK_AND_NOT_ENABLED)
+    for code in findings.keys() & {SINGLE_PATH, BELOW_MIN_PATHS} if expectation.stray else ():
+        findings[code] = findings[code]._replace(hint=_FEW_PATHS_AND_NOT_CONFIGURED)
+    if behind:
+        findings[SIZES_DIFFER] = _with_sizes(findings[SIZES_DIFFER], sized or counted, behind)
+    if behind and not sized:
+        findings[SIZES_DIFFER] = findings[SIZES_DIFFER]._replace(hint=_MAY_BE_DIFFERENT_DISKS)
+    if IO_HANGS in findings and not expectation.nodes:
+        findings[IO_HANGS] = findings[IO_HANGS]._replace(hint=_HANGS_AND_NOT_WANTED)
+    without_paths = findings[ALL_PATHS_FAILED].nodes if ALL_PATHS_FAILED in findings else ()
+    if PATH_FAILED in findings and set(findings[PATH_FAILED].nodes) <= set(without_paths):
+        del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
+    problems = list(_with_path_names(with_monitor_hints(findings.values(), cells), details))
+    return RowDiagnosis(cells, tuple(with_wrong_disk_advice(problems, reports)), RollUp.FAILED if unsafe else min_state)
+
+
+def disk_reports(cells: Mapping[str, EffectiveCell]) -> dict[str, DiskReport]:
+    """Return what each member reports about the disk, or reported last if it cannot see the map now."""
+    reports = {}
+    for node, effective in cells.items():
+        if effective.cell is None or REPORTER_LEFT in effective.reasons:
+            continue
+        detail = effective.cell.read(_ReportedDisk)
+        last = detail.last or _LastDisk()
+        risks = DATA_RISK_CODES.intersection((*effective.cell.reasons, *detail.flags, *last.reasons, *last.flags))
+        reports[node] = DiskReport(last if last.serials or last.product else detail, risks, effective.state in _VISIBLE_STATES)
+    return reports
+
+
+def _is_disabled(cells: Collection[EffectiveCell]) -> bool:
+    """Return whether all of these nodes report that the LUN is not enabled. A truncated report does not say."""
+    return bool(cells) and all(cell.cell is not None and cell.cell.detail.get("allowed") is False for cell in cells)
+
+
+def _with_risk(cell: EffectiveCell, code: Code, *, current: bool) -> EffectiveCell:
+    """Return the cell with this risk among its reasons. A cell that is unknown or missing keeps its state."""
+    if code in cell.reasons and (code != MERGED_LUNS or not current):
+        return cell
+    return _escalate(cell, CellState.FAILED, code) if current else EffectiveCell(cell.state, (*cell.reasons, code), cell.cell)
+
+
+def _not_resized(finding: Finding, reports: Mapping[str, DiskReport]) -> Finding:
+    """Return the finding for maps that are still larger than the size that an admin has accepted."""
+    size = format_precise_size(reports[finding.nodes[0]].disk.accepted_size)
+    message = f"data at risk: the map is larger than the LUN's accepted size of {size}"
+    hint = "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`"
+    return finding._replace(message=message, hint=hint)
+
+
+def _is_up_but_flapping(cell: EffectiveCell) -> bool:
+    return cell.state is CellState.HEALTHY and FLAPPING in cell.reasons
+
+
+def _with_path_names(findings: Iterable[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:
+    """Split the findings about unstable paths by node, and name the paths. They may be up now, so no other output points to them."""
+    for problem in findings:
+        if problem.code not in _NAMED_PATHS:
+            yield problem
+            continue
+        listed, condition = _NAMED_PATHS[problem.code]
+        nodes_by_message: dict[str, list[str]] = {}
+        for node in problem.nodes:
+            paths = listed(details.get(node, MapDetail()))
+            message = problem.message
+            if paths:
+                subject = f"path {paths[0]} is" if len(paths) == 1 else f"paths {abbreviate_list(paths, 4)} are"
+                message = f"{subject} {condition}"
+            nodes_by_message.setdefault(message, []).append(node)
+        yield from (problem._replace(message=message, nodes=tuple(nodes)) for message, nodes in nodes_by_message.items())
+
+
+def _is_used(detail: MapDetail) -> bool:
+    return detail.used_by is not UNSET and bool(detail.used_by)
+
+
+def _state_if_use_unknown(cells: Mapping[str, EffectiveCell], excluded: Collection[str]) -> RollUp:
+    """Return the minimum state of a LUN with no known user: unknown if it was last in use on a node that cannot be checked now."""
+    last_cells = (cell.cell for node, cell in cells.items() if cell.state is CellState.UNKNOWN and node not in excluded)
+    return RollUp.UNKNOWN if any(cell is not None and _is_used(cell.read(MapDetail)) for cell in last_cells) else RollUp.UNUSED
+
+
+def _adjust_for_use(cell: EffectiveCell, detail: MapDetail) -> EffectiveCell:
+    """Return the cell of an unexpected map (not configured, or not for this node) with the state of its paths, if the map is in use.
+
+    A failed map counts as failed unless it is known to be unused.
+    """
+    if cell.state is not CellState.UNEXPECTED or detail.health is UNSET:
+        return cell
+    health = read_state(detail.health)
+    unused = detail.used_by is not UNSET and not detail.used_by
+    if (health is CellState.FAILED and (IO_HANGS in detail.flags or not unused)) or (health in IMPAIRED_STATES and _is_used(detail)):
+        return EffectiveCell(health, cell.reasons, cell.cell)
+    return cell
+
+
+def _escalate(cell: EffectiveCell, state: CellState, reason: Code) -> EffectiveCell:
+    """Return the cell with at least this severity and with `reason` as its first reason."""
+    worst = cell.state if cell.state is CellState.FAILED else state
+    return EffectiveCell(worst, tuple(dict.fromkeys((reason, *cell.reasons))), cell.cell)
+
+
+def _read_only_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> list[str]:
+    """Return the nodes that need the LUN and cannot write to it, if another node can. Older versions report neither."""
+    if not any(detail.read_only is False for detail in details.values()):
+        return []
+    read_only = (node for node, detail in details.items() if detail.read_only)
+    return [node for node in read_only if cells[node].state is not CellState.UNEXPECTED or _is_used(details[node])]
+
+
+def _undersized_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> dict[str, int]:
+    """Return the nodes that see a smaller size than other nodes, with that size. Nodes that report a size problem themselves are
+    omitted. A size that the other nodes are just adopting in a task is not compared.
+    """
+    sizes = {node: detail.size_bytes for node, detail in details.items() if detail.size_bytes}
+    largest = max((size for node, size in sizes.items() if not details[node].resizing), default=0)
+    return {node: size for node, size in sizes.items() if size < largest and _LOCAL_SIZE_CODES.isdisjoint(cells[node].reasons)}
+
+
+def _nodes_of_grown_disk(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> Mapping[str, MapDetail]:
+    """Return the details of nodes that see different sizes through one target, if there are any."""
+    paths = {node: [*(path.id for path in detail.path_list), *detail.missing_paths] for node, detail in details.items()}
+    for nodes in nodes_by_target(paths):
+        same_disk = {node: details[node] for node in nodes}
+        if _undersized_nodes(same_disk, cells):
+            return same_disk
+    return {}
+
+
+def _with_sizes(finding: Finding, details: Mapping[str, MapDetail], behind: Mapping[str, int]) -> Finding:
+    largest = max(detail.size_bytes or 0 for detail in details.values())
+    ahead = sorted(node for node, detail in details.items() if detail.size_bytes == largest)
+    smaller = [f"{format_precise_size(size)} on {node}" for node, size in sorted(behind.items())][:4]
+    return finding._replace(
+        message=f"nodes see different sizes: {', '.join(smaller)}; {format_precise_size(largest)} on {', '.join(ahead[:4])}"
+    )

@@ -1,0 +1,129 @@
+"""Diagnosis of a native NVMe subsystem, which is expected on every node that reports it. This module does no I/O."""
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+
+from agent.cluster.diagnosis.rows.cell_findings import cell_findings
+from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
+from apply.health.classify import PathClass
+from store.codes.entry import Code
+from store.codes.finding import Finding, Subject
+from store.codes.maps import ALL_PATHS_FAILED, ANA_INACCESSIBLE, CONTROLLER_LOST, FLAPPING, IO_HANGS, NAMESPACE_LOST, NO_PATHS
+from store.codes.table import hint_for
+from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis, roll_up
+
+_LOST = frozenset({PathClass.FAILED, PathClass.SUSPECT})
+_MAX_LISTED = 4
+_RECONNECT = "Check the network and the array's ports, then run `nvme connect-all`"
+_CHECK_ARRAY = "Check on the array that the namespace is online and attached to all controllers of this host"
+_WAITING = ". The I/O continues when a path returns, and fails if `fast_io_fail_tmo` or `ctrl_loss_tmo` expires first"
+
+_Text = tuple[str, str]
+"""A message and its hint."""
+
+
+def diagnose_subsystem(nqn: str, cells: Mapping[str, EffectiveCell], _expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
+    """Diagnose one subsystem. Subsystems are not configured, so the expected nodes are those that have reported it."""
+    expectation = Expectation(frozenset(cells), wanted=True)
+    details = {node: cell.cell.read(SubsystemDetail) for node, cell in cells.items() if cell.cell is not None}
+    by_code = cell_findings(Subject.SUBSYSTEM, nqn, cells, expectation, excluded, {node: detail.flags for node, detail in details.items()})
+    findings = tuple(specific for finding in by_code.values() for specific in _add_specifics(finding, details))
+    counted = {node: cell.state for node, cell in cells.items() if node not in excluded}
+    return RowDiagnosis(cells, findings, roll_up(counted, expectation))
+
+
+def affected_namespaces(code: Code, detail: SubsystemDetail) -> frozenset[str]:
+    """Return the WWIDs of the namespaces that have this problem. The set is empty for a problem of the controllers."""
+    if code == NAMESPACE_LOST:
+        return frozenset(namespace.wwid for namespace in detail.lost_namespaces or ())
+    if code == ANA_INACCESSIBLE:
+        return frozenset(namespace.wwid for namespace in _inaccessible_namespaces(detail))
+    if code == ALL_PATHS_FAILED:
+        return frozenset(namespace.wwid for namespace in detail.namespaces or () if namespace.state == CellState.FAILED)
+    return frozenset()
+
+
+def _add_specifics(finding: Finding, details: Mapping[str, SubsystemDetail]) -> Iterator[Finding]:
+    """Add the names of controllers and namespaces to a finding. Nodes share a finding only if the same text is true for each of them."""
+    describe = _DESCRIPTIONS.get(finding.code)
+    if describe is None:
+        yield finding
+        return
+    groups: dict[_Text, list[str]] = {}
+    for node in finding.nodes:
+        groups.setdefault(describe(details.get(node, SubsystemDetail()), finding.message), []).append(node)
+    for (message, hint), nodes in groups.items():
+        yield finding._replace(message=message, hint=hint, nodes=tuple(nodes))
+
+
+def _lost_controllers(detail: SubsystemDetail, message: str) -> _Text:
+    names = sorted({*detail.missing_paths, *(path.id for path in detail.path_list if path.cls in _LOST)})
+    return _with_names(message, names), _controller_hint(detail)
+
+
+def _controller_hint(detail: SubsystemDetail) -> str:
+    """Recommend `lun accept` only where it helps: it stops expecting lost controllers, and is refused if all remaining ones fail."""
+    acceptable = detail.missing_paths and (detail.paths["usable"] or not detail.path_list)
+    return hint_for(CONTROLLER_LOST) if acceptable else _RECONNECT
+
+
+def _lost_namespaces(detail: SubsystemDetail, message: str) -> _Text:
+    names = [f"{namespace.nsid} ({namespace.wwid})" for namespace in detail.lost_namespaces or ()]
+    hint = hint_for(NAMESPACE_LOST) if detail.paths["usable"] else hint_for(CONTROLLER_LOST) if not detail.path_list else _RECONNECT
+    return _with_names(message, names, detail.lost_namespace_count or 0), hint
+
+
+def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
+    live = {path.id for path in detail.path_list if path.state == "live"}
+
+    def affected(namespace: ListedNamespace) -> bool:
+        states = {state for controller, state in namespace.paths.items() if controller in live}
+        return bool(namespace.missing_paths or states - {"optimized", "non-optimized", "none"})
+
+    return [namespace for namespace in detail.namespaces or () if affected(namespace)]
+
+
+def _inaccessible(detail: SubsystemDetail, message: str) -> _Text:
+    namespaces = _inaccessible_namespaces(detail)
+    detached = any(namespace.missing_paths for namespace in namespaces)
+    accept = ". If it was detached on purpose, run `pathmesh lun accept LUN --node NODE`" if detached else ""
+    return _with_names(message, [f"{namespace.nsid} ({namespace.wwid})" for namespace in namespaces]), _CHECK_ARRAY + accept
+
+
+def _no_path(detail: SubsystemDetail, message: str) -> _Text:
+    if not detail.paths["usable"]:
+        return message, _controller_hint(detail)
+    return _with_names("a namespace has no usable path", _failed_namespaces(detail)), _remedy(detail)
+
+
+def _waiting_io(detail: SubsystemDetail, _message: str) -> _Text:
+    if not detail.paths["usable"]:
+        return "I/O is queued because no controller is live", _RECONNECT + _WAITING
+    return _with_names("I/O is queued because a namespace has no usable path", _failed_namespaces(detail)), _remedy(detail)
+
+
+def _flapping(detail: SubsystemDetail, message: str) -> _Text:
+    return _with_names(message, detail.flapping_paths or ()), hint_for(FLAPPING)
+
+
+def _remedy(detail: SubsystemDetail) -> str:
+    return _RECONNECT if detail.missing_paths or detail.paths["failed"] else _CHECK_ARRAY
+
+
+def _failed_namespaces(detail: SubsystemDetail) -> list[str]:
+    return [f"{item.nsid} ({item.wwid})" for item in detail.namespaces or () if item.state == CellState.FAILED]
+
+
+def _with_names(message: str, names: Sequence[str], total: int = 0) -> str:
+    more = max(total, len(names)) - _MAX_LISTED
+    return f"{message}: {', '.join(names[:_MAX_LISTED])}{f' and {more} more' if more > 0 else ''}" if names else message
+
+
+_DESCRIPTIONS: Mapping[Code, Callable[[SubsystemDetail, str], _Text]] = {
+    CONTROLLER_LOST: _lost_controllers,
+    NAMESPACE_LOST: _lost_namespaces,
+    ANA_INACCESSIBLE: _inaccessible,
+    ALL_PATHS_FAILED: _no_path,
+    NO_PATHS: _no_path,
+    IO_HANGS: _waiting_io,
+    FLAPPING: _flapping,
+}

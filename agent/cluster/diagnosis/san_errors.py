@@ -1,0 +1,41 @@
+"""Errors of LUNs that only the view of the whole SAN shows, with the guests that they affect. This module does no I/O.
+
+They are no findings of a row, so neither a cause nor a maintenance explains them.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import NamedTuple
+
+from agent.cluster.diagnosis.impact.collect import guests_json
+from agent.cluster.diagnosis.impact.text import describe_guests
+from apply.cells.direct_disks import DirectDisk
+from store.codes.finding import Finding
+from store.health.matrix import Row
+
+_MAX_NAMED_GUESTS = 8
+
+
+class SanError(NamedTuple):
+    """One error on one node. `ids` are its LUNs or subsystems. If it concerns direct uses and not maps, `disks` lists them."""
+
+    template: Finding
+    node: str
+    ids: frozenset[str]
+    disks: tuple[DirectDisk, ...] = ()
+
+    def finding(self, maps: Mapping[str, Row]) -> Finding:
+        """Return the ungrouped finding, which names the guests."""
+        ids = tuple(sorted(self.ids))
+        if self.disks:
+            guests = guests_json((), [disk for disk in self.disks if (disk.wwid or disk.dev) in self.ids])
+        else:
+            guests = guests_json(maps[wwid].nodes[self.node] for wwid in ids if wwid in maps and self.node in maps[wwid].nodes)
+        message = f"{self.template.message} (guests: {describe_guests(guests, _MAX_NAMED_GUESTS)})"
+        return self.template._replace(message=message, ids=ids, nodes=(self.node,))
+
+
+def errors_of(errors: Iterable[SanError], ids: Collection[str]) -> Iterator[SanError]:
+    """Yield the errors as far as they concern these LUNs or subsystems."""
+    for error in errors:
+        if common := error.ids.intersection(ids):
+            yield error._replace(ids=common)

@@ -1,0 +1,106 @@
+"""Filters that narrow the input of the diagnosis (`Evidence`) to some nodes, LUNs or storages, to diagnose part of the cluster."""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
+
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.disks import DATA_RISK_CODES
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
+from agent.cluster.diagnosis.san_errors import errors_of
+from store.codes.finding import Finding
+from store.codes.table import needs_action
+from store.document import STORAGE_PREFIX, WWID_PREFIX
+from store.health.cells import MULTIPATH_MAP, STORAGE
+from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up
+
+_KEY_PREFIXES = {MULTIPATH_MAP: WWID_PREFIX, STORAGE: STORAGE_PREFIX}
+"""Codes that concern every node that has the LUN, whichever node reports them."""
+
+
+def scope_to_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
+    """Return the evidence that concerns these nodes."""
+    reporters = {name: freshness for name, freshness in evidence.reporters.items() if name in nodes}
+    return replace(
+        evidence,
+        rows={
+            kind: {name: _row_on(row, reporters) for name, row in rows.items() if any(node in row.nodes for node in nodes)}
+            for kind, rows in evidence.rows.items()
+        },
+        reporters=reporters,
+        notes={name: notes for name, notes in evidence.notes.items() if name in nodes},
+        direct={key: disks for key, disks in evidence.direct.items() if key[1] in reporters},
+        own=tuple(_findings_on(evidence.own, reporters)),
+        san_errors=[error for error in evidence.san_errors if error.node in reporters],
+        contributed=tuple(_findings_on(evidence.contributed, reporters)),
+        recent=tuple(_findings_on(evidence.recent, reporters)),
+    )
+
+
+def scope_to_node(evidence: Evidence, node: str) -> Evidence:
+    """Return the evidence for one node, without the configuration's problems, which every node would report."""
+    return replace(scope_to_nodes(evidence, (node,)), problems=(), conflicts=())
+
+
+def _findings_on(findings: Collection[Finding], nodes: Collection[str]) -> Iterator[Finding]:
+    for finding in findings:
+        if affected := tuple(node for node in finding.nodes if node in nodes):
+            yield finding._replace(nodes=affected)
+        elif nodes and finding.code in DATA_RISK_CODES:
+            yield finding
+
+
+def _row_on(row: Row, nodes: Collection[str]) -> Row:
+    """Restrict a row to these nodes. The result is never worse than the whole row.
+
+    If the resource is absent on a node for a reason that needs action, but there is no finding, the node does not need it
+    and is not counted.
+    """
+    cells = {node: row.nodes[node] for node in nodes if node in row.nodes}
+    findings = tuple(_findings_on(row.findings, cells))
+    affected = {node for finding in findings for node in finding.nodes}
+    counted = {
+        node: cell.state
+        for node, cell in cells.items()
+        if cell.state is not CellState.MISSING or node in affected or not any(map(needs_action, cell.reasons))
+    }
+    state = roll_up(counted, Expectation(frozenset(counted), wanted=True))
+    return with_rank(Row(row.kind, row.id, min(state, row.state, key=ROLL_UP_SEVERITY.__getitem__), cells, findings))
+
+
+def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -> Evidence:
+    """Return the evidence for these resources, given by kind: their rows, their configuration sections and their nodes' freshness."""
+    rows = {kind: {name: by_id[name] for name in ids.get(kind, ()) if name in by_id} for kind, by_id in evidence.rows.items()}
+    nodes = {node for by_id in rows.values() for row in by_id.values() for node in row.nodes}
+    direct = {key: disks for key, disks in evidence.direct.items() if key[0] in ids.get(MULTIPATH_MAP, ())}
+    nodes.update(node for _, node in direct)
+    keys = {prefix + name for kind, prefix in _KEY_PREFIXES.items() for name in ids.get(kind, ())}
+    return Evidence(
+        rows,
+        {name: freshness for name, freshness in evidence.reporters.items() if name in nodes},
+        problems=[problem for problem in evidence.problems if problem.key in keys],
+        conflicts=[key for key in evidence.conflicts if key in keys],
+        name_of=evidence.name_of,
+        node_count=evidence.node_count,
+        storages_on=evidence.storages_on,
+        aliases=evidence.aliases,
+        label_paths=evidence.label_paths,
+        direct=direct,
+        contributed=[item for item in evidence.contributed if item.ids and item.wwid in ids.get(MULTIPATH_MAP, ())],
+        san_errors=list(errors_of(evidence.san_errors, [name for kind in KINDS_WITH_PATHS for name in ids.get(kind, ())])),
+        setups=evidence.setups,
+        outages=evidence.outages,
+        distributions=evidence.distributions,
+    )
+
+
+def evidence_per_lun(evidence: Evidence) -> Iterator[tuple[Row, Evidence]]:
+    """Yield the row of each LUN and NVMe subsystem with the evidence that concerns it."""
+    problems: dict[str, list[Finding]] = {}
+    for problem in evidence.problems:
+        problems.setdefault(problem.key, []).append(problem)
+    conflicts = set(evidence.conflicts)
+    for kind in KINDS_WITH_PATHS:
+        for name, row in evidence.rows[kind].items():
+            key = WWID_PREFIX + name
+            narrowed = replace(evidence, problems=problems.get(key, ()), conflicts=[key] if key in conflicts else ())
+            yield row, scope_to_resources(narrowed, {kind: (name,)})

@@ -1,0 +1,162 @@
+"""The rules that decide which findings are symptoms of an outage or of a part in maintenance. This module does no I/O.
+
+A finding is explained only if it follows from the loss of some paths, all of the LUN's down paths on that node belong to a cause, and
+the LUN still works there. Errors are never explained. A storage of Proxmox VE is explained by its LUNs.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, ValuesView
+from typing import NamedTuple
+
+from agent.cluster.diagnosis.outages import EXPLAINABLE_CODES, SICK_CODES, SYMPTOM_CODES, Explanation, Rows
+from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
+from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import MapCell, Situation, split_cell
+from apply.cells.storage import SessionsDetail, VolumeGroupDetail
+from apply.health.classify import USABLE
+from apply.health.identify_paths import single_failure_domain
+from store.codes.maps import (
+    BELOW_EXPECTED,
+    BELOW_MIN_PATHS,
+    FLAPPING,
+    RECOVERING,
+    SINGLE_FAILURE_DOMAIN,
+)
+from store.codes.storages import PROXMOX_LUN_DEGRADED
+from store.health.cells import STORAGE
+from store.health.matrix import CellState, EffectiveCell, Row
+
+
+class Blame(NamedTuple):
+    """The ID of the outage that a path belongs to, if any, and whether the path leads through a part in maintenance."""
+
+    cause: str = ""
+    planned: bool = False
+    sick_cause: str = ""
+    flapping_cause: str = ""
+
+
+class _Paths(NamedTuple):
+    """The paths of a resource on one node. `too_few` means that it would have fewer than expected even if all of them worked."""
+
+    working: tuple[str, ...]
+    down: tuple[str, ...]
+    too_few: bool = False
+    sick: tuple[str, ...] = ()
+    flapping: tuple[str, ...] = ()
+
+
+class _CausesOfLun(Mapping[str, str]):
+    """The causes of a situation's paths, under the identities that they have for an iSCSI LUN. Only alerts need these identities."""
+
+    __slots__ = ("_lun", "_shared")
+
+    def __init__(self, shared: Mapping[str, str], lun: MapCell) -> None:
+        self._shared, self._lun = shared, lun
+
+    def __getitem__(self, path: str) -> str:
+        return dict(zip(self, self.values(), strict=True))[path]
+
+    def __iter__(self) -> Iterator[str]:
+        return map(self._lun.real_path, self._shared)
+
+    def __len__(self) -> int:
+        return len(self._shared)
+
+    def values(self) -> ValuesView[str]:
+        return self._shared.values()
+
+
+def explain_rows(
+    rows: Rows, blame_path: Callable[[str, str], Blame], blame_portal: Callable[[str, str], Blame]
+) -> dict[str, dict[str, Explanation]]:
+    """Return the explanation of each degraded resource on each node that has one. The functions take a node and a path or a portal."""
+    explained: dict[str, dict[str, Explanation]] = defaultdict(dict)
+    for kind, by_id in rows.items():
+        for node, affected in _explainable_rows(by_id.values()).items():
+            explained[node] |= _explain_on_node(node, affected, blame_portal if kind == STORAGE else blame_path)
+    for row in rows.get(STORAGE, {}).values():
+        for node in (node for problem in row.findings if problem.code == PROXMOX_LUN_DEGRADED for node in problem.nodes):
+            if explanation := _explain_by_luns(row.nodes[node], explained.get(node, {})):
+                explained[node][row.id] = explanation
+    return dict(explained)
+
+
+def _explain_by_luns(storage: EffectiveCell, explained: Mapping[str, Explanation]) -> Explanation | None:
+    """Return the explanation of a storage that only repeats the state of its LUNs, if all of its degraded LUNs have one."""
+    luns = storage.cell.read(VolumeGroupDetail).luns if storage.cell is not None else ()
+    if not luns or any(wwid not in explained for wwid in luns):
+        return None
+    causes = {path: cause for wwid in luns for path, cause in explained[wwid].causes.items()}
+    planned = all(explained[wwid].planned for wwid in luns)
+    return Explanation(causes, planned, frozenset({PROXMOX_LUN_DEGRADED}))
+
+
+def _explainable_rows(rows: Iterable[Row]) -> dict[str, list[dict[str, Row]]]:
+    """Return, for each node, the rows with a finding on that node which an outage could explain. They are grouped by layout."""
+    groups: dict[tuple[tuple[tuple[str, ...], ...], Layout], dict[str, Row]] = defaultdict(dict)
+    for row in rows:
+        if nodes := tuple([problem.nodes for problem in row.findings if problem.code in EXPLAINABLE_CODES]):
+            groups[nodes, layout_of(row)][row.id] = row
+    by_node = defaultdict(list)
+    for (nodes, _), alike in groups.items():
+        for node in set().union(*nodes):
+            by_node[node].append(alike)
+    return by_node
+
+
+def _explain_on_node(node: str, groups: Iterable[Mapping[str, Row]], blame: Callable[[str, str], Blame]) -> dict[str, Explanation]:
+    explained: dict[str, Explanation] = {}
+    shared: dict[Situation, Explanation | None] = {}
+    for rows in groups:
+        sample = next(iter(rows.values()))
+        effective = sample.nodes.get(node)
+        if effective is None or effective.state is not CellState.DEGRADED or (cell := effective.cell) is None:
+            continue
+        if sample.kind == STORAGE:
+            explanation = _explain(node, _Paths((), tuple(cell.read(SessionsDetail).missing)), RECOVERING in cell.reasons, blame)
+            has_target = False
+        else:
+            lun = split_cell(cell)
+            if lun.situation not in shared:
+                paths = _paths(lun.situation.detail)
+                shared[lun.situation] = _explain(node, paths, RECOVERING in cell.reasons, blame) if paths.working else None
+            explanation, has_target = shared[lun.situation], bool(lun.inventory.target)
+        if explanation is not None:
+            explained.update(_with_targets(explanation, node, rows) if has_target else dict.fromkeys(rows, explanation))
+    return explained
+
+
+def _with_targets(shared: Explanation, node: str, rows: Mapping[str, Row]) -> dict[str, Explanation]:
+    """Return the explanation of each iSCSI LUN, with its own target in the paths."""
+    cells = {wwid: cell for wwid, row in rows.items() if (cell := row.nodes[node].cell) is not None}
+    return {wwid: Explanation(_CausesOfLun(shared.causes, split_cell(cell)), shared.planned, shared.codes) for wwid, cell in cells.items()}
+
+
+def _explain(node: str, paths: _Paths, recovering: bool, blame: Callable[[str, str], Blame]) -> Explanation | None:
+    codes = SYMPTOM_CODES - {BELOW_EXPECTED, BELOW_MIN_PATHS} if paths.too_few else SYMPTOM_CODES
+    if single_failure_domain({*paths.working, *paths.down}):
+        codes -= {SINGLE_FAILURE_DOMAIN}
+    flapping = {path: blame(node, path).flapping_cause for path in paths.flapping}
+    flaps_are_explained = bool(flapping) and all(flapping.values())
+    if not paths.down:
+        # For one poll after its paths have returned, a LUN still has its former problems. They must not outlast the silence.
+        if recovering and any(blame(node, path).planned for path in paths.working):
+            return Explanation({}, True, codes)
+        if flaps_are_explained:
+            return Explanation(flapping, False, codes | {FLAPPING} if recovering else frozenset({FLAPPING}))
+        sick = {path: blame(node, path).sick_cause for path in paths.sick}
+        return Explanation(sick, False, SICK_CODES) if sick and all(sick.values()) else None
+    blames = {path: blame(node, path) for path in paths.down}
+    causes = {path: item.cause for path, item in blames.items()} if all(item.cause for item in blames.values()) else {}
+    planned = all(item.planned for item in blames.values())
+    if flaps_are_explained and not planned and set(flapping.values()) <= set(causes.values()):
+        codes |= {FLAPPING}
+    return Explanation(causes, planned, codes) if causes or planned else None
+
+
+def _paths(detail: MapDetail) -> _Paths:
+    working = tuple(path.id for path in detail.path_list if path.cls in USABLE)
+    down = (*(path.id for path in detail.path_list if path.cls not in USABLE), *detail.missing_paths)
+    too_few = len(working) + len(down) < (detail.paths["expected"] or 0)
+    return _Paths(working, down, too_few, (*(detail.slow_paths or ()), *(detail.erring_paths or ())), tuple(detail.flapping_paths or ()))

@@ -1,0 +1,232 @@
+"""The one collection of the cluster's problems. An interface may filter and group its result, but not add to it or change a hint.
+
+`Problems` returns an `Evidence`. The pure functions of `agent.cluster.diagnosis` list its findings (`all_findings`), narrow it to some
+nodes or LUNs (`agent.cluster.diagnosis.scope`), and group it for display (`diagnose_cluster`).
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import cache
+from itertools import islice
+from typing import NamedTuple
+
+import msgspec
+from msgspec import UNSET
+
+from agent.cluster.diagnosis.accepted_setups import Setups
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.direct_use import DirectUses, single_path_uses
+from agent.cluster.diagnosis.impact.collect import StoragesOn
+from agent.cluster.diagnosis.outages import Rows
+from agent.cluster.diagnosis.redundancy import with_rank
+from agent.cluster.problems.san_errors import san_errors
+from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.host_facts import ReportedHostFacts
+from agent.cluster.view.queries.trials import overdue_trials
+from agent.cluster.view.san.path_labels import path_labeller
+from apply.cells.apply_outcome import ApplyDetail, ApplyState
+from apply.config.checks.shadowed_options import check_ignored_options, defaults_needing_level
+from apply.config.checks.unseen_luns import check_mistyped_wwids
+from apply.config.expected_portals import is_enabled_on
+from store.codes.cluster import CATCHING_UP, JOINING, LEFT, LEVEL_ABOVE, NAME_TAKEN, RETIRED
+from store.codes.distributions import Distribution, reported_distribution
+from store.codes.finding import Finding, decode_note, encode_note
+from store.codes.host import ALERT_FAILED
+from store.codes.revocation import KEY_REPLACED
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS
+from store.health.matrix import Freshness, Row
+
+_STALE_VIEW_CODES = frozenset({JOINING, CATCHING_UP, LEFT, RETIRED, NAME_TAKEN, KEY_REPLACED})
+_MAX_PROBLEMS_PER_CHECK = 20
+"""Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
+
+
+class OwnFindings(NamedTuple):
+    """This agent's findings about itself. The `recent` failures are reported, but do not affect the cluster's state."""
+
+    persistent: Sequence[Finding] = ()
+    recent: Sequence[Finding] = ()
+
+
+class RowProblems(NamedTuple):
+    """The rows with the findings of all sources and without the accepted ones, and the sources' findings that have no row."""
+
+    rows: Rows
+    without_row: Sequence[Finding]
+    reporters: Mapping[str, Freshness]
+    direct: DirectUses
+    setups: Setups
+    contributions: Sequence[Contribution]
+
+
+class Problems:
+    """The problems of the cluster, as this node sees it.
+
+    The synchronous methods read the view as it is. Await `ClusterView.prepare_diagnosis` first, or they build changed rows on the event
+    loop. `rows`, `of_resources` and `snapshot` each extend the one before, and cost more.
+    """
+
+    def __init__(
+        self, view: ClusterView, hosts: ReportedHostFacts, own: Callable[[], OwnFindings], sources: Iterable[ProblemSource]
+    ) -> None:
+        self.view = view
+        self.own = own
+        self.sources = list(sources)
+        self._hosts = hosts
+
+    async def current(self) -> Evidence:
+        """Return all problems. The result is valid until the caller yields to the event loop."""
+        await self.view.prepare_diagnosis()
+        return self.snapshot()
+
+    async def copy(self) -> Evidence:
+        """Return all problems in a form that a worker thread may read. A node that has not polled its host yet counts as unheard."""
+        current = await self.current()
+        reporters = {
+            name: Freshness.UNHEARD if freshness is Freshness.FRESH and self.view.cell(name, NODE_FACTS, "node") is None else freshness
+            for name, freshness in current.reporters.items()
+        }
+        return replace(current, rows={kind: dict(rows) for kind, rows in current.rows.items()}, reporters=reporters)
+
+    def snapshot(self, *, including: str = "") -> Evidence:
+        """Return all problems. The node named by `including` counts even if it is in maintenance."""
+        found, config, own = self.rows(including=including), self.view.config, self.own()
+        weaknesses = [problem for contribution in found.contributions for problem in contribution.weaknesses()]
+        return replace(
+            self._evidence(found),
+            notes={name: _notes(self.view, name) for name in _fresh(found.reporters)},
+            problems=(
+                *config.problems,
+                *overdue_trials(config, time.time()),
+                *defaults_needing_level(config.model, self._hosts),
+                *islice(check_ignored_options(config.model, self._hosts), _MAX_PROBLEMS_PER_CHECK),
+                *islice(check_mistyped_wwids(config.model, self._hosts), _MAX_PROBLEMS_PER_CHECK),
+            ),
+            conflicts=config.conflicts,
+            own=own.persistent,
+            recent=own.recent,
+            contributed=(*weaknesses, *found.without_row),
+        )
+
+    def of_resources(self) -> Evidence:
+        """Return the problems of LUNs, subsystems and storages, for a caller that reads only `resource_findings`."""
+        return self._evidence(self.rows())
+
+    def rows(self, *, including: str = "") -> RowProblems:
+        """Return the problems that belong to rows. This builds no snapshot of a healthy SAN, so it suits a caller that runs often."""
+        view = self.view
+        in_maintenance = set(view.maintenance())
+        excluded = in_maintenance - {including}
+        reporters = {
+            name: state for name, state in view.freshness_by_node().items() if name not in excluded and state is not Freshness.LEFT
+        }
+        rows = view.matrix.rows_including(including) if including in in_maintenance else view.matrix.rows_by_kind()
+        fresh = _fresh(reporters)
+        direct = single_path_uses({name: view.direct_disks(name).disks for name in fresh})
+        contributions = [source(Scope(view, fresh, rows, direct)) for source in self.sources]
+        setups = Setups.union(contribution.accepted for contribution in contributions)
+        maps, without_row = _merge(rows[MULTIPATH_MAP], contributions)
+        accepted_rows = {kind: setups.rows(by_id) for kind, by_id in {**rows, MULTIPATH_MAP: maps}.items()}
+        return RowProblems(accepted_rows, without_row, reporters, direct, setups, contributions)
+
+    def _evidence(self, found: RowProblems) -> Evidence:
+        view = self.view
+        return Evidence(
+            rows=found.rows,
+            reporters=found.reporters,
+            node_count=len(view.node_names()),
+            storages_on=storages_on(view),
+            name_of=display_names(view).short,
+            aliases=view.config.command_aliases,
+            label_paths=path_labeller(view),
+            direct=found.direct,
+            setups=found.setups,
+            outages=view.outages(),
+            contributed=found.without_row,
+            san_errors=san_errors(view, _fresh(found.reporters)),
+            distributions=other_distributions(view),
+        )
+
+
+def stale_view_reason(whole: Evidence) -> str:
+    """Return the reason why this node's view does not reflect the cluster, or an empty string if it does."""
+    return next((f"{item.message} ({item.code})" for item in whole.own if item.code in _STALE_VIEW_CODES), "")
+
+
+def _fresh(reporters: Mapping[str, Freshness]) -> list[str]:
+    return [name for name, freshness in reporters.items() if freshness is Freshness.FRESH]
+
+
+def _merge(rows: Mapping[str, Row], contributions: Sequence[Contribution]) -> tuple[Mapping[str, Row], list[Finding]]:
+    """Return the rows of the maps with the sources' findings and hints, and the findings that fit no row. Other rows are not copied."""
+    added: dict[str, list[Finding]] = defaultdict(list)
+    hints: dict[str, str] = {}
+    without_row = []
+    for contribution in contributions:
+        hints.update(contribution.hints)
+        for problem in contribution.findings:
+            row = rows.get(problem.wwid) if problem.ids else None
+            if row is not None and row.nodes.keys() >= set(problem.nodes):
+                added[row.id].append(problem)
+            else:
+                without_row.append(problem)
+    changed = {}
+    for wwid in (added.keys() | hints.keys()) & rows.keys():
+        own = [problem._replace(hint=hints.get(wwid, problem.hint)) for problem in rows[wwid].findings]
+        changed[wwid] = with_rank(msgspec.structs.replace(rows[wwid], findings=(*own, *added[wwid])))
+    return {**rows, **changed} if changed else rows, without_row
+
+
+def other_distributions(view: ClusterView) -> dict[str, Distribution]:
+    """Return the distribution of each node that reports another one than Debian."""
+    reported = {name: view.node_facts(name).distribution for name in view.node_names()}
+    return {name: reported_distribution(family) for name, family in reported.items() if family and family != Distribution.DEBIAN}
+
+
+def _notes(view: ClusterView, name: str) -> list[str]:
+    """Return the notes that a node reports about itself. If it does not need multipath, only failed alerts are relevant."""
+    notes = view.node_facts(name).notes
+    if _needs_no_multipath(view, name):
+        return [note for note in notes if decode_note(note).code == ALERT_FAILED]
+    return [*notes, *_feature_level_notes(view, name)]
+
+
+def _feature_level_notes(view: ClusterView, name: str) -> Iterator[str]:
+    """Yield a note if the node does not support the cluster's feature level.
+
+    Such a node follows older rules, and may wrongly believe that it matches the configuration.
+    """
+    level, supported = view.config.level, view.node_facts(name).level
+    if supported is not UNSET and supported < level:
+        yield encode_note(LEVEL_ABOVE, f"the cluster is at feature level {level}, but the node supports only up to level {supported}")
+
+
+def _needs_no_multipath(view: ClusterView, name: str) -> bool:
+    """Return whether that host neither has nor needs multipath."""
+    cell = view.cell(name, MULTIPATH_APPLY, "config")
+    return cell is not None and cell.read(ApplyDetail).state == ApplyState.NOT_APPLICABLE
+
+
+def storages_on(view: ClusterView) -> StoragesOn:
+    """Return a lookup of the storages that use a LUN on a node. It reads a snapshot, so a worker thread may call it."""
+    config, proxmox_users = view.config, view.proxmox.users
+
+    def find(wwid: str, node: str) -> list[str]:
+        expected, storages = config.expected.get(wwid), config.model.storages
+        names = {consumer.storage for consumer in expected.consumers} & storages.keys() if expected else set()
+        proxmox = {consumer.storage for consumer, nodes in proxmox_users.get(wwid, {}).items() if node in nodes.reporting}
+        return sorted(proxmox.union(name for name in names if is_enabled_on(storages[name], node)))
+
+    kinds: dict[object, int] = {}
+
+    @cache
+    def users_of(wwid: str) -> int:
+        expected = config.expected.get(wwid)
+        users = (tuple(expected.consumers) if expected else (), tuple(proxmox_users.get(wwid, {}).items()))
+        return kinds.setdefault(users, len(kinds))  # a number is cheaper to hash
+
+    return StoragesOn(find, users_of)

@@ -1,0 +1,35 @@
+"""The interface by which a feature adds its problems to the list. `agent.main` registers the sources."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from agent.cluster.diagnosis.accepted_setups import NO_SETUPS, Setups
+from agent.cluster.diagnosis.direct_use import DirectUses
+from agent.cluster.diagnosis.outages import Rows
+from agent.cluster.view.cluster_view import ClusterView
+from store.codes.finding import Finding
+
+
+class Scope(NamedTuple):
+    """The input of a source. `nodes` have a current report and are not in maintenance, and only their problems are wanted."""
+
+    view: ClusterView
+    nodes: Sequence[str]
+    rows: Rows
+    direct: DirectUses
+
+
+class Contribution(NamedTuple):
+    """The result of a source. It is computed after every change of the cluster, so it must be cheap or cached."""
+
+    findings: Sequence[Finding] = ()
+    """The problems that the nodes' cells do not show. One with `ids` is about exactly one LUN. One without is shown as it is."""
+    accepted: Setups = NO_SETUPS
+    """The warnings that an admin can end, or has ended."""
+    hints: Mapping[str, str] = {}
+    """By WWID, the hint that replaces those of the LUN's own findings, because following them would do harm."""
+    weaknesses: Callable[[], Iterable[Finding]] = tuple
+    """Returns lasting problems of the setup, which have no `ids`. It may be slow, because only the whole list includes them."""
+
+
+ProblemSource = Callable[[Scope], Contribution]

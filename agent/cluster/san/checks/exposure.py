@@ -1,0 +1,159 @@
+"""Whether a link depends on a part. A link is independent of a part only if the known facts show it."""
+
+from collections.abc import Collection, Sequence
+from functools import cached_property
+
+from agent.cluster.san.checks.array_doubts import array_doubt
+from agent.cluster.san.checks.dependence import (
+    INDEPENDENT,
+    Dependence,
+    Doubt,
+    Exposure,
+    exposure_from,
+    medium,
+    needs_label,
+    needs_statement,
+)
+from agent.cluster.san.graph import San
+from agent.cluster.san.labels import PortLabel, same_name
+from agent.cluster.san.parts import Link, Part, PartKind, host_port_id
+from agent.cluster.san.ports import port_name
+from apply.cells.ports import AMBIGUOUS, HostPort
+
+_RECONNECT = "Reconnect the path, and add `--wait`"
+_ADD_PATH = "Add a path through another physical port"
+_SEPARATE_INTERFACES = f"{_ADD_PATH}. Two interfaces in one subnet need bound sessions, and the sysctls arp_ignore=1 and arp_announce=2"
+
+
+class Exposures:
+    """The dependences of the links of one snapshot."""
+
+    def __init__(self, san: San) -> None:
+        self._san = san
+        self._host_ports = {(node.name, port.id): port for node in san.nodes.values() for port in node.ports.host_ports}
+        self._by_array_port: dict[tuple[str, str], Doubt | None] = {}
+        self._media: dict[str, set[str]] = {}
+
+    def of(self, link: Link, parts: Collection[Part]) -> Exposure:
+        """Return the link's strongest dependence on any of the parts."""
+        return max((self._on(link, part) for part in parts), key=lambda exposure: exposure.dependence, default=INDEPENDENT)
+
+    def host_facts(self, link: Link) -> HostPort:
+        """Return what the link's node reports about its host port."""
+        return self._host_ports.get((link.node, link.host_port)) or HostPort()
+
+    def media(self, part: Part) -> set[str]:
+        """Return the media of a part's links."""
+        if part.id not in self._media:
+            self._media[part.id] = set(map(medium, part.links))
+        return self._media[part.id]
+
+    def physical_ports(self, link: Link) -> set[str]:
+        """Return the physical ports through which the link leaves its node, or nothing if they are unknown."""
+        facts = self.host_facts(link)
+        if facts.physical:
+            return set() if facts.physical == AMBIGUOUS else {facts.physical, *facts.nics}
+        if medium(link) == "ip":
+            return set(facts.nics)
+        return {link.host_port} if facts.id or medium(link) == "sas" else set()
+
+    def _on(self, link: Link, part: Part) -> Exposure:
+        if part.kind is PartKind.FABRIC:
+            return self._on_fabric(link, part)
+        if link in part.links:
+            return Exposure(Dependence.CERTAIN)
+        if part.node:
+            return exposure_from(self._host_doubt(link, part)) if link.node == part.node else INDEPENDENT
+        if not link.array_port:
+            return INDEPENDENT if self._differs_in_sas(link, part) else exposure_from(Doubt("the array port is unknown", _RECONNECT))
+        if (part.id, link.array_port) not in self._by_array_port:
+            self._by_array_port[part.id, link.array_port] = array_doubt(self._san, link.array_port, part)
+        return exposure_from(self._by_array_port[part.id, link.array_port])
+
+    def _differs_in_sas(self, link: Link, part: Part) -> bool:
+        """Return whether only one of the two uses SAS. Fibre Channel and IP can share a converged port, but SAS shares nothing."""
+        return bool(medium(link)) and all((medium(link) == "sas") != (other == "sas") for other in self.media(part))
+
+    def _host_doubt(self, link: Link, part: Part) -> Doubt | None:
+        """Return why the link may depend on a host port or an adapter of its own node."""
+        if self._differs_in_sas(link, part):
+            return None
+        if not link.host_port:
+            return Doubt("the host port is unknown", _RECONNECT)
+        if doubt := self._shared_port_doubt(link, part):
+            return doubt
+        name, own_id = self._san.port_name(link.host_port), host_port_id(link.node, link.host_port)
+        if self._san.are_stated_independent([own_id], part.members):
+            return None
+        if part.kind is PartKind.ADAPTER:
+            adapter = self.host_facts(link).adapter
+            if adapter and adapter != part.name:
+                return None
+            return needs_statement(f"the adapter of host port {name} is unknown", "If the port works without it", own_id, part.id)
+        if medium(link) not in self.media(part) or (self.physical_ports(link) and self.physical_ports(min(part.links))):
+            return None
+        why = f"host port {name} and {part.title} may be virtual ports on one physical port"
+        return needs_statement(why, "If they use different physical ports", own_id, part.id)
+
+    def _shared_port_doubt(self, link: Link, part: Part) -> Doubt | None:
+        """Return a doubt if the link leaves its node through a port that one of the part's links is known to use too."""
+        own = self._port_names(link)
+        if all(own.isdisjoint(self._port_names(other)) for other in part.links if other.node == link.node):
+            return None
+        shared, remedy = ("a network interface", _SEPARATE_INTERFACES) if medium(link) == "ip" else ("a physical port", _ADD_PATH)
+        return Doubt(f"host port {self._san.port_name(link.host_port)} shares {shared} with {part.title}", remedy)
+
+    def _port_names(self, link: Link) -> set[str]:
+        facts = self.host_facts(link)
+        return {link.host_port, port_name(link.host_port), facts.interface, facts.physical, *facts.nics} - {"", AMBIGUOUS}
+
+    def _on_fabric(self, link: Link, part: Part) -> Exposure:
+        fabrics = self._san.parts_of(link, PartKind.FABRIC)
+        if link in part.links:
+            labels = [self._san.labels.get(port, PortLabel()).fabric for port in (link.host_port, link.array_port)]
+            if len(fabrics) == 1 or part.name in labels:
+                return Exposure(Dependence.CERTAIN)
+            if len(fabrics) == 2 and labels[0] and link.array_port and medium(link) == "ip":
+                return exposure_from(self._group_address_doubt(link, part))
+        elif medium(link) and medium(link) not in self.media(part):
+            return INDEPENDENT
+        elif fabrics and not any(same_name(fabric.name, part.name) for fabric in fabrics):
+            return self._in_other_fabric(link, part, fabrics)
+        port = link.array_port or link.host_port
+        return exposure_from(needs_label(f"the fabric of port {self._san.port_name(port)} is unknown", "fabric", port))
+
+    def _group_address_doubt(self, link: Link, part: Part) -> Doubt | None:
+        """Return why a link from the other fabric may depend on this one. Host ports of both fabrics reach its array port."""
+        port, labels = link.array_port, self._san.labels
+        if not self._san.are_stated_independent([port], part.members):
+            label = needs_label(f"the fabric of port {self._san.port_name(port)} is unknown", "fabric", port)
+            condition = f"{label.remedy}. If the address has working physical ports in both fabrics instead"
+            return needs_statement(label.why, condition, part.id, port)
+        own_fabric = labels[link.host_port].fabric
+        if same_name(own_fabric, part.name):
+            return needs_label(f"fabric {own_fabric} may be another name of {part.title}", "fabric", link.host_port)
+        others = frozenset(other for other in part.links if labels.get(other.host_port, PortLabel()).fabric != own_fabric)
+        return self._shared_port_doubt(link, part._replace(links=others))
+
+    def _in_other_fabric(self, link: Link, part: Part, fabrics: Sequence[Part]) -> Exposure:
+        """Return the dependence on a fabric of a link that belongs to other `fabrics`. What the hosts report outweighs the labels."""
+        if doubt := self._shared_port_doubt(link, part):
+            return exposure_from(doubt)
+        own_name, names = self.host_facts(link).fabric_name, self._fabric_names[part.id]
+        if own_name and own_name in names:
+            why = f"host port {self._san.port_name(link.host_port)} reports the same fabric name as the ports of {part.title}"
+            return exposure_from(Doubt(why, "Check the cabling, and correct the fabrics with `pathmesh san label`"))
+        unlabelled = [fabric for fabric in (part, *fabrics) if not fabric.id.startswith("fabric:")]
+        if not unlabelled:
+            return INDEPENDENT
+        # Of three or more fabrics, some are probably virtual fabrics of one switch.
+        is_pair = sum("fc" in self.media(self._san.by_id[fabric]) for fabric in self._fabric_names) == 2
+        if is_pair and own_name and names - {""}:
+            return Exposure(Dependence.ASSUMED_NOT)
+        ports = [min(other.array_port or other.host_port for other in fabric.links) for fabric in unlabelled]
+        return exposure_from(needs_label(f"{fabrics[0].title} and {part.title} may be zones of one switch", "fabric", *ports))
+
+    @cached_property
+    def _fabric_names(self) -> dict[str, set[str]]:
+        fabrics = (part for part in self._san.parts if part.kind is PartKind.FABRIC)
+        return {part.id: {self.host_facts(link).fabric_name for link in part.links} for part in fabrics}

@@ -1,0 +1,243 @@
+"""The answer to the question whether parts of the SAN can be stopped now.
+
+A yes needs proof for every LUN on every node: enough paths that work now, have settled, and are known to avoid the parts. A no needs
+proof too: a current report in which the parts carry the paths that a LUN needs. Everything else is unknown, so missing knowledge can
+never lead to a yes.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from enum import StrEnum
+from typing import NamedTuple
+
+from agent.cluster.san.checks.agentless import check_agentless
+from agent.cluster.san.checks.dependence import WAIT, Dependence, Doubt
+from agent.cluster.san.checks.not_checked import Unchecked, unchecked_facts, unproven_paths
+from agent.cluster.san.checks.other_disks import may_carry_ip, pathless_links, unrelated_luns
+from agent.cluster.san.checks.path_doubts import PathDoubts
+from agent.cluster.san.checks.question import Question
+from agent.cluster.san.gaps import REMEDIES
+from agent.cluster.san.graph import San
+from agent.cluster.san.parts import Link
+from agent.cluster.san.paths import DOWN_STATES, Attachment, Group, InUse, PathState, SanNode, SanPath
+from store.errors import amount, list_nodes
+from store.limits import limit
+from store.shell import shell_command
+
+_MAX_LISTED = 3
+
+
+class Answer(StrEnum):
+    """Whether the parts can be stopped."""
+
+    YES = "yes"
+    NO = "no"
+    UNKNOWN = "unknown"
+
+
+class Verdict(NamedTuple):
+    """The answer with its explanation. `lost` has the groups of LUNs that would lose their last path, by node."""
+
+    answer: Answer
+    message: str
+    reasons: tuple[str, ...]
+    warnings: tuple[str, ...]
+    lost: Mapping[str, Sequence[Group]]
+    left_out: tuple[str, ...]
+    not_checked: tuple[Unchecked, ...]
+
+
+class _Statements:
+    """Statements about LUNs on nodes. Each is a template with `{luns}`, and is made once for all LUNs and nodes that it applies to."""
+
+    def __init__(self, node_count: int) -> None:
+        self._node_count = node_count
+        self._subjects: dict[tuple[str, bool], list[tuple[str, Group]]] = defaultdict(list)
+
+    def add(self, template: str, node: SanNode, group: Group, *, offers_ignore: bool = False) -> None:
+        self._subjects[template, offers_ignore].append((node.name, group))
+
+    def texts(self, name_of: Callable[[str], str]) -> list[str]:
+        texts = []
+        for (template, offers_ignore), subjects in self._subjects.items():
+            luns = frozenset().union(*(group.luns for _, group in subjects))
+            named = f"LUN {name_of(min(luns))}" if len(luns) == 1 else amount(len(luns), "LUN")
+            named += f" ({', '.join(sorted(map(name_of, luns)))})" if 1 < len(luns) <= _MAX_LISTED else ""
+            text = template.replace("{luns}", f"{named} on {list_nodes(sorted({node for node, _ in subjects}), self._node_count, 6)}", 1)
+            if offers_ignore:
+                options = [word for lun in sorted(luns)[:_MAX_LISTED] for word in ("--ignore-lun", lun)]
+                text += f". To leave out a LUN that you have checked yourself, add `{shell_command(*options)}`"
+            texts.append(text)
+        return texts
+
+
+def check_stop(san: San, question: Question, name_of: Callable[[str], str] = str) -> Verdict:
+    """Answer the question. `name_of` returns the name of a LUN for messages."""
+    return _Check(san, question).run(name_of)
+
+
+class _Check:
+    """One evaluation of a question."""
+
+    def __init__(self, san: San, question: Question) -> None:
+        self._san = san
+        self._question = question
+        self._paths = PathDoubts(san, question)
+        self._objections, self._doubts, self._warnings, self._unrelated = (_Statements(len(san.nodes)) for _ in range(4))
+        self._lost: dict[str, list[Group]] = defaultdict(list)
+        self._counted_links: set[Link] = set()
+        self._assumes_fabrics = False
+        self._needed_level = question.level
+
+    def run(self, name_of: Callable[[str], str]) -> Verdict:
+        question = self._question
+        left_out = [node for node in self._san.nodes.values() if question.leaves_out(node)]
+        agentless = check_agentless(self._san, question)
+        general = [*question.general_doubts, *agentless.doubts]
+        for node in self._san.nodes.values():
+            if node.fresh:
+                general += [*self._node_doubts(node), *self._pathless_doubts(node)]
+                self._check_node(node)
+            elif not question.leaves_out(node):
+                general.append(_unreachable(node))
+        objections = self._objections.texts(name_of)
+        doubts = [*map(self._explain, dict.fromkeys(general)), *self._doubts.texts(name_of)]
+        if self._needed_level > question.level:
+            command = shell_command("pathmesh", "cluster", "level", "--raise", self._needed_level)
+            doubts.append(f"these commands require feature level {self._needed_level}. Upgrade all nodes, and run `{command}`")
+        subject = " and ".join(part.title for part in question.parts)
+        if objections:
+            answer, message = Answer.NO, f"do not stop {subject}"
+        elif doubts:
+            answer, message = Answer.UNKNOWN, f"it may not be safe to stop {subject}"
+        else:
+            luns = "every LUN that was checked" if question.ignored_luns else "every LUN"
+            answer, message = Answer.YES, f"{luns} keeps at least {amount(question.min_paths, 'working path')} without {subject}"
+        left_out_names = tuple(dict.fromkeys([*(node.name for node in left_out), *agentless.left_out]))
+        return Verdict(
+            answer,
+            message,
+            (*objections, *doubts),
+            tuple(self._all_warnings(left_out_names, name_of)),
+            self._lost,
+            left_out_names,
+            (
+                *(Unchecked("local-disks", text) for text in self._unrelated.texts(name_of)),
+                *unchecked_facts(self._san, question, self._paths.exposures),
+                *unproven_paths(self._san, self._paths.probes, self._counted_links),
+                *agentless.not_checked,
+            ),
+        )
+
+    def _explain(self, doubt: Doubt) -> str:
+        """Return the text of a doubt that is part of the answer, and record the feature level that its remedy needs."""
+        self._needed_level = max(self._needed_level, doubt.level)
+        return f"{doubt.why}. {doubt.remedy}"
+
+    def _all_warnings(self, left_out: Sequence[str], name_of: Callable[[str], str]) -> Iterator[str]:
+        yield from self._warnings.texts(name_of)
+        for name in left_out:
+            if name in self._question.ignored_nodes:
+                yield f"{name} is left out at your request"
+            else:
+                why = "has left the cluster" if self._san.nodes[name].left else "is in maintenance and unreachable"
+                yield f"{name} is left out, because it {why}, and its last report had no running guests"
+        for lun in sorted(self._question.ignored_luns):
+            yield f"{name_of(lun)} is left out at your request, and may lose its last path"
+        if self._assumes_fabrics:
+            yield "the two fabrics have different names, but could be virtual fabrics of one switch. Label both to confirm them"
+
+    def _node_doubts(self, node: SanNode) -> list[Doubt]:
+        doubts = [*(Doubt(gap, REMEDIES[gap]) for gap in node.gaps), *self._question.doubts.get(node.name, ())]
+        if node.name not in self._question.ages and not doubts:
+            doubts.append(Doubt("does not report for how long its paths have worked", WAIT))
+        return [doubt._replace(why=f"{node.name} {doubt.why}") for doubt in doubts]
+
+    def _pathless_doubts(self, node: SanNode) -> Iterator[Doubt]:
+        exposures = self._paths.exposures
+        parts = [part for part in self._question.parts if may_carry_ip(part, exposures)]
+        for storage in self._question.pathless.get(node.name, ()):
+            links = pathless_links(self._san, node.name, storage.portal)
+            is_exposed = any(exposures.of(link, parts).dependence >= Dependence.POSSIBLE for link in links)
+            if is_exposed and storage.name not in self._question.ignored_luns:
+                why = f"the guests of storage {storage.name} connect to {storage.portal} without multipath, and may lose that portal"
+                option = shell_command("--ignore-lun", storage.name)
+                yield Doubt(why, f"If they are stopped or the portal stays up, add `{option}`")
+
+    def _check_node(self, node: SanNode) -> None:
+        for group in (*node.groups, *node.detaching):
+            unrelated = unrelated_luns(node, group, self._question.parts, self._paths.exposures)
+            if unrelated:
+                self._unrelated.add("{luns}, whose adapter cannot lead through these parts", node, Group(group.pattern, unrelated))
+            if luns := group.luns - unrelated - self._question.ignored_luns:
+                self._check_group(node, Group(group.pattern, luns))
+
+    def _doubt_lun(self, why: str, remedy: str, node: SanNode, group: Group) -> None:
+        self._doubts.add(f"{why}. {remedy}", node, group, offers_ignore=True)
+
+    def _check_group(self, node: SanNode, group: Group) -> None:
+        pattern = group.pattern
+        alive = [(Link(node.name, path.host_port, path.array_port), path) for path in pattern.paths if path.state not in DOWN_STATES]
+        if not pattern.known:
+            self._doubts.add(f"the paths of {{luns}} are unknown. {WAIT}, or see `pathmesh status`", node, group)
+        elif pattern.truncated:
+            remedy = f"Reduce the sessions or zones to {limit('paths_per_lun')} paths per LUN"
+            self._doubt_lun("there are more paths to {luns} than a node can report", remedy, node, group)
+        elif alive:
+            self._check_alive(node, group, alive)
+        elif pattern.in_use is InUse.NO:
+            self._warnings.add("no path leads to {luns} already, and nothing uses the storage there", node, group)
+        else:
+            use = "is" if pattern.in_use is InUse.YES else "may be"
+            self._doubt_lun(f"no path leads to {{luns}} already, and the storage {use} in use", "Restore the paths", node, group)
+
+    def _check_alive(self, node: SanNode, group: Group, alive: Sequence[tuple[Link, SanPath]]) -> None:
+        pattern, needed = group.pattern, self._question.min_paths
+        remaining = [(link, path) for link, path in alive if self._paths.exposure(link).dependence is not Dependence.CERTAIN]
+        if pattern.detaching and _count_links(remaining) < needed:
+            self._doubt_lun("{luns} would keep too few paths, and may be about to be detached", WAIT, node, group)
+        elif not remaining:
+            direct = " (used without a multipath map)" if pattern.attachment is Attachment.DIRECT else ""
+            self._objections.add(f"{{luns}} would lose the last path{direct}", node, group)
+            self._lost[node.name].append(group)
+        elif _count_links(remaining) < needed:
+            self._objections.add(f"{{luns}} would keep fewer than {needed} paths", node, group)
+        elif any(not path.host_port and not path.array_port for path in pattern.paths):
+            self._doubt_lun("a path of {luns} is of unknown origin", "Check its paths with `pathmesh lun show`", node, group)
+        elif pattern.in_use is not InUse.NO and all(path.state is PathState.STANDBY for _, path in alive):
+            self._doubt_lun("only standby paths lead to {luns} already, and they serve no I/O", "Restore the others", node, group)
+        else:
+            self._check_remaining(node, group, remaining, is_affected=len(remaining) < len(alive))
+
+    def _check_remaining(self, node: SanNode, group: Group, remaining: Sequence[tuple[Link, SanPath]], *, is_affected: bool) -> None:
+        doubts = [self._paths.of(link, path) for link, path in remaining]
+        counted = [entry for entry, doubt in zip(remaining, doubts, strict=True) if doubt is None]
+        if _count_links(counted) < self._question.min_paths:
+            is_single_disk = len(group.pattern.paths) == 1 and self._paths.exposure(remaining[0][0]).doubt is not None
+            for doubt in dict.fromkeys(filter(None, doubts)):
+                template = f"a remaining path of {{luns}} does not count, because {self._explain(doubt)}"
+                self._doubts.add(template, node, group, offers_ignore=is_single_disk)
+            return
+        self._counted_links.update(link for link, _ in counted)
+        for link, _ in remaining:
+            if self._paths.probes.loses_large_frames(link):
+                self._warnings.add(f"a path of {{luns}} to {self._san.port_name(link.array_port)} loses large frames", node, group)
+        proven = [(link, path) for link, path in counted if self._paths.exposure(link).dependence is Dependence.NO]
+        self._assumes_fabrics |= _count_links(proven) < self._question.min_paths
+        if is_affected and len(counted) < group.pattern.min_paths:
+            self._warnings.add(f"{{luns}} would keep only {amount(len(counted), 'path')}, which is below min-paths", node, group)
+        if is_affected and all(path.state is PathState.STANDBY for _, path in counted):
+            self._warnings.add("{luns} would keep only standby paths, so the array must fail over", node, group)
+        if is_affected and not group.pattern.queues:
+            self._warnings.add("I/O to {luns} is not queued, so it fails if the remaining paths are interrupted even briefly", node, group)
+
+
+def _unreachable(node: SanNode) -> Doubt:
+    why = "and may still run guests" if node.maintenance or node.left else "or its report is out of date"
+    remedy = f"Start its agent. If the host is switched off, add `{shell_command('--ignore-node', node.name)}`"
+    return Doubt(f"{node.name} is unreachable, {why}", remedy)
+
+
+def _count_links(paths: Collection[tuple[Link, SanPath]]) -> int:
+    """Count the paths. Several sessions over one link are one path."""
+    return len({link for link, _ in paths})

@@ -1,0 +1,68 @@
+"""The arrays that would be without two of their controllers, or without a port that has moved to a partner.
+
+Two controllers may share disks that no other controller can reach. The hosts then keep working paths to an array that has lost their
+data. No path to such an array counts, so only a LUN that a second array serves too can get a yes.
+"""
+
+from collections.abc import Iterator
+
+from agent.cluster.san.checks.array_doubts import other_array_doubt
+from agent.cluster.san.checks.dependence import Doubt, needs_end_of_maintenance, needs_label, needs_statement
+from agent.cluster.san.checks.question import Question
+from agent.cluster.san.graph import LinkState, San
+from agent.cluster.san.parts import Part, PartKind
+
+
+def endangered_ports(san: San, question: Question) -> dict[str, Doubt]:
+    """Return the array ports whose array may stop serving its LUNs, each with the reason."""
+    endangered: dict[str, Doubt] = {}
+    for stopped in question.parts:
+        find_doubts = _partner_doubts if stopped.kind is PartKind.CONTROLLER else _moved_port_doubts
+        if doubt := next(find_doubts(san, question, stopped), None):
+            own_ports = stopped.array_ports
+            ports = (port for array in san.arrays.all() for port in array.ports)
+            endangered |= {port: doubt for port in ports if other_array_doubt(san, port, own_ports)}
+    return endangered
+
+
+def _moved_port_doubts(san: San, question: Question, stopped: Part) -> Iterator[Doubt]:
+    for controller in question.maintenance:
+        if stopped.kind is PartKind.ARRAY_PORT and san.ports_move(controller) and stopped.port in controller.array_ports:
+            yield needs_end_of_maintenance(
+                f"{stopped.title} may have moved to any port of the partner of {controller.title}", controller.id
+            )
+
+
+def _partner_doubts(san: San, question: Question, stopped: Part) -> Iterator[Doubt]:
+    own_ports = stopped.array_ports
+    for other in san.parts:
+        may_be_controller = other.kind is PartKind.ARRAY_PORT and not san.controller_of(other.port)[0]
+        if other == stopped or not (other.kind is PartKind.CONTROLLER or may_be_controller):
+            continue
+        state = _unavailability(san, question, other)
+        if not state or san.are_stated_independent(own_ports, other.array_ports):
+            continue
+        port = min(other.array_ports)
+        if san.arrays.of(port).ports.isdisjoint(own_ports):
+            yield from filter(None, [other_array_doubt(san, port, own_ports)])
+        elif may_be_controller:
+            yield needs_label(f"{other.title} {state}, and may belong to the partner of {stopped.title}", "controller", port)
+        else:
+            why = f"{other.title} {state}, and may share its disks with {stopped.title}"
+            condition = "Stop one controller at a time. If the array serves all LUNs without both"
+            yield needs_statement(why, condition, stopped.id, other.id)
+
+
+def _unavailability(san: San, question: Question, part: Part) -> str:
+    """Return why the part cannot be relied on, as a clause that follows its title, or an empty text."""
+    if part in question.parts:
+        return "would be stopped too"
+    if part in question.maintenance:
+        return "is in maintenance"
+    states = {link: san.links[link].state for link in part.links}
+    up = [link for link, state in states.items() if state is LinkState.UP]
+    if up:
+        return "" if any(map(question.has_settled, up)) else "has not settled"
+    if LinkState.DOWN in states.values():
+        return "is down"
+    return "has no path that a node checks" if part.kind is PartKind.CONTROLLER else ""

@@ -1,0 +1,336 @@
+"""The causes of failed, lost and sick paths: the fewest parts of the SAN, or the LUNs, that explain them.
+
+A cause states what the hosts see, not what is broken. It depends only on the snapshot, so all nodes name the same causes.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from enum import StrEnum
+from typing import NamedTuple
+
+from agent.cluster.san.faults.cover import Explanation, Suspect, explain_links
+from agent.cluster.san.faults.direct_paths import DirectPath, direct_paths, lost_direct_paths, unplugged_ports
+from agent.cluster.san.faults.sick import SickPart, trace_sick_paths
+from agent.cluster.san.graph import LinkState, San
+from agent.cluster.san.parts import Link, Part, PartKind
+from agent.cluster.san.paths import DOWN_STATES, Group, PathState, Pattern
+from agent.cluster.san.wording import UNKNOWN_REMAINDER, either, lost_disks, paths_of, paths_through, remaining_paths
+from agent.responses.san import SanCauseJson
+from store.errors import amount
+
+MAX_LUN_CAUSES = 3
+"""More LUNs than this that are down on working links share one cause."""
+_ARRAY_SIDE = frozenset({PartKind.LINK, PartKind.ARRAY_PORT, PartKind.NODE_CONTROLLER, PartKind.CONTROLLER, PartKind.ARRAY})
+_BETWEEN_PARTS = frozenset({PartKind.LINK, PartKind.NODE_CONTROLLER})
+
+
+class CauseKind(StrEnum):
+    """What a cause says about its paths."""
+
+    DOWN = "down"  # all paths through a part are down
+    FAILING = "failing"  # some are: multipathd checks paths one by one, so the others may follow
+    LUN = "lun"  # a LUN has no path left, although its links work for other LUNs
+    SICK = "sick"  # paths through a part are up, but slow or erring
+    FLAPPING = "flapping"  # paths through a part are up, but have failed repeatedly
+
+
+_SICK_WORDING = {
+    CauseKind.SICK: ("sick:", "are slow or have errors", "They are still in use."),
+    CauseKind.FLAPPING: ("", "are flapping", "They are up at the moment."),
+}
+"""The prefix of the ID, the condition of the paths, and the last sentence."""
+
+
+class Cause(NamedTuple):
+    """One cause.
+
+    `id` is the ID of the first part, or `lun:<WWID>`, or `luns`. It stays the same when a failing part goes down completely.
+    `parts` fit the observations equally well. `alternatives` are other sets of parts that, with as few faults, explain the same.
+    `links` are down, and `failing_links` are up with some paths down. `affected` has the LUNs with such a path, by node.
+    `paths_left` is the lowest number of paths that one of them still has.
+
+    A cause of the kind `sick` has the ID `sick:<part>`, and only `sick_links`. One of the kind `flapping` also has only these links,
+    but keeps the ID that it has while its part is down.
+    """
+
+    id: str
+    kind: CauseKind
+    parts: tuple[Part, ...]
+    alternatives: tuple[tuple[Part, ...], ...]
+    links: frozenset[Link]
+    failing_links: frozenset[Link]
+    affected: Mapping[str, frozenset[str]]
+    paths: int
+    luns: int
+    nodes: int
+    paths_left: int
+    message: str
+    sick_links: frozenset[Link] = frozenset()
+    direct: tuple[DirectPath, ...] = ()
+    """The disks that are in use without or beside a map, and have lost their path. `paths_left` is then 0."""
+    truncated: bool = False
+    """Whether an affected LUN has more paths than its node reports, so that the numbers of paths are not exact."""
+    summary: str = ""
+    """The first sentence of `message` without its full stop, if the cause names a part."""
+    flapping: bool = False
+    """Whether the part fails repeatedly. It may be up or down now."""
+
+    def json(self) -> SanCauseJson:
+        """Return the form that the API shows."""
+        document: SanCauseJson = {
+            "id": self.id,
+            "kind": self.kind.value,
+            "parts": [part.id for part in self.parts],
+            "alternatives": [[part.id for part in parts] for parts in self.alternatives],
+            "message": self.message,
+            "paths": self.paths,
+            "luns": self.luns,
+            "nodes": self.nodes,
+            "paths_left": self.paths_left,
+        }
+        if self.truncated:
+            document["truncated"] = True
+        if self.flapping:
+            document["flapping"] = True
+        return document
+
+
+class _Loss(NamedTuple):
+    """The LUNs of one pattern on one node, with the link of each of their down paths."""
+
+    node: str
+    group: Group
+    links: tuple[Link, ...]
+
+
+def find_causes(san: San, lun_name: Callable[[str], str] = str) -> list[Cause]:
+    """Return the causes, the most serious first. `lun_name` returns the name to show for a WWID.
+
+    A single path gets no cause, and neither does a single LUN that has lost some paths on working links: its own problem says it all.
+    The down paths of a node in maintenance are ignored, but its working links still clear a part.
+    """
+    down, observed = _down_causes(san, lun_name), _observed(san)
+    explained = {link for cause in down for link in cause.links | cause.failing_links}
+    sick = [_sick_cause(part, CauseKind.SICK) for part in trace_sick_paths(san, observed, PathState.SICK)]
+    # A node in maintenance may have restarted and forgotten the failures, so its links do not clear a flapping part.
+    ignored = explained.union(link for link in san.links if san.nodes[link.node].maintenance)
+    sick += [_sick_cause(part, CauseKind.FLAPPING) for part in trace_sick_paths(san, observed, PathState.FLAPPING, ignored)]
+    return [*down, *sorted(sick, key=lambda cause: (-cause.paths, cause.id))]
+
+
+def _down_causes(san: San, lun_name: Callable[[str], str]) -> list[Cause]:
+    losses = _losses(san)
+    if not losses:
+        return []
+    down = {link for loss in losses for link in loss.links if link in san.links and san.links[link].state is LinkState.DOWN}
+    partly_down: dict[Link, int] = defaultdict(int)
+    unmapped = []
+    for loss in losses:
+        if _looks_unmapped(loss, down):
+            unmapped.append(loss)
+        else:
+            for link in set(loss.links):
+                if link in san.links and link not in down:
+                    partly_down[link] += len(loss.group.luns)
+    failing = {link for link, luns in partly_down.items() if luns > 1}
+    good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in partly_down}
+    builder = _PartCauses(san, losses, frozenset(partly_down), lun_name)
+    causes = [builder.build(explanation) for explanation in explain_links(san.parts, down | failing, good)]
+    causes += _lun_causes(unmapped, good, lun_name)
+    return sorted((cause for cause in causes if cause.paths > 1), key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
+
+
+def fully_explained(san: San, links: Set[Link]) -> dict[str, frozenset[str]]:
+    """Return, by node, the LUNs that have down paths and have all of them on these links."""
+    return _by_node(loss for loss in _losses(san) if links >= set(loss.links))
+
+
+def failed_on_working_links(san: San, causes: Sequence[Cause]) -> dict[str, frozenset[str]]:
+    """Return, by node, the LUNs whose down paths are no fault of a port or a cable, because other paths over the same links work."""
+    suspected = {link for cause in causes for link in cause.links | cause.failing_links | cause.sick_links}
+    luns = fully_explained(san, {link for link, status in san.links.items() if status.state is LinkState.UP} - suspected)
+    for cause in causes:
+        if cause.kind is CauseKind.LUN:
+            luns |= {node: wwids.union(luns.get(node, ())) for node, wwids in cause.affected.items()}
+    return luns
+
+
+def _observed(san: San) -> list[tuple[str, Group]]:
+    nodes = (node for node in san.nodes.values() if not node.maintenance and not node.left)
+    return [(node.name, group) for node in nodes for group in node.groups if node.observes(group.pattern)]
+
+
+def _losses(san: San) -> list[_Loss]:
+    losses = []
+    for node, group in _observed(san):
+        if links := tuple(Link(node, path.host_port, path.array_port) for path in group.pattern.paths if path.state in DOWN_STATES):
+            losses.append(_Loss(node, group, links))
+    return losses
+
+
+def _paths_left(pattern: Pattern) -> int:
+    """Return the paths that are up. Unlisted paths count as one: if they are down too, the LUN's own error reports that."""
+    return max(pattern.paths_up, 1) if pattern.truncated else pattern.paths_up
+
+
+def _looks_unmapped(loss: _Loss, down: Set[Link]) -> bool:
+    """Return whether LUNs have no path left for a reason of their own. If links are down, one more failed path does not show that."""
+    return not _paths_left(loss.group.pattern) and (down.isdisjoint(loss.links) or len(set(loss.links) - down) > 1)
+
+
+def _by_node(losses: Iterable[_Loss], direct: Iterable[DirectPath] = ()) -> dict[str, frozenset[str]]:
+    luns = defaultdict(list)
+    for loss in losses:
+        luns[loss.node].append(loss.group.luns)
+    for path in direct:
+        luns[path.link.node].append(path.luns)
+    return {node: sets[0] if len(sets) == 1 else frozenset().union(*sets) for node, sets in luns.items()}
+
+
+class _PartCauses:
+    """The builder of the causes that name a part. Its indexes by link keep the cost of a cause independent of the other causes."""
+
+    def __init__(self, san: San, losses: Sequence[_Loss], partly_down: frozenset[Link], lun_name: Callable[[str], str]) -> None:
+        self._san = san
+        self._partly_down = partly_down
+        self._lun_name = lun_name
+        self._unplugged = unplugged_ports(san)
+        self._losses = losses
+        self._losses_on: dict[Link, list[int]] = defaultdict(list)
+        self._down_again: set[Link] = set()
+        for index, loss in enumerate(losses):
+            self._down_again.update(
+                Link(loss.node, path.host_port, path.array_port) for path in loss.group.pattern.paths if path.down_again
+            )
+            for link in loss.links:
+                self._losses_on[link].append(index)
+        self._direct = {path.link: path for path in direct_paths(san) if not san.nodes[path.link.node].maintenance}
+        self._direct_links = frozenset(self._direct)
+        self._lost_direct = {path.link: path for path in lost_direct_paths(san)}
+        patterns = [group.pattern for _, group in _observed(san)]
+        self._fewest_paths = min(pattern.paths_up for pattern in patterns)
+        self._counts_all_luns = not self._direct and not any(pattern.truncated for pattern in patterns)
+
+    def build(self, explanation: Explanation) -> Cause:
+        """Build the cause for one suspect."""
+        parts = self._likely_parts(explanation.suspect)
+        failing = parts[0].links & self._partly_down
+        links = explanation.suspect.links | failing
+        losses = [self._losses[index] for index in sorted({index for link in links for index in self._losses_on[link]})]
+        direct = self._direct_losses(parts, links, is_down=not failing)
+        mapped, affected = _by_node(losses), _by_node(losses, direct)
+        luns = frozenset().union(*affected.values())
+        paths = sum(self._san.links[link].paths_down for link in links)
+        paths += sum(len(path.luns - mapped.get(path.link.node, frozenset())) for path in direct)  # a map has counted the others
+        truncated = any(loss.group.pattern.truncated for loss in losses)
+        extent = f"{amount(len(luns), 'LUN')}, {amount(len(affected), 'node')}"
+        if truncated:
+            summary = f"At least {paths} paths {paths_through(parts[0])} are down ({extent})"
+        elif failing:
+            total = paths + sum(self._san.links[link].paths_up for link in links)
+            summary = f"Paths {paths_through(parts[0])} are failing: {paths} of {total} are down ({extent})"
+        else:
+            summary = f"{paths_of(paths)} {paths_through(parts[0])} are down ({extent})"
+        alternatives = tuple(tuple(self._likely_parts(other)[0] for other in cover) for cover in explanation.alternatives)
+        flapping = links <= self._down_again
+        sentences = [f"{summary}.", "They are flapping."] if flapping else [f"{summary}."]
+        return Cause(
+            id=parts[0].id,
+            kind=CauseKind.FAILING if failing else CauseKind.DOWN,
+            parts=parts,
+            alternatives=alternatives,
+            links=links - failing,
+            failing_links=failing,
+            affected=affected,
+            paths=paths,
+            luns=len(luns),
+            nodes=len(affected),
+            paths_left=0 if direct else min(_paths_left(loss.group.pattern) for loss in losses),
+            message=" ".join([*sentences, *self._other_suspects(parts, alternatives, luns), *self._remainder(losses, direct)]),
+            direct=direct,
+            truncated=truncated,
+            summary=summary,
+            flapping=flapping,
+        )
+
+    def _likely_parts(self, suspect: Suspect) -> tuple[Part, ...]:
+        """Return the names of a suspect, with the physical parts first.
+
+        If every host port reports that its link to a switch is down, the fault is not in the array. Without a switch it may well be.
+        """
+        parts: Sequence[Part] = suspect.parts
+        if all((link.node, link.host_port) in self._unplugged and self._san.parts_of(link, PartKind.FABRIC) for link in suspect.links):
+            parts = [part for part in parts if part.kind not in _ARRAY_SIDE] or parts
+        return tuple(sorted(parts, key=lambda part: part.kind in _BETWEEN_PARTS))
+
+    def _direct_losses(self, parts: Sequence[Part], links: Set[Link], *, is_down: bool) -> tuple[DirectPath, ...]:
+        """Return the direct uses that have lost their path. A link that no map uses is down if it leads through every suspected part."""
+        lost = []
+        for link in sorted(parts[0].links & self._direct_links):
+            is_unchecked = self._san.links[link].state is LinkState.UNKNOWN
+            if link in links and link in self._lost_direct:
+                lost.append(self._lost_direct[link])
+            elif is_down and is_unchecked and all(link in part.links for part in parts):
+                lost.append(self._direct[link])
+        return tuple(lost)
+
+    def _other_suspects(self, parts: Sequence[Part], alternatives: Sequence[Sequence[Part]], luns: Set[str]) -> Iterator[str]:
+        others = [part.title for part in parts[1:] if part.kind not in _BETWEEN_PARTS]
+        others += [" together with ".join(part.title for part in cover) for cover in alternatives[:2]]
+        if len(luns) == 1:  # a dead link and an unmapped LUN look alike
+            others.append(f"the mapping of LUN {self._lun_name(min(luns))}")
+        if others:
+            yield f"The cause may also be {either(others)}."
+
+    def _remainder(self, losses: Sequence[_Loss], direct: Sequence[DirectPath]) -> Iterator[str]:
+        """Yield the sentences about the paths that are left."""
+        groups = [loss.group for loss in losses]
+        left = [_paths_left(group.pattern) for group in groups]
+        without_path = frozenset().union(*(group.luns for group in groups if not _paths_left(group.pattern)))
+        truncated = any(group.pattern.truncated for group in groups)
+        if without_path or not (direct or truncated):
+            of_all = self._counts_all_luns and self._fewest_paths >= min(left)
+            yield remaining_paths(min(left), max(left), len(without_path), of_all=of_all)
+        if direct:
+            yield lost_disks(len(frozenset().union(*(path.luns for path in direct))))
+        if truncated:
+            yield UNKNOWN_REMAINDER
+
+
+def _sick_cause(sick: SickPart, kind: CauseKind) -> Cause:
+    prefix, condition, remark = _SICK_WORDING[kind]
+    parts = tuple(sorted(sick.parts, key=lambda part: part.kind in _BETWEEN_PARTS))
+    affected = _by_node(_Loss(node, group, ()) for node, group in sick.groups)
+    luns, left = len(frozenset().union(*affected.values())), min(group.pattern.paths_up for _, group in sick.groups)
+    extent = f"{amount(luns, 'LUN')}, {amount(len(affected), 'node')}"
+    truncated = any(group.pattern.truncated for _, group in sick.groups)
+    summary = f"{'At least ' if truncated else ''}{sick.paths} paths {paths_through(parts[0])} {condition} ({extent})"
+    sentences = [f"{summary}."]
+    if others := [part.title for part in parts[1:] if part.kind not in _BETWEEN_PARTS]:
+        sentences.append(f"The cause may also be {either(others)}.")
+    message, counts = " ".join([*sentences, remark]), (sick.paths, luns, len(affected), left)
+    cause = Cause(prefix + parts[0].id, kind, parts, (), frozenset(), frozenset(), affected, *counts, message, sick.links)
+    return cause._replace(truncated=truncated, summary=summary, flapping=kind is CauseKind.FLAPPING)
+
+
+def _lun_causes(losses: Sequence[_Loss], good: Set[Link], lun_name: Callable[[str], str]) -> list[Cause]:
+    """Return the causes for the LUNs that have no path left on a node, although links that they use are up."""
+    paths: dict[str, dict[str, int]] = defaultdict(dict)
+    for loss in losses:
+        if count := sum(link in good for link in loss.links):
+            for lun in loss.group.luns:
+                paths[lun][loss.node] = count
+    if len(paths) > MAX_LUN_CAUSES:
+        return [_lun_cause("luns", f"{len(paths)} LUNs", paths)]
+    return [_lun_cause(f"lun:{lun}", f"LUN {lun_name(lun)}", {lun: by_node}) for lun, by_node in paths.items()]
+
+
+def _lun_cause(cause_id: str, subject: str, paths: Mapping[str, Mapping[str, int]]) -> Cause:
+    """Build one cause from the number of down paths by LUN and node."""
+    nodes = sorted({node for by_node in paths.values() for node in by_node})
+    affected = {node: frozenset(lun for lun, by_node in paths.items() if node in by_node) for node in nodes}
+    total = sum(sum(by_node.values()) for by_node in paths.values())
+    where = nodes[0] if len(nodes) == 1 else amount(len(nodes), "node")
+    verb = "has" if len(paths) == 1 else "have"
+    message = f"{subject} {verb} no path left on {where} ({total} paths down). Other LUNs still work through the same ports."
+    return Cause(cause_id, CauseKind.LUN, (), (), frozenset(), frozenset(), affected, total, len(paths), len(nodes), 0, message)

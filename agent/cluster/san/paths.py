@@ -1,0 +1,120 @@
+"""The paths of a node, with its LUNs grouped by pattern.
+
+Almost all LUNs of a node have the same paths in the same states. Questions are therefore answered on a few patterns per node,
+however many LUNs there are.
+"""
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import NamedTuple
+
+from msgspec import Struct
+
+from agent.cluster.san.gaps import Gap
+from apply.cells.ports import PortFacts
+from store.health.matrix import Freshness
+
+
+class PathState(StrEnum):
+    """The state of one path. `CHECKING` is neither up nor down: the path's check or reconnection has not finished."""
+
+    WORKING = "working"
+    STANDBY = "standby"
+    MARGINAL = "marginal"
+    FLAPPING = "flapping"
+    SICK = "sick"
+    CHECKING = "checking"
+    FAILED = "failed"
+    LOST = "lost"
+
+
+DOWN_STATES = frozenset({PathState.FAILED, PathState.LOST})
+UP_STATES = frozenset(PathState) - DOWN_STATES - {PathState.CHECKING}
+
+
+class SanPath(NamedTuple):
+    """One path of a LUN. An unknown port is empty (`agent.cluster.san.ports`). `priority` is the ALUA or ANA priority, or 0 if unknown."""
+
+    host_port: str
+    array_port: str
+    state: PathState
+    priority: int = 0
+    down_again: bool = False
+    """Whether the path is flapping and down. While it is up, its state is `FLAPPING`."""
+
+
+class InUse(StrEnum):
+    """Whether anything on the node uses a LUN."""
+
+    YES = "yes"
+    NO = "no"
+    UNKNOWN = "unknown"
+
+
+class Attachment(StrEnum):
+    """How a node accesses a LUN."""
+
+    MAP = "map"
+    NVME = "nvme"
+    DIRECT = "direct"
+    """Through one path device, without a map. Nothing checks that path, so it is listed as working but proves nothing about its link."""
+
+
+class Pattern(NamedTuple):
+    """The expected and present paths of a LUN on a node, sorted. Unless `known`, the states are only the last ones that the node saw."""
+
+    paths: tuple[SanPath, ...]
+    in_use: InUse = InUse.UNKNOWN
+    min_paths: int = 2
+    known: bool = True
+    attachment: Attachment = Attachment.MAP
+    truncated: bool = False
+    """Whether the LUN has further paths, which exceed the limit of a report."""
+    detaching: bool = False
+    """Whether the map is presumed to be in the middle of a normal detach, so that its lost paths are no fault."""
+    queues: bool = True
+    """False if the map is known to fail I/O as soon as it has no path."""
+
+    @property
+    def paths_up(self) -> int:
+        """The number of paths that can carry I/O."""
+        return sum(path.state in UP_STATES for path in self.paths)
+
+
+class Group(NamedTuple):
+    """The WWIDs of a node's LUNs that have one pattern. A disk that is used directly through several paths is in several groups."""
+
+    pattern: Pattern
+    luns: frozenset[str]
+
+
+class SanNode(Struct, frozen=True):
+    """One node and its last report."""
+
+    name: str
+    groups: tuple[Group, ...] = ()
+    freshness: Freshness = Freshness.FRESH
+    maintenance: bool = False
+    left: bool = False
+    """Whether the node has left the cluster."""
+    gaps: tuple[Gap, ...] = ()
+    """Why the node may have LUNs that are in no group. Each is a clause that follows the node's name."""
+    ports: PortFacts = PortFacts()
+    subsystems: Mapping[str, str] = {}
+    """The NQN of each native NVMe namespace by WWID. Findings and matrix rows refer to the subsystem."""
+    detaching: tuple[Group, ...] = ()
+    """The maps that are presumed to be detaching. They are not in `groups`, and count only before a part is stopped."""
+
+    @property
+    def fresh(self) -> bool:
+        """Whether the report is current."""
+        return self.freshness is Freshness.FRESH
+
+    @property
+    def complete(self) -> bool:
+        """Whether the report covers all LUNs that the node uses."""
+        return not self.gaps
+
+    def observes(self, pattern: Pattern) -> bool:
+        """Return whether the states in one of this node's patterns are current observations."""
+        return self.fresh and pattern.known and pattern.attachment is not Attachment.DIRECT

@@ -1,0 +1,1 @@
+"""The descriptions of past edits, for the history and the events."""

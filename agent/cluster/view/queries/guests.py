@@ -1,0 +1,80 @@
+"""The running guests with their disks. Nodes report the guests of each disk, and this module inverts these lists."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field
+
+from agent.cluster.diagnosis.impact.collect import bounded_guests
+from agent.cluster.diagnosis.impact.text import guest_label
+from agent.cluster.view.reported_cells import ReportedCells
+from agent.responses.guests import RunningGuestJson
+from apply.cells.direct_disks import DirectDisk
+from apply.cells.guests import Guest, Guests
+from store.health.matrix import CellState
+
+
+@dataclass
+class RunningGuest:
+    """One guest on one node, with the WWIDs of its `maps`. `direct` has the path devices that it uses without a map."""
+
+    guest: Guest
+    node: str
+    current: bool
+    maps: set[str] = field(default_factory=set)
+    direct: list[DirectDisk] = field(default_factory=list)
+
+    @property
+    def luns(self) -> set[str]:
+        """The WWIDs of all its disks."""
+        return self.maps.union(disk.wwid or disk.dev for disk in self.direct)
+
+    @property
+    def label(self) -> str:
+        """The name for display, such as `VM 102 (db1)`."""
+        return guest_label(self.json())
+
+    def is_called(self, text: str) -> bool:
+        """Return whether the text is the guest's ID, its name or its label, in any case."""
+        names = (str(self.guest.id or ""), self.guest.name, self.label, self.label.partition(" (")[0])
+        return text.strip().lower() in (name.lower() for name in names if name)
+
+    def json(self) -> RunningGuestJson:
+        """Return the JSON form."""
+        guest = self.guest
+        return {
+            "type": guest.type,
+            "id": guest.id,
+            "name": guest.name,
+            "node": self.node,
+            "current": self.current,
+            "luns": sorted(self.luns),
+        }
+
+
+def running_guests(cells: ReportedCells, fresh_nodes: Collection[str]) -> list[RunningGuest]:
+    """Return the guests by ID and name. Those in an old report are included, unless they now run on another node."""
+    guests: dict[tuple[int, str, str], RunningGuest] = {}
+    for node in cells.node_names():
+        for wwid, disk, report in _guest_reports(cells, node):
+            for guest in (report.running or ()) if report else ():
+                # Maps and path devices are scanned at different times, so one of their lists may still lack the name.
+                key = (guest.id, "", node) if guest.id else (0, guest.name or "", node)
+                running = guests.setdefault(key, RunningGuest(guest, node, node in fresh_nodes))
+                if disk is None:
+                    running.maps.add(wwid)
+                else:
+                    running.direct.append(disk)
+    current = {running.guest for running in guests.values() if running.current and running.guest.id}
+    return [running for _, running in sorted(guests.items()) if running.current or running.guest not in current]
+
+
+def luns_with_unlisted_guests(cells: ReportedCells, node: str) -> set[str]:
+    """Return the LUNs that any guest of the node may use without being listed."""
+    return {wwid for wwid, _, report in _guest_reports(cells, node) if report is None or report.omitted or not report.complete}
+
+
+def _guest_reports(cells: ReportedCells, node: str) -> Iterator[tuple[str, DirectDisk | None, Guests | None]]:
+    for wwid, cell in cells.maps(node).cells.items():
+        if cell.state != CellState.MISSING:
+            yield wwid, None, bounded_guests(cell.inventory.guests)
+    for disk in cells.direct_disks(node).disks:
+        yield disk.wwid or disk.dev, disk, bounded_guests(disk.guests or None)

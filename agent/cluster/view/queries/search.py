@@ -1,0 +1,204 @@
+"""Search for LUNs by name, WWID, former name, device, serial number, port, guest or part of the SAN.
+
+`apply.config.lun_names` resolves a name to the one LUN that a command acts on. This module returns all matches, including partial ones.
+"""
+
+import re
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import cache
+from typing import Literal, NotRequired, TypedDict
+
+import msgspec
+
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.san.graph import San
+from agent.cluster.san.parts import NAMED_KINDS
+from agent.cluster.view.queries.guests import RunningGuest, running_guests
+from agent.cluster.view.reported_cells import ReportedCells
+from agent.responses.guests import RunningGuestJson
+from apply.cells.multipath_map import MapDetail, MapMeasures
+from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.config.lun_names import WwidDigits, closest_name
+from apply.options.wwid_notations import PARTITION, interpret_wwid, strip_decoration
+from store.document import WWID_PREFIX, Document
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
+from store.health.detail import read_detail
+
+MatchField = Literal["name", "wwid", "former", "device", "serial", "port", "guest", "part", "near"]
+
+_DIRECTORY = re.compile(r"^(?:/dev/disk/by-id/dm-name-|/dev/mapper/|/dev/|dm-name-)")
+_DEVICE = re.compile(r"(sd[a-z]+)\d*|dm-\d+|nvme[\dcn]+")
+_NUMBER = re.compile(r"(?:0x|naa\.|eui\.)?([0-9a-f]+(?:[:\- ][0-9a-f]+)*)")
+_ADDRESS = re.compile(r"\d+(?:\.\d+){3}")
+_MIN_SUBSTRING = 4
+"""The minimum length of a substring query. Shorter ones match almost every serial number and port."""
+
+
+class Hit(msgspec.Struct):
+    """A matching LUN. `by` is the attribute that matched, `text` its value, and `nodes` the nodes that report that value."""
+
+    wwid: str
+    alias: str | None
+    configured: bool
+    by: MatchField
+    text: str
+    nodes: list[str] = []
+    label: str | msgspec.UnsetType = msgspec.UNSET
+    """The `text` with the names of its ports, if they have any."""
+
+
+class PartHit(msgspec.Struct):
+    """A matching part of the SAN, and the LUNs that have a path through it."""
+
+    id: str
+    kind: str
+    name: str
+    node: str | None
+    luns: list[str]
+
+
+class SearchJson(TypedDict):
+    """The matches, exact ones first. `luns` includes the LUNs of the `guests` and the `parts`."""
+
+    luns: list[Hit]
+    guests: NotRequired[list[RunningGuestJson]]
+    parts: NotRequired[list[PartHit]]
+
+
+class _Query:
+    """A search text, normalized into the forms that are compared."""
+
+    def __init__(self, text: str) -> None:
+        self.word = PARTITION.sub("", _DIRECTORY.sub("", strip_decoration(text).lower()))
+        parsed = interpret_wwid(text)
+        self.wwids, self.misread = parsed.wwids, parsed.suggestions
+        number, device = _NUMBER.fullmatch(self.word), _DEVICE.fullmatch(self.word)
+        digits = re.sub(r"[:\- ]", "", number[1]) if number else ""
+        # Names such as `db-01` are hexadecimal by accident, but they are short.
+        parts = [self.word, *([digits] if len(digits) >= 2 * _MIN_SUBSTRING else [])] if len(self.word) >= _MIN_SUBSTRING else []
+        if len(self.word) >= 2 * _MIN_SUBSTRING:
+            parts.append(text.encode().hex())  # NetApp's WWIDs contain the hex-encoded serial number
+        self._parts = re.compile(rf"(?<!\d){re.escape(self.word)}(?!\d)" if _ADDRESS.fullmatch(self.word) else _alternation(parts))
+        self.devices = {self.word, device[1] or self.word} if device else set()
+        self.matches: Callable[[str], bool] = cache(lambda whole: self._parts.search(whole.lower()) is not None)
+
+
+def _alternation(parts: Collection[str]) -> str:
+    return "|".join(map(re.escape, parts)) or "(?!)"
+
+
+def search(text: str, document: Document, former: Mapping[str, Collection[str]], cells: ReportedCells, san: San) -> SearchJson:
+    """Return the matching LUNs, guests and parts. This function may read every cell, so call it in a worker thread."""
+    phrase = " ".join(text.lower().split())
+    guests, parts = _search_guests(phrase, cells, san), _search_parts(phrase, san)
+    indirect: list[tuple[Collection[str], MatchField, str]] = [(guest.luns, "guest", guest.label) for guest in guests]
+    indirect += [(part.luns, "part", part.name) for part in parts]
+    return {"luns": _search_luns(text, document, former, cells, indirect), "guests": [guest.json() for guest in guests], "parts": parts}
+
+
+def _is_part_of(phrase: str, name: str) -> bool:
+    return len(phrase) > 1 and phrase in name.lower()
+
+
+def _search_guests(phrase: str, cells: ReportedCells, san: San) -> list[RunningGuest]:
+    guests = running_guests(cells, {name for name, node in san.nodes.items() if node.fresh})
+    matches = [guest for guest in guests if guest.is_called(phrase) or _is_part_of(phrase, guest.guest.name or "")]
+    return sorted(matches, key=lambda guest: not guest.is_called(phrase))
+
+
+def _search_parts(phrase: str, san: San) -> list[PartHit]:
+    exact = san.find_all(phrase) if phrase else []
+    partial = []
+    for part in san.parts:
+        if part.kind not in NAMED_KINDS or part in exact:
+            continue
+        # A part without a label is named after an address, and a few digits such as a guest's ID occur in many addresses.
+        is_label = part.port in san.labels and san.labels[part.port].name == part.name
+        if phrase in (part.name.lower(), part.title.lower()):
+            exact.append(part)
+        elif is_label and _is_part_of(phrase, part.name):
+            partial.append(part)
+    return [PartHit(part.id, part.kind, part.name, part.node or None, sorted(san.luns_of(part))) for part in (*exact, *partial)]
+
+
+def _search_luns(
+    text: str,
+    document: Document,
+    former: Mapping[str, Collection[str]],
+    cells: ReportedCells,
+    indirect: Sequence[tuple[Collection[str], MatchField, str]],
+) -> list[Hit]:
+    """Return the matching LUNs, exact matches first. If none match, return the closest one, assuming a typo.
+
+    `former` contains earlier names by WWID. A node name in the text (`sdb n2`) restricts devices and ports to that node.
+    `indirect` has the LUNs of each matching guest and part.
+    """
+    words, members = text.split(), cells.node_names()
+    nodes = [node for node in members if node in words] if len(words) > 1 else []
+    query = _Query(" ".join(word for word in words if word not in nodes))
+    if not query.word:
+        return []
+    aliases = {key.removeprefix(WWID_PREFIX): options.get("alias") for key, options in document.items() if key.startswith(WWID_PREFIX)}
+    wwids = {*aliases, *former}
+    for node in members:
+        wwids.update(
+            cells.cells_of(node, MULTIPATH_MAP), cells.cells_of(node, NVME_SUBSYSTEM), (lun.wwid for lun in cells.visible_luns(node))
+        )
+    hits: dict[str, Hit] = {}
+
+    def hit(wwid: str, by: MatchField, matched: str) -> Hit:
+        return hits.setdefault(wwid, Hit(wwid, aliases.get(wwid), wwid in aliases, by, matched))
+
+    names: list[tuple[str, MatchField, str]] = [(wwid, "name", alias) for wwid, alias in aliases.items() if alias]
+    names += [(wwid, "former", name) for wwid, earlier in former.items() for name in sorted(earlier, key=len)]
+    for wwid, by, name in names:
+        if query.word in name.lower():
+            hit(wwid, by, name)
+    is_name = bool(hits) and not query.devices
+    for wwid in wwids:
+        if wwid in query.wwids or query.matches(wwid):
+            hit(wwid, "wwid", wwid)
+    for node in () if is_name else nodes or members:
+        for wwid, by, matched in _node_matches(query, cells, node):
+            if (result := hit(wwid, by, matched)).text == matched and result.by == by:
+                result.nodes.append(node)
+    for luns, by, matched in indirect:
+        for wwid in wwids.intersection(luns):
+            hit(wwid, by, matched)
+    if not hits and not indirect:
+        candidates = {wwid: wwid for wwid in wwids} | {name: wwid for wwid, _, name in reversed(names)}
+        misread = next((wwid for wwid in query.misread if wwid in wwids), None)
+        if near := misread or WwidDigits(wwids).contained_in(query.word) or closest_name(query.word, candidates):
+            hit(candidates[near], "near", near)
+    return sorted(hits.values(), key=lambda item: (item.text.lower() != query.word, item.alias or item.text, item.wwid))
+
+
+def _node_matches(query: _Query, cells: ReportedCells, node: str) -> Iterator[tuple[str, MatchField, str]]:
+    for lun in cells.visible_luns(node):
+        yield from ((lun.wwid, "device", name) for name in (lun.devs or "").split() if name in query.devices)
+    for kind in KINDS_WITH_PATHS:
+        for wwid, cell in cells.cells_of(node, kind).items():
+            if match := next(_cell_matches(query, cell), None):
+                yield wwid, *match
+
+
+def _cell_matches(query: _Query, cell: CellView) -> Iterator[tuple[MatchField, str]]:
+    if query.devices:
+        measures = read_detail(cell.measures, MapMeasures)
+        yield from (("device", name) for name in (measures.sysfs, *measures.devs.values()) if name in query.devices)
+        return
+    detail = cell.read(MapDetail)
+    if detail.alias and detail.alias.lower() == query.word:
+        yield "device", detail.alias
+    serials = detail.serials or ()
+    if cell.kind == NVME_SUBSYSTEM:
+        subsystem = cell.read(SubsystemDetail)
+        serials = (subsystem.serial,)
+        yield from (
+            ("wwid", namespace.wwid)
+            for namespace in subsystem.namespaces or ()
+            if namespace.wwid in query.wwids or query.matches(namespace.wwid)
+        )
+    yield from (("serial", serial) for serial in serials if query.matches(serial))
+    for path in filter(query.matches, (*(path.id for path in detail.path_list), *detail.missing_paths)):
+        yield "port", next(filter(query.matches, path.partition(":")[2].split(">")), path)

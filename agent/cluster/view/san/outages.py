@@ -1,0 +1,149 @@
+"""The causes in the SAN and the parts in maintenance, joined with the rows of the health matrix."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Protocol
+
+from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
+from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
+from agent.cluster.diagnosis.symptoms import Blame, explain_rows
+from agent.cluster.san.checks.dependence import Dependence
+from agent.cluster.san.checks.exposure import Exposures
+from agent.cluster.san.faults.causes import Cause, CauseKind, failed_on_working_links, fully_explained
+from agent.cluster.san.graph import LinkState, San
+from agent.cluster.san.parts import Link, Part
+from agent.cluster.san.ports import normalize_port, path_ends
+from agent.cluster.view.expiry.maintenance import Maintenance
+from agent.cluster.view.matrix.rows import Matrix
+from agent.cluster.view.san.index import SanIndex
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
+from store.health.matrix import Row
+
+
+class OutageInputs(Protocol):
+    """The inputs of `SanOutages`. `ClusterView` provides them."""
+
+    matrix: Matrix
+    san_index: SanIndex
+
+    def san(self) -> San: ...
+
+    def san_causes(self) -> list[Cause]: ...
+
+    def san_maintenance(self) -> Mapping[str, Maintenance]: ...
+
+
+class _Blames:
+    """The cause and the maintenance behind each link."""
+
+    def __init__(self, san: San, causes: Sequence[Cause], parts: Iterable[Part]) -> None:
+        exposures = Exposures(san)  # a fabric also contains the links that only may pass through it
+        self.planned = frozenset(
+            link for part in parts for link in part.links if exposures.of(link, [part]).dependence is Dependence.CERTAIN
+        )
+        cause_of = {link: cause.id for cause in causes for link in cause.links | cause.failing_links}
+        sick_cause_of = {link: cause.id for cause in causes if cause.kind is CauseKind.SICK for link in cause.sick_links}
+        flapping_cause_of = {link: cause.id for cause in causes if cause.flapping for link in _links(cause)}
+        self._by_link = {
+            link: Blame(cause_of.get(link, ""), link in self.planned, sick_cause_of.get(link, ""), flapping_cause_of.get(link, ""))
+            for link in san.links
+        }
+        self._by_array_port: dict[tuple[str, str], set[Blame]] = defaultdict(set)
+        for link, blame in self._by_link.items():
+            self._by_array_port[link.node, link.array_port].add(blame)
+
+    def of_path(self, node: str, identity: str) -> Blame:
+        link = Link(node, *path_ends(identity))
+        return self._by_link.get(link) or (Blame() if link.host_port else self._of_array_port(node, link.array_port))
+
+    def of_portal(self, node: str, portal: str) -> Blame:
+        return self._of_array_port(node, normalize_port(portal))
+
+    def _of_array_port(self, node: str, port: str) -> Blame:
+        """Return what all of the node's links to an array port have in common."""
+        blames = self._by_array_port.get((node, port), set())
+        return next(iter(blames)) if port and len(blames) == 1 else Blame()
+
+
+class SanOutages:
+    """The current outages. Without a down path and without a part in maintenance, no snapshot of the SAN is built."""
+
+    def __init__(self, view: OutageInputs) -> None:
+        self._view = view
+        self._cached: tuple[San, list[Cause], list[Part], list[Row], Outages] | None = None
+
+    def parts_in_maintenance(self) -> dict[str, Part]:
+        """Return the parts in maintenance by the ID in their entry. A part that no longer exists silences nothing."""
+        parts = {}
+        for name in sorted(self._view.san_maintenance()):
+            if (part := self._view.san().find(name)) is not None:
+                parts[name] = part
+        return parts
+
+    def current(self) -> Outages:
+        """Return the outages, and what they and the parts in maintenance explain."""
+        causes, parts = self._view.san_causes(), list(self.parts_in_maintenance().values())
+        if not causes and not parts and not self._view.san_index.has_down_paths():
+            self._cached = None
+            return NO_OUTAGES
+        # The snapshot has no iSCSI sessions. It lacks the other details of LUNs too, which must be current if problems are silenced.
+        san = self._view.san()
+        rows = [row for kind in (RESOURCE_KINDS if parts else [STORAGE]) for row in self._view.matrix.rows(kind).values()]
+        if self._cached is None or self._cached[0] is not san or self._cached[1:4] != (causes, parts, rows):
+            self._cached = (san, causes, parts, rows, self._build(san, causes, parts))
+        return self._cached[4]
+
+    def _build(self, san: San, causes: Sequence[Cause], parts: Sequence[Part]) -> Outages:
+        on_working_links = failed_on_working_links(san, causes)
+        if not causes and not parts:
+            return Outages(on_working_links=on_working_links)
+        blames = _Blames(san, causes, parts)
+        down = {link for cause in causes for link in cause.links | cause.failing_links}
+        return Outages(
+            causes=[_outage(san, cause, blames) for cause in causes if cause.parts],
+            explained=explain_rows({kind: self._view.matrix.rows(kind) for kind in RESOURCE_KINDS}, blames.of_path, blames.of_portal),
+            maintenance=[part.title for part in parts],
+            lun_causes=[_outage(san, cause, blames) for cause in causes if not cause.parts],
+            on_working_links=on_working_links,
+            behind_failed_parts={} if all(cause.paths_left for cause in causes) else fully_explained(san, down),
+        )
+
+    def is_unknown(self, link: tuple[str, str, str]) -> bool:
+        """Return whether a link is still expected, but no node reports its state."""
+        status = self._view.san().links.get(Link(*link))
+        return status is not None and status.state is LinkState.UNKNOWN
+
+    def planned_paths(self, node: str, cells: Iterable[Cell]) -> frozenset[str]:
+        """Return the identities of the paths in a node's cells that lead through a part in maintenance."""
+        if not (parts := self.parts_in_maintenance()):
+            return frozenset()
+        blames = _Blames(self._view.san(), (), parts.values())
+        paths = {path["id"] for cell in cells if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) for path in cell.detail.get("path_list", ())}
+        return frozenset(path for path in paths if blames.of_path(node, path).planned)
+
+
+def _links(cause: Cause) -> frozenset[Link]:
+    return cause.links | cause.failing_links | cause.sick_links
+
+
+def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
+    links, sick = _links(cause), bool(cause.sick_links)
+    subsystems: set[str] = set()
+    for node, luns in cause.affected.items():
+        subsystems.update(nqn for wwid, nqn in san.nodes[node].subsystems.items() if wwid in luns)
+    return Outage(
+        cause.id,
+        cause.parts[0].title if cause.parts else "",
+        cause.message,
+        tuple(part.id for part in cause.parts),
+        cause.paths,
+        cause.paths_left,
+        tuple(sorted(frozenset().union(*cause.affected.values()))),
+        tuple(sorted(cause.affected)),
+        links,
+        planned=not sick and cause.paths_left > 0 and links <= blames.planned,
+        sick=sick,
+        summary=cause.summary,
+        flapping=cause.flapping,
+        subsystems=frozenset(subsystems),
+    )

@@ -1,0 +1,180 @@
+"""The cluster's diagnosed problems, split by the node that they affect, for alerting.
+
+The split ensures that one node's problems do not change when another node becomes unreachable.
+"""
+
+import asyncio
+from collections.abc import Collection, Iterable, Iterator
+from typing import NamedTuple
+
+from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, diagnose_cluster, row_findings, rowless_findings
+from agent.cluster.diagnosis.nagios import diagnose_current
+from agent.cluster.diagnosis.outages import Outages
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.diagnosis.rows.nvme import affected_namespaces
+from agent.cluster.problems.collector import Problems
+from agent.cluster.view.matrix.cell_json import failed_paths
+from agent.features.alerts.delivery_state import AGENT_CELL, AgentFindings
+from agent.features.alerts.problem_tracker import NO_IO_CODES, AlertProblem, PathSummary
+from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.cells.situations import split_cell
+from gossip.engine import Engine
+from store.codes.entry import Code, Severity
+from store.codes.finding import Finding, Subject, finding
+from store.codes.hints import placeholders
+from store.codes.host import ALERT_FAILED
+from store.codes.maps import IO_HANGS, RECOVERING, SUSPENDED
+from store.codes.table import CONDITIONS
+from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import CellState, EffectiveCell, Freshness, RollUp, Row
+
+_HEALTHY_STATES = (RollUp.HEALTHY, RollUp.UNUSED)
+_UNKNOWN_STATES = (CellState.UNKNOWN, CellState.PENDING)
+
+
+class ProblemScan(NamedTuple):
+    """The input of `ProblemTracker.update`."""
+
+    problems: list[AlertProblem]
+    epochs: dict[str, int | None]
+    healthy: bool
+
+
+class ProblemCollector:
+    """A collector of per-node problems from the cluster view. The problems of a row are cached until the row object is replaced."""
+
+    def __init__(self, problems: Problems, engine: Engine) -> None:
+        self._problems = problems
+        self._view = problems.view
+        self._engine = engine
+        self._row_cache: dict[tuple[str, str], tuple[Row, list[AlertProblem]]] = {}
+        self._cache_inputs: object = None
+        """The other inputs of `row_findings`, for which the cached rows are valid."""
+        self._outdated: set[tuple[str, str]] = set()
+
+    async def collect(self) -> ProblemScan:
+        """Return the problems as of the moment this method returns.
+
+        A first pass fills the cache in batches and yields to the event loop between them, so the final, uninterrupted pass is short.
+        """
+        await self._view.prepare_diagnosis()
+        evidence = self._problems.of_resources()
+        for count, row in enumerate(self._rows_with_findings(evidence), 1):
+            self._row_problems(evidence, row)
+            if count % self._view.matrix.rows_per_batch == 0:
+                await asyncio.sleep(0)
+        evidence = await self._problems.current()
+        self._row_cache = {(row.kind, row.id): (row, self._row_problems(evidence, row)) for row in self._rows_with_findings(evidence)}
+        diagnosis, epochs = diagnose_cluster(evidence), self._boot_epochs()
+        general = [item for item in diagnosis.findings if not (item.ids and item.nodes) and item not in diagnosis.local_findings]
+        problems = [AlertProblem(_strip_node_prefix(problem)) for problem in _split_by_node(general)]
+        general_keys = {problem.key for problem in problems}
+        problems += [problem for _, row_problems in self._row_cache.values() for problem in row_problems if problem.key not in general_keys]
+        problems += [problem for problem in self._agent_problems(epochs) if problem.key not in general_keys]
+        # One problem for each LUN, so that an error that affects fewer LUNs than before does not count as new.
+        problems += [AlertProblem(item._replace(ids=(name,))) for item in _split_by_node(rowless_findings(evidence)) for name in item.ids]
+        state = diagnose_current(evidence).state if evidence.outages.maintenance else diagnosis.state
+        return ProblemScan([*_with_outages(problems, evidence.outages)], epochs, state in _HEALTHY_STATES)
+
+    def _rows_with_findings(self, evidence: Evidence) -> list[Row]:
+        """Return the rows, and mark their cached problems as outdated if another input has changed."""
+        if (evidence.direct, evidence.distributions) != self._cache_inputs:
+            self._cache_inputs, self._outdated = (evidence.direct, evidence.distributions), set(self._row_cache)
+        return [row for kind in RESOURCE_KINDS for row in evidence.rows[kind].values() if row.findings]
+
+    def _row_problems(self, evidence: Evidence, row: Row) -> list[AlertProblem]:
+        cached = self._row_cache.get((row.kind, row.id))
+        if cached is None or cached[0] is not row or (row.kind, row.id) in self._outdated:
+            self._outdated.discard((row.kind, row.id))
+            cells = row.nodes if row.kind in KINDS_WITH_PATHS else {}
+            # A recovering cell mixes its former reasons with the current paths and flags, which would look like a new problem.
+            recovering = {name for name, cell in cells.items() if RECOVERING in cell.reasons}
+            problems = [problem._replace(recovering=True) for problem in (cached[1] if cached else ()) if problem.node in recovering]
+            carried_over = {problem.node for problem in problems}
+            problems += [
+                AlertProblem(
+                    node_finding,
+                    _path_summary(cells.get(node)),
+                    recovering=node in recovering,
+                    namespaces=_namespaces(node_finding, cells.get(node)),
+                )
+                for node_finding in _split_by_node(row_findings(evidence, row))
+                if (node := "".join(node_finding.nodes)) not in carried_over
+            ]
+            cached = self._row_cache[row.kind, row.id] = (row, problems)
+        return cached[1]
+
+    def _boot_epochs(self) -> dict[str, int | None]:
+        """Return the boot epoch of each node that has not left and is not in maintenance, or None if the state of its LUNs is unknown."""
+        view, streams = self._view, self._engine.health.streams
+        unhealthy_rows = (row for row in view.matrix.rows(MULTIPATH_MAP).values() if row.state not in _HEALTHY_STATES)
+        unknown_nodes = {name for row in unhealthy_rows for name, cell in row.nodes.items() if cell.state in _UNKNOWN_STATES}
+        in_maintenance = view.maintenance()
+        return {
+            name: streams[name].head.epoch if freshness is Freshness.FRESH and name not in unknown_nodes else None
+            for name, freshness in view.freshness_by_node().items()
+            if freshness is not Freshness.LEFT and name not in in_maintenance
+        }
+
+    def _agent_problems(self, names: Iterable[str]) -> Iterator[AlertProblem]:
+        view = self._view
+        for name in set(view.fresh_nodes()).intersection(names):
+            if (cell := view.cell(name, *AGENT_CELL)) is not None:
+                codes = CONDITIONS.keys() & cell.read(AgentFindings).codes
+                findings = _split_by_node(_agent_finding(code, name) for code in codes)
+                yield from (AlertProblem(agent_finding, from_agent=True) for agent_finding in findings)
+
+
+def _with_outages(problems: Iterable[AlertProblem], outages: Outages) -> Iterator[AlertProblem]:
+    """Yield the problems with their causes. Skip those that the maintenance of a part explains."""
+    for problem in problems:
+        explanation = outages.explanation(problem.finding, problem.node)
+        if explanation is None:
+            yield problem
+        elif not explanation.planned:
+            yield problem._replace(causes=explanation.causes)
+
+
+def _split_by_node(findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield one finding per affected node. Skip informational findings, and failed deliveries, which must not trigger another alert."""
+    for shared in findings:
+        if shared.severity is not Severity.INFO and shared.code != ALERT_FAILED:
+            yield from [_restrict_to_node(shared, name) for name in shared.nodes] or [shared]
+
+
+def _restrict_to_node(shared: Finding, node: str) -> Finding:
+    return shared._replace(nodes=(node,), arguments=tuple(argument for argument in shared.arguments if argument[0] == node))
+
+
+def _agent_finding(code: Code, node: str) -> Finding:
+    """Agents share only the codes of their own problems. A hint whose arguments are unknown is replaced by the general one."""
+    agent_finding = finding(code, nodes=[node])
+    return agent_finding._replace(hint="") if placeholders(agent_finding.hint) else agent_finding
+
+
+def _strip_node_prefix(original: Finding) -> Finding:
+    """Strip the node list that the diagnosis prepends to a message. An alert lists the affected nodes itself."""
+    return original._replace(message=original.ungrouped_message or original.message) if original.nodes else original
+
+
+def _namespaces(node_finding: Finding, effective: EffectiveCell | None) -> frozenset[str]:
+    if node_finding.about is not Subject.SUBSYSTEM or effective is None or effective.cell is None:
+        return frozenset()
+    return affected_namespaces(node_finding.code, effective.cell.read(SubsystemDetail))
+
+
+def _path_summary(effective: EffectiveCell | None) -> PathSummary | None:
+    if effective is None or effective.cell is None or effective.state in _UNKNOWN_STATES:
+        return None
+    cell = split_cell(effective.cell)
+    detail = cell.situation.detail
+    counts, lost = detail.paths, tuple(map(cell.real_path, detail.missing_paths))
+    expected = max(counts["expected"] or 0, counts["visible"])
+    io_fails = _io_fails(effective.reasons, detail.flags)
+    return PathSummary(counts["usable"], expected, (*map(cell.real_path, failed_paths(detail)), *lost), effective.state, lost, io_fails)
+
+
+def _io_fails(reasons: Collection[Code], flags: Collection[Code]) -> bool:
+    if NO_IO_CODES.isdisjoint(reasons) or RECOVERING in reasons:  # a recovering cell has its former reasons, but current flags
+        return False
+    return IO_HANGS not in flags and SUSPENDED not in reasons

@@ -1,0 +1,292 @@
+"""Formatting of an alert as text and as JSON. The LUNs with the fewest usable paths come first, and each problem has a hint."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from agent.cluster.diagnosis.disks import DATA_RISK_CODES
+from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
+from agent.cluster.diagnosis.impact.text import describe_impact
+from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
+from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path, paths_rank
+from agent.cluster.view.time_format import format_timestamp
+from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
+from agent.features.alerts.remarks import remarks
+from agent.features.alerts.schedule import AlertKind, DueAlert
+from agent.features.alerts.subject import plain_subject, problem_subject
+from agent.responses.cells import ImpactJson
+from store.codes.entry import Severity
+from store.codes.finding import Finding, Subject
+from store.codes.finding import finding as make_finding
+from store.codes.finding_json import FindingJson
+from store.codes.maps import PATH_FAILED, SINGLE_PATH
+from store.codes.table import worst_first
+from store.errors import abbreviate_list
+from store.limits import limit
+
+ALERT_SCHEMA_VERSION = 1
+_MAX_LISTED_NAMES = 8
+_EXAMPLE_LUNS = 24
+_OPENINGS = {
+    AlertKind.PROBLEM: "Pathmesh has detected a problem.",
+    AlertKind.CHANGE: "Status changed. Current problems:",
+    AlertKind.REMINDER: "Reminder: the problems in the last alert are still present.",
+    AlertKind.RESOLVED: "All problems are resolved. No action is required.",
+    AlertKind.TEST: "This is a test alert. No action is required.",
+}
+
+AlertMessage = dict[str, Any]
+"""The JSON document that a webhook or a program receives (docs/reference/alerts.md). A mail uses its `subject` and `text`."""
+
+
+class Origin(NamedTuple):
+    """The sender of an alert, the nodes that it cannot reach, and the nodes in maintenance.
+
+    `name_of` returns a LUN's full display name, and `short_name_of` its alias or, if it has none, its WWID.
+    """
+
+    cluster: str
+    node: str
+    cut_off_from: Sequence[str] = ()
+    maintenance: Sequence[str] = ()
+    name_of: Callable[[str], str] = str
+    short_name_of: Callable[[str], str] = str
+    aliases: Mapping[str, str] | None = None
+    """The names for commands in hints, by WWID."""
+    impact_of: Callable[[str, str], ImpactJson] = lambda _wwid, node: {"node": node, "storages": [], "guests": None}
+    """The storages and guests that use a LUN on a node."""
+    node_count: int = 0
+    outages: Outages = NO_OUTAGES
+    affected_by: Callable[[str], list[ImpactJson]] = lambda _cause: []
+    """The storages and guests on the LUNs of the outage with this ID, for each node."""
+    label_paths: Callable[[str], str] = str
+
+
+def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
+    """Build the document for an alert that is due. `wall` is the wall-clock time of sending."""
+    max_lines = limit("alert_lines")
+    luns, findings = _luns(due.problems, origin), _findings(due.problems, origin)
+    severities = {problem.finding.severity for problem in due.problems}
+    message = {
+        "schema": ALERT_SCHEMA_VERSION,
+        "kind": due.kind.value,
+        "severity": next((severity.value for severity in Severity if severity in severities), "ok"),
+        "cluster": origin.cluster,
+        "node": origin.node,
+        "time": format_timestamp(wall),
+        "cut_off_from": list(origin.cut_off_from),
+        "maintenance": list(origin.maintenance),
+        "parts_in_maintenance": list(origin.outages.maintenance),
+        "causes": [_cause_json(outage, origin) for outage in _outages(due.problems, origin)[:max_lines]],
+        "luns": [lun | origin.impact_of(lun["wwid"], lun["node"]) for lun in luns[:max_lines]],
+        "more_luns": len(luns[max_lines:]),
+        "findings": findings[:max_lines],
+        "more_findings": len(findings[max_lines:]),
+        "passed": _findings(due.transient, origin)[:max_lines],
+        "duration": _duration_json(due, origin),
+    }
+    subject = _printable(_subject(message, due, origin))
+    return {
+        **message,
+        "subject": subject,
+        "opening": _opening(message, due),
+        "text": "".join(f"{_printable(line)}\n" for line in _lines(message, due, origin)),
+    }
+
+
+def compose_large_test(cluster: str, node: str, wall: float) -> AlertMessage:
+    """Build a test alert about example LUNs that is as large as a real alert. Its severity is `ok`, like that of every test."""
+    paths = PathSummary(1, 2, ("fc:0x2100000000000002>0x5000000000000002",))
+    aliases = {f"3{number:032x}": f"example-{number:02}" for number in range(1, _EXAMPLE_LUNS + 1)}
+    problems = [
+        AlertProblem(make_finding(code, about=Subject.LUN, ids=[wwid], nodes=[node]), paths)
+        for wwid in aliases
+        for code in (PATH_FAILED, SINGLE_PATH)
+    ]
+    problems = [problem._replace(finding=problem.finding._replace(hint="Nothing. This is an example")) for problem in problems]
+    origin = Origin(cluster, node, name_of=lambda wwid: f"{aliases[wwid]} ({wwid})", short_name_of=aliases.__getitem__)
+    return compose(DueAlert(AlertKind.TEST, {}, problems), origin, wall) | {"severity": "ok"}
+
+
+def _explaining_outages(problems: Iterable[AlertProblem], origin: Origin) -> list[Outage]:
+    causes = {cause for problem in problems for cause in problem.causes.values()}
+    return [outage for outage in origin.outages.causes if outage.id in causes]
+
+
+def _outages(problems: Sequence[AlertProblem], origin: Origin) -> list[Outage]:
+    """Return the causes to list with these problems: all unplanned ones, and the planned ones that contribute to a problem."""
+    if not problems:
+        return []
+    explaining = {outage.id for outage in _explaining_outages(problems, origin)}
+    return [outage for outage in origin.outages.all_causes if not outage.planned or outage.id in explaining]
+
+
+def _cause_json(outage: Outage, origin: Origin) -> dict[str, Any]:
+    counts = {"paths": outage.paths, "luns": len(outage.luns), "nodes": len(outage.nodes), "paths_left": outage.paths_left}
+    text = {"message": outage.headline, "hint": outage.finding().hint}
+    return {"id": outage.id, "parts": list(outage.parts), **text, **counts, "affects": origin.affected_by(outage.id)}
+
+
+def _duration_json(due: DueAlert, origin: Origin) -> dict[str, Any] | None:
+    # A problem that the maintenance of a part silences has not ended.
+    if due.duration is None or origin.outages.planned_locations():
+        return None
+    return due.duration._asdict()
+
+
+def _urgency(problem: AlertProblem) -> tuple[object, ...]:
+    finding, paths = problem.finding, problem.paths
+    paths_left = (RANK_OK, RANK_OK) if paths is None else (paths_rank(paths.state, paths.usable), paths.usable)
+    return (paths_left, finding.severity is not Severity.ERROR, worst_first(finding.code), not problem.io_fails, finding.ids, finding.nodes)
+
+
+def _grouped(problems: Iterable[AlertProblem], origin: Origin) -> list[Finding]:
+    findings = (problem.finding._replace(cause=next(iter(problem.causes.values()), "")) for problem in sorted(problems, key=_urgency))
+    advised = (item for finding in findings for item in origin.outages.with_hints(finding))
+    return group_findings(with_path_labels(advised, origin.label_paths), origin.short_name_of, origin.aliases, origin.node_count)
+
+
+def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[FindingJson]:
+    return [finding._replace(hint=finding.hint or "Run `pathmesh doctor` for details").json() for finding in _grouped(problems, origin)]
+
+
+def _path_summaries(problems: Iterable[AlertProblem]) -> dict[tuple[str, str], PathSummary]:
+    """Return the paths by WWID and node, most urgent first."""
+    by_urgency = sorted(problems, key=_urgency)
+    return {(problem.finding.ids[0], problem.node): problem.paths for problem in by_urgency if problem.paths is not None}
+
+
+def _luns(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, Any]]:
+    return [
+        {
+            "wwid": wwid,
+            "name": origin.name_of(wwid),
+            "short_name": origin.short_name_of(wwid),
+            "node": node,
+            "usable": paths.usable,
+            "expected": paths.expected,
+            "gone": paths.gone,
+            "io_fails": paths.io_fails,
+        }
+        for (wwid, node), paths in _path_summaries(problems).items()
+    ]
+
+
+def _subject(message: AlertMessage, due: DueAlert, origin: Origin) -> str:
+    if due.kind is AlertKind.TEST:
+        return plain_subject(origin.cluster, f"test from {origin.node}")
+    if not due.problems:
+        in_maintenance = origin.maintenance or origin.outages.maintenance
+        return plain_subject(origin.cluster, "no problems outside maintenance" if in_maintenance else "all problems resolved")
+    still = "improved, but still " if due.improved else "still " if due.kind is AlertKind.REMINDER else ""
+    status = still + message["severity"].upper()
+    if message["severity"] != Severity.ERROR and _explaining_outages(due.problems, origin):
+        return _cause_subject(status, due.problems, origin)
+    first, description = _headline(due.problems, message["severity"], origin)
+    named = {(name, node) for name in first.ids or [""] for node in first.nodes or [""]}
+    rest = [
+        problem
+        for problem in due.problems
+        if problem.finding.code != first.code or (next(iter(problem.finding.ids), ""), problem.node) not in named
+    ]
+    names = [origin.short_name_of(name) if first.about is Subject.LUN else name for name in first.ids]
+    if names and first.about is Subject.STORAGE:
+        names[0] = f"storage {names[0]}"
+    return problem_subject(origin.cluster, status, description, names, first.nodes, _count_problems(rest, origin), origin.node_count)
+
+
+def _count_problems(problems: Sequence[AlertProblem], origin: Origin) -> int:
+    """Count each outage once, and each group of findings that no outage explains."""
+    causes = {cause for problem in problems for cause in problem.causes.values()}
+    return len(causes) + len(_grouped((problem for problem in problems if not problem.causes), origin))
+
+
+def _cause_subject(status: str, problems: Sequence[AlertProblem], origin: Origin) -> str:
+    outage = min(_explaining_outages(problems, origin), key=lambda item: (item.planned, item.paths_left))
+    last = any(problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable) for problem in problems)
+    text = outage.summary
+    text = f"{LAST_PATH_LABEL}, {text[:1].lower()}{text[1:]}" if last else text
+    return problem_subject(origin.cluster, status, text, (), (), max(0, _count_problems(problems, origin) - 1))
+
+
+def _headline(problems: Sequence[AlertProblem], severity: str, origin: Origin) -> tuple[Finding, str]:
+    """Return the most urgent problem of this severity, and its description.
+
+    "I/O fails" and "one path left" list only the LUNs and nodes to which they apply.
+    """
+    worst = [problem for problem in problems if problem.finding.severity.value == severity]
+    failing = [problem for problem in worst if problem.io_fails]
+    if failing and min(worst, key=_urgency).finding.code not in DATA_RISK_CODES:
+        first = _grouped(failing, origin)[0]
+        return first, f"I/O fails, {first.ungrouped_message}"
+    on_last_path = [problem for problem in worst if problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable)]
+    last = bool(on_last_path) and min(worst, key=_urgency) in on_last_path
+    first = _grouped(on_last_path if last else worst, origin)[0]
+    return first, f"{LAST_PATH_LABEL}, {first.ungrouped_message}" if last else first.ungrouped_message
+
+
+def _describe_paths(paths: PathSummary) -> str:
+    """Return a text such as `1 of 3; failed: A; lost: B`."""
+    parts = [f"{paths.usable} of {paths.expected}" if paths.expected else str(paths.usable)]
+    for label, ids in (("failed", [path for path in paths.gone if path not in paths.lost]), ("lost", paths.lost)):
+        if ids:
+            parts.append(f"{label}: {abbreviate_list(ids, _MAX_LISTED_NAMES)}")
+    return "; ".join(parts)
+
+
+def _opening(message: AlertMessage, due: DueAlert) -> str:
+    if not due.problems and message["maintenance"] and due.kind is not AlertKind.TEST:
+        return "The nodes that are not in maintenance have no problems."
+    if not due.problems and message["parts_in_maintenance"] and due.kind is not AlertKind.TEST:
+        return "There are no problems outside maintenance."
+    return "The status has improved. Remaining problems:" if due.improved else _OPENINGS[due.kind]
+
+
+def _cause_lines(message: AlertMessage) -> Iterator[str]:
+    for cause in message["causes"]:
+        yield from ("", cause["message"])
+        if impact := describe_impact(cause["affects"], _MAX_LISTED_NAMES):
+            yield f"  {impact}"
+        yield f"  What to do: {cause['hint']}"
+
+
+def _problem_lines(problems: Sequence[AlertProblem], origin: Origin) -> Iterator[str]:
+    max_lines, summaries, findings = limit("alert_lines"), list(_path_summaries(problems).items()), _findings(problems, origin)
+    if summaries:
+        yield from ("", "Usable paths:")
+    for (wwid, node), paths in summaries[:max_lines]:
+        yield f"  {origin.name_of(wwid)} on {node}: {origin.label_paths(_describe_paths(paths))}"
+        if impact := describe_impact([{"node": node} | origin.impact_of(wwid, node)], _MAX_LISTED_NAMES):
+            yield f"    {impact}"
+    if len(summaries) > max_lines:
+        yield f"  and {len(summaries) - max_lines} more"
+    for finding in findings[:max_lines]:
+        yield from ("", f"{finding['severity']}: {finding['message']} ({finding['code']})", f"  What to do: {finding['hint']}")
+    if len(findings) > max_lines:
+        yield from ("", f"and {len(findings) - max_lines} more")
+
+
+def _lines(message: AlertMessage, due: DueAlert, origin: Origin) -> Iterator[str]:
+    yield _opening(message, due)
+    if sentences := list(remarks(message, _MAX_LISTED_NAMES)):
+        yield from ("", *sentences)
+    if message["cut_off_from"]:
+        unreachable = abbreviate_list(message["cut_off_from"], _MAX_LISTED_NAMES)
+        yield ""
+        yield f"{message['node']} cannot reach {unreachable}, so the status of the LUNs there is unknown."
+        yield "If the network is partitioned, the other side may send a separate alert."
+    others, causes = _problem_lines([problem for problem in due.problems if not problem.causes], origin), _cause_lines(message)
+    yield from (*others, *causes) if message["severity"] == Severity.ERROR else (*causes, *others)
+    if message["passed"]:
+        yield from ("", "Problems that occurred and cleared since the last message (see `pathmesh events` for the times):")
+        yield from (f"  {finding['message']}" for finding in message["passed"])
+    if message["maintenance"]:
+        yield from ("", f"Nodes in maintenance are not included: {abbreviate_list(message['maintenance'], _MAX_LISTED_NAMES)}.")
+    if parts := abbreviate_list(message["parts_in_maintenance"], _MAX_LISTED_NAMES):
+        yield from ("", f"Problems that only the maintenance of {parts} explains are not included.")
+    yield from ("", f"Sent by {message['node']} of cluster {message['cluster']} at {message['time']}.")
+    yield "Run `pathmesh status` for the current status."
+
+
+def _printable(line: str) -> str:
+    """Replace unprintable characters, so that text from peers or arrays cannot inject a line or a mail header."""
+    return "".join(char if char.isprintable() else " " for char in line)

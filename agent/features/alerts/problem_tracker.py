@@ -1,0 +1,199 @@
+"""Grace periods for alerts, which ensure that a restart neither raises nor resolves an alert.
+
+The tracker decides which problems have lasted long enough to report. It also identifies the nodes whose reports cannot yet show
+that a problem has ended. This module does no I/O.
+"""
+
+import hashlib
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from agent.features.alerts.delivery_state import Fingerprints
+from store.codes.finding import Finding
+from store.codes.host import APPLY_BEHIND, DAEMON_CODES, RECONFIGURE_PENDING
+from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, IO_HANGS, MAP_CODES, NO_PATHS, NOT_REPORTED, STANDBY_ONLY, UNKNOWN_STATE_CODES
+from store.health.matrix import CellState
+from store.limits import limit
+
+_PATH_CODES = frozenset({*MAP_CODES.entries, IO_HANGS})
+"""Codes that an agent restart cannot cause."""
+NO_IO_CODES = frozenset({ALL_PATHS_FAILED, NO_PATHS, STANDBY_ONLY})
+"""Codes with which I/O either hangs or fails."""
+_RESTART_CODES = frozenset({*UNKNOWN_STATE_CODES.entries, *DAEMON_CODES.entries, NOT_REPORTED, APPLY_BEHIND, RECONFIGURE_PENDING})
+"""Codes that a restart of the agent or of multipathd causes temporarily."""
+UNREACHABLE_KEY = "silent"
+_OVERFLOW_KEY = " more"
+_UNLISTED = "unlisted"
+"""The mark of a problem that the last alert left out, because its node was unreachable or in maintenance. It matches no hash."""
+
+ProblemLocation = tuple[str, tuple[str, ...]]
+"""A node, and the LUNs or storages that a problem is about."""
+ProblemId = tuple[str, tuple[str, ...]]
+"""A problem's key, and the LUNs or storages that it is about."""
+
+
+class PathSummary(NamedTuple):
+    """The paths of one LUN on one node. `gone` identifies the failed and the lost paths, and `lost` only the latter.
+
+    `state` is the state of the cell. `io_fails` means that no path serves I/O, and that I/O is not queued either.
+    """
+
+    usable: int
+    expected: int
+    gone: tuple[str, ...] = ()
+    state: CellState = CellState.DEGRADED
+    lost: tuple[str, ...] = ()
+    io_fails: bool = False
+
+
+class AlertProblem(NamedTuple):
+    """A finding on a single node, or a cluster-wide finding. `from_agent` means that the agent reported it about itself.
+
+    `recovering` means that the last poll found the LUN better, and the next poll has yet to confirm that.
+    `namespaces` are the WWIDs of the affected namespaces, if the finding is about an NVMe subsystem.
+    `causes` has the ID of the outage behind each down path, if outages explain the problem.
+    """
+
+    finding: Finding
+    paths: PathSummary | None = None
+    from_agent: bool = False
+    recovering: bool = False
+    namespaces: frozenset[str] = frozenset()
+    causes: Mapping[str, str] = {}
+
+    @property
+    def node(self) -> str:
+        """The affected node, or an empty string for a cluster-wide problem."""
+        return "".join(self.finding.nodes)
+
+    @property
+    def io_fails(self) -> bool:
+        """Whether this problem is the reason why I/O to its LUN returns errors."""
+        return self.paths is not None and self.paths.io_fails and self.finding.code in NO_IO_CODES
+
+    @property
+    def key(self) -> str:
+        """The problem's key in `Fingerprints`. All codes for an unreachable node share one key."""
+        code = self.finding.code
+        return f"{self.node} {UNREACHABLE_KEY if code.startswith('reporter-') else code[:40]}"
+
+    @property
+    def id(self) -> ProblemId:
+        """The identity of the problem, which stays the same while it gets better or worse."""
+        return self.key, self.finding.ids
+
+    @property
+    def location(self) -> ProblemLocation:
+        """The node and the LUN, which all problems of that LUN on that node share."""
+        return self.node, self.finding.ids
+
+
+@dataclass(frozen=True)
+class ProblemSnapshot:
+    """The problems at one moment, grouped by key.
+
+    `alertable` contains the keys that justify an alert. `nearly_alertable` contains the keys to include if an alert is sent anyway,
+    because the nodes across a partition do not all become unreachable in the same second.
+
+    For the `uncertain_nodes`, the absence of a problem does not prove that it has ended. The problems of the nodes in `maintenance`
+    are not counted, which does not mean that they have ended either. `all_clear` means that nothing is wrong, unknown or pending.
+    """
+
+    problems: Mapping[str, Sequence[AlertProblem]]
+    hashes: Fingerprints
+    alertable: frozenset[str]
+    nearly_alertable: frozenset[str]
+    uncertain_nodes: frozenset[str]
+    all_clear: bool
+    maintenance: frozenset[str] = frozenset()
+
+    @property
+    def settling(self) -> bool:
+        """Whether a node appeared, restarted or became unreachable within the grace period."""
+        return "" in self.uncertain_nodes
+
+    def marks(self, sent: Fingerprints, new: Collection[str]) -> Fingerprints:
+        """Return the current fingerprints for a recipient that last received `sent` and now also receives the keys in `new`."""
+        current = {key: mark for key, mark in self.hashes.items() if key in new or key in sent}
+        return _bounded(current | {key: mark for key, mark in sent.items() if self.is_frozen(key)})
+
+    def marks_after(self, sent: Fingerprints, listed: Collection[str]) -> Fingerprints:
+        """Return the marks to record for an alert that lists these keys and follows the alert `sent`."""
+        return _bounded({key: _UNLISTED for key in sent if self.is_frozen(key)} | {key: self.hashes[key] for key in listed})
+
+    def is_frozen(self, key: str) -> bool:
+        """Return whether a reported problem must be assumed unchanged, because its node's current report is inconclusive."""
+        node, _, code = key.partition(" ")
+        if key not in self.hashes:
+            return key != _OVERFLOW_KEY and (node in self.uncertain_nodes or node in self.maintenance)
+        return node in self.uncertain_nodes and code not in _PATH_CODES
+
+    def in_maintenance(self, key: str) -> bool:
+        """Return whether the key belongs to a node in maintenance."""
+        return key.partition(" ")[0] in self.maintenance
+
+
+def _bounded(marks: Fingerprints) -> Fingerprints:
+    """Limit the number of fingerprints by combining the excess into a single hash."""
+    ordered, max_marks = sorted(marks.items()), limit("alert_marks")
+    return dict(ordered[:max_marks]) | ({_OVERFLOW_KEY: _hash(ordered[max_marks:])} if ordered[max_marks:] else {})
+
+
+class ProblemTracker:
+    """A record of when each problem began and when each node last changed state. Times are seconds of a monotonic clock."""
+
+    def __init__(self, grace: float) -> None:
+        self._grace = grace
+        self._since: dict[str, float] = {}
+        self._epoch_since: dict[tuple[str, int | None], float] = {}
+
+    def update(
+        self,
+        problems: Iterable[AlertProblem],
+        epochs: Mapping[str, int | None],
+        now: float,
+        *,
+        healthy: bool,
+        maintenance: Collection[str] = (),
+    ) -> ProblemSnapshot:
+        """Record the current problems and return a snapshot.
+
+        `epochs` maps each counted node to its boot epoch, or to None while the state of its LUNs is unknown. `healthy` is the state
+        of the cluster.
+        """
+        by_key: dict[str, list[AlertProblem]] = {}
+        for problem in problems:
+            by_key.setdefault(problem.key, []).append(problem)
+        self._since = {key: self._since.get(key, now) for key in by_key}
+        self._epoch_since = {epoch: self._epoch_since.get(epoch, now) for epoch in epochs.items()}
+        settling = {node for (node, _), since in self._epoch_since.items() if now - since < self._grace}
+        if settling:
+            settling.add("")  # cluster-wide findings about the configuration depend on the nodes' reports
+
+        def lasted(seconds: float) -> frozenset[str]:
+            return frozenset(key for key, since in self._since.items() if now - since >= seconds or _skips_grace(by_key[key][0], settling))
+
+        hashes = {key: _hash(sorted({_fingerprint_fields(problem) for problem in group})) for key, group in by_key.items()}
+        uncertain = frozenset(settling).union(node for node, epoch in epochs.items() if epoch is None)
+        return ProblemSnapshot(
+            by_key, hashes, lasted(self._grace), lasted(self._grace / 2), uncertain, healthy and not by_key, frozenset(maintenance)
+        )
+
+
+def _skips_grace(problem: AlertProblem, settling: Collection[str]) -> bool:
+    """Return whether a problem needs no grace period, because a restart cannot have caused it."""
+    code = problem.finding.code
+    return code in _PATH_CODES or not (code in _RESTART_CODES or problem.from_agent or problem.node in settling)
+
+
+def _fingerprint_fields(problem: AlertProblem) -> tuple[str, ...]:
+    """Return the fields whose change justifies a new alert. The message is excluded: it contains times and differs between versions."""
+    finding, paths = problem.finding, problem.paths
+    usable = str(paths.usable) if paths is not None and finding.code in _PATH_CODES and finding.code != FLAPPING else ""
+    fields = (finding.severity.value, usable, *finding.ids, *sorted(problem.namespaces))
+    return (*fields, "io-fails") if problem.io_fails else fields
+
+
+def _hash(items: Iterable[tuple[str, ...]]) -> str:
+    return hashlib.sha256("\n".join(map(" ".join, items)).encode()).hexdigest()[:12]

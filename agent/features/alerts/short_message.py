@@ -1,0 +1,130 @@
+"""The short form of an alert, for chat and paging services and for a webhook that refuses the full document.
+
+These receivers interpret mentions and markup, each in its own dialect, and most dialects have no reliable escape. So the characters
+that can start a mention or markup are replaced by similar ones that no service interprets.
+"""
+
+import re
+from collections.abc import Iterator
+
+from agent.cluster.diagnosis.impact.text import describe_impact
+from agent.features.alerts.message import AlertMessage
+from agent.features.alerts.remarks import remarks
+from store.errors import abbreviate_list, amount
+
+MAX_BODY_BYTES = 880
+"""With the title, this fits the 1,000 characters that Apprise allows for Teams and the 1,024 of PagerDuty."""
+_MAX_PARAGRAPH_BYTES = 260
+_MAX_LISTED_NAMES = 3
+_SEPARATOR = "\n\n"
+"""Markdown renderers ignore a single line break."""
+_GENERAL_HINT = "Run `pathmesh doctor` for details"
+_LOOKALIKES = str.maketrans("@#<*~|\\`", '＠＃‹∗∼¦∖"')
+_IN_CONTEXT = (
+    (re.compile(r"(?<![^\W_])_|_(?![^\W_])"), "＿"),  # a single underscore inside a word is not emphasis
+    (re.compile(r"\](?=[(\[:])"), "］"),
+    (re.compile(r"&(?=\w+;)"), "＆"),
+    # The end of a very long word is not searched for the `>`, because each `!` in it would repeat that search.
+    (re.compile(r"!(?=[^\s>]{256}|[^\s>]{0,255}+>)"), "！"),  # Apprise 1.9.3 completes `!channel>` to Slack's `<!channel>`
+    (re.compile(r"://"), ":∕∕"),
+    (re.compile(r"^\s*>"), "›"),
+)
+
+
+def neutralize(text: str) -> str:
+    """Return the text as one line without mentions, links or markup."""
+    text = "".join(char if char.isprintable() else " " for char in text).translate(_LOOKALIKES)
+    for pattern, replacement in _IN_CONTEXT:
+        text = pattern.sub(replacement, text)
+    return text
+
+
+def short_title(message: AlertMessage) -> str:
+    """Return the subject, which states the severity."""
+    return neutralize(message["subject"])
+
+
+def short_body(message: AlertMessage) -> str:
+    """Return the most urgent problems in at most `MAX_BODY_BYTES` bytes, and the number of the omitted problems."""
+    paragraphs = [_paragraph(text) for text in _introduction(message)]
+    footer = _paragraph(f"Sent by {message['node']}. Run `pathmesh status` for details.")
+    problems = _problems(message)
+    total = len(problems) + message["more_findings"]
+
+    def body(listed: list[str], count: int) -> str:
+        omitted = [f"Not shown: {amount(total - count, 'problem')}."] if count < total else []
+        return _SEPARATOR.join([*listed, *omitted, footer])
+
+    for remark in map(_paragraph, remarks(message, max_luns=1)):
+        if len(body([*paragraphs, remark], 0).encode()) <= MAX_BODY_BYTES:
+            paragraphs.append(remark)
+    shown = 0
+    for description, *details in problems:
+        if len(body([*paragraphs, description], shown + 1).encode()) > MAX_BODY_BYTES:
+            break
+        paragraphs.append(description)
+        shown += 1
+        for detail in details:
+            if len(body([*paragraphs, detail], shown).encode()) <= MAX_BODY_BYTES:
+                paragraphs.append(detail)
+    return body(paragraphs, shown)
+
+
+def short_document(message: AlertMessage) -> AlertMessage:
+    """Return the JSON document with the short text and without the details. The text comes first, for receivers that show raw JSON."""
+    texts = {"subject": short_title(message), "text": short_body(message) + "\n", "short": True}
+    names = {key: message[key][:_MAX_LISTED_NAMES] for key in ("cut_off_from", "maintenance", "parts_in_maintenance")}
+    counts = {f"more_{key}": message[f"more_{key}"] + len(message[key]) for key in ("luns", "findings")}
+    return texts | message | texts | names | counts | {key: [] for key in ("causes", "luns", "findings", "passed")}
+
+
+def _introduction(message: AlertMessage) -> Iterator[str]:
+    if message["kind"] != "problem":  # the title already says that there is a problem
+        yield message["opening"]
+    if unreachable := abbreviate_list(message["cut_off_from"], _MAX_LISTED_NAMES):
+        yield f"{message['node']} cannot reach {unreachable}, so the status of the LUNs there is unknown."
+
+
+def _problems(message: AlertMessage) -> list[list[str]]:
+    """Return the paragraphs of each problem, most urgent problem first. All but the first paragraph of a problem are optional."""
+    findings = [item for item in message["findings"] if not item.get("cause") or item["severity"] == "error"]
+    findings.sort(key=lambda item: item["severity"] != "error")
+    others = [[f"{item['severity'].capitalize()}: {item['message']}", _hint(item["hint"])] for item in findings]
+    causes = [
+        [cause["message"], _fewest_paths(message) if index == 0 else "", _impact(cause), _hint(cause["hint"])]
+        for index, cause in enumerate(message["causes"])
+    ]
+    passed = [[f"Occurred and cleared: {item['message']}"] for item in message["passed"]]
+    problems = [*others, *causes, *passed] if message["severity"] == "error" else [*causes, *others, *passed]
+    return [[_paragraph(text) for text in problem if text] for problem in problems]
+
+
+def _impact(cause: AlertMessage) -> str:
+    text = describe_impact(cause["affects"], _MAX_LISTED_NAMES)
+    return text[:1].upper() + text[1:]
+
+
+def _fewest_paths(message: AlertMessage) -> str:
+    """Return a text that names the most endangered LUNs, because a cause only counts them."""
+    if not (luns := message["luns"]):
+        return ""
+    fewest = min(lun["usable"] for lun in luns)
+    names = list(dict.fromkeys(lun["short_name"] for lun in luns if lun["usable"] == fewest))
+    listed = abbreviate_list(names, _MAX_LISTED_NAMES)
+    if message["more_luns"]:  # the list is incomplete, so a count would be too low
+        listed = f"{', '.join(names[:_MAX_LISTED_NAMES])} and possibly others"
+    return f"LUNs with {amount(fewest, 'usable path')}: {listed}"
+
+
+def _hint(hint: str) -> str:
+    """Return the hint, or the general one if a command in it would be altered or cut and so would not work when pasted."""
+    text = f"What to do: {hint}"
+    intact = all(f'"{command}"' in _paragraph(text) for command in hint.split("`")[1::2])
+    return text if intact else f"What to do: {_GENERAL_HINT}"
+
+
+def _paragraph(text: str) -> str:
+    data = neutralize(text).encode()
+    return (
+        data.decode() if len(data) <= _MAX_PARAGRAPH_BYTES else neutralize(data[: _MAX_PARAGRAPH_BYTES - 6].decode(errors="ignore") + "...")
+    )

@@ -1,0 +1,63 @@
+"""The shape of a check of the audit, and of its results. A check that yields no `Warn` and no `NotChecked` has passed."""
+
+from collections.abc import Callable, Collection, Iterable
+from typing import NamedTuple
+
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.facts import Facts
+from store.codes.entry import Code
+
+
+class Warn(NamedTuple):
+    """A warning about one node. Warnings with equal texts are folded, so the texts should name neither the node nor the LUNs."""
+
+    node: str
+    evidence: str
+    cure: str = ""
+    """The default is the hint of the check's code."""
+    luns: Collection[str] = ()
+    key: str = ""
+    """The affected object other than a LUN, such as a portal. Acceptances are stored by code, node and key, so it must be stable."""
+    broken: bool = False
+    """Whether something is broken now. If the check is `in_status`, this is also a problem in the status, the check and alerts."""
+    consequence: str = ""
+    """The default is that of the check."""
+
+
+class NotChecked(NamedTuple):
+    """The reason why a node, or some of its LUNs, could not be checked."""
+
+    node: str
+    reason: str
+    luns: Collection[str] = ()
+
+
+class Note(NamedTuple):
+    """A statement that is no warning, such as how long a LUN survives an outage."""
+
+    node: str
+    text: str
+    luns: Collection[str] = ()
+
+
+Result = Warn | NotChecked | Note
+
+
+class Check(NamedTuple):
+    """One entry of the audit's table."""
+
+    code: Code
+    title: str
+    """The statement that is true if the check passes."""
+    german: str
+    """The title for the German web page."""
+    consequence: str
+    run: Callable[[AuditEvidence], Iterable[Result]]
+    needs: tuple[type[Facts], ...] = ()
+    """The facts without which a node counts as not checked."""
+    needs_maps: bool = False
+    """Whether a node counts as not checked while its multipathd does not answer."""
+    compares_nodes: bool = False
+    """Whether the check needs a cluster, so that `pathmesh audit --local` cannot run it."""
+    in_status: bool = False
+    """Whether a warning can be `broken`. Such a check also runs for the status, so it must be cheap."""

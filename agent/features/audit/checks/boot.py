@@ -1,0 +1,198 @@
+"""The checks that storage returns after a reboot and survives one failure."""
+
+from collections.abc import Iterator, Sequence
+
+from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
+from agent.features.audit.checks import boot_logins
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, UNLIMITED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
+from apply.volumes.vg_commands import change_advice, stop_autoactivation
+from store.codes.audit import boot as codes
+from store.shell import shell_command
+
+_MAX_COMMANDS = 8
+
+
+def _lun_groups(evidence: AuditEvidence) -> Iterator[tuple[str, LunGroup]]:
+    return ((node, group) for node, facts in evidence.facts(BootLunFacts).items() for group in facts.groups)
+
+
+def _maps(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(BootLunFacts).items():
+        if facts.obstacles_unknown:
+            yield NotChecked(node, facts.obstacles_unknown)
+    for node, group in _lun_groups(evidence):
+        if group.obstacle == NOT_ALLOWED:
+            commands = ", ".join(f"`{shell_command('multipath', '-a', '--', wwid)}`" for wwid in group.luns[:_MAX_COMMANDS])
+            others = ", and the same for the other LUNs" if len(group.luns) > _MAX_COMMANDS else ""
+            yield Warn(node, "the map is in use, but its WWID is not in /etc/multipath/wwids", f"Run {commands}{others}", group.luns)
+        elif group.obstacle == RENAMED:
+            cure = (
+                "Undo the change of `alias`, `user_friendly_names` or /etc/multipath/bindings, or set the current name as the LUN's alias. "
+                "If you want a new name, first make /etc/fstab and the guests independent of the old one"
+            )
+            problem = "the map is in use, but the files on disk no longer assign its current name"
+            yield Warn(
+                node,
+                problem,
+                cure,
+                group.luns,
+                "name",
+                consequence="After a reboot, users that refer to the map by this name may not start",
+            )
+        elif group.obstacle:
+            cure = "Narrow the rule, or add a rule of the same kind to `blacklist_exceptions`. Do not reconfigure multipathd before that"
+            yield Warn(node, f"the map is in use, but the rule at {group.obstacle} blacklists its paths", cure, group.luns, "blacklist")
+
+
+def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(BootLunFacts).items():
+        if facts.guests_unknown:
+            yield NotChecked(node, facts.guests_unknown)
+        for group in facts.guest_groups:
+            # Unlike vgchange, dmsetup cannot select the host's group of the same name. It refuses a volume that is open.
+            remove = shell_command("dmsetup", "remove", "--", *group.volumes)
+            rules = ", ".join(f'"r|^/dev/mapper/{disk}(-part[0-9]+)?$|"' for disk in group.disks)
+            cure = (
+                f"Add {rules} at the start of `global_filter` in /etc/lvm/lvm.conf. "
+                'Remove or narrow patterns that accept another name of the disk. A final "a|.*|" is not needed. '
+                "If the group has thin, cached or RAID volumes, or the host has mounted one, shut down the guest and unmount them. "
+                f"Then run `{remove}`, which deletes no data, and check that `pvs` no longer lists the disk"
+            )
+            problem = f"volume group {group.name} is active, but is inside a guest's disk ({', '.join(group.disks)})"
+            yield Warn(node, problem, cure, group.luns, group.name)
+
+
+def _shared_groups(evidence: AuditEvidence) -> Iterator[Result]:
+    first_node: dict[str, str] = {}  # one node runs the command for all, so that their warnings are folded
+    for node, facts in evidence.facts(SharedGroupFacts).items():
+        for group in facts.groups:
+            if group.unknown:
+                yield NotChecked(node, group.unknown)
+            elif facts.has_flag:
+                yield from _autoactivation_warnings(node, group, first_node.setdefault(group.name, node))
+            else:
+                cure = "List only the host's own volumes in `auto_activation_volume_list` in /etc/lvm/lvm.conf"
+                yield Warn(node, f"autoactivation is on for volumes of the shared group {group.name}", cure, key=group.name)
+
+
+def _autoactivation_warnings(node: str, group: SharedGroup, runner: str) -> Iterator[Warn]:
+    def advice(volumes: Sequence[str]) -> str:
+        text = change_advice(stop_autoactivation(group.name, volumes), {runner: group.lock})
+        return f"{text}. Then repeat the audit, which may list more volumes" if volumes else text
+
+    if group.guest_volumes:
+        # The group's flag would also affect the other volumes, such as a root file system.
+        cure = f"To turn it off, {advice(group.guest_volumes if group.other_volumes else ())}"
+        yield Warn(node, f"autoactivation is on for guests' volumes in the shared group {group.name}", cure, key=group.name)
+    if group.other_volumes:
+        names = ", ".join(group.other_volumes)
+        problem = f"autoactivation is on for volumes in the shared group {group.name} that belong to no guest: {names}"
+        cure = f"If a host needs one of them at boot, accept this warning. Otherwise {advice(group.other_volumes)}"
+        yield Warn(node, problem, cure, key=f"{group.name}/others")
+
+
+def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, group in _lun_groups(evidence):
+        uplink = group.uplink
+        if uplink is None:
+            continue
+        problem = f"all sessions leave through {uplink.nic}"
+        if uplink.unknown:
+            yield NotChecked(node, uplink.unknown, group.luns)
+        elif uplink.unused:
+            problem = f"all paths use {uplink.nic}, because the sessions through {', '.join(uplink.unused)} provide no path to the LUN"
+            yield Warn(node, problem, "Run `iscsiadm -m session --rescan`, and check the LUN masking on the array", group.luns)
+        elif uplink.down:
+            down = ", ".join(uplink.down)
+            yield Warn(node, f"{problem}, because there is no link on {down}", f"Restore the link of {down}", group.luns, uplink.nic)
+        else:
+            yield Warn(node, problem, luns=group.luns, key=uplink.nic)
+
+
+def _outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, group in _lun_groups(evidence):
+        if group.queue_seconds is None:
+            yield NotChecked(node, "multipathd does not report the time while all paths are down", group.luns)
+        elif group.queue_seconds == UNLIMITED:
+            yield Note(node, "I/O is queued without a time limit after the last path has failed", group.luns)
+        elif group.queue_seconds:
+            yield Note(node, f"I/O is queued for {group.queue_seconds} s after the last path has failed", group.luns)
+        else:
+            yield Note(node, "I/O is not queued, and fails as soon as the last path has failed", group.luns)
+
+
+CHECKS: tuple[Check, ...] = (
+    Check(
+        codes.SERVICE_NOT_ENABLED,
+        "The storage daemons start at boot",
+        "Die Speicherdienste starten beim Booten",
+        "After a reboot, the LUNs are missing or have no failover",
+        boot_logins.services,
+        needs=(BootFacts,),
+    ),
+    Check(
+        codes.SESSION_NOT_PERSISTENT,
+        "Every iSCSI session returns after a reboot",
+        "Jede iSCSI-Sitzung kehrt nach einem Neustart zurück",
+        "After a reboot, the session's paths are missing",
+        boot_logins.sessions,
+        needs=(BootFacts,),
+    ),
+    Check(
+        codes.RECORD_WITHOUT_SESSION,
+        "Every needed iSCSI record has a session",
+        "Jeder benötigte iSCSI-Eintrag hat eine Sitzung",
+        "The host lacks a path, or waits at boot for a portal that it does not need",
+        boot_logins.records,
+        needs=(BootFacts,),
+    ),
+    Check(
+        codes.INITIATOR_NAME_CHANGED,
+        "The iSCSI initiator name stays the same after a reboot",
+        "Der iSCSI-Initiatorname bleibt nach einem Neustart gleich",
+        "After a reboot, the array may refuse the login or present other LUNs",
+        boot_logins.initiator_names,
+        needs=(BootFacts,),
+    ),
+    Check(
+        codes.MAP_NOT_PERSISTENT,
+        "Every map in use returns after a reboot",
+        "Jede verwendete Map kehrt nach einem Neustart zurück",
+        "After a reboot, the map's users do not start, or use one path without failover",
+        _maps,
+        needs=(BootLunFacts,),
+    ),
+    Check(
+        codes.GUEST_VG_ACTIVE,
+        "No guest's volume group is active on a host",
+        "Keine Volume Group eines Gastes ist auf einem Host aktiv",
+        "The host keeps the disk busy, and a write by the host can corrupt the guest's data",
+        _guest_groups,
+        needs=(BootLunFacts,),
+    ),
+    Check(
+        codes.PROXMOX_AUTOACTIVATION,
+        "No volume of a shared Proxmox VE storage is activated at boot",
+        "Kein Volume eines gemeinsamen Proxmox-VE-Storage wird beim Booten aktiviert",
+        "A node activates volumes that are in use elsewhere, and keeps their old layout after another node has changed or removed them",
+        _shared_groups,
+        needs=(SharedGroupFacts,),
+    ),
+    Check(
+        codes.SINGLE_INTERFACE,
+        "Every iSCSI LUN uses more than one physical interface",
+        "Jede iSCSI-LUN nutzt mehr als eine physische Schnittstelle",
+        "If that interface, its cable or its switch fails, the LUN loses all paths",
+        _interfaces,
+        needs=(BootLunFacts,),
+    ),
+    Check(
+        codes.OUTAGE_TOLERANCE,
+        "The time that each map survives a total outage is known",
+        "Es ist bekannt, wie lange jede Map einen Totalausfall übersteht",
+        "A longer outage causes I/O errors",
+        _outage_tolerance,
+        needs=(BootLunFacts,),
+    ),
+)

@@ -1,0 +1,157 @@
+"""The checks that a host's services start, and its iSCSI sessions are logged in, after a reboot.
+
+No cure ends a session or restarts a daemon, so each is safe while I/O is running.
+"""
+
+from collections.abc import Iterator
+
+from agent.features.audit.check import NotChecked, Note, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.boot import BootFacts, Login, Logins, Service, Start
+from apply.config.expected_portals import is_enabled_on, target_of
+from apply.options.portals import DEFAULT_INTERFACE, TARGET_NAME
+from apply.volumes.boot.iscsi_settings import DEVICE_SETTING, STARTUP_SETTINGS
+from store.shell import shell_command
+
+_NAME_FILE = "/etc/iscsi/initiatorname.iscsi"
+
+
+def services(evidence: AuditEvidence) -> Iterator[Result]:
+    """Report the needed daemons that would not start."""
+    for node, facts in evidence.facts(BootFacts).items():
+        for daemon in facts.daemons:
+            if daemon.start is Start.UNKNOWN:
+                yield NotChecked(node, f"the host has no systemd unit {daemon.unit}")
+            elif daemon.start is Start.ON_DEMAND:
+                yield Note(node, f"{daemon.unit} is disabled, but iscsiadm starts it through `iscsid.startup` in iscsid.conf")
+            elif daemon.start is Start.DISABLED and daemon.unit == "iscsid.service" and facts.iscsi_unknown:
+                yield NotChecked(node, facts.iscsi_unknown)
+            elif daemon.stays_stopped:
+                yield _service_warning(node, daemon)
+
+
+def _service_warning(node: str, service: Service, role: str = "") -> Warn:
+    enable = shell_command("systemctl", "enable", "--", service.unit)
+    match service.start:
+        case Start.MASKED:
+            problem, cure = "is masked", f"Run `{shell_command('systemctl', 'unmask', '--', service.unit)}` and `{enable}`"
+        case Start.NEEDS_FILE:
+            problem, cure = f"does not start without {service.obstacle}", "Restore that file"
+        case Start.KERNEL_OPTION:
+            problem, cure = f"is turned off by the kernel option {service.obstacle}", "Remove the option in the boot loader"
+        case _:
+            problem, cure = "is disabled", f"Run `{enable}`"
+    return Warn(node, f"{service.unit}{role} {problem}", cure, key=service.unit)
+
+
+def sessions(evidence: AuditEvidence) -> Iterator[Result]:
+    """Report the sessions that nothing would log in again."""
+    for node, facts in evidence.facts(BootFacts).items():
+        if facts.iscsi_unknown:
+            yield NotChecked(node, facts.iscsi_unknown)
+        if facts.platform:
+            yield Note(node, f"{facts.platform} is assumed to log in again, except for file systems that the host itself has mounted")
+        yield from dict.fromkeys(_node_sessions(evidence, node, facts))
+
+
+def _node_sessions(evidence: AuditEvidence, node: str, facts: BootFacts) -> Iterator[Result]:
+    configured = _pathmesh_logins(evidence, node)
+    unknown = facts.owner_unknown
+    if evidence.config is None and facts.agent is not None:
+        unknown = "the Pathmesh agent may log in, which only `pathmesh audit` without `--local` can check"
+    for logins, target in _each_target(facts):
+        is_automatic = logins.state is Login.AUTOMATIC
+        if not logins.has_session or logins.state is Login.MANAGED or (is_automatic and facts.login_service.start is Start.ENABLED):
+            continue
+        if logins.state is Login.NO_DEVICE:
+            show = shell_command("iscsiadm", "-m", "iface", "-I", logins.interface)
+            problem = f"the interface record {logins.interface} is bound to a network interface that does not exist"
+            yield Warn(node, problem, f"Show the record with `{show}`, and correct its `{DEVICE_SETTING}`", key=logins.interface)
+        elif (target.lower(), logins.portal, logins.interface) in configured:
+            if facts.agent is not None and facts.agent.stays_stopped:
+                yield _service_warning(node, facts.agent, ", which logs in to the configured storages,")
+        elif unknown:
+            yield NotChecked(node, f"open-iscsi does not log in to all sessions at boot, and {unknown}")
+        else:
+            if not is_automatic:
+                yield _manual_session(node, logins, target)
+            if facts.login_service.stays_stopped:
+                yield _service_warning(node, facts.login_service, ", which logs in to the automatic records,")
+            elif facts.login_service.start is Start.UNKNOWN:
+                yield NotChecked(node, "the host has no systemd unit that logs in to the automatic records")
+
+
+def _pathmesh_logins(evidence: AuditEvidence, node: str) -> set[tuple[str, str, str]]:
+    """Return the lower-case target, the portal and the interface of each session that the node's agent logs in."""
+    keys: set[tuple[str, str, str]] = set()
+    if evidence.config is None:
+        return keys
+    for storage in evidence.config.for_node(node).model.storages.values():
+        target = target_of(storage)
+        if target is not None and storage.options.get("login") == "yes" and is_enabled_on(storage, node):
+            keys.update((target.name.lower(), portal, interface) for portal, interface in target.portal_interfaces)
+    return set() if keys and evidence.cells.node_facts(node).monitor_only else keys
+
+
+def _manual_session(node: str, logins: Logins, target: str) -> Warn:
+    name = _describe(logins, target)
+    if logins.state is Login.LEADING:
+        cure = f"Run `{_iscsiadm(logins, target, '-o', 'update', '-n', 'node.leading_login', '-v', 'No')}`"
+        return Warn(node, f"the session to {name} has node.leading_login = Yes, so open-iscsi may skip it at boot", cure, key=name)
+    update = _iscsiadm(logins, target, "-o", "update", "-n", "node.startup", "-v", "automatic")
+    if logins.state is Login.NO_RECORD:
+        cure = f"Run `{_iscsiadm(logins, target, '-o', 'new')}` and `{update}`. If the target requires CHAP, add the credentials too"
+        return Warn(node, f"the session to {name} has no record", cure, key=name)
+    return Warn(node, f"the session to {name} has node.startup = {logins.state}", f"Run `{update}`", key=name)
+
+
+def records(evidence: AuditEvidence) -> Iterator[Result]:
+    """Report the records without a session that start automatically, or whose target other nodes reach at the same portal."""
+    by_node = evidence.facts(BootFacts)
+    connected: set[tuple[str, str]] = set()
+    for facts in by_node.values():
+        connected.update((target.lower(), logins.portal) for logins, target in _each_target(facts) if logins.has_session)
+    for node, facts in by_node.items():
+        if facts.iscsi_unknown:
+            yield NotChecked(node, facts.iscsi_unknown)
+        for logins, target in _each_target(facts):
+            if logins.state is Login.IDLE_AUTOMATIC:
+                although = "it starts automatically"
+                values = [word for setting in STARTUP_SETTINGS for word in ("-n", setting, "-v", "manual")]
+                otherwise = f"run `{_iscsiadm(logins, target, '-o', 'update', *values)}`"
+            elif logins.state is Login.IDLE_MANUAL and (target.lower(), logins.portal) in connected:
+                although, otherwise = "other nodes have one", "accept this warning"
+            else:
+                continue
+            name = _describe(logins, target)
+            cure = f"If the host should use this portal, run `{_iscsiadm(logins, target, '--login')}`. Otherwise, {otherwise}"
+            yield Warn(node, f"the record of {name} has no session, although {although}", cure, key=name)
+
+
+def initiator_names(evidence: AuditEvidence) -> Iterator[Result]:
+    """Report the hosts that would log in under another name."""
+    for node, facts in evidence.facts(BootFacts).items():
+        if facts.iscsi_unknown:
+            yield NotChecked(node, facts.iscsi_unknown)
+        for name in facts.other_initiators:
+            cure = ""
+            if facts.initiator and TARGET_NAME.fullmatch(name):  # any other text could be a command for sed
+                restore = shell_command("sed", "-i.bak", f"s/InitiatorName *=.*/InitiatorName={name}/", _NAME_FILE)
+                cure = f"If the new name is intended, allow it on the array before you reboot. Otherwise, run `{restore}`"
+            problem = f"sessions use {name}, but {_NAME_FILE} contains {facts.initiator or 'no name'}"
+            yield Warn(node, problem, cure, key=f"{name} {facts.initiator}")
+
+
+def _each_target(facts: BootFacts) -> Iterator[tuple[Logins, str]]:
+    return ((logins, target) for logins in facts.logins for target in logins.targets)
+
+
+def _describe(logins: Logins, target: str) -> str:
+    through = "" if logins.interface == DEFAULT_INTERFACE else f" through {logins.interface}"
+    return f"{target} at {logins.portal}{through}"
+
+
+def _iscsiadm(logins: Logins, target: str, *arguments: str) -> str:
+    # Without the portal group, a new record would replace that of another interface.
+    portal = f"{logins.portal},{logins.portal_group}" if logins.portal_group else logins.portal
+    return shell_command("iscsiadm", "-m", "node", "-T", target, "-p", portal, "-I", logins.interface, *arguments)

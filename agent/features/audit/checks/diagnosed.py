@@ -1,0 +1,41 @@
+"""The checks whose findings other commands compute: `pathmesh doctor` and `pathmesh san audit`."""
+
+from collections.abc import Iterator
+
+from agent.features.audit.check import Check, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+from store.codes.audit.files import HOST_PROBLEM
+from store.codes.entry import Severity
+from store.codes.finding import Subject
+from store.codes.maps import SINGLE_POINT_OF_FAILURE
+
+
+def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
+    for problem in evidence.problems:
+        if problem.severity is Severity.INFO:
+            continue
+        text, cure = f"{problem.ungrouped_message or problem.message} ({problem.code})", problem.instructions()
+        luns, key = problem.ids, str(problem.code)
+        if problem.about is Subject.STORAGE:
+            luns, key, text = (), " ".join([key, *problem.ids]), f"storage {', '.join(problem.ids)}: {text}"
+        for node in problem.nodes:
+            yield Warn(node, text, cure, luns, key, broken=True)
+
+
+DOCTOR_CHECK = Check(
+    HOST_PROBLEM,
+    "The hosts and their paths have no other problem now",
+    "Die Hosts und ihre Pfade haben derzeit kein weiteres Problem",
+    "The host may lose access to its storage at the next failure or reboot",
+    _host_problems,
+    needs_maps=True,
+)
+SAN_CHECK = Check(
+    SINGLE_POINT_OF_FAILURE,
+    "`pathmesh san audit` has no warning about single points of failure",
+    "`pathmesh san audit` warnt vor keinem Single Point of Failure",
+    "One failure can cut these nodes off from the LUNs",
+    lambda _: (),  # its findings have their own IDs and acceptances, so `agent.features.audit.report.cluster` adds them
+    needs_maps=True,
+    compares_nodes=True,
+)

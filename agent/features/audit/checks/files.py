@@ -1,0 +1,70 @@
+"""The checks that the host's own files work."""
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from agent.features.audit.check import Check, NotChecked, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.files import FileFacts, FileFault
+from apply.cells.audit.names import NameFacts
+from store.codes.audit.files import FOREIGN_DISK_CLAIMED, NAME_WITHOUT_MAP, SETTING_MISSES_LUN
+from store.codes.host import LOCAL_FILE_BROKEN
+
+
+def _results(
+    faults_of: Callable[[FileFacts], Sequence[FileFault]], evidence: AuditEvidence, *, reads_files: bool = True
+) -> Iterator[Result]:
+    for node, facts in evidence.facts(FileFacts).items():
+        for fault in faults_of(facts):
+            yield Warn(node, fault.evidence, fault.cure, key=fault.key)
+        if reads_files:
+            yield from (NotChecked(node, reason) for reason in facts.unread)
+        if facts.daemon_error:
+            yield NotChecked(node, facts.daemon_error)
+
+
+def _names_without_map(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(NameFacts).items():
+        for used in facts.names:
+            if used.map:
+                continue
+            text = f"no map has the name {used.name}, which is used by {', '.join(used.users)}"
+            yield NotChecked(node, f"{text}; {used.doubt}") if used.doubt else Warn(node, text, key=used.name)
+        if facts.unknown:
+            yield NotChecked(node, facts.unknown)
+
+
+CHECKS: tuple[Check, ...] = (
+    Check(
+        LOCAL_FILE_BROKEN,
+        "multipathd understands every line of the host's own files",
+        "multipathd versteht jede Zeile der eigenen Dateien des Hosts",
+        "multipathd uses other settings than the file intends, and reports that only in its log",
+        partial(_results, lambda facts: facts.errors),
+        needs=(FileFacts,),
+    ),
+    Check(
+        SETTING_MISSES_LUN,
+        "Settings reach the LUNs that they were meant for",
+        "Einstellungen erreichen die LUNs, für die sie gedacht sind",
+        "The LUN may fail over or queue differently than you expect",
+        partial(_results, lambda facts: facts.missed_settings),
+        needs=(FileFacts,),
+    ),
+    Check(
+        FOREIGN_DISK_CLAIMED,
+        "multipathd claims no disk of other storage software",
+        "multipathd belegt keinen Datenträger anderer Speichersoftware",
+        "The other software cannot mount or detach its disk, because the disk is busy",
+        partial(_results, lambda facts: facts.claimed_disks, reads_files=False),
+        needs=(FileFacts,),
+    ),
+    Check(
+        NAME_WITHOUT_MAP,
+        "The map names that guests and boot files use exist",
+        "Die Map-Namen, die Gäste und Startdateien verwenden, sind vorhanden",
+        "The guest does not start or the file system is not mounted. If another LUN gets the name, they use the wrong disk",
+        _names_without_map,
+        needs=(NameFacts,),
+    ),
+)

@@ -1,0 +1,153 @@
+"""The checks that each path can carry data."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+
+from agent.cluster.san.arrays.families import port_profiles
+from agent.cluster.san.arrays.identity import Arrays
+from agent.cluster.san.patterns import direct_pattern
+from agent.cluster.san.ports import path_ends
+from agent.cluster.san.probes import NVME_NOT_PROBED, Probes, covers
+from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.paths import (
+    CARRIER_CHANGES,
+    CONGESTION,
+    CRC_ERRORS,
+    DELIVERY,
+    FAILED,
+    LINK_INTEGRITY,
+    RETRANSMISSIONS,
+    PathFacts,
+    ProbedLink,
+)
+from store.codes.audit.paths import LARGE_FRAMES_LOST, LINK_ERRORS_GROWING, MTU_DIFFERS
+from store.shell import shell_command
+
+_JUMBO_MTU = 9000
+"""Larger MTUs count as equal to this one. Drivers and admins add different allowances for headers, such as 9014 and 9216."""
+_PING_HEADER_BYTES_IPV4, _PING_HEADER_BYTES_IPV6 = 28, 48
+_CHECK_CABLE = "Check the cable, the optics and the switch port"
+_COUNTERS = {
+    CRC_ERRORS: ("CRC errors", _CHECK_CABLE),
+    CARRIER_CHANGES: ("carrier changes", _CHECK_CABLE),
+    RETRANSMISSIONS: ("TCP retransmissions", "Check the switch ports on the way for dropped frames, their flow control and their MTU"),
+    LINK_INTEGRITY: ("fabric notifications of link errors", _CHECK_CABLE),
+    CONGESTION: ("fabric notifications of congestion", "Look for a slow or oversubscribed port in the switch's log"),
+    DELIVERY: ("fabric notifications of discarded frames", "Look for timeouts and routing errors in the switch's log"),
+}
+"""The name and the cure for each kind of counter."""
+
+
+def _check_probes(evidence: AuditEvidence) -> Iterator[Result]:
+    failures = []
+    for node, facts in evidence.facts(PathFacts).items():
+        for link in facts.links:
+            if link.outcome == FAILED:
+                failures.append((node, link))
+            elif link.unchecked:
+                yield NotChecked(node, f"the path to {link.portal}: {link.unchecked}")
+        if not facts.simulated and any(port.id.startswith("nvme:") for port in evidence.cells.port_facts(node).array_ports):
+            yield NotChecked(node, NVME_NOT_PROBED)
+    if failures:
+        probes = Probes({node: evidence.reading(node, PathFacts) for node in evidence.nodes}, _arrays(evidence))
+        for node, link in failures:
+            yield _failure(evidence, node, link, is_broken=probes.is_broken(link))
+
+
+def _failure(evidence: AuditEvidence, node: str, link: ProbedLink, *, is_broken: bool) -> Warn:
+    luns: set[str] = set()
+    for paths, wwids in _luns_by_paths(evidence, node):
+        if any(covers(link, *ends) for ends in paths):
+            luns.update(wwids)
+    payload = link.packet_bytes - (_PING_HEADER_BYTES_IPV6 if ":" in link.peer else _PING_HEADER_BYTES_IPV4)
+    ping = shell_command("ping", "-c", 3, "-M", "do", "-s", payload, "-I", link.device or link.source, link.peer)
+    text = f"the path from {link.source} to {link.portal} answers small pings, but not those of {link.packet_bytes} bytes"
+    cure = f"Allow an MTU of {link.packet_bytes} on every switch port of this path. Test it with `{ping}`, "
+    cure += "then run `pathmesh audit --refresh`"
+    key = f"{link.source}>{link.portal}"
+    if is_broken:
+        return Warn(node, f"{text}, unlike another path to the array", cure, sorted(luns), key, broken=bool(luns))
+    # The key differs, so that accepting an array that ignores large pings never hides a path that is proven to be broken.
+    consequence = "Either the array ignores large pings, or large reads and writes hang on this path"
+    return Warn(node, f"{text}, and no path to the array passes", cure, key=f"{key} unconfirmed", consequence=consequence)
+
+
+def _luns_by_paths(evidence: AuditEvidence, node: str) -> Iterator[tuple[list[tuple[str, str]], Sequence[str]]]:
+    """Yield the host port and the array port of each path, with the node's LUNs that have these paths."""
+    for situation, wwids in evidence.cells.maps(node).groups.items():
+        yield [path_ends(path.id) for path in situation.detail.path_list], wwids
+    for disk in evidence.cells.direct_disks(node).disks:
+        if disk.wwid:
+            yield [(path.host_port, path.array_port) for path in direct_pattern(disk).paths], [disk.wwid]
+
+
+def _arrays(evidence: AuditEvidence) -> Arrays:
+    luns: dict[frozenset[str], set[str]] = defaultdict(set)
+    for node in evidence.nodes:
+        for paths, wwids in _luns_by_paths(evidence, node):
+            if ports := frozenset(array_port for _, array_port in paths if array_port):
+                luns[ports].update(wwids)
+    labels = evidence.config.port_labels if evidence.config is not None else {}
+    return Arrays(luns, port_profiles(map(evidence.cells.port_facts, evidence.nodes)), labels)
+
+
+def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:
+    by_portal: dict[str, set[tuple[str, str, int]]] = defaultdict(set)
+    for node, facts in evidence.facts(PathFacts).items():
+        for link in facts.links:
+            if link.interface == "lo":
+                continue  # the node is its own target
+            if link.mtu:
+                by_portal[link.portal].add((node, link.interface, link.mtu))
+            else:
+                yield NotChecked(node, f"the interface of the session to {link.portal} is unknown")
+    for portal, interfaces in by_portal.items():
+        counts = Counter(mtu for _, _, mtu in interfaces)
+        _, usual = max((count, mtu) for mtu, count in counts.items())
+        for node, interface, mtu in sorted(interfaces):
+            if min(mtu, _JUMBO_MTU) != min(usual, _JUMBO_MTU):
+                text = f"{interface} has an MTU of {mtu}, but other interfaces that lead to {portal} have {usual}"
+                yield Warn(node, text, key=f"{interface}>{portal}")
+
+
+def _check_counters(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(PathFacts).items():
+        yield from (NotChecked(node, reason) for reason in facts.unchecked_counters)
+        for growth in facts.growing:
+            name, cure = _COUNTERS.get(growth.kind, ("errors", _CHECK_CABLE))
+            if growth.serious:
+                text = f"{growth.place} had {name} within the last hour"
+                yield Warn(node, text, f"{cure}. The warning ends within an hour of the repair", key=f"{growth.kind} {growth.place}")
+            else:
+                yield Note(node, f"{growth.place} had a few {name} within the last hour")
+
+
+CHECKS = (
+    Check(
+        LARGE_FRAMES_LOST,
+        "Each iSCSI path carries full-size frames",
+        "Jeder iSCSI-Pfad überträgt Frames voller Größe",
+        "The path passes multipathd's checks, but large reads and writes hang on it, so it cannot take over",
+        _check_probes,
+        needs=(PathFacts,),
+        in_status=True,
+    ),
+    Check(
+        MTU_DIFFERS,
+        "The nodes use the same MTU for each iSCSI portal",
+        "Die Knoten verwenden für jedes iSCSI-Portal dieselbe MTU",
+        "A node with a smaller MTU may be slower, and one with a larger MTU may send frames that the network drops",
+        _compare_mtus,
+        needs=(PathFacts,),
+        compares_nodes=True,
+    ),
+    Check(
+        LINK_ERRORS_GROWING,
+        "The error counters of the storage links are not growing",
+        "Die Fehlerzähler der Speicherverbindungen steigen nicht",
+        "I/O over this link is delayed, and the link may fail under the load of a failover",
+        _check_counters,
+        needs=(PathFacts,),
+    ),
+)

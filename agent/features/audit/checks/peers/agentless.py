@@ -1,0 +1,23 @@
+"""The check that every node of Proxmox VE that can use a LUN has an agent."""
+
+from collections.abc import Iterator
+
+from agent.cluster.view.queries.agentless_nodes import agentless_nodes
+from agent.features.audit.check import NotChecked, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+from apply.config.agentless_nodes import restriction_hint
+
+
+def nodes_without_agent(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the nodes without an agent for which a shared storage on the LUNs is enabled."""
+    members = evidence.config.members if evidence.config is not None else evidence.nodes
+    agentless = agentless_nodes(evidence.cells, members, evidence.nodes)
+    for node in agentless.using().nodes:
+        for storage in node.storages:
+            if node.possible_agents or storage.luns is None:
+                yield NotChecked(node.name, node._replace(storages=(storage,)).describe())
+                continue
+            names = ", ".join(storage.without_agent)
+            text = f"the Proxmox VE storage {storage.id} is enabled for {names}, where no agent runs"
+            cure = f"Install Pathmesh on {names}, and run `pathmesh join` there. {restriction_hint([storage])}"
+            yield Warn(node.name, text, cure, luns=storage.luns, key=storage.id)

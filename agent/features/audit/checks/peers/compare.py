@@ -1,0 +1,78 @@
+"""Comparison of one property of the maps between nodes.
+
+The property is computed once per situation, and LUNs that have the same value on each node are compared together.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from typing import TypeVar
+
+from agent.features.audit.check import NotChecked
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.situations import Situation
+from apply.health.unconfigured_luns import is_local
+from store.codes.maps import DETACHING
+
+Value = TypeVar("Value", bound=Hashable)
+_UNSETTLED = frozenset({"unknown", "pending"})
+
+
+def has_map(situation: Situation) -> bool:
+    """Return whether the map is known to exist with paths, and is not being detached."""
+    fields = situation.fields
+    return bool(situation.detail.path_list) and fields.state not in _UNSETTLED and DETACHING not in fields.reasons
+
+
+def situations(evidence: AuditEvidence) -> Iterator[tuple[str, Situation, Sequence[str]]]:
+    """Yield each situation of each checked node, with its LUNs."""
+    for node in evidence.nodes:
+        for situation, luns in evidence.cells.maps(node).groups.items():
+            yield node, situation, luns
+
+
+def unsettled_maps(evidence: AuditEvidence) -> Iterator[NotChecked]:
+    """Yield the maps whose state is unknown although multipathd is running. `Check.needs_maps` covers the other nodes."""
+    for node, situation, luns in situations(evidence):
+        if situation.fields.state in _UNSETTLED and evidence.cells.node_facts(node).daemon == "running":
+            yield NotChecked(node, f"the state of the map is {situation.fields.state}", luns)
+
+
+def values_by_node(evidence: AuditEvidence, value_of: Callable[[Situation], Value]) -> dict[str, dict[str, Value]]:
+    """Return a property of each existing map, by node and WWID. Local disks are omitted, because their WWIDs are not unique."""
+    columns: dict[str, dict[str, Value]] = {node: {} for node in evidence.nodes}
+    for node, situation, luns in situations(evidence):
+        if has_map(situation):
+            shared = luns if len(situation.detail.path_list) > 1 else [wwid for wwid in luns if not is_local(wwid, 1)]
+            columns[node].update(dict.fromkeys(shared, value_of(situation)))
+    return columns
+
+
+def shared_luns(columns: Mapping[str, Mapping[str, Value | None]]) -> Iterator[tuple[dict[str, Value], list[str]]]:
+    """Yield each combination of values that LUNs have on two or more nodes, with these LUNs."""
+    wwids = sorted(set[str]().union(*columns.values()))
+    classes = defaultdict(list)
+    rows = zip(*(map(column.get, wwids) for column in columns.values()), strict=True)
+    for wwid, row in zip(wwids, rows, strict=True):
+        classes[row].append(wwid)
+    for row, luns in classes.items():
+        values = {node: value for node, value in zip(columns, row, strict=True) if value is not None}
+        if len(values) > 1:
+            yield values, luns
+
+
+def shared_by_config(
+    evidence: AuditEvidence, columns: Mapping[str, Mapping[str, Value | None]]
+) -> Iterator[tuple[dict[str, Value], list[str]]]:
+    """Yield the result of `shared_luns` for canaries and for held nodes separately, because their settings are meant to differ."""
+    held = {node for node in columns if evidence.config is not None and evidence.config.is_held(node)}
+    yield from shared_luns({node: column for node, column in columns.items() if node not in held})
+    yield from shared_luns({node: column for node, column in columns.items() if node in held})
+
+
+def outliers(values: Mapping[str, Value]) -> Iterator[tuple[str, Value]]:
+    """Yield each node that lacks the most common value, with that value. In a tie, either side may be wrong, so both are yielded."""
+    counts = Counter(values.values())
+    for node, own in values.items():
+        others = [value for value, count in counts.most_common(2) if value != own and count >= counts[own]]
+        if others:
+            yield node, others[0]

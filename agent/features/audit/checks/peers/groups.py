@@ -1,0 +1,100 @@
+"""The checks of path groups and priorities. They never compare which paths a node prefers, because that differs between sites."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from agent.features.audit.check import NotChecked, Result, Warn
+from agent.features.audit.checks.peers.compare import (
+    has_map,
+    outliers,
+    shared_by_config,
+    shared_luns,
+    situations,
+    unsettled_maps,
+    values_by_node,
+)
+from agent.features.audit.checks.peers.settings import settings_positions
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.peers import PeerFacts
+from apply.cells.situations import Situation
+from apply.health.classify import PathClass
+from apply.health.maps.priorities import NON_OPTIMIZED, OPTIMIZED
+
+_CONSTANT = frozenset({1})
+"""The priorities of `prio const`."""
+_UP = frozenset({PathClass.ACTIVE.value, PathClass.STANDBY.value})
+
+
+def ignored_alua(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the maps with a constant priority, where another node or the map's hardware handler shows that the array has ALUA."""
+    yield from _unknown_priorities(evidence)
+    ignoring: dict[str, set[str]] = defaultdict(set)
+    columns = values_by_node(evidence, _priorities)
+    for priorities, luns in shared_luns(columns):
+        if any(values & (OPTIMIZED | NON_OPTIMIZED) for values in priorities.values()):
+            for node, values in priorities.items():
+                if values == _CONSTANT:
+                    ignoring[node].update(luns)
+    for node, facts in evidence.facts(PeerFacts).items():
+        if not any(entry.ignores_alua for entry in facts.settings):
+            continue
+        for wwid, position in settings_positions(facts, evidence.cells.maps(node)).items():
+            if position is not None and facts.settings[position].ignores_alua and columns[node].get(wwid) == _CONSTANT:
+                ignoring[node].add(wwid)
+    for node, wwids in ignoring.items():
+        yield Warn(node, "all paths have priority 1, although the array supports ALUA", luns=sorted(wwids))
+
+
+def mixed_groups(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the path groups in which optimized paths share the I/O with non-optimized or standby paths."""
+    yield from _unknown_priorities(evidence)
+    for node, situation, luns in situations(evidence):
+        if not has_map(situation):
+            continue
+        optimized, others = set(), set()
+        for path in situation.detail.path_list:
+            priority = situation.fields.priorities.get(path.id) if path.cls in _UP else None
+            if priority in OPTIMIZED:
+                optimized.add(path.group)
+            elif priority in NON_OPTIMIZED or path.cls == PathClass.STANDBY.value:
+                others.add(path.group)
+        if optimized & others:
+            yield Warn(node, "one path group contains both optimized and non-optimized paths", luns=luns)
+
+
+def different_groups(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the nodes that group the paths of the highest priority unlike the other nodes."""
+    yield from _unknown_priorities(evidence)
+    for layouts, luns in shared_by_config(evidence, values_by_node(evidence, _layout)):
+        for node, usual in outliers(layouts):
+            own = layouts[node]
+            yield Warn(node, f"the paths of the highest priority are in {own}, but in {usual} on another node", luns=luns, key=own)
+
+
+def _has_priorities(situation: Situation) -> bool:
+    """Return whether all paths have a current priority. A path that is down keeps an old one, or has none."""
+    return all(path.cls in _UP and situation.fields.priorities.get(path.id, -1) >= 0 for path in situation.detail.path_list)
+
+
+def _unknown_priorities(evidence: AuditEvidence) -> Iterator[NotChecked]:
+    yield from unsettled_maps(evidence)
+    for node, situation, luns in situations(evidence):
+        if has_map(situation) and not _has_priorities(situation):
+            yield NotChecked(node, "a path is down or has no priority", luns)
+
+
+def _priorities(situation: Situation) -> frozenset[int]:
+    """Return the priorities of the active paths. A standby path has priority 1 with ALUA, too."""
+    return frozenset(situation.fields.priorities.get(path, -1) for path in situation.detail.path_ids(PathClass.ACTIVE))
+
+
+def _layout(situation: Situation) -> str | None:
+    """Describe the grouping of the best paths. Return None if it is unknown, or if there is only one such path."""
+    if not _has_priorities(situation):
+        return None
+    priorities, paths = situation.fields.priorities, situation.detail.path_list
+    best = max(priorities[path.id] for path in paths)
+    groups = [path.group for path in paths if priorities[path.id] == best]
+    if len(groups) < 2:
+        return None
+    return "one group" if len(set(groups)) == 1 else "separate groups"

@@ -1,0 +1,132 @@
+"""The checks that each node has the LUNs, the maps and the paths that the other nodes have."""
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from agent.features.audit.check import NotChecked, Result, Warn
+from agent.features.audit.checks.peers.compare import has_map, shared_luns, situations, unsettled_maps, values_by_node
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import Situation, split_cell
+from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
+from store.codes.maps import BLACKLISTED, NOT_VISIBLE
+from store.codes.storages import PROXMOX_LUN_LOST
+from store.errors import amount
+from store.health.cells import NVME_SUBSYSTEM, STORAGE
+
+_OPENSTACK_GUEST = re.compile(r"instance-[0-9a-f]{8}")
+
+
+class _Paths(NamedTuple):
+    """The paths of a map. `cabled` includes lost paths, which are a failure and not a weakness of the setup."""
+
+    cabled: int
+    visible: int
+    accepted: bool
+    in_use: bool
+
+
+def missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the LUNs that a storage or the configuration needs on a node that does not have them."""
+    yield from unsettled_maps(evidence)
+    reported: set[tuple[str, str]] = set()
+    for node in evidence.nodes:
+        for name, cell in evidence.cells.cells_of(node, STORAGE).items():
+            if not name.startswith(PROXMOX_PREFIX):
+                continue
+            storage = f"the Proxmox VE storage {name.removeprefix(PROXMOX_PREFIX)}"
+            if PROXMOX_LUN_LOST in cell.reasons:
+                luns = cell.read(VolumeGroupDetail).luns
+                reported.update((node, wwid) for wwid in luns)
+                yield Warn(node, f"{storage} is enabled for the node, but its LUN is not usable there", luns=luns, key=name)
+            elif cell.state in ("pending", "unknown"):
+                yield NotChecked(node, f"the state of {storage} is {cell.state}")
+    for node, situation, luns in situations(evidence):
+        if NOT_VISIBLE not in situation.fields.reasons or situation.fields.state != "missing":
+            continue
+        if needed := [wwid for wwid in luns if node in _expected_nodes(evidence, wwid) and (node, wwid) not in reported]:
+            yield Warn(node, "the LUN is expected on the node, but no path leads to it", luns=needed)
+
+
+def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the nodes that see a LUN and have no map for it, although another node has one."""
+    yield from unsettled_maps(evidence)
+    mapped = set[str]().union(*values_by_node(evidence, has_map).values())
+    for node in evidence.nodes:
+        maps = evidence.cells.maps(node)
+        seen: set[str] = set()
+        for situation, luns in maps.groups.items():
+            has_paths = situation.detail.paths["visible"] or BLACKLISTED in situation.fields.reasons
+            if situation.fields.state == "missing" and has_paths:
+                seen.update(mapped.intersection(luns))
+        unmapped = mapped.difference(maps.cells)
+        if unmapped and not evidence.cells.node_facts(node).omits_maps:
+            visible = [lun.wwid for lun in evidence.cells.visible_luns(node) if not lun.local and not lun.retired]
+            seen.update(_without_volumes(evidence, unmapped.intersection(visible)))
+            seen.update(unmapped.intersection(disk.wwid for disk in evidence.cells.direct_disks(node).disks if disk.confirmed))
+        if (config := evidence.config) is not None and config.hold is not None:
+            # A trial adds or removes these LUNs on the other nodes only.
+            seen -= (config.model.enabled_wwids | config.held.model.enabled_wwids) - config.for_node(node).model.enabled_wwids
+        if affected := _meant_for(evidence, node, seen):
+            yield Warn(node, "the node has paths to the LUN but no map, and another node has a map", luns=affected)
+
+
+def fewer_paths(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the nodes that have fewer paths to a LUN or an NVMe subsystem than another node has."""
+    yield from unsettled_maps(evidence)
+    columns = values_by_node(evidence, _paths)
+    for node in evidence.nodes:
+        for name, cell in evidence.cells.cells_of(node, NVME_SUBSYSTEM).items():
+            if has_map(situation := split_cell(cell).situation):
+                columns[node][name] = _paths(situation)
+    for paths, luns in shared_luns(columns):
+        most = max(peer.visible for peer in paths.values())
+        for node, own in paths.items():
+            if own.accepted or own.cabled >= most:
+                continue
+            better = [peer for peer in paths.values() if peer.visible > own.cabled]
+            if all(peer.accepted for peer in better) and 2 * len(better) <= len(paths):
+                continue  # an admin has accepted that these few nodes have more paths
+            if affected := _meant_for(evidence, node, luns if own.in_use else _without_volumes(evidence, luns)):
+                yield Warn(
+                    node, f"the node has {amount(own.cabled, 'path')}, but another node has {most}", luns=affected, key=str(own.cabled)
+                )
+
+
+def _paths(situation: Situation) -> _Paths:
+    detail = situation.detail
+    visible = detail.paths["visible"]
+    return _Paths(max(visible, len(detail.baseline)), visible, detail.acked is not None, bool(situation.fields.in_use))
+
+
+def _expected_nodes(evidence: AuditEvidence, wwid: str) -> frozenset[str]:
+    expected = evidence.config.expected.get(wwid) if evidence.config is not None else None
+    return expected.nodes if expected is not None else frozenset()
+
+
+def _meant_for(evidence: AuditEvidence, node: str, luns: Iterable[str]) -> list[str]:
+    """Return the LUNs that the configuration does not restrict to other nodes."""
+    return [wwid for wwid in sorted(luns) if node in (_expected_nodes(evidence, wwid) or (node,))]
+
+
+def _without_volumes(evidence: AuditEvidence, luns: Iterable[str]) -> set[str]:
+    """Return the LUNs that no node uses for Kubernetes or OpenStack. The other nodes may be attaching or detaching such a volume."""
+    remaining = set(luns)
+    unexamined = set(remaining)
+    for node, situation, wwids in situations(evidence):
+        if not unexamined or not situation.fields.in_use:
+            continue
+        cells = evidence.cells.maps(node).cells
+        for wwid in unexamined.intersection(wwids):
+            unexamined.remove(wwid)
+            if _is_orchestrated(cells[wwid].read(MapDetail)):
+                remaining.remove(wwid)
+    return remaining
+
+
+def _is_orchestrated(detail: MapDetail) -> bool:
+    if any("/kubelet/" in user for user in detail.used_by or ()):
+        return True
+    running = detail.guests.running if detail.guests else ()
+    return any(_OPENSTACK_GUEST.fullmatch(guest.name or "") for guest in running or ())

@@ -1,0 +1,47 @@
+"""The comparison of the settings that are in effect for a LUN on its nodes."""
+
+from collections.abc import Iterator, Mapping
+
+from agent.features.audit.check import NotChecked, Result, Warn
+from agent.features.audit.checks.peers.compare import has_map, outliers, shared_by_config, unsettled_maps, values_by_node
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.peers import QUEUEING_DISABLED, PeerFacts
+from apply.cells.node_maps import NodeMaps
+
+_RESTORE_QUEUEING = "Unless you are removing a LUN from the node, run `multipathd restorequeueing maps`"
+
+
+def settings_positions(facts: PeerFacts, maps: NodeMaps) -> dict[str, int | None]:
+    """Return the position of each map's entry in `facts.settings`, or None if there is no entry for its array."""
+    usual = {(entry.vendor, entry.product): position for position, entry in enumerate(facts.settings) if not entry.luns}
+    positions = {wwid: usual.get((cell.inventory.vendor, cell.inventory.product)) for wwid, cell in maps.cells.items()}
+    for position, entry in enumerate(facts.settings):
+        positions.update(dict.fromkeys(entry.luns, position))
+    return positions
+
+
+def different_settings(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the nodes on which a setting differs from that of most nodes."""
+    yield from unsettled_maps(evidence)
+    facts, mapped = evidence.facts(PeerFacts), values_by_node(evidence, has_map)
+    columns = {}
+    for node, own in facts.items():
+        positions = settings_positions(own, evidence.cells.maps(node))
+        columns[node] = {wwid: positions[wwid] for wwid in mapped[node]}
+        if unread := [wwid for wwid, position in columns[node].items() if position is None]:
+            yield NotChecked(node, "the node has not read the settings of the map yet", unread)
+        disabled = {position for position, entry in enumerate(own.settings) if entry.values.get("no_path_retry") == QUEUEING_DISABLED}
+        if disabled and (affected := [wwid for wwid, position in columns[node].items() if position in disabled]):
+            yield Warn(node, "queueing is configured, but was disabled at run time", _RESTORE_QUEUEING, affected)
+    for entries, luns in shared_by_config(evidence, columns):
+        yield from _differences({node: facts[node].settings[position].values for node, position in entries.items()}, luns)
+
+
+def _differences(settings: Mapping[str, Mapping[str, str]], luns: list[str]) -> Iterator[Warn]:
+    first, *others = settings.values()
+    if all(other == first for other in others):
+        return
+    for keyword in sorted(set[str]().union(*settings.values())):
+        values = {node: own[keyword] for node, own in settings.items() if own.get(keyword) not in (None, QUEUEING_DISABLED)}
+        for node, usual in outliers(values) if values else ():
+            yield Warn(node, f'{keyword} is "{values[node]}", but "{usual}" on another node', luns=luns, key=f"{keyword}={values[node]}")

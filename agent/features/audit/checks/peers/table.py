@@ -1,0 +1,96 @@
+"""The checks that the nodes agree."""
+
+from agent.features.audit.check import Check
+from agent.features.audit.checks.peers.agentless import nodes_without_agent
+from agent.features.audit.checks.peers.groups import different_groups, ignored_alua, mixed_groups
+from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns, paths_without_map
+from agent.features.audit.checks.peers.settings import different_settings
+from apply.cells.audit.peers import PeerFacts
+from apply.cells.audit.proxmox import ProxmoxFacts
+from store.codes.audit.peers import (
+    ALUA_IGNORED,
+    MAP_SETTINGS_DIFFER,
+    MIXED_PATH_GROUP,
+    NEEDED_LUN_MISSING,
+    NODE_WITHOUT_AGENT,
+    PATH_COUNTS_DIFFER,
+    PATH_GROUPS_DIFFER,
+    PATHS_WITHOUT_MAP,
+)
+
+CHECKS: tuple[Check, ...] = (
+    Check(
+        NEEDED_LUN_MISSING,
+        "Each node has the LUNs of its storages",
+        "Jeder Knoten hat die LUNs seiner Storages",
+        "Guests and services that use the LUN cannot start on this node or move to it",
+        missing_luns,
+        needs=(PeerFacts,),  # older versions do not notice an unconfigured LUN that they never had
+        needs_maps=True,
+        compares_nodes=True,
+    ),
+    Check(
+        NODE_WITHOUT_AGENT,
+        "Each node of Proxmox VE that can use a LUN has an agent",
+        "Jeder Knoten von Proxmox VE, der eine LUN verwenden kann, hat einen Agenten",
+        "The paths and guests of this node are not checked, and tasks do not run on it",
+        nodes_without_agent,
+        needs=(ProxmoxFacts,),
+        needs_maps=True,
+        compares_nodes=True,
+    ),
+    Check(
+        PATHS_WITHOUT_MAP,
+        "A shared LUN has a map on each node that sees it",
+        "Eine gemeinsame LUN hat auf jedem Knoten, der sie sieht, eine Map",
+        "This node can use the LUN only through a single path, without failover",
+        paths_without_map,
+        needs_maps=True,
+        compares_nodes=True,
+    ),
+    Check(
+        PATH_COUNTS_DIFFER,
+        "The nodes have the same number of paths to a shared LUN",
+        "Die Knoten haben gleich viele Pfade zu einer gemeinsamen LUN",
+        "This node may lose the LUN in a failure that the other nodes survive",
+        fewer_paths,
+        needs_maps=True,
+        compares_nodes=True,
+    ),
+    Check(
+        ALUA_IGNORED,
+        "The maps follow the array's ALUA priorities",
+        "Die Maps folgen den ALUA-Prioritäten des Arrays",
+        "I/O can go to a controller that does not own the LUN, which is slower and can make the LUN move between controllers",
+        ignored_alua,
+        needs=(PeerFacts,),
+        needs_maps=True,
+    ),
+    Check(
+        MIXED_PATH_GROUP,
+        "Optimized paths have their own path group",
+        "Optimierte Pfade haben eine eigene Pfadgruppe",
+        "Part of the I/O goes to a controller that does not own the LUN",
+        mixed_groups,
+        needs_maps=True,
+    ),
+    Check(
+        PATH_GROUPS_DIFFER,
+        "The nodes group the paths of a shared LUN in the same way",
+        "Die Knoten gruppieren die Pfade einer gemeinsamen LUN gleich",
+        "Throughput and failover depend on the node that uses the LUN",
+        different_groups,
+        needs_maps=True,
+        compares_nodes=True,
+    ),
+    Check(
+        MAP_SETTINGS_DIFFER,
+        "The nodes have the same settings in effect for a shared LUN",
+        "Für eine gemeinsame LUN gelten auf den Knoten dieselben Einstellungen",
+        "The nodes react differently to the same load or failure",
+        different_settings,
+        needs=(PeerFacts,),
+        needs_maps=True,
+        compares_nodes=True,
+    ),
+)

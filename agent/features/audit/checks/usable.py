@@ -1,0 +1,72 @@
+"""The checks that LUNs with working paths are usable."""
+
+from collections.abc import Iterator, Sequence
+
+from agent.features.audit.check import Check, NotChecked, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.usable import FailedFileSystem, UsableFacts
+from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
+from store.errors import abbreviate_list
+from store.shell import shell_command
+
+
+def _failing_io(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(UsableFacts).items():
+        for direction, luns in facts.failing_io.items():
+            text = f"{direction} fail on every path in use; a likely cause is another host's reservation"
+            yield Warn(node, text, _io_cure(luns), luns, broken=True)
+        for reason, luns in facts.unchecked_io.items():
+            yield NotChecked(node, reason, luns)
+
+
+def _io_cure(luns: Sequence[str]) -> str:
+    scope = "the reservation" if len(luns) == 1 else "the reservation of each LUN, for example"
+    show = shell_command("mpathpersist", "--in", "--read-reservation", f"/dev/disk/by-id/dm-uuid-mpath-{luns[0]}")
+    return (
+        f"Check the kernel log, and show {scope} with `{show}`. Release a reservation only if its holder no longer "
+        "uses the LUN. The problem ends when such I/O succeeds again. For a passive node of a failover cluster, accept the warning of "
+        "`pathmesh audit`"
+    )
+
+
+def _file_system_errors(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(UsableFacts).items():
+        for failed in facts.failed_file_systems:
+            place = abbreviate_list(failed.mount_points, 2) if failed.mount_points else f"{failed.device} (in another mount namespace)"
+            text = f"the ext4 file system on {place} has had errors since it was mounted, and may have stopped"
+            yield Warn(node, text, _file_system_cure(failed), failed.luns, failed.device, broken=True)
+        for reason, luns in facts.unchecked_file_systems.items():
+            yield NotChecked(node, reason, luns)
+
+
+def _file_system_cure(failed: FailedFileSystem) -> str:
+    if "/" in failed.mount_points:
+        return "When the paths are up, reboot the node, so that its root file system is checked"
+    repair = shell_command("e2fsck", "-p", failed.device)
+    if not failed.mount_points:
+        return f"When the paths are up, stop the container or process that uses it, run `{repair}`, and start it again"
+    unmount = shell_command("umount", "--all-targets", failed.device)
+    return f"When the paths are up, stop the programs that use it. Run `{unmount}` and `{repair}`, then mount it again"
+
+
+CHECKS = (
+    Check(
+        IO_FAILING,
+        "No LUN's I/O is failing on all of its paths",
+        "Bei keiner LUN schlägt die Ein-/Ausgabe auf allen Pfaden fehl",
+        "Applications and guests get I/O errors, and a failover to another path does not help",
+        _failing_io,
+        needs=(UsableFacts,),
+        needs_maps=True,
+        in_status=True,
+    ),
+    Check(
+        FILE_SYSTEM_ERRORS,
+        "No file system on a LUN has had errors since it was mounted",
+        "Kein Dateisystem auf einer LUN hatte seit dem Einhängen Fehler",
+        "A file system that has stopped refuses all writes, even after the paths have returned",
+        _file_system_errors,
+        needs=(UsableFacts,),
+        in_status=True,
+    ),
+)

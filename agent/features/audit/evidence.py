@@ -1,0 +1,61 @@
+"""The input of all checks of the audit."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any
+
+from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.reported_cells import ReportedCells
+from apply.cells.audit.facts import FactsT, Reading, read_facts
+from store.codes.finding import Finding
+from store.health.cells import AUDIT_FACTS
+
+_DAEMON_STATES = {
+    "not-installed": "multipath-tools is not installed",
+    "down": "multipathd is not running",
+}
+
+
+@dataclass(frozen=True, eq=False)
+class AuditEvidence:
+    """The reports of all nodes, or those of one host without an agent."""
+
+    cells: ReportedCells
+    nodes: Sequence[str]
+    """The sorted nodes to check: those with a current report, outside maintenance."""
+    skipped: Mapping[str, str] = field(default_factory=dict)
+    """The other nodes, each with the reason why it is not checked."""
+    config: ConfigView | None = None
+    """The cluster's configuration, or None for `pathmesh audit --local`."""
+    name_of: Callable[[str], str] = str
+    """Returns the display name of a LUN."""
+    problems: Sequence[Finding] = ()
+    """The diagnosed problems of the hosts that no other check reports."""
+    label_ports: Callable[[str], str] = str
+    """Adds the names of ports to a text of the report. Checks do not use it, so that a new name changes no warning's ID."""
+    _readings: dict[tuple[str, str], Reading[Any]] = field(default_factory=dict, init=False)
+
+    @cached_property
+    def map_gaps(self) -> Mapping[str, str]:
+        """The nodes whose maps are not all known, each with the reason."""
+        gaps = {}
+        for node in self.nodes:
+            facts = self.cells.node_facts(node)
+            if facts.daemon != "running":
+                gaps[node] = _DAEMON_STATES.get(facts.daemon, "multipathd does not answer, or refuses this user")
+            elif facts.omits_maps or not self.cells.maps(node).complete:
+                gaps[node] = "the node does not report all of its maps"
+        return gaps
+
+    def reading(self, node: str, facts_type: type[FactsT]) -> Reading[FactsT]:
+        """Return a node's facts of one subject, with the reason if they are missing or out of date."""
+        key = (node, facts_type.SUBJECT)
+        if key not in self._readings:
+            self._readings[key] = read_facts(self.cells.cell(node, AUDIT_FACTS, facts_type.SUBJECT), facts_type)
+        return self._readings[key]
+
+    def facts(self, facts_type: type[FactsT]) -> dict[str, FactsT]:
+        """Return the facts of each checked node that has them. `Check.needs` reports the other nodes."""
+        readings = {node: self.reading(node, facts_type) for node in self.nodes}
+        return {node: reading.facts for node, reading in readings.items() if reading.facts is not None}

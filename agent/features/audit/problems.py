@@ -1,0 +1,78 @@
+"""The audit's part of the list of problems: what is broken now is a problem, unless an admin has accepted it."""
+
+from collections.abc import Iterator, Mapping
+from functools import partial
+from operator import is_
+
+from agent.cluster.diagnosis.accepted_setups import Setups
+from agent.cluster.diagnosis.grouping import group_findings
+from agent.cluster.problems.sources import Contribution, Scope
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
+from agent.features.audit.acceptances import Acceptances
+from agent.features.audit.check import Warn
+from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.results import own_results
+from agent.features.audit.san_report import audit_findings, current_setups
+from agent.features.audit.table import CHECKS
+from store.codes.entry import Code
+from store.codes.finding import Finding, Subject, finding
+from store.errors import abbreviate_list
+from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import Row
+
+
+class AuditProblems:
+    """The `ProblemSource` of the checks. Its result is cached while the nodes, their reports and the configuration are the same."""
+
+    def __init__(self) -> None:
+        self._nodes: list[str] = []
+        self._inputs: list[object] = []
+        self._cached = Contribution()
+
+    def __call__(self, scope: Scope) -> Contribution:
+        view = scope.view
+        nodes, inputs = sorted(scope.nodes), [view.config, *map(view.entries, view.node_names())]
+        is_unchanged = nodes == self._nodes and len(inputs) == len(self._inputs) and all(map(is_, inputs, self._inputs))
+        if not is_unchanged:
+            self._cached = _find_problems(view, nodes, scope.rows[MULTIPATH_MAP])
+            self._nodes, self._inputs = nodes, inputs
+        return self._cached
+
+
+def san_problems(scope: Scope) -> Contribution:
+    """Return the weaknesses of the SAN that belong in the status, and the warnings of rows that `pathmesh san accept` can end."""
+    accepted = current_setups(scope.view, scope.rows, scope.direct)
+    return Contribution(accepted=accepted, weaknesses=partial(audit_findings, scope.view, scope.nodes))
+
+
+def _find_problems(view: ClusterView, nodes: list[str], rows: Mapping[str, Row]) -> Contribution:
+    evidence = AuditEvidence(view, nodes, config=view.config, name_of=display_names(view).short)
+    acceptances = Acceptances(view.config.san)
+    problems: list[Finding] = []
+    accepted: dict[tuple[Code, str, str], str] = {}  # an acceptance also ends a row's own finding with the check's code
+    for check in CHECKS:
+        if not check.in_status and check.code not in acceptances.codes:
+            continue
+        warnings = [result for result in own_results(check, evidence) if isinstance(result, Warn)]
+        for warning, acceptance in (part for whole in warnings for part in acceptances.split(check.code, whole)):
+            if acceptance is not None and not check.in_status:
+                accepted |= {(check.code, warning.node, lun): acceptance.id for lun in warning.luns}
+            elif acceptance is None and check.in_status and warning.broken:
+                problems += _findings(finding(check.code, warning.evidence, warning.cure, nodes=[warning.node]), warning, rows)
+    of_nodes = group_findings((problem for problem in problems if not problem.ids), str, node_count=len(view.node_names()))
+    return Contribution([*(problem for problem in problems if problem.ids), *of_nodes], Setups(accepted, set(accepted.values())))
+
+
+def _findings(problem: Finding, warning: Warn, rows: Mapping[str, Row]) -> Iterator[Finding]:
+    """Yield one finding for each of the warning's LUNs that has a row, and one for the node that names the others."""
+    without_row = []
+    for lun in sorted(warning.luns):
+        if lun in rows and warning.node in rows[lun].nodes:
+            yield problem._replace(about=Subject.LUN, ids=(lun,))
+        else:
+            without_row.append(lun)
+    if without_row:
+        yield problem._replace(message=f"{abbreviate_list(without_row, 3)}: {problem.message}")
+    elif not warning.luns:
+        yield problem

@@ -1,0 +1,198 @@
+"""The readers for the checks that storage returns after a reboot and survives one failure."""
+
+import os
+import socket
+import time
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from agent.features.audit.readers.shared_groups import SharedGroupReader
+from agent.host.health.hba_ports import port_sysfs
+from agent.host.readers.source import AuditHost, Source, root_of
+from apply.cells.audit.boot import BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
+from apply.files.allow_list_file import WwidsError
+from apply.host.iscsi.sessions import SessionDetail, session_details
+from apply.host.sysfs import Sysfs
+from apply.multipathd.topology import DaemonSnapshot, sanitize
+from apply.reconcile.maps.persistence import has_users, map_obstacles, queue_seconds
+from apply.syntax.storage_cfg import read_storage_cfg
+from apply.volumes.boot.guest_groups import active_groups, guest_groups
+from apply.volumes.boot.interfaces import SessionInterfaces
+from apply.volumes.boot.iscsi_settings import (
+    ISCSI_BOOT_OPTIONS,
+    NO_MULTIPATH_OPTIONS,
+    IscsiSettings,
+    read_iscsi_settings,
+    read_kernel_options,
+)
+from apply.volumes.boot.logins import FIRMWARE_DRIVER, LoginScan, volume_platform
+from apply.volumes.boot.units import Units
+from apply.volumes.inventory.reader import Inventory, describe_unread
+from apply.volumes.usage import can_run_guests
+from store.errors import UnavailableError
+from store.threads import run_in_thread
+
+GUEST_SCAN_SECONDS = 3600
+"""How often all processes and guest configurations are scanned while the active volumes stay the same."""
+
+
+class BootReader:
+    """The reader of the services and iSCSI logins."""
+
+    def __init__(self, host: AuditHost) -> None:
+        self._host = host
+        self._root = root_of(host)
+        self._programs = host.access.programs.sibling()
+        self._kernel_options: Sequence[str] | None = None
+
+    async def read(self, requested: bool) -> BootFacts:
+        """Return the current facts."""
+        if self._kernel_options is None:
+            self._kernel_options = await read_kernel_options(self._root, self._programs)
+        sessions = await run_in_thread(session_details, self._root / "sys")
+        try:
+            settings = await read_iscsi_settings(self._root, self._programs)
+        except UnavailableError as error:
+            daemons = await run_in_thread(list, self._daemons(Units(self._root), sessions, None))
+            return BootFacts(daemons, iscsi_unknown=sanitize(f"open-iscsi's files cannot be read ({error.message})"))
+        targets, unknown = await self._proxmox_targets() if sessions else ((), "")
+        return await run_in_thread(self._facts, sessions, settings, targets, unknown)
+
+    async def _proxmox_targets(self) -> tuple[Collection[str], str]:
+        """Return the lower-case targets that Proxmox VE logs in to on this host, and the reason if they are unknown."""
+        if not await run_in_thread(can_run_guests, self._root):
+            return (), ""
+        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
+
+        hypervisors = await Hypervisors(self._root, self._programs, None, self._host.settings.storage_cfg).read()
+        if self._host.access.is_proxmox_host and not hypervisors.storage_cfg:
+            return (), "Proxmox VE's storage.cfg cannot be read"
+        names = (self._host.node, socket.gethostname().partition(".")[0])
+        storages = (await run_in_thread(read_storage_cfg, hypervisors.storage_cfg)).storages
+        targets = {storage.target.lower() for storage in storages if storage.type == "iscsi" and storage.is_enabled_on(names)}
+        return targets, sanitize(hypervisors.unknown)
+
+    def _facts(self, sessions: Sequence[SessionDetail], settings: IscsiSettings, targets: Collection[str], unknown: str) -> BootFacts:
+        units = Units(self._root)
+        daemons = list(self._daemons(units, sessions, settings))
+        if not sessions and not settings.records:
+            return BootFacts(daemons)
+        scan = LoginScan(self._root, sessions, settings, targets)
+        if scan.platform and not settings.initiator and not settings.records:
+            return BootFacts(daemons, iscsi_unknown=f"open-iscsi seems to run in a container of {scan.platform}")
+        login_service = units.service("open-iscsi.service")
+        if login_service.start is Start.UNKNOWN:
+            login_service = units.service("iscsi.service", "iscsi-starter.service")
+        is_node = not self._host.is_local or os.path.lexists(self._root / "var/lib/pathmesh/pathmesh.db")
+        return BootFacts(
+            daemons=daemons,
+            login_service=login_service,
+            agent=units.service("pathmesh.service") if is_node else None,
+            logins=scan.logins(),
+            platform=scan.platform,
+            initiator=sanitize(settings.initiator),
+            other_initiators=scan.other_initiators(),
+            owner_unknown=unknown or self._other_owner(settings),
+        )
+
+    def _other_owner(self, settings: IscsiSettings) -> str:
+        if self._kernel_option(ISCSI_BOOT_OPTIONS) or os.path.lexists(self._root / "etc/iscsi/iscsi.initramfs"):
+            return "the initramfs may log in"
+        return "iscsid may log in after a discovery" if settings.discovers else ""
+
+    def _kernel_option(self, wanted: Collection[str]) -> str:
+        return next((option for option in self._kernel_options or () if option in wanted), "")
+
+    def _daemons(self, units: Units, sessions: Sequence[SessionDetail], settings: IscsiSettings | None) -> Iterator[Service]:
+        """Yield the daemons that the host needs. `settings` is None if they are unreadable."""
+        multipathd = units.service("multipathd.service", "multipathd.socket")
+        if option := self._kernel_option(NO_MULTIPATH_OPTIONS):
+            multipathd = Service(multipathd.unit, Start.KERNEL_OPTION, option)
+        is_simulated = multipathd.start is Start.UNKNOWN and not self._host.access.is_real
+        if multipathd.start is Start.ENABLED or (not is_simulated and self._needs_multipathd()):
+            yield multipathd
+        has_automatic_records = settings is not None and any("automatic" in record.startup for record in settings.records)
+        if has_automatic_records or any(session.driver != FIRMWARE_DRIVER for session in sessions):
+            iscsid = units.service("iscsid.service", "iscsid.socket")
+            command = settings.daemon_command if settings is not None else ""
+            is_started = "iscsid" in command and not ("iscsid.socket" in command and units.is_masked("iscsid.socket"))
+            yield Service(iscsid.unit, Start.ON_DEMAND) if iscsid.start is Start.DISABLED and is_started else iscsid
+
+    def _needs_multipathd(self) -> bool:
+        """Return whether the host has a map, or several paths to one disk."""
+        if any(device.is_map for device in Inventory(self._root).mapper_devices()):
+            return True
+        wwids = Sysfs(self._root / "sys").disks_except(()).values()
+        return len(set(wwids)) < len(wwids)
+
+
+class BootLunReader:
+    """The reader of the facts about each map."""
+
+    def __init__(self, host: AuditHost) -> None:
+        self._host = host
+        self._root = root_of(host)
+        self._programs = host.access.programs.sibling()
+        self._guest_scan: tuple[int, list[GuestGroup]] | None = None
+        """The fingerprint of the last complete scan's input, and its result."""
+
+    async def read(self, requested: bool) -> BootLunFacts:
+        """Return the current facts."""
+        facts = await run_in_thread(self._facts, await self._host.snapshot())
+        groups, unknown = await self._guest_groups(requested)
+        return replace(facts, guest_groups=groups, guests_unknown=sanitize(unknown))
+
+    def _facts(self, snapshot: DaemonSnapshot) -> BootLunFacts:
+        obstacles, unknown = self._obstacles(snapshot)
+        seconds = queue_seconds(snapshot)
+        ports = port_sysfs(None if self._host.access.is_real else self._root)
+        interfaces = SessionInterfaces(session_details(self._root / "sys"), ports, volume_platform(self._root))
+        luns: dict[LunGroup, list[str]] = defaultdict(list)
+        for wwid, mpath in sorted(snapshot.maps.items()):
+            uplink = interfaces.single_uplink([path.dev for _, path in mpath.paths()])
+            luns[LunGroup(seconds[wwid], obstacles.get(wwid, ""), uplink)].append(sanitize(wwid))
+        return BootLunFacts([replace(group, luns=wwids) for group, wwids in luns.items()], obstacles_unknown=sanitize(unknown))
+
+    def _obstacles(self, snapshot: DaemonSnapshot) -> tuple[dict[str, str], str]:
+        """Return the obstacles of the maps that are in use, and the reason if there may be more."""
+        try:
+            obstacles = map_obstacles(snapshot, self._host.access.paths)
+        except OSError as error:
+            return {}, f"{error.filename}: {error.strerror}"
+        except WwidsError as error:
+            return {}, error.message
+        inventory = Inventory(self._root)
+        maps = [device for device in inventory.mapper_devices() if device.is_map and device.wwid in obstacles] if obstacles else []
+        in_use = {device.wwid: obstacles[device.wwid] for device in maps if has_users(inventory, device)}
+        return in_use, ", ".join(describe_unread(inventory.unread))
+
+    async def _guest_groups(self, requested: bool) -> tuple[list[GuestGroup], str]:
+        """Return the guests' active volume groups, and the reason if there may be more."""
+        inventory = Inventory(self._root)
+        active = await run_in_thread(active_groups, inventory)
+        fingerprint = hash((*(volume.uuid for group in active for volume in group.volumes), time.monotonic() // GUEST_SCAN_SECONDS))
+        if not requested and self._guest_scan is not None and self._guest_scan[0] == fingerprint:
+            return self._guest_scan[1], ""
+        configured, unknown = await self._configured_disks() if active else ((), "")
+        groups = await run_in_thread(guest_groups, inventory, active, configured)
+        unknown = unknown or ", ".join(describe_unread(inventory.unread))
+        self._guest_scan = None if unknown else (fingerprint, groups)
+        return groups, unknown
+
+    async def _configured_disks(self) -> tuple[Collection[str], str]:
+        if not await run_in_thread(can_run_guests, self._root):
+            return (), ""
+        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
+
+        # Without storage.cfg, all references are those of guests.
+        hypervisors = await Hypervisors(self._root, self._programs, self._host.settings.proxmox_dir).read()
+        return [reference.device for reference in hypervisors.references], hypervisors.unknown
+
+
+SOURCES: tuple[Source, ...] = (
+    Source(BootFacts, BootReader),
+    Source(BootLunFacts, BootLunReader),
+    Source(SharedGroupFacts, SharedGroupReader),
+)

@@ -1,0 +1,6 @@
+"""The table of all sources of the audit's facts."""
+
+from agent.features.audit.readers import boot, files, names, paths, peers, usable
+from agent.host.readers.source import Source
+
+SOURCES: tuple[Source, ...] = (*peers.SOURCES, *files.SOURCES, *names.SOURCES, *boot.SOURCES, *paths.SOURCES, *usable.SOURCES)

@@ -1,0 +1,140 @@
+"""The audit of the cluster, from the reports that this node has."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.nagios import diagnose_current
+from agent.cluster.problems.collector import Problems, stale_view_reason
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.reported_cells import CellsSnapshot
+from agent.cluster.view.san.path_labels import port_labeller
+from agent.edits.writer import EditWriter
+from agent.features.audit.acceptances import Acceptance, Acceptances, Place, acceptance_value
+from agent.features.audit.check import Warn
+from agent.features.audit.checks.diagnosed import SAN_CHECK
+from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.report.document import report_json
+from agent.features.audit.results import FoldedWarning, Outcome, run_check
+from agent.features.audit.san.accept import accept_weaknesses
+from agent.features.audit.san.setups import PATH_COUNT_CODES
+from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, WITHOUT_MAP
+from agent.features.audit.san_report import all_weaknesses, audit_json
+from agent.features.audit.table import CHECKS
+from agent.host.loops import Host
+from agent.host.new_polls import poll_all_nodes
+from agent.responses.audit import AuditReportJson
+from agent.responses.san import AuditJson
+from store.codes.finding import Finding
+from store.codes.maps import PATH_USED_DIRECTLY, SINGLE_FAILURE_DOMAIN
+from store.errors import UsageError, quote_for_message
+from store.health.matrix import Freshness
+from store.replica.clocks import Dot
+from store.threads import run_in_thread
+
+MAX_REFRESHED_MAPS = 2000
+"""Up to this many maps in the cluster, the nodes read their facts again by default. With more, that takes seconds."""
+_LATE = "the node did not read its facts again in time, or runs an older version of Pathmesh, so its warnings may be out of date"
+_REPORTED_ELSEWHERE = frozenset({SINGLE_FAILURE_DOMAIN, PATH_USED_DIRECTLY, *PATH_COUNT_CODES, *(check.code for check in CHECKS)})
+"""The codes of the status that another check of the audit reports."""
+
+
+class ClusterAudit(NamedTuple):
+    """The outcome of every check, and the inputs."""
+
+    outcomes: list[Outcome]
+    evidence: AuditEvidence
+    san: AuditJson
+
+
+async def audit_report_json(problems: Problems, host: Host, cluster: str, *, refresh: bool | None) -> AuditReportJson:
+    """Return the report. With `refresh`, all nodes first read their facts again. None decides that by the size of the cluster."""
+    view, late = problems.view, set()
+    if refresh is None:
+        refresh = sum(len(view.maps(name).cells) for name in view.node_names()) <= MAX_REFRESHED_MAPS
+    if refresh:
+        answered = await poll_all_nodes(view, host)
+        late = set(view.fresh_nodes()) - answered
+    audit = await run_audit(view, await problems.copy(), late)
+    report = report_json(audit.outcomes, audit.evidence, cluster=cluster, refreshed=refresh)
+    used = {item.id for outcome in audit.outcomes for item in outcome.warnings}
+    report["unused_acceptances"] += audit.san["unused_acceptances"]
+    for name, value in Acceptances(view.config.san).values.items():
+        if name not in used:
+            report["unused_acceptances"].append({"id": name, "message": value.get("message", ""), "reason": value.get("reason", "")})
+    return report
+
+
+async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] = ()) -> ClusterAudit:
+    """Run all checks. `status` is the input of the diagnosis. The `late` nodes keep their warnings, but pass no check."""
+    san = await audit_json(view)
+    nodes = sorted(name for name, freshness in status.reporters.items() if freshness is Freshness.FRESH)
+    skipped = dict.fromkeys(late, _LATE)
+    skipped |= dict.fromkeys(status.reporters.keys() - set(nodes), "the node has no current report")
+    skipped |= dict.fromkeys(view.maintenance(), "the node is in maintenance")
+    if reason := stale_view_reason(status):
+        skipped[view.own_name] = reason
+    evidence = AuditEvidence(CellsSnapshot(view), nodes, skipped, view.config, status.name_of, label_ports=port_labeller(view))
+    return await run_in_thread(_run_checks, evidence, status, Acceptances(view.config.san), san)
+
+
+def _run_checks(evidence: AuditEvidence, status: Evidence, acceptances: Acceptances, san: AuditJson) -> ClusterAudit:
+    evidence = replace(evidence, problems=_host_problems(status, evidence.nodes))
+    outcomes = [run_check(check, evidence, acceptances) for check in CHECKS]
+    _add_san_findings(outcomes[CHECKS.index(SAN_CHECK)], san)
+    return ClusterAudit(outcomes, evidence, san)
+
+
+def _host_problems(status: Evidence, nodes: Collection[str]) -> list[Finding]:
+    """Return the findings that `pathmesh doctor` has on these nodes, without those about the agents and the configuration."""
+    findings = diagnose_current(replace(status, own=(), problems=(), conflicts=())).findings
+    return [
+        item._replace(nodes=tuple(name for name in item.nodes if name in nodes))
+        for item in findings
+        if item.code not in _REPORTED_ELSEWHERE
+    ]
+
+
+def _add_san_findings(outcome: Outcome, san: AuditJson) -> None:
+    for item in san["findings"]:
+        places = [Place(tuple(item["nodes"]), tuple(item["luns"]))]
+        acceptance = Acceptance(item["id"], item["accepted"]["reason"]) if item["accepted"] else None
+        if acceptance or item["severity"] == "warning":
+            cure = item["hint"] or "Add paths that avoid it"
+            if item["message"].endswith(WITHOUT_MAP):
+                cure = "Stop using the path device, and use the LUN through a multipath map. If the LUN has only one path, add another"
+            outcome.warnings.append(FoldedWarning(item["id"], Warn("", item["message"], cure), places, acceptance))
+        else:
+            outcome.notes.setdefault(item["message"], places)
+    outcome.not_checked.update({text: [] for text in san["not_checked"]})
+
+
+async def accept_warnings(
+    problems: Problems, writer: EditWriter, ids: Sequence[str], *, reason: str, revoke: bool, dry_run: bool
+) -> tuple[list[str], Dot | None]:
+    """Accept warnings, or revoke their acceptance. Return the IDs that changed, and the last edit.
+
+    Raises UsageError `not-found` for an unknown ID, before anything is written.
+    """
+    view = problems.view
+    audit = await run_audit(view, await problems.copy())
+    current = {item.id: (outcome.check.code, item) for outcome in audit.outcomes for item in outcome.warnings}
+    of_san = {item["id"] for item in audit.san["findings"]}
+    changes: dict[str, dict[str, str] | None] = {}
+    for name in (name for name in ids if name not in of_san):
+        key = ACCEPTED_PREFIX + name
+        if (stored := view.config.san.get(key)) is not None:
+            if revoke or stored.get("reason") != reason:
+                changes[key] = None if revoke else {**stored, "reason": reason}
+        elif name not in current:
+            message = f"no warning of the audit has the ID {quote_for_message(name)}"
+            raise UsageError(message, code="not-found", hint="Run `pathmesh audit` to list the current IDs")
+        elif not revoke:
+            code, item = current[name]
+            changes[key] = acceptance_value(code, item.warning, item.places, reason)
+    san_ids, weaknesses = [name for name in ids if name in of_san], await all_weaknesses(view)
+    changed, edit = await accept_weaknesses(view, writer, weaknesses, san_ids, reason=reason, revoke=revoke, dry_run=dry_run)
+    if changes:
+        edit = await writer.record(changes, reason=reason, dry_run=dry_run)
+    return [*changed, *(key.removeprefix(ACCEPTED_PREFIX) for key in changes)], edit

@@ -1,0 +1,114 @@
+"""The audit of one host without an agent. It uses the agent's readers once, in monitor mode, and keeps their records in memory."""
+
+import time
+from asyncio import sleep
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
+
+from agent.base.settings.schema import Settings
+from agent.cluster.diagnosis.direct_use import direct_use_findings, single_path_uses
+from agent.cluster.san.ports import path_ends
+from agent.cluster.view.matrix.rows import ROW_KINDS
+from agent.cluster.view.reported_cells import GivenCells
+from agent.features.audit.acceptances import Acceptances
+from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
+from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.readers.table import SOURCES
+from agent.features.audit.report.document import report_json
+from agent.features.audit.results import run_check
+from agent.features.audit.table import CHECKS
+from agent.host.access import HostAccess
+from agent.host.health.hba_ports import port_sysfs
+from agent.host.readers.loop import READ_TIMEOUT_SECONDS, AuditLoop
+from agent.host.readers.snapshots import SharedSnapshot
+from agent.host.readers.source import AuditHost
+from agent.responses.audit import AuditReportJson
+from apply.cells.direct_disks import DirectDiskReport, direct_disk_cells
+from apply.config.model import Model
+from apply.health.collect import HealthCollector
+from apply.health.identify_paths import identify_path
+from apply.health.maps.inputs import PollContext
+from apply.health.nvme.sysfs import NvmeSysfs
+from apply.health.ports import PortCollector
+from apply.multipathd.client import MultipathdClient
+from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
+from store.codes.finding import Finding, Subject, decode_note, finding
+from store.codes.host import DAEMON_DOWN
+from store.codes.table import lookup_condition
+from store.errors import abbreviate_list
+from store.health.cells import NVME_SUBSYSTEM
+from store.kv import MemoryRecords
+from store.shell import shell_command
+from store.threads import run_in_thread
+
+_CONFIRM_SECONDS = 3.0
+"""How long the use of a path device must last. A shorter one may be a probe, or part of attaching a volume."""
+
+
+async def local_report_json(settings: Settings) -> AuditReportJson:
+    """Read this host once, and return its report."""
+    multipath = replace(settings.multipath, mode="monitor")
+    settings, name, records = replace(settings, multipath=multipath), settings.node.name, MemoryRecords()
+    client = MultipathdClient(multipath.socket, multipath.program, multipath.query_timeout_ms / 1000, read_only=True, must_see_daemon=True)
+    access = HostAccess(name, settings, client)
+    collector = HealthCollector(
+        client,
+        records,
+        lambda: PollContext(name, Model(), monitor=True),
+        devices=access.sysfs,
+        nvme=NvmeSysfs(access.sysfs.root).scan,
+        ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
+        notes=access.notes,
+    )
+    polled = await collector.poll()
+    direct = await _scan_direct_disks(access, collector)
+    host = AuditHost(name, settings, access, GivenCells({name: polled}), records, SharedSnapshot(access.daemon_control), is_local=True)
+    readers = AuditLoop(SOURCES, host, lambda: None)
+    await readers.refresh(READ_TIMEOUT_SECONDS)
+
+    disks = direct_disk_cells(direct.disks, time.time(), unread=direct.unread) if direct is not None else []
+    cells = GivenCells({name: [*polled, *disks, *readers.cells()]})
+    aliases = {wwid: cell.inventory.alias for wwid, cell in cells.maps(name).cells.items()}
+    evidence = AuditEvidence(cells, [name], name_of=lambda wwid: aliases.get(wwid) or wwid, problems=list(_problems(cells, name, direct)))
+    outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]
+    if direct is not None and direct.unread:
+        outcomes[CHECKS.index(DOCTOR_CHECK)].not_checked[f"cannot read {abbreviate_list(direct.unread, 3)}. Run the command as root"] = []
+    return report_json(outcomes, evidence, cluster=None, refreshed=True)
+
+
+async def _scan_direct_disks(access: HostAccess, collector: HealthCollector) -> DirectDiskReport | None:
+    root = access.polled_root
+    if root is None or not (root / "sys/block").is_dir():
+        return None
+    scan = partial(DirectDiskScanner(root, identify_path).scan, collector.mapped_paths(), full=True)
+    first = await run_in_thread(scan)
+    if not any(disk.paths > 1 for disk in first.disks):
+        return first
+    await sleep(_CONFIRM_SECONDS)
+    second = await run_in_thread(scan)
+    return second._replace(disks=confirm_uses(second.disks, first.disks))
+
+
+def _problems(cells: GivenCells, name: str, direct: DirectDiskReport | None) -> Iterator[Finding]:
+    """Yield the problems that one poll shows. A host without multipath-tools may not need them."""
+    facts = cells.node_facts(name)
+    if facts.daemon == "down":
+        yield finding(DAEMON_DOWN, nodes=[name])
+    for note in map(decode_note, facts.notes if facts.daemon != "not-installed" else ()):
+        if lookup_condition(note.code) is not None:
+            yield note._replace(nodes=(name,))
+    reported = [((*situation.fields.reasons, *situation.detail.flags), wwids) for situation, wwids in cells.maps(name).groups.items()]
+    reported += [(cell.reasons, [nqn]) for nqn, cell in cells.cells_of(name, NVME_SUBSYSTEM).items()]
+    for codes, luns in reported:
+        for code in filter(lookup_condition, codes):
+            # The usual hints name commands that need an agent.
+            yield finding(
+                code,
+                hint=f"Run `multipath -ll` to see the paths, and `{shell_command('pathmesh', 'explain', code)}` for the causes",
+                about=Subject.LUN,
+                ids=luns,
+                nodes=[name],
+            )
+    if direct is not None:
+        yield from direct_use_findings(single_path_uses({name: direct.disks}), {kind: {} for kind in ROW_KINDS})

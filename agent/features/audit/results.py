@@ -1,0 +1,88 @@
+"""The run of one check: its results on all nodes, with equal ones folded into one."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
+from typing import NamedTuple, TypeVar
+
+import structlog
+
+from agent.features.audit.acceptances import Acceptance, Acceptances, Place, warning_id
+from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+
+NEEDS_CLUSTER = "this check needs the agents of a cluster"
+_Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])
+
+log = structlog.get_logger("host")
+
+
+class FoldedWarning(NamedTuple):
+    """A warning with all its places. `warning` has the texts, but no node or LUNs."""
+
+    id: str
+    warning: Warn
+    places: list[Place]
+    acceptance: Acceptance | None
+
+
+class Outcome(NamedTuple):
+    """The results of one check. The mappings have the places of each text."""
+
+    check: Check
+    warnings: list[FoldedWarning]
+    not_checked: dict[str, list[Place]]
+    notes: dict[str, list[Place]]
+
+
+def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -> Outcome:
+    """Run a check and fold its results."""
+    results = [*own_results(check, evidence), *_unchecked_nodes(check, evidence)]
+    parts = (part for result in results if isinstance(result, Warn) for part in acceptances.split(check.code, result))
+    folded = _fold(((part._replace(node="", luns=()), acceptance), part.node, part.luns) for part, acceptance in parts)
+    warnings = [
+        FoldedWarning(acceptance.id if acceptance else warning_id(check.code, warning, places), warning, places, acceptance)
+        for (warning, acceptance), places in folded.items()
+    ]
+    return Outcome(
+        check,
+        sorted(warnings, key=lambda item: item.acceptance is not None),
+        _fold((result.reason, result.node, result.luns) for result in results if isinstance(result, NotChecked)),
+        _fold((result.text, result.node, result.luns) for result in results if isinstance(result, Note)),
+    )
+
+
+def own_results(check: Check, evidence: AuditEvidence) -> list[Result]:
+    """Return the results that the check itself yields."""
+    if check.compares_nodes and evidence.config is None:
+        return [NotChecked(node, NEEDS_CLUSTER) for node in evidence.nodes]
+    try:
+        return list(check.run(evidence))
+    except Exception as error:  # the input comes from peers, and one check must not prevent the report or the status
+        log.error("failed to run a check of the audit", code=check.code, exc_info=True)
+        return [NotChecked(node, f"internal error: {type(error).__name__}") for node in evidence.nodes]
+
+
+def _unchecked_nodes(check: Check, evidence: AuditEvidence) -> Iterator[NotChecked]:
+    if check.compares_nodes and evidence.config is None:
+        return
+    for node, reason in evidence.skipped.items():
+        yield NotChecked(node, reason)
+    for node in evidence.nodes:
+        reasons = [evidence.map_gaps.get(node, "")] if check.needs_maps else []
+        reasons += [evidence.reading(node, facts).error for facts in check.needs]
+        if reason := next(filter(None, reasons), ""):
+            yield NotChecked(node, reason)
+
+
+def _fold(results: Iterable[tuple[_Text, str, Collection[str]]]) -> dict[_Text, list[Place]]:
+    """Return the places of each text, given as (text, node, LUNs). Nodes that have the same LUNs share a place."""
+    luns_by_text: dict[_Text, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
+    for text, node, luns in results:
+        luns_by_text[text][node].update(luns)
+    folded = {}
+    for text, luns_by_node in luns_by_text.items():
+        nodes_by_luns = defaultdict(list)
+        for node in sorted(luns_by_node):
+            nodes_by_luns[frozenset(luns_by_node[node])].append(node)
+        folded[text] = [Place(tuple(nodes), tuple(sorted(luns))) for luns, nodes in nodes_by_luns.items()]
+    return folded

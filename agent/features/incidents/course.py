@@ -1,0 +1,139 @@
+"""The course of one episode: its steps, its worst moment, its guests, and the time for which I/O has stopped."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence, Set
+
+from agent.features.incidents.faults import Fault, Observation
+from agent.features.incidents.model import ACCESS, Episode, Incident, Level, Step, fewest
+from store.codes.audit.usable import IO_FAILING
+from store.errors import abbreviate_list, amount, list_nodes
+
+GUEST_REFRESH_SECONDS = 30.0
+"""How often the guests of all affected LUNs are read again. In between, only newly affected LUNs are visited."""
+_MAX_NAMED = 3
+
+
+class Course:
+    """The writer of an episode's record. It remembers the previous observation, and is replaced after a gap."""
+
+    def __init__(self, episode: Episode) -> None:
+        self._episode = episode
+        self._described: dict[str, frozenset[str]] = defaultdict(frozenset)
+        self._described_seconds = 0.0
+        self._queued: set[str] = set()
+        self._failed: set[str] = set()
+        self._stage: object = None
+        self.nodes = set(episode.incident.nodes)
+        """The nodes on which the failure was last seen."""
+
+    def advance(self, seconds: float) -> None:
+        """Account for the time since the previous observation."""
+        for lun in self._queued | self._failed:
+            self._episode.incident.add_stopped(lun, seconds * (lun in self._queued), seconds * (lun in self._failed))
+        self._queued, self._failed = set(), set()
+        self._described_seconds += seconds
+        if self._described_seconds >= GUEST_REFRESH_SECONDS:
+            self._described.clear()
+            self._described_seconds = 0.0
+
+    def record(self, faults: Sequence[Fault], seen: Observation, now: float) -> bool:
+        """Add the episode's current faults, and return whether they are a new step."""
+        incident = self._episode.incident
+        main = max(faults, key=lambda fault: fault.headline.rank)
+        relapsed = self._update_headline(main, now)
+        self.nodes = {node for fault in faults for node in fault.affected}
+        incident.nodes |= self.nodes
+        for fault in faults:
+            self._add(fault, seen, now)
+        paths_left = fewest(fault.paths_left for fault in faults)
+        incident.fewest_paths = fewest([incident.fewest_paths, paths_left])
+        message = self._message(main, faults, seen.node_count)
+        extent = sum(len(ids) for fault in faults for ids in fault.affected.values())
+        harm = (len(self._failed), len(self._queued), main.headline.level, -(paths_left or 0), *main.headline.weight, extent)
+        if incident.worst is None or harm > incident.worst[0]:
+            incident.worst = (harm, Step(now - incident.start, "worst", message))
+        stage = (main.headline.id, main.headline.condition, main.planned, paths_left, bool(self._queued), bool(self._failed))
+        if stage == self._stage:
+            return False
+        self._stage = stage
+        kind = "relapsed" if relapsed else "changed"
+        incident.add_step(now, kind if incident.steps else "began", message)
+        return True
+
+    def record_unknown(self, now: float, message: str) -> None:
+        """Note that the failure cannot be observed."""
+        incident = self._episode.incident
+        incident.partly_observed, self._stage = True, None
+        if not incident.steps or incident.steps[-1].kind != "unobserved":
+            incident.add_step(now, "unobserved", message)
+
+    def _update_headline(self, main: Fault, now: float) -> bool:
+        """Keep the widest form of the failure. Return whether it has come back after a partial recovery."""
+        episode, incident, current = self._episode, self._episode.incident, main.headline
+        if current.rank > incident.headline.rank:
+            incident.headline, episode.narrowed_at = current, None
+            if current.level is not Level.PROBLEM:
+                incident.parts.clear()  # a host port is not at fault because its node was the first to notice
+        is_smaller_part = current.level is Level.PART and current.id != incident.headline.id and not episode.links <= main.part_links
+        if current.level < incident.headline.level or is_smaller_part:
+            episode.narrowed_at = episode.narrowed_at or now
+            return False
+        relapsed, episode.narrowed_at = episode.narrowed_at is not None, None
+        incident.failures += relapsed
+        incident.planned &= main.planned
+        return relapsed
+
+    def _add(self, fault: Fault, seen: Observation, now: float) -> None:
+        episode, incident = self._episode, self._episode.incident
+        episode.minor &= fault.minor
+        incident.is_error |= fault.is_error
+        if new_links := fault.links - episode.links:
+            episode.links |= fault.links
+            episode.grew_at = now
+        if fault.headline.level is Level.PART and fault.headline is incident.headline:
+            incident.parts.update(seen.part_names(fault.part_links), seen.part_names(fault.links))
+        elif fault.headline.level is Level.PROBLEM:
+            for link in new_links:
+                incident.parts.update(seen.part_names(frozenset({link})))
+        if fault.headline.kind == "storage":
+            incident.storages |= fault.resources
+            incident.guests_complete &= fault.headline.family == ACCESS  # the LUNs behind a lost session have their own faults
+            return
+        for node, luns in fault.affected.items():
+            if not incident.luns and not seen.has_reported(node):
+                incident.guests_complete = incident.luns_complete = False
+            described = self._described[node]
+            if luns is not described and (new := luns - described):
+                seen.describe(incident, node, new)
+                self._described[node] = described.union(new) if described else frozenset(luns)  # shares the set of a cause
+        if fault.headline.family == ACCESS:
+            self._queued |= _note_stopped(incident, fault, seen.queued)
+            self._failed |= _note_stopped(incident, fault, seen.failed)
+        elif fault.headline.code == IO_FAILING:
+            self._failed |= _note_stopped(incident, fault, fault.affected)
+
+    def _message(self, main: Fault, faults: Sequence[Fault], node_count: int) -> str:
+        sentences = [main.message]
+        if not main.message:
+            alike = [fault for fault in faults if fault.headline.code == main.headline.code]
+            nodes = list_nodes(sorted({node for fault in alike for node in fault.affected}), node_count, _MAX_NAMED)
+            ids = set().union(*(fault.resources for fault in alike))
+            names = abbreviate_list([self._episode.incident.luns.get(name, name) for name in sorted(ids)], _MAX_NAMED)
+            sentences = [f"{names} on {nodes}: {main.headline.condition}."]
+        if self._queued:
+            sentences.append(f"I/O is queued on {amount(len(self._queued), 'LUN')}.")
+        if self._failed:
+            sentences.append(f"I/O fails on {amount(len(self._failed), 'LUN')}.")
+        if main.planned:
+            sentences.append("This is planned maintenance.")
+        return " ".join(sentences)
+
+
+def _note_stopped(incident: Incident, fault: Fault, stopped: Mapping[str, Set[str]]) -> set[str]:
+    """Return the fault's LUNs that are among the `stopped` ones, and record their nodes."""
+    result: set[str] = set()
+    for node in stopped.keys() & fault.affected.keys():
+        if luns := stopped[node] & fault.affected[node]:
+            incident.stopped_on.setdefault(node, set()).update(luns)
+            result |= luns
+    return result

@@ -1,0 +1,123 @@
+"""Selection of events by the times and filters of incidents.
+
+An event names neither its guests, nor the LUNs and nodes of a cause. These come from the incidents that were open at its time.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from agent.cluster.events.log import LoggedEvent
+from agent.cluster.san.ports import path_ends
+from agent.features.incidents.faults import guest_disks
+from agent.features.incidents.model import GuestDisk, Incident
+from agent.features.incidents.query import Query, scan
+from agent.features.incidents.recorder import IncidentRecorder
+from store.document import WWID_PREFIX
+from store.threads import run_in_worker
+
+LEAD_SECONDS, TRAIL_SECONDS = 5.0, 60.0
+"""How long before and after an incident its events can be logged."""
+
+
+class _Fields(msgspec.Struct):
+    """The fields by which events of any kind name their subjects."""
+
+    kind: str
+    node: str | None = None
+    author: str | None = None
+    wwid: str | None = None
+    id: str | None = None
+    ids: list[str] = []
+    wwids: list[str] = []
+    keys: list[str] = []
+    key: str = ""
+    more_keys: int = 0
+    count: int = 0
+    cause: str = ""
+    paths: list[str] | int = 0
+
+    def concerns(self, luns: Iterable[str]) -> bool:
+        """Return whether the event names one of these lower-case WWIDs, or stands for LUNs that it does not list."""
+        if self.kind in ("cells", "more") or self.more_keys or 0 < len(self.ids) < self.count:
+            return True
+        names = (self.wwid, self.id, self.key, *self.ids, *self.wwids, *self.keys)
+        return not {name.removeprefix(WWID_PREFIX).lower() for name in names if name}.isdisjoint(luns)
+
+
+class _Window(NamedTuple):
+    """The time of a matching incident, its parts, and the wanted LUN and guest in it."""
+
+    start: float
+    end: float
+    parts: set[str]
+    luns: list[str]
+    disks: list[GuestDisk]
+
+
+class EventFilter:
+    """The filter for one request."""
+
+    def __init__(self, recorder: IncidentRecorder, query: Query) -> None:
+        self._recorder, self.query = recorder, query
+        self._filters = query.filters(recorder.view)
+        self._windows: list[_Window] = []
+        self._present_disks: list[GuestDisk] = []
+        self._links = {link for part in query.parts(recorder.view) for link in part.links} if query.part else set()
+
+    async def select(self, events: Sequence[LoggedEvent]) -> tuple[LoggedEvent, ...]:
+        """Return the events that are in the range and pass all filters."""
+        in_range = tuple(event for event in events if self.query.since <= int(event.at) <= self.query.until)
+        if not in_range or not self._filters:
+            return in_range
+        await self._refresh(min(event.at for event in in_range))
+        return await run_in_worker(lambda: tuple(filter(self._matches, in_range)))
+
+    async def _refresh(self, since: float) -> None:
+        """Read the incidents that the events from this time on may belong to."""
+        self._windows, view = [], self._recorder.view
+        await scan(self._recorder, self.query._replace(since=since - TRAIL_SECONDS, until=self.query.until + LEAD_SECONDS), self._add)
+        if "guest" in self._filters:
+            self._present_disks = []
+            for node in view.node_names():
+                disks, _ = guest_disks(view, node, view.maps(node).cells.keys())
+                self._present_disks += self._wanted(disks)
+
+    def _matches(self, event: LoggedEvent) -> bool:
+        try:
+            fields = msgspec.json.decode(event.body, type=_Fields)
+        except msgspec.ValidationError:
+            return True  # an event of another version may concern anything
+        windows = [window for window in self._windows if window.start <= event.at <= window.end]
+        is_of_incident = any(fields.cause in window.parts for window in windows)
+        if is_of_incident and fields.kind.startswith("cause-"):
+            return True
+        return all(self._passes(name, fields, windows) for name in self._filters)
+
+    def _passes(self, name: str, fields: _Fields, windows: list[_Window]) -> bool:
+        terms = self._filters[name]
+        if name == "node":
+            return fields.kind == "more" or (fields.node or fields.author or "").rpartition("@")[2].lower() in terms
+        if name == "lun":
+            return fields.concerns(terms.union(*(window.luns for window in windows)))
+        if name == "guest":
+            disks = [disk for window in windows for disk in window.disks] or self._present_disks
+            luns = [disk.lun.lower() for disk in disks if fields.node in (None, disk.node)]
+            return bool(luns) and (fields.kind == "node" or fields.concerns(luns))
+        if fields.cause.lower() in terms or any(key.lower().endswith(f"/{term}") for key in fields.keys for term in terms):
+            return True
+        if isinstance(fields.paths, list) and self._links:
+            return len(fields.paths) < fields.count or any((fields.node, *path_ends(path)) in self._links for path in fields.paths)
+        return any(fields.cause in window.parts for window in windows)
+
+    def _add(self, incident: Incident) -> None:
+        wanted = self._filters.get("lun")
+        luns = [wwid.lower() for wwid, name in incident.luns.items() if name.lower() in wanted] if wanted else []
+        self._windows.append(
+            _Window(incident.start - LEAD_SECONDS, incident.end + TRAIL_SECONDS, incident.parts, luns, self._wanted(incident.guests))
+        )
+
+    def _wanted(self, disks: Iterable[GuestDisk]) -> list[GuestDisk]:
+        wanted = self._filters.get("guest")
+        return [disk for disk in disks if disk.id in wanted or disk.name.lower() in wanted] if wanted else []

@@ -1,0 +1,158 @@
+"""Queries over the archived and the current incidents. An archive that cannot be read gives an unobserved period, not an error."""
+
+import math
+import re
+import sys
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+import msgspec
+
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.san.parts import Part
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.guests import running_guests
+from agent.cluster.view.queries.lun_names import resolve_lun
+from agent.cluster.view.time_format import format_timestamp
+from agent.features.incidents.model import ANY, Filters, Gap, GapReason, Incident
+from agent.features.incidents.recorder import IncidentRecorder
+from agent.features.incidents.report import Lines, Totals, detail_json, unobserved_json
+from agent.responses.incidents import IncidentDetailJson, IncidentJson, IncidentRangeJson, IncidentsJson, IncidentSummaryJson
+from store.errors import UnavailableError, UsageError, quote_for_message
+from store.threads import run_uninterrupted
+
+_GUEST_KIND = re.compile(r"\A(?:vm|ct|guest) +", re.IGNORECASE)
+
+
+class Query(NamedTuple):
+    """A range of Unix times, and the filters that are not empty."""
+
+    since: float = 0.0
+    until: float = math.inf
+    lun: str = ""
+    node: str = ""
+    guest: str = ""
+    part: str = ""
+
+    def filters(self, view: ClusterView) -> Filters:
+        """Return the search terms. The present name of a LUN or a part also finds it under its former names.
+
+        A name may be written as the commands print it, such as `VM 102 (db1)` or `controller CT0`.
+        """
+        names = {"lun": [self.lun], "node": [self.node], "guest": [self.guest], "part": [self.part]}
+        if self.lun:
+            with suppress(UsageError):
+                names["lun"].append(resolve_lun(view, self.lun.removeprefix("LUN ")))
+        if self.part:
+            names["part"] += [part.id for part in self.parts(view)]
+        if guest := guest_in_label(self.guest):
+            names["guest"].append(guest)
+        return {field: frozenset(name.lower() for name in given) for field, given in names.items() if given[0]}
+
+    def parts(self, view: ClusterView) -> list[Part]:
+        """Return the present parts that the filter names."""
+        san = view.san()
+        return san.find_all(self.part) or [part for part in san.parts if part.title.lower() == self.part.lower()]
+
+    def unknown_filters(self, view: ClusterView) -> Iterator[str]:
+        """Yield the filters that name nothing in the cluster now."""
+        for field, terms in self.filters(view).items():
+            if field == "guest":
+                exists = any(guest.is_called(term) for guest in running_guests(view, ()) for term in terms)
+            elif field == "part":
+                exists = bool(self.parts(view))
+            else:
+                names = view.node_names() if field == "node" else [name for kind in KINDS_WITH_PATHS for name in view.matrix.rows(kind)]
+                exists = not terms.isdisjoint(map(str.lower, names))
+            if not exists:
+                yield field
+
+
+def guest_in_label(label: str) -> str:
+    """Return the ID or name in a guest's label, such as `102` for `VM 102 (db1)`."""
+    text = _GUEST_KIND.sub("", label)
+    return text.partition(" (")[0] if text.endswith(")") else text
+
+
+async def list_incidents(recorder: IncidentRecorder, query: Query, max_incidents: int) -> IncidentsJson:
+    """Return the latest matching incidents."""
+    lines, count = Lines(query.filters(recorder.view)), 0
+    listed: deque[IncidentJson] = deque(maxlen=max_incidents)
+
+    def add(incident: Incident) -> None:
+        nonlocal count
+        count += 1
+        listed.append(lines.json(incident))
+
+    skipped, period = await scan(recorder, query, add, max_incidents)
+    if not count:
+        period["unknown_filters"] = list(query.unknown_filters(recorder.view))
+    return {**period, "incidents": list(listed), "omitted": skipped + count - len(listed)}
+
+
+async def summarize_incidents(recorder: IncidentRecorder, query: Query) -> IncidentSummaryJson:
+    """Return the totals of all matching incidents."""
+    totals = Totals(query.since, query.until)
+    _, period = await scan(recorder, query, totals.add)
+    rows = totals.json()
+    if not rows:
+        period["unknown_filters"] = list(query.unknown_filters(recorder.view))
+    subjects, guests = [row for row in rows if row["kind"] != "guest"], [row for row in rows if row["kind"] == "guest"]
+    return {**period, "subjects": subjects, "guests": guests, "incomplete_guests": totals.incomplete_guests}
+
+
+async def show_incident(recorder: IncidentRecorder, incident_id: str) -> IncidentDetailJson:
+    """Return one incident. Raises UsageError `not-found`, or UnavailableError if the archive cannot be read."""
+    async with recorder.lock:
+        current, _ = await _current(recorder)
+        incident = next((item for item in current if item.id == incident_id), None)
+        incident = incident or await run_uninterrupted(recorder.archive.get, incident_id)
+    if incident is None:
+        hint = "Run `pathmesh incidents` to list the IDs. Each node has its own"
+        raise UsageError(f"this node has no incident {quote_for_message(incident_id)}", code="not-found", hint=hint)
+    return detail_json(incident, recorder.view.own_name)
+
+
+async def scan(
+    recorder: IncidentRecorder, query: Query, visit: Callable[[Incident], None], most: int = sys.maxsize
+) -> tuple[int, IncidentRangeJson]:
+    """Visit the matching incidents in a thread, by their start. Return the number of archived ones beyond `most`, and the range."""
+    async with recorder.lock:
+        incidents, gaps = await _current(recorder)
+        filters = query.filters(recorder.view)
+        matching = sorted((item for item in incidents if _matches(item, query, filters)), key=lambda item: item.start)
+        pending = deque(msgspec.json.decode(msgspec.json.encode(matching), type=list[Incident]))  # the thread needs a copy
+
+        def visit_in_order(archived: Incident) -> None:
+            while pending and pending[0].start < archived.start:
+                visit(pending.popleft())
+            visit(archived)
+
+        try:
+            skipped, stored = await run_uninterrupted(recorder.archive.scan, query.since, query.until, filters, most, visit_in_order)
+        except UnavailableError:
+            skipped, stored = 0, [Gap(0, math.inf, GapReason.STORE_FAILED)]
+    for incident in pending:
+        visit(incident)
+    node = recorder.view.own_name
+    return skipped, {
+        "node": node,
+        "since": format_timestamp(query.since) if query.since else None,
+        "until": format_timestamp(min(query.until, time.time())),
+        "unobserved": unobserved_json([*stored, *(gap for gap in gaps if gap.end >= query.since and gap.start <= query.until)], node),
+    }
+
+
+async def _current(recorder: IncidentRecorder) -> tuple[list[Incident], list[Gap]]:
+    await recorder.view.prepare_diagnosis()
+    recorder.observe()
+    return recorder.unarchived()
+
+
+def _matches(incident: Incident, query: Query, filters: Filters) -> bool:
+    if incident.start > query.until or (incident.end < query.since and not incident.is_open):
+        return False
+    return all(incident.terms(field) & {ANY, *terms} for field, terms in filters.items())

@@ -1,0 +1,169 @@
+"""The recorder, which feeds the tracker, watches the clock and saves the results. None of its failures stops the agent.
+
+The saved state contains the time of the last observation. Whatever is lost in a crash or on a full disk is later than that time, so the
+next start reports it as unobserved.
+"""
+
+import asyncio
+import math
+import re
+import secrets
+import time
+from collections import deque
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import msgspec
+import structlog
+
+from agent.base.debounce import Debouncer
+from agent.cluster.events.log import EventLog
+from agent.cluster.events.producer import IDLE_COMPARE_SECONDS
+from agent.cluster.problems.collector import Problems
+from agent.cluster.view.queries.display_names import display_names
+from agent.features.incidents.archive import Archive
+from agent.features.incidents.faults import Observation
+from agent.features.incidents.model import Gap, GapReason, Incident, TrackerState
+from agent.features.incidents.tracker import Tracker
+from gossip.runner import boottime_ms
+from store.document import WWID_PREFIX
+from store.errors import UnavailableError
+from store.limits import limit
+from store.threads import run_uninterrupted
+
+SAVE_DELAY_SECONDS, SAVE_PAUSE_SECONDS, IDLE_SAVE_SECONDS = 0.5, 5.0, 60.0
+STARTUP_SECONDS = 10.0
+"""How long a starting agent waits for the reports of all nodes."""
+STALL_SECONDS = 2 * IDLE_COMPARE_SECONDS
+"""A longer time between two observations means that the process or the host was suspended."""
+JUMP_SECONDS = 2.0
+_DAY = 86400
+_MAX_CHANGES = 10
+_CHANGE_KINDS = {"edit": "change", "late-edit": "change", "snapshot-taken": "change", "task-created": "task", "task-finished": "task"}
+
+log = structlog.get_logger("incidents")
+
+
+class IncidentRecorder:
+    """The incidents of one node. Hold `lock` while you use the `archive`."""
+
+    def __init__(self, problems: Problems, events: EventLog, archive: Archive) -> None:
+        self.view = problems.view
+        self._problems = problems
+        self.archive = archive
+        self.lock = asyncio.Lock()
+        self._events = events
+        self._cursor = 0
+        self._changes: deque[tuple[float, str, str]] = deque(maxlen=_MAX_CHANGES)
+        self._tracker = self._new_tracker(TrackerState())
+        self._debouncer = Debouncer(SAVE_DELAY_SECONDS)
+        self._ticked = self._waiting_since = _uptime()
+        self._has_observed = self._is_observing = self._has_logged_bug = False
+        self._expire_at = _uptime() + _DAY
+        """When old incidents are deleted next. A clock that is wrong for less than a day deletes nothing."""
+        self._unsaved_since: float | None = None
+
+    @asynccontextmanager
+    async def recording(self) -> AsyncIterator[None]:
+        """Load the saved state, and keep saving it until the block ends."""
+        try:
+            self._tracker = self._new_tracker(await run_uninterrupted(self.archive.load))
+        except UnavailableError as error:
+            log.warning("failed to load incidents", why=error.message)
+            self._tracker.gaps.append(Gap(0, time.time(), GapReason.STORE_FAILED))
+        saving = asyncio.create_task(self._save_forever(), name="incidents")
+        try:
+            yield
+        finally:
+            saving.cancel()
+            self.observe()
+            await self._save()
+
+    def observe(self) -> None:
+        """Record the current diagnosis. The event producer calls this after each comparison, when the rows are already built."""
+        try:
+            self._observe()
+        except Exception:  # the input comes from peers
+            if not self._has_logged_bug:
+                log.exception("failed to record incidents")
+            self._is_observing, self._has_logged_bug = False, True
+
+    def unarchived(self) -> tuple[list[Incident], list[Gap]]:
+        """Return the incidents and the unobserved periods that are not in the archive. The next observation changes the incidents."""
+        state, gaps = self._tracker.state, list(self._tracker.gaps)
+        if not self._is_observing:
+            gaps.append(Gap(min(state.seen_at, time.time()), math.inf, GapReason.STOPPED if state.seen_at else GapReason.NOT_RECORDED))
+        if state.cut_off_at is not None:
+            gaps.append(Gap(state.cut_off_at, math.inf, GapReason.CUT_OFF))
+        if self._unsaved_since is not None:
+            gaps.append(Gap(self._unsaved_since, math.inf, GapReason.STORE_FAILED))
+        return self._tracker.incidents(), gaps
+
+    def _new_tracker(self, state: TrackerState) -> Tracker:
+        return Tracker(state, lambda: secrets.token_hex(4), self._changes)
+
+    def _observe(self) -> None:
+        seen, tracker = Observation(self._problems), self._tracker
+        now, uptime = time.time(), _uptime()
+        if self._is_observing and uptime - self._ticked > STALL_SECONDS:
+            self._is_observing, self._waiting_since = False, uptime
+        if not self._is_observing and not seen.is_complete and uptime - self._waiting_since < STARTUP_SECONDS:
+            return
+        self._follow_clock(now, uptime)
+        for event in self._events.after(self._cursor):
+            if kind := _CHANGE_KINDS.get(event.kind):
+                self._changes.append((event.at, kind, self._with_lun_names(str(msgspec.json.decode(event.body).get("message")))))
+        self._cursor = self._events.newest
+        tracker.update(seen, now, after_gap=not self._is_observing)
+        self._ticked, self._is_observing, self._has_observed = uptime, True, True
+        if tracker.has_news or tracker.gaps or tracker.finished:
+            self._debouncer.trigger()
+
+    def _with_lun_names(self, message: str) -> str:
+        names = display_names(self.view)
+        return re.sub(rf"{WWID_PREFIX}([^\s,:]+)", lambda key: names.short(key[1]), message)
+
+    def _follow_clock(self, now: float, uptime: float) -> None:
+        """Compensate for a jump of the wall clock. Across a restart, only a jump into the past can be detected."""
+        previous = self._tracker.state.seen_at
+        expected = previous + uptime - self._ticked if self._has_observed else max(previous, now)
+        if abs(now - expected) > JUMP_SECONDS or now < previous:
+            self._tracker.shift(now - expected)
+            self._expire_at = uptime + _DAY
+            if now > expected:
+                self._tracker.gaps.append(Gap(expected, now, GapReason.CLOCK_JUMP))
+
+    async def _save_forever(self) -> None:
+        while True:
+            await self._debouncer.wait(IDLE_SAVE_SECONDS)
+            await self._save()
+            self._debouncer.pause(SAVE_PAUSE_SECONDS)
+
+    async def _save(self) -> None:
+        async with self.lock:
+            tracker, expired = self._tracker, 0.0
+            if _uptime() >= self._expire_at:
+                expired, self._expire_at = max(0.0, tracker.state.seen_at - limit("incident_days") * _DAY), _uptime() + _DAY
+            incidents, gaps, tracker.has_news = list(tracker.finished), list(tracker.gaps), False
+            try:
+                await run_uninterrupted(self.archive.save, msgspec.json.encode(tracker.state), incidents, gaps, expired)
+            except UnavailableError as error:
+                if self._unsaved_since is None:
+                    log.warning("failed to save incidents", why=error.message)
+                    self._unsaved_since = time.time()
+                self._bound_unsaved()
+            else:
+                del tracker.finished[: len(incidents)], tracker.gaps[: len(gaps)]
+                self._unsaved_since = None
+
+    def _bound_unsaved(self) -> None:
+        """Replace too many unsaved records with one unobserved period."""
+        tracker = self._tracker
+        unsaved: list[Incident | Gap] = [*tracker.finished, *tracker.gaps]
+        if len(unsaved) > limit("incidents_in_memory"):
+            tracker.gaps = [Gap(min(item.start for item in unsaved), max(item.end for item in unsaved), GapReason.STORE_FAILED)]
+            tracker.finished = []
+
+
+def _uptime() -> float:
+    return boottime_ms() / 1000

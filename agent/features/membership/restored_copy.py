@@ -1,0 +1,69 @@
+"""Handling of a node that was restored from a backup while its original was running: detection, and replacing the original.
+
+Such a copy is read-only and makes no connections. If it stayed connected, its peers would follow it to its address during the next
+reboot of the original. A marker file keeps the copy in this state until an admin runs `pathmesh member take-over`.
+"""
+
+from agent.base.settings.schema import Settings
+from agent.base.statedir.recovery import COPY_MARKER, OpenedState, open_state
+from gossip.engine import Engine
+from gossip.wire import codec
+from gossip.wire.keys import NodeKeys
+from gossip.wire.link import send_with_old_key
+from gossip.wire.messages import Hello
+from store import atomic_file
+from store.codes.cluster import CLONE
+from store.codes.node_lifecycle import ALREADY_RUNNING, CLONED, STATE_DIR
+from store.errors import PathmeshError, UnavailableError, UsageError
+
+TAKE_OVER_COMMAND = "systemctl stop pathmesh && pathmesh node take-over && systemctl start pathmesh"
+ANNOUNCE_SECONDS = 3.0
+_MAX_ANNOUNCE_PEERS = 16
+
+
+def restored_copy_error(name: str) -> PathmeshError:
+    """Return the error with which a restored copy refuses every write."""
+    return PathmeshError(
+        f"this host is a restored copy of {name} and has found the original running, so it is read-only and stays disconnected",
+        code=CLONED,
+        hint=f"Make changes on {name}'s original host. If that host is permanently gone, run `{TAKE_OVER_COMMAND}` on this host",
+    )
+
+
+def is_original_running(state: OpenedState) -> bool:
+    """Return whether the original answered when this state was opened."""
+    return any(notice.code == CLONE for notice in state.notices)
+
+
+async def announce_clone(engine: Engine, keys: NodeKeys) -> None:
+    """Send one hello to the peers, so that they raise the `clone` alarm and the copy does not go unnoticed."""
+    me, replica = engine.identity, engine.replica
+    hello = Hello(replica.cluster_id, me.name, me.actor, codec.VERSION_MIN, codec.VERSION_MAX, me.boot_nonce)
+    peers = [member for member in replica.registry.active if member.name != me.name] or [m for m in me.bootstrap if m.name != me.name]
+    await send_with_old_key(keys, peers[:_MAX_ANNOUNCE_PEERS], [codec.encode_message(hello, me.session)], ANNOUNCE_SECONDS)
+
+
+async def replace_original(settings: Settings) -> tuple[str, bool]:
+    """Let this copy replace its original. Return the node's name, and whether it was a read-only copy.
+
+    Raises PathmeshError while the agent of this host is running, or while the original answers.
+    """
+    try:
+        state = await open_state(settings)
+    except UnavailableError as error:
+        if error.code == ALREADY_RUNNING:
+            error.hint = f"The agent must be stopped first. Run `{TAKE_OVER_COMMAND}` on this host"
+        raise
+    name, directory = state.identity.name, settings.node.state_dir
+    try:
+        if is_original_running(state):
+            hint = f"Run `systemctl disable --now pathmesh` on the original {name}, then repeat this command"
+            raise UsageError(f"the original {name} is still running; nothing was changed", code=CLONE, hint=hint)
+        if state.is_copy:
+            (directory / COPY_MARKER).unlink()
+            atomic_file.sync_directory(directory)
+    except OSError as error:
+        raise UnavailableError(f"{directory / COPY_MARKER}: cannot be removed: {error.strerror}", code=STATE_DIR) from None
+    finally:
+        await state.database.close()
+    return name, state.is_copy

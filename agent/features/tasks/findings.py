@@ -1,0 +1,39 @@
+"""The problems that open retirements of dead LUNs contribute to the cluster's diagnosis."""
+
+from collections.abc import Collection, Iterator
+
+from agent.cluster.problems.sources import Contribution, Scope
+from agent.cluster.view.cluster_view import ClusterView
+from agent.features.tasks.report import task_report
+from apply.cells.tasks import StepState
+from apply.tasks.task import Operation
+from store.codes.entry import Code
+from store.codes.finding import Finding, Subject, finding
+from store.codes.table import lookup_condition
+from store.shell import shell_command
+
+_BEING_RETIRED = "The LUN is being retired with `--dead`. Stop its users, and do not add its paths to the map"
+
+
+def task_problems(scope: Scope) -> Contribution:
+    """Return why retirements of dead LUNs wait. The usual hints for such a LUN would bring its paths back, and a stale one among them."""
+    findings = list(_dead_lun_findings(scope.view, scope.nodes))
+    return Contribution(findings, hints={problem.wwid: _BEING_RETIRED for problem in findings})
+
+
+def _dead_lun_findings(view: ClusterView, nodes: Collection[str]) -> Iterator[Finding]:
+    """Yield a finding for each of these nodes on which `lun retire --dead` waits, with the commands to run there."""
+    for entry in view.config.tasks.values():
+        task = entry.task
+        if task is None or task.operation is not Operation.RETIRE_DEAD or task.cancelled:
+            continue
+        for part in task_report(view, entry.id)["nodes"]:
+            waits = part["state"] in (StepState.WAITING, StepState.MANUAL)
+            if not waits or part["node"] not in nodes or lookup_condition(part["code"]) is None:
+                continue
+            steps = [part["hint"]] if part["hint"] else []
+            if part["commands"]:
+                steps.append(f"On {part['node']}, run " + ", then ".join(f"`{command}`" for command in part["commands"]))
+            steps.append(f"For details, run `{shell_command('pathmesh', 'task', 'show', task.id)}`")
+            message = f"task {task.id} (`lun retire --dead`) is waiting: {part['message']}"
+            yield finding(Code(part["code"]), message, ". ".join(steps), about=Subject.LUN, ids=(task.wwid,), nodes=(part["node"],))

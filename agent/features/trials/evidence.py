@@ -1,0 +1,136 @@
+"""The collection of the evidence about a trial from the nodes' reports. Only reports that are fresh count."""
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import NamedTuple
+
+from agent.cluster.diagnosis.cluster import all_findings
+from agent.cluster.problems.collector import Problems
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
+from agent.features.audit.path_groups import path_group_findings
+from agent.features.trials.coverage import Coverage, unsuitable_reason
+from agent.features.trials.verdict import Observation, ProblemKey
+from apply.cells.apply_outcome import APPLY_ID, ApplyDetail, ApplyState, ReportedError
+from apply.cells.node_maps import NodeMaps
+from store.codes import host, maps
+from store.codes.entry import Code, Severity
+from store.codes.finding import Finding, Subject, finding
+from store.codes.retire import RETIRE_CODES
+from store.health.cells import MULTIPATH_APPLY, STORAGE
+from store.health.matrix import CellState
+
+DEFAULT_CHECK_SECONDS, MAX_CHECK_SECONDS = 20, 60
+"""multipathd's usual longest time between two checks of a path, and the longest such time that delays an abort."""
+_WAITING = {host.MAP_AT_RISK, host.WAITING_IO, host.RECONFIGURE_PENDING, host.APPLY_BEHIND, host.AGENT_OVERLOADED, host.STOPPING}
+_NOT_IN_EFFECT = {maps.MAP_DIFFERS, host.PRUNE_DEFERRED, host.RESTART_REQUIRED, host.RENDER_UNSUPPORTED_OPTION}
+_UNRELATED = {host.INITRAMFS_STALE, host.ALERT_FAILED, host.STORAGE_CFG_OLD, maps.MORE_THAN_PEERS, maps.UNLIKE_PEER, maps.SIZES_DIFFER}
+_UNRELATED |= {maps.SINGLE_POINT_OF_FAILURE, *RETIRE_CODES.entries}
+"""Problems that follow from any change or from none, and those that one node has because of another node's state."""
+_NO_HARM = _WAITING | _NOT_IN_EFFECT | _UNRELATED
+_UNSETTLED = (CellState.PENDING, CellState.UNKNOWN)
+
+
+class HealthSnapshot(NamedTuple):
+    """The state of the reachable nodes outside maintenance."""
+
+    problems: Mapping[ProblemKey, Finding]
+    maps: Mapping[str, NodeMaps]
+    unapplied: Collection[ProblemKey]
+    """The parts of the configuration that are not in effect."""
+
+
+UNKNOWN_HEALTH = HealthSnapshot({}, {}, ())
+
+
+def health_snapshot(source: Problems) -> HealthSnapshot:
+    """Return the current state. The audit's warnings about path groups count too, because a change of the options can cause them."""
+    view = source.view
+    names = set(view.fresh_nodes()).difference(view.maintenance())
+    problems = {}
+    for problem in (*all_findings(source.snapshot()), *path_group_findings(view, sorted(names))):
+        if problem.severity is Severity.INFO or problem.code in _NO_HARM:
+            continue
+        for name in names.intersection(problem.nodes):
+            problems[ProblemKey(name, problem.code, problem.wwid)] = problem._replace(nodes=(name,))
+    unapplied = {key for name in names for key in _unapplied(view, name)}
+    return HealthSnapshot(problems, {name: view.maps(name) for name in names}, unapplied)
+
+
+def observe(source: Problems, coverage: Coverage, before: HealthSnapshot) -> Observation:
+    """Compare the current state with the state `before` the trial."""
+    view, now = source.view, health_snapshot(source)
+    others = [facts for name in now.maps.keys() - coverage.canaries if (facts := view.node_facts(name)).daemon in ("running", "busy")]
+    failures = [error for name in coverage.canaries if name in now.maps for error in _apply_failures(view, name)]
+    doubt = ""
+    if not failures and before is UNKNOWN_HEALTH:
+        doubt = "this agent does not know the state from before the trial"
+    elif not failures and not others:
+        doubt = "no held node reports its maps for comparison"
+    lost = dict(_lost_paths(view, before, now))
+    interval = max((facts.check_interval or DEFAULT_CHECK_SECONDS for facts in others), default=0)
+    return Observation(
+        canaries=coverage.canaries,
+        problems={**now.problems, **lost},
+        old=before.problems.keys() - lost.keys(),
+        failures=failures,
+        obstacles=[f"{name} {reason}" for name in coverage.canaries if (reason := _obstacle(view, name, coverage.luns, before))],
+        doubt=doubt,
+        detection_seconds=min(interval, MAX_CHECK_SECONDS),
+    )
+
+
+def _lost_paths(view: ClusterView, before: HealthSnapshot, now: HealthSnapshot) -> Iterator[tuple[ProblemKey, Finding]]:
+    """Yield the maps that have fewer usable paths. They have no new code if they were degraded before, or are still being learned."""
+    for name in before.maps.keys() & now.maps.keys():
+        for wwid in now.maps[name].changed_since(before.maps[name]):
+            old, new = before.maps[name].cells.get(wwid), now.maps[name].cells.get(wwid)
+            if old is None or new is None or new.state in _UNSETTLED or maps.DETACHING in new.reasons:
+                continue
+            had, has = old.situation.detail.paths["usable"], new.situation.detail.paths["usable"]
+            was_removed = not has and wwid not in view.config.model.enabled_wwids
+            if has < had and not was_removed:
+                message = f"the usable paths have dropped from {had} to {has}"
+                yield ProblemKey(name, maps.PATH_LOST, wwid), finding(maps.PATH_LOST, message, about=Subject.LUN, ids=[wwid], nodes=[name])
+
+
+def _apply_detail(view: ClusterView, name: str) -> ApplyDetail:
+    cell = view.cell(name, MULTIPATH_APPLY, APPLY_ID)
+    return cell.read(ApplyDetail) if cell is not None else ApplyDetail()
+
+
+def _unapplied(view: ClusterView, name: str) -> dict[ProblemKey, ReportedError]:
+    """Return the parts of the configuration that an apply has left out. A postponed removal is an error of a host that is in sync."""
+    apply = _apply_detail(view, name)
+    reports = [report for report in (*apply.errors, *apply.notes) if report.code in _NOT_IN_EFFECT]
+    return {ProblemKey(name, Code(report.code), report.wwid or report.message): report for report in reports}
+
+
+def _apply_failures(view: ClusterView, name: str) -> Iterator[Finding]:
+    """Yield the errors of a failed apply of the current configuration. Those of multipathd itself count only if they last."""
+    apply = _apply_detail(view, name)
+    if apply.state != ApplyState.FAILED or apply.desired != view.config.apply_digest:
+        return
+    for error in apply.errors:
+        if error.code not in _NO_HARM and error.code not in host.DAEMON_CODES.entries:
+            yield Finding(Code(error.code), error.message, error.hint, nodes=(name,))
+
+
+def _obstacle(view: ClusterView, name: str, luns: Collection[str], before: HealthSnapshot) -> str:
+    """Return why the configuration is not known to be in effect on a node, as a clause that follows its name, or an empty string."""
+    if reason := unsuitable_reason(view, name):
+        return reason
+    apply = _apply_detail(view, name)
+    if apply.state not in (ApplyState.IN_SYNC, ApplyState.TEARDOWN) or apply.applied != view.config.apply_digest:
+        causes = [f" ({error.code}: {error.message})" for error in apply.errors if error.code != host.PRUNE_DEFERRED]
+        return "has not applied the change yet" + "".join(causes[:1])
+    for key, report in _unapplied(view, name).items():
+        is_affected_map = key.code == maps.MAP_DIFFERS and key.subject in luns
+        if is_affected_map or key not in before.unapplied:
+            return f"does not have the change in effect ({report.code}: {report.message})"
+    for situation, wwids in view.maps(name).groups.items():
+        if situation.fields.state in _UNSETTLED:
+            return f"does not know the state of {display_names(view).short(wwids[0])} yet"
+    for storage, cell in view.cells_of(name, STORAGE).items():
+        if cell.state == CellState.PENDING:
+            return f"does not know the state of storage {storage} yet"
+    return ""

@@ -1,0 +1,136 @@
+"""The description of this host, from which all loops get their access to it.
+
+    multipath.socket    storage_tools    polls read              tasks act on
+    multipathd's        auto             this machine            this machine
+    multipathd's        off              no users                this machine, without LVM
+    another             off              the simulated host      the simulated host
+    another             auto             this machine            the simulated host
+
+The reconciler's guards read this machine, because another socket may still lead to its multipathd. The exception is a simulated host
+with its own sysfs, as in the demo.
+"""
+
+from collections.abc import Collection, Mapping
+from functools import cached_property, partial
+from pathlib import Path
+
+from agent.base.settings.schema import Settings
+from agent.host.health.hba_ports import host_ports
+from apply.files.host_paths import HostPaths
+from apply.host.io_counters import KernelIoCounters
+from apply.host.run_command import HostProgramRunner
+from apply.host.simulated_sysfs import SimulatedSysfs
+from apply.host.sysfs import Sysfs
+from apply.host.udev import NoUdev, Udev
+from apply.multipathd.client import MultipathdClient
+from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.multipathd.facts import host_notes
+from apply.multipathd.reply_cache import ReplyCache
+from apply.multipathd.socket_activation import ADDRESSES
+from apply.reconcile.host import ReconcileHost
+from apply.tasks.context import TaskHost
+from apply.volumes.direct_use import direct_use
+from apply.volumes.in_use import HostUsageCheck, UsageCheck
+from store.codes.finding import Finding
+
+
+class HostAccess:
+    """The root, sysfs and programs of one node's host. In monitor mode, every component refuses changes."""
+
+    def __init__(self, node: str, settings: Settings, client: MultipathdClient) -> None:
+        multipath, simulated_root = settings.multipath, settings.simulated_root
+        self._node = node
+        self._settings = settings
+        self._client = client
+        self.is_real = multipath.socket in ADDRESSES
+        """Only the socket's address decides. No other setting can make the agent of a simulated host delete this machine's disks."""
+        self.has_tools = multipath.storage_tools == "auto"
+        """Whether polls may read this machine's devices and run its storage programs."""
+        self.polled_root = Path("/") if self.has_tools else simulated_root
+        """The directory whose /sys and /proc show the users of disks, or None if they are not polled."""
+        self.is_proxmox_host = self.polled_root is not None and (self.polled_root / "usr/bin/pmxcfs").exists()
+        self.sysfs = SimulatedSysfs(simulated_root.with_suffix(".ports")) if simulated_root else Sysfs()
+        has_own_devices = not self.is_real and self.sysfs.root != Path("/sys")
+        self.guarded_root = root = simulated_root if simulated_root and has_own_devices else Path("/")
+        """The directory whose /dev, /sys, /proc and /etc the guards read."""
+        self.paths = HostPaths(
+            multipath.etc_dir, settings.node.state_dir, root / "dev/mapper", root / "sys", root / "etc/fstab", root / "etc/machine-id"
+        )
+        self.programs = HostProgramRunner(read_only=multipath.monitor_only)
+        self.in_use: UsageCheck = HostUsageCheck(programs=self.programs)
+        if has_own_devices:
+            from apply.tasks.inspection.stack import StackUsageCheck
+
+            self.in_use = StackUsageCheck(root)
+
+    def ports(self) -> set[str]:
+        """Return the host's ports (see `host_ports`)."""
+        return host_ports(None if self.guarded_root == Path("/") else self.guarded_root)
+
+    def notes(self) -> tuple[str, ...]:
+        """Return the codes of the host's conditions that may prevent multipathd from running."""
+        return host_notes(self.guarded_root)
+
+    def io_counters(self) -> KernelIoCounters | None:
+        """Return the I/O counters of this machine, or those of a simulated host (see `apply.simulated.tree.io_counters`)."""
+        if self.has_tools:
+            return KernelIoCounters()
+        return KernelIoCounters(self.polled_root.with_suffix(".io")) if self.polled_root is not None else None
+
+    def daemon_control(self, reply_cache: ReplyCache | None = None) -> DaemonControl:
+        """Return a new interface to multipathd. Each user needs its own, because it keeps the last snapshot."""
+        timing = DaemonTiming(reconfigure=float(self._settings.multipath.reconfigure_timeout_seconds))
+        return DaemonControl(self._client, timing, reply_cache=reply_cache, conversation=partial(self._client.conversation, patient=True))
+
+    def reconcile_host(self) -> ReconcileHost:
+        """Return the access for applies."""
+        return ReconcileHost(
+            node=self._node,
+            read_only=self._settings.multipath.monitor_only,
+            in_use=self.in_use,
+            attached=self.sysfs.attached_wwids,
+            udev=Udev(self.programs) if self._settings.multipath.udev == "auto" else NoUdev(),
+            facts=self.sysfs,
+            sizes=Sysfs(self.sysfs.root),  # not `self.sysfs`, whose cache of sizes the poll uses from another thread
+            direct_use=partial(direct_use, root=self.guarded_root),
+            stale_paths=self._stale_path_errors,
+        )
+
+    @cached_property
+    def task_host(self) -> TaskHost:
+        """The access for tasks. Its modules are imported on first use, because most agents never run a task."""
+        from apply.host.scsi.kernel import KernelScsiDevices
+        from apply.host.scsi.simulated import SimulatedScsiDevices
+        from apply.tasks.inspect import LunInspector
+        from apply.tasks.inspection.hypervisors import Hypervisors
+        from apply.tasks.resize_inspection import inspect_with_resize_risks
+
+        settings, real, read_only = self._settings, self.is_real, self._settings.multipath.monitor_only
+        # The periodic LVM query must not count as a user of a LUN. If it hangs on one LUN, it must not block the tasks of the others.
+        runner = self.programs.sibling()
+        root = Path("/") if real else settings.simulated_root or settings.node.state_dir / "simulated-host"
+        devices = KernelScsiDevices(read_only=read_only) if real else SimulatedScsiDevices(self._client, read_only=read_only)
+        programs = runner if real and self.has_tools else None
+        daemon = self.daemon_control()
+        hypervisors = Hypervisors(root, runner, settings.proxmox_dir, settings.storage_cfg)
+        inspector = LunInspector(root=root, paths=self.paths, daemon=daemon, devices=devices, programs=programs, is_real=real)
+        return TaskHost(
+            node=self._node,
+            read_only=read_only,
+            paths=self.paths,
+            root=root,
+            daemon=daemon,
+            devices=devices,
+            udev=Udev(runner) if real and settings.multipath.udev == "auto" else NoUdev(),
+            programs=programs,
+            inspect=partial(inspect_with_resize_risks, inspector, hypervisors, programs),
+            storage_cfg=settings.storage_cfg,
+        )
+
+    async def _stale_path_errors(self, wwids: Collection[str], dead: Collection[str]) -> Mapping[str, Finding]:
+        # These modules are imported lazily, because they are needed only while a path has failed.
+        from apply.tasks.inspection.stack import StackUsageCheck
+        from apply.tasks.retire.stale_paths import stale_path_errors
+
+        in_use = self.in_use if self.is_real else StackUsageCheck(self.task_host.root)
+        return await stale_path_errors(self.task_host, in_use, wwids, dead)

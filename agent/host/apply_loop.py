@@ -1,0 +1,385 @@
+"""The reconciliation loop, which applies the replicated configuration to this host."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from dataclasses import replace
+from functools import partial
+
+import msgspec
+import structlog
+
+from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, wait_for_event
+from agent.base.statedir.applied_clock import AppliedClock
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.config_view import ConfigView
+from agent.host.desired_config import DesiredConfig, read_desired_config
+from agent.host.last_applied import LastAppliedSections
+from agent.host.removal_gate import RemovalGate
+from agent.host.shared_state import HostState
+from agent.responses.host import ApplyOutcomeJson
+from apply.cells.apply_outcome import (
+    ApplyError,
+    ApplyOutcome,
+    ApplyState,
+    mark_pending,
+    merge_error_history,
+    outcome_detail,
+    reported_clock,
+)
+from apply.config.message_aliases import document_aliases, with_aliases
+from apply.config.model import build_model
+from apply.files.find_multipaths import FindMultipaths
+from apply.files.render import RenderCache, render_drop_ins
+from apply.multipathd.client import MultipathdError
+from apply.multipathd.facts import DaemonVersion
+from apply.reconcile.attempt import ApplyPreview, to_finding
+from apply.reconcile.backoff import Backoff
+from apply.reconcile.plan import DesiredState
+from apply.reconcile.reconciler import Reconciler
+from apply.tasks.task import Operation, Task
+from gossip.engine import Engine
+from gossip.events import Publish
+from store.codes.finding import Finding
+from store.codes.host import INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
+from store.document import OVERRIDES, TRIAL_KEY, WWID_PREFIX, is_config_key
+from store.errors import PathmeshError, UnavailableError
+from store.kv import Records
+from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY
+from store.replica.feature_level import BACKPORTS_LEVEL, LEVEL_KEY
+from store.section_config import apply_digest, config_digest, text_digest
+from store.threads import run_in_thread
+
+DRIFT_CHECK_SECONDS = 60.0
+"""How often a host that is in sync is checked, to detect manual changes."""
+HOLD_RECHECK_SECONDS = 10.0
+"""How often a host whose changes are on hold checks whether the hold has ended."""
+AT_RISK_RECHECK_SECONDS = 5.0
+"""How often an apply that waits for a map checks it again."""
+_HOST = "host"
+_PURGE = "purge"
+
+log = structlog.get_logger("host")
+
+
+class ApplyLoop:
+    """Loop that applies after each configuration change, periodically to detect drift, and with backoff after a failure."""
+
+    def __init__(
+        self,
+        state: HostState,
+        *,
+        reconciler: Reconciler,
+        records: Records,
+        applied_clock: AppliedClock,
+        view: ClusterView,
+        engine: Engine,
+        removal_gate: RemovalGate,
+        tools_version: Callable[[], Awaitable[DaemonVersion | None]],
+        backports: Callable[[DaemonVersion | None], Awaitable[Collection[str]]],
+        host_files: Callable[[], Collection[str]] = tuple,
+        find_multipaths: Callable[[str], FindMultipaths] = lambda _: FindMultipaths(),
+        retirements: Callable[[ConfigView], Awaitable[Collection[Task]]] | None = None,
+        report_outcome: Callable[[ConfigView], None],
+    ) -> None:
+        """Create the loop. `report_outcome(config)` publishes an outcome that left the host unchanged. Other outcomes trigger a poll.
+
+        `host_files()` reads the multipath configuration files that Pathmesh does not manage. `find_multipaths(overrides)` returns
+        this host's choice for that keyword. Both are called in a worker thread. `retirements(config)` returns the unfinished
+        tasks that remove LUNs from this host.
+        """
+        self._report_outcome = report_outcome
+        self._state = state
+        self._reconciler = reconciler
+        self._records = records
+        self._clock_store = applied_clock
+        self._last_applied = LastAppliedSections(records)
+        self._view = view
+        self._engine = engine
+        self._removal_gate = removal_gate
+        self._tools_version = tools_version
+        self._backports = backports
+        self._host_files = host_files
+        self._find_multipaths = find_multipaths
+        self._retirements = retirements
+        self._render_cache = RenderCache()
+        self._backoff = Backoff()
+        self._completion: asyncio.Future[None] | None = None
+        self._force = False
+        self._may_harm = False
+        """Whether the next apply was requested with `--force`."""
+        self._applied_clock: Mapping[str, int] = {}
+        self._config_changed = True
+        """Whether the configuration changed since the last applied clock."""
+        self._behind = False
+        self._stopped = False
+
+    def on_change(self, change: Publish) -> None:
+        """Wake the loop if the configuration changed, or if this version's ability to interpret it changed."""
+        behind, self._behind = self._behind, self._engine.config_behind
+        if change.settled or any(is_config_key(key) or key in (OVERRIDES, LEVEL_KEY, CONFIRMATION_KEY, TRIAL_KEY) for key in change.keys):
+            self._state.apply.set()
+            self._config_changed = True
+        elif behind is not self._behind:
+            self._state.apply.set()
+
+    def on_stop(self) -> None:
+        """Fail pending and later `apply_now` calls, because the loop has ended."""
+        self._stopped = True
+        if self._completion is not None and not self._completion.done():
+            self._completion.set_exception(_stopping_error())
+
+    async def apply_now(self, *, may_harm: bool = False) -> ApplyOutcomeJson:
+        """Apply again immediately, regardless of the last outcome, and return the new outcome in the form of the apply cell.
+
+        With `may_harm`, this one apply does not wait for maps that it would damage.
+        """
+        while may_harm and self._completion is not None and not self._completion.done():
+            await asyncio.shield(self._completion)  # an apply that is already under way would not be forced
+        if self._stopped:
+            raise _stopping_error()
+        self._may_harm |= may_harm
+        if self._completion is None or self._completion.done():
+            self._completion = asyncio.get_running_loop().create_future()
+        self._force = True
+        self._state.apply.set()
+        await asyncio.shield(self._completion)
+        assert self._state.outcome is not None
+        return msgspec.convert(outcome_detail(self._state.outcome).to_plain(), ApplyOutcomeJson)
+
+    async def purge(self) -> ApplyOutcomeJson:
+        """Permanently remove everything that Pathmesh manages from this host, and return the outcome in the form of the apply cell.
+
+        Anything in use stays until it is released. Raises UnavailableError `purge-failed` if the removal fails, which leaves the
+        host unchanged.
+        """
+        await self._records.change(_HOST, {_PURGE: b"1"})
+        self._state.purging = True
+        outcome = await self.apply_now()
+        if outcome["state"] == ApplyState.FAILED.value:
+            await self.cancel_purge()
+            first = outcome["errors"][0]
+            raise UnavailableError(f"the purge is incomplete: {first['message']}", code=PURGE_FAILED, hint=first["hint"])
+        return outcome
+
+    async def cancel_purge(self) -> None:
+        """Cancel a purge, so that the configuration is applied again."""
+        await self._records.change(_HOST, {}, (_PURGE,))
+        self._state.purging = False
+        self._state.apply.set()
+
+    async def preview(self) -> ApplyPreview:
+        """Return the effects that an apply would have on this host, apart from its files."""
+        config = await self.desired_config() or self._view.host_config
+        return await self._reconciler.preview(await self._desired_state(config, explicit=False))
+
+    async def desired_config(self) -> ConfigView | None:
+        """Return the configuration to apply, or None if it is unknown."""
+        desired = await self._read_desired()
+        return desired.config if desired.unknown is None else None
+
+    async def _read_desired(self) -> DesiredConfig:
+        if self._state.purging:
+            return DesiredConfig(self._view.host_config, None)
+        applied = self._state.outcome.applied if self._state.outcome else None
+        return await read_desired_config(self._view, self._engine.replica.unconfirmed_keys, self._last_applied, self._clock_store, applied)
+
+    async def run(self) -> None:
+        """Apply until cancelled."""
+        async with self._state.lock:  # no task may change the allow-list before an interrupted append is resolved
+            await self._state.polled.wait()
+            await self._recover()
+        wait = 0.0
+        while True:
+            if await wait_for_event(self._state.apply, wait) and not self._force:
+                await self._debounce()
+            async with self._state.lock:
+                self._state.apply.clear()
+                await self._view.prepare_config()
+                wait = await self._apply_once()
+
+    async def _debounce(self) -> None:
+        """Report the apply as pending while waiting for further edits.
+
+        The report is delayed briefly, because replicating the edit itself has priority.
+        """
+        total = self._state.settings.debounce_ms / 1000
+        quiet = min(total, EDIT_DEBOUNCE_SECONDS)
+        await asyncio.sleep(quiet)
+        await self._view.prepare_config()
+        config = self._view.host_config
+        if self._state.outcome is not None and self._state.outcome.desired != config.apply_digest:
+            self._state.outcome = mark_pending(self._state.outcome, config.apply_digest, time.time())
+            self._report_outcome(config)
+        await asyncio.sleep(total - quiet)
+
+    async def _recover(self) -> None:
+        try:
+            self._state.purging = _PURGE in await self._records.load(_HOST)
+            self._state.outcome = await self._reconciler.recover()
+            self._applied_clock = reported_clock(await self._clock_store.read())
+            if self._state.outcome is not None:
+                self._state.outcome = msgspec.structs.replace(self._state.outcome, applied_clock=self._applied_clock)
+        except PathmeshError as error:
+            log.error("failed to recover from an interrupted apply", code=error.code, why=error.message)
+
+    async def _apply_once(self) -> float:
+        """Reconcile once, and return the number of seconds until the next run is due."""
+        desired = DesiredConfig(self._view.host_config, None)
+        config = desired.config
+        force, self._force = self._force, False
+        may_harm, self._may_harm = self._may_harm, False
+        changed, self._config_changed = self._config_changed, False
+        waiter = self._completion if force else None
+        digest = config.apply_digest
+        self._backoff = self._backoff.for_digest(digest)
+        hold_reason = None if self._state.purging else self._removal_gate.hold_reason()
+        try:
+            desired = await self._read_desired()
+            config, hold_reason = desired.config, hold_reason or desired.unknown
+            if hold_reason is not None:
+                outcome = self._blocked_outcome(digest, hold_reason)
+            else:
+                outcome = await self._converge(config, force=force, may_harm=may_harm)
+                if not self._state.purging and (outcome.applied == config.apply_digest or outcome.state is ApplyState.NOT_APPLICABLE):
+                    await self._last_applied.record(config)
+                if not self._state.purging and desired.clock is not None and outcome.state is ApplyState.IN_SYNC:
+                    await self._clock_store.advance(desired.clock, lambda: self._view.config.clock)
+        except Exception as exc:  # the host can fail in any way: keep its last good state and retry later
+            log.error("apply failed", why=str(exc), exc_info=not isinstance(exc, PathmeshError))
+            outcome = self._failed_outcome(digest, exc)
+        untouched = not force and not outcome.changed and self._view.multipathd is self._reconciler.last_snapshot
+        self._view.multipathd = self._reconciler.last_snapshot
+        if hold_reason is not None or desired.clock is None or outcome.state not in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
+            self._config_changed |= changed
+        elif changed:  # otherwise only unrelated edits advanced the clock, which is not worth reporting
+            self._applied_clock = reported_clock(desired.clock)
+        state = ApplyState.HELD if desired.held and outcome.state is ApplyState.IN_SYNC else outcome.state
+        self._state.awaited_maps = self._reconciler.awaiting_paths
+        self._publish(msgspec.structs.replace(outcome, state=state, applied_clock=self._applied_clock), config if untouched else None)
+        if waiter is not None and not waiter.done():
+            waiter.set_result(None)
+        if hold_reason is not None or outcome.state in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
+            self._backoff = self._backoff.succeeded(digest)
+            return DRIFT_CHECK_SECONDS if hold_reason is None else HOLD_RECHECK_SECONDS
+        if outcome.errors and all(error.code == MAP_AT_RISK for error in outcome.errors):
+            return AT_RISK_RECHECK_SECONDS
+        self._backoff = self._backoff.failed(digest)
+        waits = outcome.state is ApplyState.TEARDOWN  # not a failure: a device is in use and may be released at any time
+        return min(self._backoff.seconds, DRIFT_CHECK_SECONDS) if waits else self._backoff.seconds
+
+    async def _converge(self, config: ConfigView, *, force: bool, may_harm: bool) -> ApplyOutcome:
+        desired = await self._desired_state(config, explicit=force)
+        if may_harm:
+            log.warning("applying with --force: maps of resized LUNs may be damaged, and maps with stale paths may write to other disks")
+            desired = replace(desired, may_harm=True)
+        return _with_lun_aliases(await self._reconciler.converge(desired, force=force), config)
+
+    def _blocked_outcome(self, digest: str, reason: Finding) -> ApplyOutcome:
+        """Return the outcome for an apply that must leave the host unchanged."""
+        before = self._state.outcome or ApplyOutcome(ApplyState.PENDING, digest, since=time.time())
+        notes = merge_error_history([reason], before.notes, time.time(), counted=False)
+        if before.state is ApplyState.HELD:  # the trial may have ended
+            before = msgspec.structs.replace(before, state=ApplyState.IN_SYNC)
+        if before.state is ApplyState.IN_SYNC and before.desired != digest:
+            before = mark_pending(before, digest, time.time())
+        return msgspec.structs.replace(before, desired=digest, notes=notes, changed=False)
+
+    def _failed_outcome(self, digest: str, cause: Exception) -> ApplyOutcome:
+        error = to_finding(cause) if isinstance(cause, PathmeshError) else Finding(INTERNAL, f"internal error: {type(cause).__name__}")
+        before = self._state.outcome or ApplyOutcome(ApplyState.FAILED, digest)
+        errors = merge_error_history([error], before.errors, time.time(), counted=True)
+        return msgspec.structs.replace(before, state=ApplyState.FAILED, desired=digest, errors=errors, changed=False)
+
+    def _publish(self, outcome: ApplyOutcome, untouched: ConfigView | None) -> None:
+        """Store, log and publish the outcome.
+
+        `untouched` is the configuration if multipathd's state is unchanged and no command was sent to it, and otherwise None.
+        """
+        before = self._state.outcome
+        self._state.outcome = outcome
+        if before is None or (before.state, before.desired) != (outcome.state, outcome.desired):
+            log.info("apply", state=outcome.state.value, errors=[e.code for e in outcome.errors], desired=outcome.desired[:12])
+        for note in outcome.notes:
+            if note.code in (MAP_CHANGED, MAP_HARMED) and (before is None or note not in before.notes):
+                log.warning("side effect of an apply", code=note.code, why=note.message)
+        same_problems = before is not None and (before.errors, before.differing) == (outcome.errors, outcome.differing)
+        if untouched is self._view.host_config and same_problems:
+            self._report_outcome(untouched)
+        else:
+            self._state.poll.set()
+
+    async def _desired_state(self, config: ConfigView, *, explicit: bool) -> DesiredState:
+        if self._state.purging:
+            digest = apply_digest(config_digest({}), text_digest(""))
+            render = partial(render_drop_ins, build_model({}, {}), digest=digest, tools_version=None)
+            return DesiredState(
+                digest, render(), frozenset(), may_remove=True, empty=True, needed=False, rendering=lambda names: render(retained=names)
+            )
+        model = config.model
+        version, version_error = None, None
+        backports: Collection[str] = ()
+        if not model.empty:
+            try:
+                version = await self._tools_version()
+                backports = await self._backports(version)
+            except MultipathdError as error:
+                if version is None or model.level >= BACKPORTS_LEVEL:  # below that level, the back-ports only improve a hint
+                    version_error = error.detached()
+        host_files, choice = await run_in_thread(lambda: (self._host_files(), self._find_multipaths(model.overrides)))
+        if self._state.keeps_find_multipaths == choice.pinned:
+            self._state.keeps_find_multipaths = not choice.pinned
+            self._state.poll.set()
+        render_for_host = partial(
+            render_drop_ins,
+            model,
+            digest=config.apply_digest,
+            tools_version=version,
+            backports=backports,
+            host_files=host_files,
+            pin_strict=choice.pinned,
+            cache=self._render_cache,
+        )
+        retirements = await self._retirements(config) if self._retirements is not None and config.tasks else ()
+        return DesiredState(
+            digest=config.apply_digest,
+            rendered=await run_in_thread(render_for_host),
+            allow_list=model.enabled_wwids,
+            may_remove=await self._removal_gate.may_remove(config, explicit=explicit),
+            retained=retained_wwids(config),
+            empty=model.empty,
+            needed=any(self._state.name in expected.nodes for expected in config.expected.values()),
+            error=version_error,
+            rendering=lambda names: render_for_host(retained=names),
+            find_multipaths=choice,
+            retiring=frozenset(task.wwid for task in retirements) - model.enabled_wwids,
+            dead=frozenset(task.wwid for task in retirements if task.operation is Operation.RETIRE_DEAD),
+        )
+
+
+def _stopping_error() -> UnavailableError:
+    return UnavailableError("the agent is stopping", code=STOPPING)
+
+
+def retained_wwids(config: ConfigView) -> dict[str, str]:
+    """Return the WWIDs that stay in the allow-list even if they are no longer configured, each with the reason."""
+    reasons: dict[str, str] = {}
+    for storage in config.model.storages.values():
+        if storage.enabled:
+            used = set(storage.wwids or ()) | ({storage.base[1]} if storage.base else set())
+            if storage.base is None and (group := storage.options.get("vgname")):
+                used |= {wwid for wwid, groups in config.inferred_groups.items() if group in groups}
+            reasons.update(dict.fromkeys(used, f"the storage {storage.id} uses it"))
+    conflicting = [key.removeprefix(WWID_PREFIX) for key in config.conflicts if key.startswith(WWID_PREFIX)]
+    reasons.update(dict.fromkeys(conflicting, "its configuration is in conflict"))
+    return reasons
+
+
+def _with_lun_aliases(outcome: ApplyOutcome, config: ConfigView) -> ApplyOutcome:
+    """Return the outcome with the LUNs' aliases in the messages of its errors and notes."""
+    alias_of = document_aliases(config.document)
+
+    def named(errors: tuple[ApplyError, ...]) -> tuple[ApplyError, ...]:
+        return tuple(msgspec.structs.replace(error, message=with_aliases(error.message, alias_of)) for error in errors)
+
+    return msgspec.structs.replace(outcome, errors=named(outcome.errors), notes=named(outcome.notes))

@@ -1,0 +1,93 @@
+"""The grace period after boot, in which paths, sessions and volume groups that have not come up yet are not problems."""
+
+from collections.abc import Iterable
+
+import msgspec
+
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.health.nvme.cells import ANA_LOST
+from store.codes.maps import (
+    ALL_PATHS_FAILED,
+    ANA_INACCESSIBLE,
+    BELOW_EXPECTED,
+    BELOW_MIN_PATHS,
+    CONTROLLER_LOST,
+    FEWER_THAN_PEERS,
+    HOST_STARTING,
+    IO_HANGS,
+    MAP_VANISHED,
+    NAMESPACE_LOST,
+    NO_OPTIMIZED,
+    NO_PATHS,
+    PATH_LOST,
+    SINGLE_PATH,
+)
+from store.codes.storages import PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, SESSION_MISSING
+from store.health.cells import NVME_SUBSYSTEM, Cell
+from store.health.matrix import CellState
+
+_FEWER_PATHS = frozenset(
+    {
+        ALL_PATHS_FAILED,
+        BELOW_EXPECTED,
+        BELOW_MIN_PATHS,
+        CONTROLLER_LOST,
+        FEWER_THAN_PEERS,
+        NAMESPACE_LOST,
+        NO_OPTIMIZED,
+        NO_PATHS,
+        PATH_LOST,
+        SINGLE_PATH,
+    }
+)
+"""The reasons of a map or subsystem that does not have all its paths yet."""
+_STORAGE_NOT_UP = frozenset({SESSION_MISSING, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST})
+"""The reasons of a storage whose sessions or LUNs have not all come up yet."""
+_UNHEALTHY = frozenset({CellState.DEGRADED, CellState.FAILED})
+_PRESENT_STATES = _UNHEALTHY | {CellState.HEALTHY, CellState.UNEXPECTED}
+
+
+class BootGrace:
+    """Filter that distinguishes late resources from lost ones. A resource that was present since the agent started is not late."""
+
+    def __init__(self) -> None:
+        self._seen_paths: dict[tuple[str, str], frozenset[str]] = {}
+        """The resources that have been present, each with the paths that it has had."""
+
+    def mask(self, cells: Iterable[Cell], *, booting: bool) -> list[Cell]:
+        """Return the cells of a poll. While the host is `booting`, resources that have not come up yet are marked pending."""
+        if not booting:
+            self._seen_paths.clear()
+            return list(cells)
+        return [self._mask_cell(cell) for cell in cells]
+
+    def _mask_cell(self, cell: Cell) -> Cell:
+        if self._is_late(cell):
+            return msgspec.structs.replace(cell, state=CellState.PENDING.value, reasons=(HOST_STARTING,))
+        return cell
+
+    def _is_late(self, cell: Cell) -> bool:
+        """Return whether the cell's only problem is that something has not come up yet."""
+        before = self._seen_paths.get(cell.key)
+        if cell.state == CellState.MISSING or MAP_VANISHED in cell.reasons or not _STORAGE_NOT_UP.isdisjoint(cell.reasons):
+            return before is None
+        if cell.state not in _PRESENT_STATES:
+            return False
+        if cell.kind not in KINDS_WITH_PATHS:
+            self._seen_paths[cell.key] = frozenset()
+            return False
+        detail = cell.read(MapDetail)
+        present = frozenset(path.id for path in detail.path_list)
+        reasons = set(cell.reasons)
+        if cell.kind == NVME_SUBSYSTEM:
+            namespaces = cell.read(SubsystemDetail).namespaces or ()
+            present |= {f"{namespace.wwid} {path}" for namespace in namespaces for path in ("", *namespace.paths)}
+            if all(ANA_LOST.isdisjoint(namespace.paths.values()) for namespace in namespaces):
+                reasons.discard(ANA_INACCESSIBLE)  # The kernel has not scanned all controllers for namespaces yet.
+        ever_present = present | (before or frozenset())
+        if present or before is not None:
+            self._seen_paths[cell.key] = ever_present
+        only_lacks_paths = (detail.health or cell.state) in _UNHEALTHY and _FEWER_PATHS.issuperset(reasons) and IO_HANGS not in detail.flags
+        return only_lacks_paths and not detail.paths["failed"] and ever_present == present

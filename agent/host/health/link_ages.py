@@ -1,0 +1,157 @@
+"""Tracking of when this node's links last changed, and the requests for a new poll. `pathmesh san ok-to-stop` needs both.
+
+The node that has a path measures its age, so the age does not depend on which agent is asked. A request and its answer travel in
+the health reports: the answer arrives together with the cells of a poll that began after the request.
+
+    a request is    when
+    received        a peer's report has a new number, or this node asks
+    open            a full scan of the disks' users has finished that began after the request was received
+    answered        a health poll is published that began after the request became open
+"""
+
+import asyncio
+import secrets
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from math import inf
+
+import structlog
+from msgspec import UNSET
+
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.san.ports import path_ends
+from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAge, LinkAges
+from apply.cells.multipath_map import ListedPath
+from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.health.classify import USABLE
+from store.codes.maps import DETACHING
+from store.health.cells import NVME_SUBSYSTEM, Cell, changed_by_identity, is_repeated
+from store.health.detail import Detail
+from store.health.streams import HealthStream
+
+_USABLE_ANA_STATES = frozenset({"none", "optimized", "non-optimized"})
+
+log = structlog.get_logger("host")
+
+
+class _PathList(Detail, frozen=True):
+    """The subset of `MapDetail` that is needed here. The other fields are not converted."""
+
+    path_list: Sequence[ListedPath] = []
+
+
+class LinkAgeTracker:
+    """The times of the last changes of this node's links. All times are monotonic seconds."""
+
+    def __init__(self, max_poll_gap: float) -> None:
+        """Create the tracker. If two polls are more than `max_poll_gap` seconds apart, a path may have failed and returned between them."""
+        self.request = 0
+        """The number of this node's latest request for a new poll."""
+        self._max_poll_gap = max_poll_gap
+        self._polled_at = -inf
+        self._cells: Sequence[Cell] = ()
+        self._observed_since: float | None = None
+        self._changed_at: dict[tuple[str, str], float] = {}
+        self._links: set[tuple[str, str]] = set()
+        """The links that have had a usable path."""
+        self._new_links: set[tuple[str, str]] = set()
+        """Those that have not changed since they appeared."""
+        self._requests: Mapping[str, int] = {}
+        self._open_requests: tuple[Mapping[str, int], int] = ({}, 0)
+        """The open requests of the peers, and that of this node."""
+        self._received = asyncio.Event()
+        self._published: tuple[object, Cell] | None = None
+        """The last cell, and the inputs that it was built from."""
+
+    def new_request(self) -> int:
+        """Ask all nodes for a new poll, and return the request's number. It starts at random, so that no old answer matches it."""
+        self.request = (self.request or secrets.randbelow(2**48)) + 1
+        self._received.set()
+        return self.request
+
+    def read_requests(self, streams: Mapping[str, HealthStream], names: Iterable[str]) -> bool:
+        """Record the requests of these peers, and return whether one of them is new."""
+        before = self._requests
+        for name in names:
+            entry = streams[name].entries.get(LINK_AGES_CELL) if name in streams else None
+            if entry is not None and (request := entry.cell.read(LinkAges).request) and request != self._requests.get(name):
+                self._requests = {peer: number for peer, number in self._requests.items() if peer in streams} | {name: request}
+                self._received.set()
+        return self._requests is not before
+
+    def open_requests(self, own_name: str) -> dict[str, int]:
+        """Return the requests that a poll answers if it begins now."""
+        of_peers, own = self._open_requests
+        return {**of_peers, **({own_name: own} if own else {})}
+
+    async def serve_requests(self, scans: Sequence[Callable[[], Awaitable[None]]], poll_now: Callable[[], None]) -> None:
+        """Run the scans of users after each request, until cancelled. If one fails, the request gets no answer."""
+        while True:
+            await self._received.wait()
+            self._received.clear()
+            received = (self._requests, self.request)
+            results = await asyncio.gather(*(scan() for scan in scans), return_exceptions=True)
+            # Only the type is logged, because a message about storage.cfg may contain a password.
+            if errors := [type(result).__name__ for result in results if result is not None]:
+                log.error("failed to scan the users of disks", why=", ".join(errors))
+            else:
+                self._open_requests = received
+                poll_now()
+
+    def record_poll(self, cells: Sequence[Cell] | None, now: float) -> None:
+        """Record the cells of a poll. None means that the poll could not observe the paths."""
+        if cells is None or now - self._polled_at > self._max_poll_gap:
+            self._observed_since, self._changed_at, self._cells, self._links = None, {}, (), set()
+        self._polled_at = now
+        if cells is None:
+            return
+        links = self._changed_links(cells)
+        self._new_links = (self._new_links - links) | (links - self._links)
+        self._links |= links
+        self._cells = cells
+        if self._observed_since is None:
+            self._observed_since = now
+        elif links:
+            newest_first = sorted((self._changed_at | dict.fromkeys(links, now)).items(), key=lambda item: -item[1])
+            self._changed_at = dict(newest_first[:MAX_CHANGED_LINKS])
+            self._observed_since = max([self._observed_since, *(at for _, at in newest_first[MAX_CHANGED_LINKS:])])
+
+    def cell(
+        self, answered: Mapping[str, int], now: float, wall: float, *, simulated: bool = False, returned: Mapping[str, int] | None = None
+    ) -> Cell:
+        """Return the cell to publish. Time alone does not change it, so an idle node sends nothing."""
+        inputs = (self._observed_since, self._changed_at, self.request, answered, simulated, returned)
+        if self._published is None or self._published[0] != inputs:
+            since = self._observed_since
+            changed = [LinkAge(*link, now - at, link in self._new_links or UNSET) for link, at in sorted(self._changed_at.items())]
+            last_change = max([since or 0.0, *self._changed_at.values()])
+            others = 0.0 if since is None else now - since
+            plain = LinkAges(changed, others, self.request, answered, last_change, simulated, returned or UNSET).to_plain()
+            self._published = (inputs, Cell(*LINK_AGES_CELL, "unknown" if since is None else "healthy", (), plain, {}, wall))
+        return self._published[1]
+
+    def _changed_links(self, cells: Sequence[Cell]) -> set[tuple[str, str]]:
+        """Return the links that are new, or over which a path has failed or returned. A new LUN on a known link is no change."""
+        updated = changed_by_identity(self._cells, cells)
+        updated = [cell for cell in (cells if updated is None else updated) if cell.kind in KINDS_WITH_PATHS]
+        previous = {cell.key: cell for cell in self._cells} if updated else {}
+        changed: set[str] = set()
+        usable: set[str] = set()
+        for cell in updated:
+            old = previous.get(cell.key)
+            if (old is not None and is_repeated(cell, old)) or DETACHING in cell.reasons:
+                continue
+            before, after = _usable_paths(old) if old is not None else {}, _usable_paths(cell)
+            usable |= after[""]
+            differences = {path for unit in before.keys() & after.keys() for path in before[unit] ^ after[unit]}
+            failed_between_polls = old is not None and cell.measures.get("path_faults", 0) > old.measures.get("path_faults", inf)
+            changed |= differences or (after[""] if failed_between_polls else set())
+        return set(map(path_ends, changed)) | (set(map(path_ends, usable)) - self._links)
+
+
+def _usable_paths(cell: Cell) -> dict[str, set[str]]:
+    """Return the identities of the usable paths: those of the map or subsystem under the empty key, and those of each namespace."""
+    paths = {"": {path.id for path in cell.read(_PathList).path_list if path.cls in USABLE and path.id}}
+    if cell.kind == NVME_SUBSYSTEM:
+        for namespace in cell.read(SubsystemDetail).namespaces or ():
+            paths[f"{namespace.nsid}"] = {path for path, state in namespace.paths.items() if state in _USABLE_ANA_STATES}
+    return paths

@@ -1,0 +1,465 @@
+"""The loop that polls this host's multipath health and publishes it to the cluster."""
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache
+from typing import Any, Protocol
+
+import msgspec
+import structlog
+from msgspec import UNSET
+
+from agent import __version__
+from agent.base.debounce import wait_for_event
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.connectivity import Connectivity, ConnectivityFilter, connectivity_cell, observe_connectivity
+from agent.cluster.view.expiry.timers import boot_id
+from agent.host.health.baseline_recovery import BaselineRecovery, BaselineResponder, offered_baselines
+from agent.host.health.boot_grace import BootGrace
+from agent.host.health.duplicate_iqn import DuplicateIqnCheck
+from agent.host.health.link_ages import LinkAgeTracker
+from agent.host.health.map_format import MapFormat
+from agent.host.health.needed_luns import needed_luns
+from agent.host.health.path_questions import PathQuestions
+from agent.host.health.peer_path_counts import PeerPathCounts
+from agent.host.health.periodic_checks import PeriodicChecks
+from agent.host.health.uevents import UeventWatcher
+from agent.host.shared_state import HostState
+from agent.host.storage.proxmox_luns import Monitored
+from apply.cells.apply_outcome import ApplyState, apply_cell
+from apply.cells.multipath_map import MapDetail, no_paths
+from apply.cells.node_facts import NodeFacts
+from apply.config.model import Model
+from apply.health.baseline import Acceptance
+from apply.health.classify import PathClass
+from apply.health.collect import HealthCollector, parse_acceptance
+from apply.health.holddown import GOOD_POLLS
+from apply.health.maps.disk_risks import read_disk_acceptances
+from apply.health.maps.inputs import MapUsage, PollContext, same_for_health
+from apply.health.nvme.sysfs import NvmeSysfs
+from apply.health.ports import PortCollector
+from apply.health.wrong_disks import WrongDiskTracker
+from apply.host.distribution import host_distribution
+from apply.host.identity.cached_identity import CachedIdentities
+from apply.host.io_counters import IoCounters
+from apply.host.scsi.devices import ScsiDevices
+from apply.host.sysfs import Sysfs
+from apply.multipathd.backports import BackportProbe
+from apply.multipathd.check_interval import CheckIntervalProbe
+from apply.multipathd.client import MultipathdClient, MultipathdError
+from apply.multipathd.facts import DaemonVersion
+from apply.multipathd.reply_cache import ReplyCache
+from gossip.engine import TICK_MS
+from gossip.events import Publish
+from gossip.runner import Runner, aligned_delay, boottime_ms
+from gossip.sync.health_push import HEALTH_PUSH_INTERVAL_MS
+from store.codes.maps import NOT_COLLECTED
+from store.errors import PathmeshError
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, Cell, changed_by_identity, mark_unknown
+from store.kv import Records
+from store.replica import feature_level
+from store.replica.audit_user import audit_user_of
+from store.replica.clocks import parse_dot
+
+BOOT_GRACE_SECONDS = 120.0
+"""The grace period after boot, while paths come up one by one. No baseline is learned, and nothing that has yet to appear is missing.
+
+There is no grace period if the learning window is zero.
+"""
+SLOW_POLL_PAUSE_FACTOR = 4
+"""The shortest pause before a periodic poll, as a multiple of the previous poll's duration. An overloaded agent thus polls less often."""
+MAX_PAUSE_QUERY_TIMEOUTS = 2
+"""The limit of that pause, in query timeouts. It must stay well below the time after which peers consider a poll late."""
+MAX_POLL_DELAY_SECONDS = 30.0
+"""How late a poll may be before the paths count as unobserved in the meantime."""
+FOLLOW_UP_POLL_SECONDS = 1.0
+"""The pause between polls while multipathd checks a path for the first time. No kernel event announces that the check has succeeded."""
+
+log = structlog.get_logger("host")
+
+
+class UsageSource(Protocol):
+    """The source of the maps' users. `StorageLoop` implements it."""
+
+    @property
+    def uses(self) -> Mapping[str, tuple[str, ...]]: ...
+
+    @property
+    def map_usage(self) -> MapUsage: ...
+
+    def request_scan(self) -> None: ...
+
+
+class PollLoop:
+    """Loop that polls the host at a fixed interval, and immediately when woken."""
+
+    def __init__(
+        self,
+        state: HostState,
+        *,
+        client: MultipathdClient,
+        devices: Sysfs,
+        scsi_devices: Callable[[], ScsiDevices],
+        records: Records,
+        view: ClusterView,
+        runner: Runner,
+        storages: Callable[[list[Cell]], list[Cell]],
+        usage: UsageSource | None = None,
+        io_counters: IoCounters | None = None,
+        ports: PortCollector | None = None,
+        notes: Callable[[], tuple[str, ...]] = tuple,
+        checks: Sequence[Callable[[], Sequence[str]]] = (),
+        initiators: DuplicateIqnCheck | None = None,
+        monitored: Callable[[], Monitored] | None = None,
+        clock_offsets: Callable[[], Mapping[str, float]] = dict,
+        reply_cache: ReplyCache | None = None,
+        has_no_devices: Callable[[], bool] = lambda: False,
+        uptime: Callable[[], float] = lambda: boottime_ms() / 1000,
+    ) -> None:
+        """Create the loop. `storages(cells)` adds the users of each map and the cells of this node's storages to a poll.
+
+        `monitored()` returns the LUNs to check. The default is those of the configuration.
+
+        `checks` run periodically (see `PeriodicChecks`), as does the `initiators` check on a real host. `clock_offsets()` returns
+        the peers' clock offsets, and `uptime()` the seconds since boot. Without `usage`, the usage of all maps is unknown.
+        `has_no_devices()` returns whether the host is simulated without block devices. `scsi_devices()` is called only to ask a
+        suspect path for its WWID.
+        """
+        self._wrong_disks = WrongDiskTracker(CachedIdentities(devices))
+        self._questions = PathQuestions(self._wrong_disks, scsi_devices, state.poll.set)
+        self.collector = HealthCollector(
+            client,
+            records,
+            self._context,
+            devices=devices,
+            nvme=NvmeSysfs(devices.root).scan,
+            io_counters=io_counters,
+            ports=ports,
+            wrong_disks=self._wrong_disks,
+            notes=notes,
+            conversation=client.conversation,
+            reply_cache=reply_cache,
+        )
+        view.device_names = self.collector.device_names
+        self._state = state
+        self._view = view
+        self._monitored = monitored or (lambda: Monitored(view.host_config.model, view.host_config.expected))
+        self._engine = runner.engine
+        self._add_storage_cells = storages
+        self._usage = usage
+        self._runner = runner
+        self._cells: list[Cell] = []
+        self._polled: Sequence[Cell] = ()
+        self._last_report: tuple[ConfigView, list[Cell]] | None = None
+        """The configuration that the last poll used and the cells that it published. None during a poll."""
+        self._connectivity_filter = ConnectivityFilter()
+        self._cached_connectivity_cell = connectivity_cell(self._connectivity_filter.connectivity, time.time())
+        self._facts_cache: tuple[object, dict[str, Any]] = (None, {})
+        """The inputs and the resulting detail of the facts cell. Reusing the same object lets later steps skip it."""
+        self._peer_path_counts = PeerPathCounts()
+        self._format = MapFormat(self._engine, view)
+        self._responder = BaselineResponder()
+        self._recovery = BaselineRecovery(records, self.collector.adopt, time.monotonic)
+        self._allowed_since: dict[str, float] = {}
+        self._allowed_model: Model | None = None
+        self._uptime = uptime
+        self._boot_grace = BootGrace()
+        self.link_ages = LinkAgeTracker(state.settings.poll_interval_ms / 1000 + MAX_POLL_DELAY_SECONDS)
+        self._has_no_devices = has_no_devices
+        self.backports = BackportProbe(client, lambda: self.collector.facts.pid)
+        self._check_interval = CheckIntervalProbe(client)
+        self._last_requests: Mapping[str, int] = {}
+        self._last_duration = 0.0
+        self._follow_up_polls = 0
+        """How many more polls follow quickly. After a path's first check, the hold-down needs `GOOD_POLLS` of them."""
+        self._complete_maps: set[str] = set()
+        """The maps that apply is waiting for and that had all their paths at the last poll."""
+        self._initiators = initiators
+        if initiators is not None:
+            checks = [*checks, initiators.refresh]
+        self._checks = PeriodicChecks(checks, clock_offsets, state.poll.set, peer_notes=initiators.notes if initiators else tuple)
+        self._uevents: UeventWatcher | None = None
+        if state.settings.udev == "auto":
+            self._uevents = UeventWatcher(state.poll.set, lambda: self._last_duration, on_device=self._wrong_disks.expire)
+
+    def on_change(self, change: Publish) -> None:
+        """Track new incarnations of peers, and poll immediately if a peer needs another format, its baselines or a new poll."""
+        if change.health and self._format.is_outdated(change.health):
+            self._state.poll.set()
+        if change.health and self._responder.update(self._engine.health.streams, self._state.name, change.health):
+            self._state.poll.set()
+        if change.health and self.link_ages.read_requests(self._engine.health.streams, set(change.health) - {self._state.name}):
+            self._state.poll.set()
+
+    def request_polls(self) -> int:
+        """Ask all nodes, including this one, for a new poll. Return the number with which their reports answer the request."""
+        self._state.poll.set()
+        return self.link_ages.new_request()
+
+    def report_outcome(self, config: ConfigView) -> None:
+        """Publish the outcome of an apply that left the host unchanged. Skip the poll if `config` affects no map's health."""
+        if self._last_report is not None and self._state.outcome is not None:
+            before, cells = self._last_report
+            maps_pending = MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]  # possibly due to the old outcome
+            if not maps_pending and same_for_health(before.model, config.model) and before.expected == config.expected:
+                self._last_report = (config, cells)
+                outcome_cell = apply_cell(self._state.outcome, time.time())
+                index = next((index for index in reversed(range(len(cells))) if cells[index].kind == MULTIPATH_APPLY), len(cells))
+                self._runner.observe(self._format.encode([*cells[:index], outcome_cell, *cells[index + 1 :]]))
+                return
+        self._state.poll.set()
+
+    @property
+    def connectivity(self) -> Connectivity:
+        """This node's connectivity, as it is reported to its peers."""
+        return self._connectivity_filter.connectivity
+
+    async def run(self) -> None:
+        """Poll until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._poll_forever(), name="polls")
+            group.create_task(self._checks.run(), name="host-checks")
+            group.create_task(self._questions.run(), name="path-questions")
+            if self._uevents is not None:
+                group.create_task(self._uevents.run(), name="kernel-events")
+
+    async def _poll_forever(self) -> None:
+        while True:
+            self._state.poll.clear()
+            before = self._daemon_state()
+            await self._poll()
+            self._questions.wake()
+            if self._daemon_state() != before or self._has_recovered():
+                self._state.apply.set()
+            self._state.polled.set()
+            await wait_for_event(self._state.poll, self._pause())
+
+    def _pause(self) -> float:
+        """Return the seconds until the next periodic poll. Kernel events still trigger a poll immediately."""
+        settings = self._state.settings
+        regular = _poll_delay(settings.poll_interval_ms, time.time())
+        if self.collector.facts.state in ("timeout", "busy"):  # the poll was long, but it only waited
+            return regular
+        if self._follow_up_polls:
+            regular = min(regular, FOLLOW_UP_POLL_SECONDS)
+        return max(regular, min(SLOW_POLL_PAUSE_FACTOR * self._last_duration, MAX_PAUSE_QUERY_TIMEOUTS * settings.query_timeout_ms / 1000))
+
+    def _has_recovered(self) -> bool:
+        """Return whether a map that apply is waiting for regained all its paths in this poll."""
+        awaited, before = self._state.awaited_maps, self._complete_maps
+        self._complete_maps = {cell.id for cell in self._cells if cell.id in awaited and _has_all_paths(cell)} if awaited else set()
+        return not self._complete_maps <= before
+
+    def _daemon_state(self) -> tuple[str, DaemonVersion | None, frozenset[str] | None]:
+        """Return multipathd's state, version and back-ports, for detecting a different daemon. A busy daemon counts as running."""
+        facts = self.collector.facts
+        return "running" if facts.state == "busy" else facts.state, facts.version, self.backports.keywords
+
+    async def _probe_daemon(self, requests: Mapping[str, int]) -> None:
+        """Update the facts from multipathd's configuration if they are due. After an error, the next poll tries again.
+
+        A new request for a poll confirms an answer of `ok-to-stop`, which must not depend on an outdated check interval.
+        """
+        daemon = self.collector.facts
+        if daemon.state != "running":
+            return
+        with contextlib.suppress(MultipathdError):
+            await self.backports.read(daemon.version)
+        await self._check_interval.refresh((daemon.pid, requests), time.monotonic())
+
+    async def _poll(self) -> None:
+        """Poll the host once and publish the result. If polling fails, maps become unknown instead of keeping their old state."""
+        self._last_report = None
+        await self._view.prepare_config()
+        started, wall, config = time.perf_counter(), time.time(), self._view.host_config
+        if not self._recovery.done:
+            await self._recover_baselines()
+        requests, observed = self.link_ages.open_requests(self._state.name), False
+        if requests != self._last_requests:  # a confirmed answer must not depend on an outdated route or WWID
+            self._last_requests = requests
+            self.collector.expire_port_facts()
+            self._wrong_disks.expire()
+        task_cells = self._state.tasks.cells
+        try:
+            self._cells = await self.collector.poll()
+            await self._probe_daemon(requests)
+            observed = self.collector.facts.state == "running" or self._needs_no_daemon()
+        except Exception as error:  # the loop must survive whatever the host's files and replies contain
+            log.error("failed to collect path health", why=str(error), exc_info=not isinstance(error, PathmeshError))
+            self._cells = [
+                mark_unknown(cell, NOT_COLLECTED) if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) else cell for cell in self._cells
+            ]
+        is_checking = observed and any(map(_awaits_first_check, self._cells))
+        self._follow_up_polls = GOOD_POLLS if is_checking else max(0, self._follow_up_polls - 1)
+        if self.collector.awaits_usage and self._usage is not None:
+            self._usage.request_scan()
+        if not self._cells:
+            return  # no poll has succeeded yet, and a report without maps would mean that the host has none
+        cells = self._boot_grace.mask(self._add_storage_cells(self._cells), booting=self.is_booting(self._view.host_config))
+        report = [self._with_agent_facts(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
+        now = boottime_ms() / 1000
+        self.link_ages.record_poll(self._cells if observed else None, now)
+        report.append(self.link_ages.cell(requests, now, wall, returned=self._view.san_watch.returns(), simulated=self._has_no_devices()))
+        report += [self._connectivity_cell(), *self._offers(), *task_cells, *self._state.extra_cells]
+        self._runner.observe(self._format.encode(self._stamp_changed(report, wall)))
+        self._last_report = (config, report) if config is self._view.host_config else None
+        self._last_duration = time.perf_counter() - started
+
+    def _needs_no_daemon(self) -> bool:
+        """Return whether this host neither has nor needs multipathd. It may still have native NVMe paths."""
+        return self._state.outcome is not None and self._state.outcome.state is ApplyState.NOT_APPLICABLE
+
+    def _stamp_changed(self, cells: list[Cell], wall: float) -> list[Cell]:
+        """Set `observed_at` to this poll's time on map cells that differ from the last poll. Unchanged maps keep their time."""
+        fresh, self._polled = changed_by_identity(self._polled, cells), cells
+        old = {cell.key for cell in (cells if fresh is None else fresh) if cell.kind == MULTIPATH_MAP and cell.observed_at < wall}
+        return [msgspec.structs.replace(cell, observed_at=wall) if cell.key in old else cell for cell in cells] if old else cells
+
+    # -- baselines ----------------------------------------------------------------------------------------------------
+
+    async def _recover_baselines(self) -> None:
+        """Ask the peers for this node's baselines if they may have been lost."""
+        engine = self._engine
+        caught_up = engine.member is not None and engine.member.active and engine.caught_up
+        alone = engine.member is not None and len(self._view.config.members) <= 1
+        try:
+            await self._recovery.step(
+                lost=engine.identity.restored or await self.collector.has_lost_baselines(),
+                alone=alone,
+                caught_up=caught_up,
+                offers=lambda: offered_baselines(engine.health.streams, self._state.name),
+            )
+        except PathmeshError as error:
+            log.warning("failed to recover the learned paths", code=error.code, why=error.message)
+
+    def _offers(self) -> list[Cell]:
+        """Return the cells that offer baselines to peers that lost their database."""
+        streams = self._engine.health.streams
+        self._responder.update(streams, self._state.name, streams.keys())
+        self._responder.retain_members(self._engine.replica.registry.by_name.keys())
+        if not self._responder.pending:
+            return []
+        return self._responder.offers(streams, self._state.name, self._view.fresh_nodes(), time.time())
+
+    def _may_learn(self, config: ConfigView) -> bool:
+        """Return whether the currently visible paths may be learned."""
+        return not self.is_booting(config) and self._state.name not in self._view.maintenance()
+
+    def is_booting(self, config: ConfigView) -> bool:
+        """Return whether the host booted so recently that paths may still be coming up."""
+        return config.model.settings.learn_window_seconds > 0 and self._uptime() < BOOT_GRACE_SECONDS
+
+    # -- inputs from the rest of the agent ----------------------------------------------------------------------------
+
+    def _connectivity_cell(self) -> Cell:
+        before = self._connectivity_filter.connectivity
+        if self._connectivity_filter.observe(observe_connectivity(self._engine, boottime_ms())) != before:
+            self._cached_connectivity_cell = connectivity_cell(self._connectivity_filter.connectivity, time.time())
+        return msgspec.structs.replace(self._cached_connectivity_cell, observed_at=time.time())
+
+    def _context(self) -> PollContext:
+        config, tasks = self._view.host_config, self._state.tasks
+        model, expected = self._monitored()
+        self._track_allow_list(model)
+        return PollContext(
+            node=self._state.name,
+            model=model,
+            expected=expected,
+            outcome=self._state.outcome,
+            acceptances=self._acceptances(config) if config.acks else {},
+            allowed_since=self._allowed_since,
+            peer_sizes=self._peer_path_counts.update({name: self._view.maps(name) for name in self._peers()}, config.expected),
+            peer_priorities=self._peer_path_counts.priorities,
+            learning=self._may_learn(config),
+            flap_failures=self._state.settings.flap_failures,
+            disk_acceptances=read_disk_acceptances(config.acks),
+            monitor=self._state.settings.monitor_only,
+            usage=self._usage.map_usage if self._usage is not None else MapUsage(),
+            needed=needed_luns(self._state.name, config.model, self._view.proxmox.users, self._usage.uses if self._usage else {}),
+            boot=boot_id(),
+            planned_paths=self._view.san_outages.planned_paths(self._state.name, self._cells),
+            retiring=tasks.retiring,
+            retired=tasks.retired,
+            rescanning=tasks.rescanning,
+            resizing=tasks.resizing,
+        )
+
+    def _peers(self) -> frozenset[str]:
+        """Return the peers to compare path counts with: those that have fresh reports and are not in maintenance."""
+        return frozenset(self._view.fresh_nodes()).difference(self._view.maintenance(), [self._state.name])
+
+    def _with_agent_facts(self, facts: Cell) -> Cell:
+        """Return the facts cell extended with the agent's own data: notes, feature level, version, initiators and baseline request."""
+        uevent_notes = [self._uevents.note] if self._uevents is not None and self._uevents.note else []
+        notes = [*self._checks.notes, *uevent_notes, *self._state.extra_notes]
+        initiators = self._initiators.names if self._initiators is not None else ()
+        backports = self.backports.keywords
+        inputs = (
+            facts.detail,
+            notes,
+            initiators,
+            backports,
+            self._check_interval.seconds,
+            self._recovery.asking,
+            self._state.keeps_find_multipaths,
+            feature_level.MAX_LEVEL,
+        )
+        if inputs != self._facts_cache[0]:
+            node_facts = facts.read(NodeFacts)
+            detail = msgspec.structs.replace(
+                node_facts,
+                notes=[*node_facts.notes, *notes],
+                level=feature_level.MAX_LEVEL,
+                version=__version__,
+                asks_for_paths=self._recovery.asking or UNSET,
+                initiators=initiators or UNSET,
+                keeps_find_multipaths=self._state.keeps_find_multipaths or UNSET,
+                mode="monitor" if self._state.settings.monitor_only else UNSET,
+                distribution=host_distribution().value,
+                backports=UNSET if backports is None else sorted(backports),
+                check_interval=self._check_interval.seconds or UNSET,
+            )
+            self._facts_cache = (inputs, detail.to_plain())
+        return msgspec.structs.replace(facts, detail=self._facts_cache[1])
+
+    def _track_allow_list(self, model: Model) -> None:
+        """Track when each LUN entered the allow-list. LUNs that were listed at startup count as listed long ago."""
+        if model is self._allowed_model:
+            return
+        allowed, self._allowed_model = model.enabled_wwids, model
+        if self._allowed_since.keys() != allowed:
+            now = time.time() if self._state.polled.is_set() else 0.0
+            self._allowed_since = {wwid: self._allowed_since.get(wwid, now) for wwid in allowed}
+
+    def _acceptances(self, config: ConfigView) -> dict[str, Acceptance]:
+        """Return this node's acceptances with local expiry times. One without `since` has no duration, and expires as written."""
+        prefix, acceptances = f"ack/{self._state.name}/", {}
+        person = cache(lambda dot: audit_user_of(self._engine.replica.signed(parse_dot(dot))))  # one edit may accept a thousand LUNs
+        for key, (dot, options) in config.acks.items():
+            if key.startswith(prefix):
+                acceptance = msgspec.structs.replace(parse_acceptance(options, dot), person=person(dot) or msgspec.UNSET)
+                if (period := self._view.expiry_timers.local_period(key, options)) is not None:
+                    acceptance = msgspec.structs.replace(acceptance, expires=period.expires)
+                acceptances[key.removeprefix(prefix)] = acceptance
+        return acceptances
+
+
+def _poll_delay(interval_ms: int, wall: float) -> float:
+    """Return the seconds until the next regular poll. Align it with a tick, unless the push rate limit could then delay its result."""
+    return aligned_delay(interval_ms, wall) if interval_ms >= HEALTH_PUSH_INTERVAL_MS + TICK_MS else interval_ms / 1000
+
+
+def _awaits_first_check(cell: Cell) -> bool:
+    """Return whether a map that is not healthy has a path without a check result. This lasts at most `TRANSIENT_SECONDS`."""
+    if cell.kind != MULTIPATH_MAP or cell.state not in ("pending", "degraded", "failed"):
+        return False
+    return any(path["class"] == PathClass.TRANSIENT for path in cell.detail.get("path_list", ()))
+
+
+def _has_all_paths(cell: Cell) -> bool:
+    """Return whether a map exists and all its paths are usable."""
+    paths = cell.read(MapDetail).paths if cell.kind == MULTIPATH_MAP else no_paths()
+    return paths["usable"] == paths["visible"] > 0

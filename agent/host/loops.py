@@ -1,0 +1,389 @@
+"""The facade that wires and runs this host's loops: apply, tasks, health polling and storage polling. It also previews an apply.
+
+The apply loop waits for the first health poll, because rendering depends on the installed tools. Every apply is followed
+immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.
+"""
+
+import asyncio
+import os
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
+from agent.base.settings.schema import Settings
+from agent.base.statedir.applied_clock import AppliedClock
+from agent.cluster.san.ports import path_ends
+from agent.cluster.view.clock_skew import ClockSkew
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.connectivity import Connectivity
+from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX
+from agent.cluster.view.queries.trials import canary_token
+from agent.host.access import HostAccess
+from agent.host.apply_loop import ApplyLoop
+from agent.host.health.duplicate_iqn import DuplicateIqnCheck
+from agent.host.health.hba_ports import port_sysfs
+from agent.host.health.poll import PollLoop
+from agent.host.monitor_loop import MonitorLoop
+from agent.host.readers.loop import AuditLoop
+from agent.host.readers.snapshots import SharedSnapshot
+from agent.host.readers.source import AuditHost, Source
+from agent.host.records_cache import CachedRecords
+from agent.host.removal_gate import RemovalGate
+from agent.host.shared_state import HostState
+from agent.host.storage.actions import StorageActions
+from agent.host.storage.allowed_portals import AllowedPortals
+from agent.host.storage.direct_disks import DirectDiskLoop
+from agent.host.storage.guests.names import GuestNames
+from agent.host.storage.poll import StorageLoop
+from agent.host.storage.proxmox import ProxmoxLoop
+from agent.host.storage.proxmox_members import members_cell
+from agent.host.storage.proxmox_polling import StorageCfgWatcher
+from agent.host.tasks.journal import TaskStore
+from agent.host.tasks.loop import TaskLoop
+from agent.responses.host import ApplyEffectsJson, OwnRenderJson
+from apply.cells.direct_disks import DirectDiskReport
+from apply.config.login_portals import PORTAL_PREFIX
+from apply.config.model import Model
+from apply.files.dropins import DropIns
+from apply.files.find_multipaths import choose_find_multipaths
+from apply.files.host_paths import HostPaths
+from apply.files.initramfs import Initramfs
+from apply.files.other_managers import other_manager_notes
+from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, keeping_overrides, render_diff, render_drop_ins
+from apply.health.baseline import Baseline
+from apply.health.identify_paths import identify_path
+from apply.health.links.traffic import TrafficHistory
+from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
+from apply.health.observation import PathKey
+from apply.health.ports import PortCollector
+from apply.health.sick.monitor import PathIo
+from apply.host.run_command import HostProgramRunner
+from apply.multipathd.client import MultipathdClient
+from apply.multipathd.reply_cache import ReplyCache
+from apply.reconcile.attempt import ApplyPreview
+from apply.reconcile.reconciler import Reconciler
+from apply.syntax.proxmox_members import Members
+from apply.volumes.direct.scan import DirectDiskScanner
+from gossip.events import Publish
+from gossip.runner import Runner
+from store.codes.finding import Finding
+from store.codes.finding_json import MessageJson
+from store.codes.table import hint_for
+from store.document import TRIAL_KEY
+from store.health.cells import Cell
+from store.kv import Records
+from store.threads import run_in_thread
+
+if TYPE_CHECKING:
+    from apply.tasks.writes.guard import WriteGuard
+
+
+class Host:
+    """The host side of one node."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        *,
+        records: Records,
+        applied_clock: AppliedClock,
+        view: ClusterView,
+        runner: Runner,
+        clock_skew: ClockSkew,
+        readers: Sequence[Source],
+    ) -> None:
+        multipath, engine, name = settings.multipath, runner.engine, view.own_name
+        self.monitor_only = multipath.monitor_only
+        """Whether this node is in monitor mode. Every component that can change the host is then created read-only."""
+        client = MultipathdClient(
+            multipath.socket,
+            multipath.program,
+            multipath.query_timeout_ms / 1000,
+            daemon_timeout=lambda: _busy_timeout(view.host_config.model),
+            read_only=self.monitor_only,
+        )
+        self._access = access = HostAccess(name, settings, client)
+        reply_cache = ReplyCache()
+        self._state = HostState(name, multipath)
+        self._view = view
+        self._paths = access.paths
+        self.root = access.guarded_root
+        """The host's root directory, which is not / in the demo."""
+        self.ports = access.ports
+        reconciler = Reconciler(
+            access.paths,
+            access.daemon_control(reply_cache),
+            CachedRecords(records),
+            host=access.reconcile_host(),
+            accept_renames=multipath.accept_renames,
+        )
+        removal_gate = RemovalGate(engine, applied_clock)
+        self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, removal_gate)
+        """The iSCSI portals at which this host may log in."""
+        self._storage_loop = StorageLoop(
+            self._state,
+            view,
+            access.programs if access.has_tools else None,
+            allowed=self.portals.current,
+            desired_config=lambda: self.apply_loop.desired_config(),
+            simulated_root=settings.simulated_root,
+            proxmox_dir=settings.proxmox_dir,
+            storage_cfg=settings.storage_cfg,
+        )
+        self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
+        self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
+        self._proxmox: ProxmoxLoop | None = None
+        if settings.storage_cfg is not None:
+            watcher = StorageCfgWatcher(
+                settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set, is_proxmox_host=access.is_proxmox_host
+            )
+            self._proxmox = ProxmoxLoop(name, watcher, self._storage_loop, view, records, root=access.guarded_root)
+        self.storages = StorageActions(
+            name, view, self._storage_loop, self._write_guard, removal_gate, access.guarded_root, read_only=self.monitor_only
+        )
+        """The operations that an admin can request on this host's storages."""
+        self._direct_disks: DirectDiskLoop | None = None
+        self._has_no_devices = False
+        if (root := access.polled_root) is not None:
+            scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path))
+            names = (
+                GuestNames(settings.proxmox_dir, HostProgramRunner(), time.monotonic, self._state.poll.set)
+                if settings.proxmox_dir
+                else None
+            )
+            self._direct_disks = DirectDiskLoop(scan, multipath.poll_interval_ms / 1000, self._state.poll.set, names=names)
+        self._audit = AuditLoop(
+            readers,
+            AuditHost(
+                name,
+                settings,
+                access,
+                view,
+                records,
+                SharedSnapshot(partial(access.daemon_control, reply_cache)),
+                trial=lambda: canary_token(view.config, name),
+            ),
+            self._state.poll.set,
+        )
+        self._poll_loop = PollLoop(
+            self._state,
+            client=client,
+            devices=access.sysfs,
+            scsi_devices=lambda: access.task_host.devices,
+            records=records,
+            view=view,
+            runner=runner,
+            storages=self._add_storage_cells,
+            usage=self._storage_loop,
+            io_counters=access.io_counters(),
+            notes=access.notes,
+            ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
+            monitored=self._proxmox.requested.monitored if self._proxmox is not None else None,
+            checks=_periodic_checks(self._paths, real=access.has_tools),
+            initiators=DuplicateIqnCheck(name, view) if access.has_tools else None,
+            has_no_devices=lambda: self._has_no_devices,
+            clock_offsets=clock_skew.offsets,
+            reply_cache=reply_cache,
+        )
+        self.tasks = TaskLoop(
+            self._state,
+            view=view,
+            engine=engine,
+            store=TaskStore(records),
+            removal_gate=removal_gate,
+            open_host=lambda: access.task_host,
+            finish_poll=self._poll_loop.collector.finish_poll,
+            is_booting=lambda: access.has_tools and self._poll_loop.is_booting(view.host_config),
+        )
+        self.apply_loop: ApplyLoop = (MonitorLoop if self.monitor_only else ApplyLoop)(
+            self._state,
+            reconciler=reconciler,
+            records=records,
+            applied_clock=applied_clock,
+            view=view,
+            engine=engine,
+            removal_gate=removal_gate,
+            tools_version=self._poll_loop.collector.tools_version,
+            backports=self._poll_loop.backports.read,
+            host_files=self.host_files,
+            find_multipaths=partial(choose_find_multipaths, self._paths, multipath.find_multipaths),
+            retirements=self.tasks.open_retirements,
+            report_outcome=self._poll_loop.report_outcome,
+        )
+
+    def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
+        """Return the cells of a poll, extended with all storage information."""
+        cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells(), *self._audit.cells()]
+        if self._proxmox is not None:
+            return [*self._proxmox.cells(cells), self._proxmox.members_cell(cells)]
+        return [*cells, members_cell(Members(), error="the setting proxmox.storage_cfg is empty" if self._access.is_proxmox_host else "")]
+
+    def _write_guard(self, wwid: str, ignored: Collection[str]) -> "WriteGuard":
+        from apply.tasks.writes.guard import WriteGuard  # imported lazily, like the operations of tasks
+
+        inspect = partial(self.tasks.inspect_before_write, wwid)
+        name = self._view.config.model.name_of(wwid)
+        return WriteGuard(host=self._access.task_host, wwid=wwid, name=name, inspect_everywhere=inspect, ignored=ignored)
+
+    def _direct_disk_cells(self) -> list[Cell]:
+        if self._direct_disks is None:
+            return []
+        if self._proxmox is not None:
+            return self._direct_disks.cells(*self._proxmox.pathless())
+        return self._direct_disks.cells(
+            unread=["storage.cfg (the setting proxmox.storage_cfg is empty)"] if self._access.is_proxmox_host else ()
+        )
+
+    async def _scan_direct_disks(self, root: Path, scanner: DirectDiskScanner, full: bool) -> DirectDiskReport | None:
+        """Return the disks in use without a map, or None for a simulated host that does not show its devices."""
+        if not (root / "sys" / "block").is_dir():
+            self._has_no_devices = not (self._access.is_real or self._access.has_tools)
+            return None
+        self._has_no_devices = False
+        own_pids = await self._access.programs.wait_for_readers(0.0)
+        return await run_in_thread(lambda: scanner.scan(self._poll_loop.collector.mapped_paths(), own_pids, full=full))
+
+    async def baselines(self) -> Mapping[str, Baseline]:
+        """Return the paths that this host expects, by WWID or NQN."""
+        return await self._poll_loop.collector.baselines()
+
+    def path_io(self) -> Mapping[PathKey, PathIo]:
+        """Return the latest I/O figures of this host's paths, by WWID and path identity."""
+        return self._poll_loop.collector.path_io()
+
+    def link_traffic(self) -> TrafficHistory:
+        """Return the recent I/O of this host's links."""
+        return self._poll_loop.collector.link_traffic()
+
+    def request_polls(self) -> int:
+        """Ask all nodes for a new poll. Return the number with which their reports answer the request."""
+        return self._poll_loop.request_polls()
+
+    @property
+    def last_poll_request(self) -> int:
+        """The number that `request_polls` returned last."""
+        return self._poll_loop.link_ages.request
+
+    def set_extra_health(self, cells: Sequence[Cell], notes: Sequence[str]) -> None:
+        """Replace the additional cells and notes that every health report of this node includes."""
+        state = self._state
+        if (cells, notes) != (state.extra_cells, state.extra_notes):
+            state.extra_cells, state.extra_notes = cells, notes
+            state.poll.set()
+
+    def on_change(self, change: Publish) -> None:
+        """Forward a change to the loops, and wake those that it affects."""
+        self._poll_loop.on_change(change)
+        self.apply_loop.on_change(change)
+        self.tasks.on_change(change)
+        if self._state.name in change.health:
+            self._audit.on_report()
+        if not change.keys and not change.settled:
+            return
+        self.portals.on_change(change)
+        acceptances = (f"ack/{self._state.name}/", DISK_PREFIX, SIZE_PREFIX)
+        if any(
+            key.startswith((*acceptances, MAINTENANCE_PREFIX + self._state.name, "storage/", "member/", TRIAL_KEY)) for key in change.keys
+        ):
+            self._poll_soon.trigger()
+        if change.settled or any(key.startswith(("storage/", "wwid/", "member/", PORTAL_PREFIX, TRIAL_KEY)) for key in change.keys):
+            self._storages_soon.trigger()
+
+    async def run(self) -> None:
+        """Poll and apply until cancelled."""
+        try:
+            if self._proxmox is not None:
+                await self._proxmox.load()
+            await self.tasks.load()
+            scans = [loop.refresh_users for loop in (self._storage_loop, self._direct_disks, self._proxmox) if loop is not None]
+            scans.append(self._audit.refresh)
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._audit.run(self._state.polled), name="audit")
+                group.create_task(self._poll_loop.link_ages.serve_requests(scans, self._state.poll.set), name="poll-requests")
+                group.create_task(self.portals.run(), name="portals")
+                group.create_task(self._poll_loop.run(), name="health")
+                group.create_task(self.apply_loop.run(), name="apply")
+                group.create_task(self.tasks.run(), name="tasks")
+                group.create_task(self._storage_loop.run(), name="storages")
+                if self._direct_disks is not None:
+                    group.create_task(self._direct_disks.run(), name="direct-disks")
+                if self._proxmox is not None:
+                    group.create_task(self._proxmox.run(), name="proxmox")
+        finally:
+            self.apply_loop.on_stop()
+
+    @property
+    def connectivity(self) -> Connectivity:
+        """This node's connectivity, as it is reported to its peers."""
+        return self._poll_loop.connectivity
+
+    def host_files(self) -> tuple[str, ...]:
+        """Read the texts of this host's multipath configuration files that Pathmesh does not manage."""
+        return tuple(self._paths.foreign_files().values())
+
+    def written_files(self) -> list[Path]:
+        """Return the files on this host that Pathmesh has created, including the leftovers of an interrupted apply."""
+        ownership = [self._paths.ownership_file] if os.path.lexists(self._paths.ownership_file) else []
+        return [*DropIns(self._paths.conf_dir, self._paths.backup_dir).existing_paths(), *ownership]
+
+    async def render(self) -> OwnRenderJson:
+        """Return the files that an apply would write, their diff against the current files, and the apply's other effects."""
+        config = await self.apply_loop.desired_config() or self._view.host_config
+        preview, version = await self.apply_loop.preview(), self._poll_loop.collector.facts.version
+        rendered = render_drop_ins(
+            config.model,
+            digest=config.apply_digest,
+            tools_version=version,
+            backports=self._poll_loop.backports.keywords or (),
+            retained=preview.kept_names,
+            host_files=self.host_files(),
+            pin_strict=not self._state.keeps_find_multipaths,
+        )
+        rendered = keeping_overrides(rendered, preview.overrides)
+        current = DropIns(self._paths.conf_dir, self._paths.backup_dir).installed()
+        unchanged = {name: current[name] for name in preview.unchanged_files & current.keys() & rendered.files.keys()}
+        planned = {name: file for name, file in ((NAMES_DROP_IN, preview.friendly_names), (MAIN_DROP_IN, preview.main)) if file}
+        rendered = replace(rendered, files={**rendered.files, **planned, **unchanged})
+        return {
+            "files": {name: file.content.decode() for name, file in sorted(rendered.files.items())},
+            "diff": render_diff(self._paths.conf_dir, {name: file.content for name, file in current.items()}, rendered),
+            "skipped": [p.problem_json() for p in rendered.skipped],
+            "mode": self._state.settings.mode,
+            **_preview_json(preview),
+        }
+
+
+def _busy_timeout(model: Model) -> float:
+    """Return the seconds after which multipathd replies that it is busy, or 0 if `uxsock_timeout` is not configured."""
+    return int(model.defaults.get("uxsock_timeout", "0")) / 1000
+
+
+def _periodic_checks(paths: HostPaths, *, real: bool) -> list[Callable[[], Sequence[str]]]:
+    """Return the periodic host checks. The initramfs belongs to the real machine, so it is not checked for a simulated multipathd."""
+    initramfs = Initramfs(paths)
+    return [partial(other_manager_notes, paths), *([initramfs.notes] if real else [])]
+
+
+def _preview_json(preview: ApplyPreview) -> ApplyEffectsJson:
+    return {
+        "allow_list": {
+            "append": list(preview.append),
+            "disable": list(preview.disable),
+            "deferred": [_error_json(error) for error in preview.deferred],
+        },
+        "maps": {
+            "known": preview.daemon,
+            "renamed": {wwid: {"from": old, "to": new} for wwid, (old, new) in preview.renamed.items()},
+            "made": list(preview.made),
+            "released": list(preview.released),
+        },
+        "refused": [_error_json(error) for error in preview.refused],
+    }
+
+
+def _error_json(error: Finding) -> MessageJson:
+    return {"code": error.code, "message": error.message, "hint": error.hint or hint_for(error.code)}

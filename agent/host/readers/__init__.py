@@ -1,0 +1,1 @@
+"""The runner of the slow readers of this host."""

@@ -1,0 +1,56 @@
+"""The shape of a source of the audit's facts. The agent and `pathmesh audit --local` use the same sources."""
+
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import NamedTuple, Protocol
+
+from agent.base.settings.schema import Settings
+from agent.cluster.view.reported_cells import ReportedCells
+from agent.host.access import HostAccess
+from apply.cells.audit.facts import Facts
+from apply.multipathd.topology import DaemonSnapshot
+from store.kv import Records
+
+READ_INTERVAL_SECONDS = 300.0
+
+
+class AuditHost(NamedTuple):
+    """The access of a reader to its host."""
+
+    node: str
+    settings: Settings
+    access: HostAccess
+    cells: ReportedCells
+    """The reports, including this node's last poll."""
+    records: Records
+    """The node's durable records. Without an agent, they are empty and kept in memory."""
+    snapshot: Callable[[], Awaitable[DaemonSnapshot]]
+    """Returns a recent snapshot of multipathd, which the readers share. Raises PathmeshError."""
+    is_local: bool = False
+    """Whether this is the single reading of `pathmesh audit --local`."""
+    trial: Callable[[], str] = str
+    """Returns the token of the trial in which this node is a canary, or an empty string."""
+
+
+def root_of(host: AuditHost) -> Path:
+    """Return the directory that contains the host's /etc, /sys and /proc."""
+    if host.access.is_real:
+        return Path("/")
+    return host.settings.simulated_root or host.settings.node.state_dir / "simulated-host"
+
+
+class Reader(Protocol):
+    """The reader of one subject. It may keep state, and is never called concurrently."""
+
+    async def read(self, requested: bool) -> Facts:
+        """Return the current facts. If an admin has `requested` them, use no cache. After an exception, the subject is not checked."""
+
+
+class Source(NamedTuple):
+    """One subject's facts, and when to read them besides at startup and on request."""
+
+    facts: type[Facts]
+    reader: Callable[[AuditHost], Reader]
+    interval: float = READ_INTERVAL_SECONDS
+    follows_maps: bool = False
+    """Whether to read again soon after this node's maps have changed."""

@@ -1,0 +1,379 @@
+"""Storage operations that an admin requests on this node: activate, deactivate, and create a volume group. They run one at a time."""
+
+import asyncio
+import os
+from collections.abc import Callable, Collection, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import structlog
+
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.matrix.cell_json import map_problem_codes
+from agent.cluster.view.queries.agentless_nodes import agentless_users
+from agent.cluster.view.queries.remote_usage import node_with_volume_group, remote_active_volumes, remote_users, remote_volume_groups
+from agent.edits.trial_writes import TrialInProgress
+from agent.edits.writer import ConflictOpen
+from agent.host.removal_gate import RemovalGate
+from agent.host.storage.poll import StorageLoop
+from agent.responses.storages import ActivatedGroupJson, ActivatedMapsJson, CreatedGroupJson, LogicalVolumesJson, VolumeDeviceJson
+from apply.cells.multipath_map import MapDetail
+from apply.cells.tasks import DiskUsers
+from apply.config.expected_nodes import storage_nodes
+from apply.config.model import Model, Storage
+from apply.options.option import Scope
+from apply.tasks.writes.users import check_users
+from apply.volumes.checks import base_wwid, check_device, resolve_logical_volumes, resolve_volumes, usable_storage
+from apply.volumes.lv_activate_checks import check_activation
+from apply.volumes.lvm import Lvm
+from apply.volumes.vg_health import single_paths
+from apply.volumes.vg_report import LvmReport
+from store.codes.finding_json import NoticeJson
+from store.codes.maps import IO_HANGS, MERGED_LUNS, WRONG_DISK
+from store.codes.storages import (
+    DEVICE_MISSING,
+    LV_ON_PATH,
+    MAP_UNKNOWN,
+    NO_USABLE_PATH,
+    NOT_CAUGHT_UP,
+    SHARED_AUTOACTIVATION,
+    STORAGE_TOOLS_OFF,
+    STORAGES_NOT_LOOKED_AT,
+)
+from store.codes.table import CODE_TABLE, hint_for
+from store.document import STORAGE_PREFIX, WWID_PREFIX
+from store.errors import MonitorModeError, UnavailableError, UsageError, abbreviate_list
+from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import Freshness
+from store.shell import shell_command
+from store.threads import run_in_thread
+
+if TYPE_CHECKING:
+    from apply.tasks.writes.guard import WriteGuard
+
+_MAX_LISTED = 4
+"""The maximum number of nodes or devices that a message lists."""
+
+log = structlog.get_logger("host")
+
+
+class StorageActions:
+    """The storage operations of one node. `root` contains its /dev and /sys. With `read_only`, all LVM operations are refused.
+
+    `write_guard` returns the check for a WWID and the nodes that an admin ignores.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        view: ClusterView,
+        loop: StorageLoop,
+        write_guard: Callable[[str, Collection[str]], "WriteGuard"],
+        removal_gate: RemovalGate,
+        root: Path = Path("/"),
+        *,
+        read_only: bool = False,
+    ) -> None:
+        self._read_only = read_only
+        self._name = name
+        self._view = view
+        self._loop = loop
+        self._write_guard = write_guard
+        self._removal_gate = removal_gate
+        self._root = root
+        self._lock = asyncio.Lock()
+
+    async def activate(
+        self, storage_id: str, volumes: Sequence[str] = (), *, everything: bool = False, dry_run: bool = False
+    ) -> ActivatedMapsJson | ActivatedGroupJson:
+        """Make a storage, or some of its volumes, ready for use on this node, and return what is ready.
+
+        For a storage of maps, verify the given volumes, or else all that are expected on this node. Each device must exist, be the
+        map of its LUN, and have paths to only one disk.
+
+        For a volume group, activate the given logical volumes. Activating all of them requires `everything`, or a group that is
+        certainly exclusive to this node, because other nodes may be using them.
+
+        With `dry_run`, only run the checks.
+        """
+        if volumes and everything:
+            raise UsageError("a list of volumes cannot be combined with activating all volumes", code="malformed")
+        async with self._lock:
+            model, storage = self._usable_storage(storage_id)
+            if storage.type == Scope.LVM:
+                return await self._activate_group(model, storage, volumes, everything=everything, dry_run=dry_run)
+            if not storage.offers_maps:
+                hint = f"If its LUNs are multipath maps, run `{shell_command('pathmesh', 'storage', 'set', storage_id, 'multipath=1')}`"
+                raise UsageError(f"storage {storage_id} has no volumes to activate", code="no-volumes", hint=hint)
+            named = [wwid for volume in volumes for wwid in resolve_volumes(model, storage, volume)]
+            expected = self._view.host_config.expected
+            wanted = named or [wwid for wwid in resolve_volumes(model, storage, None) if self._name in expected[wwid].nodes]
+            ready: list[VolumeDeviceJson] = [
+                {"volid": f"{storage_id}:{wwid}", "wwid": wwid, "path": await run_in_thread(check_device, wwid, self._root)}
+                for wwid in dict.fromkeys(wanted)
+            ]
+            for volume in ready:
+                self._check_single_disk(volume["wwid"])
+            if not dry_run:
+                self._loop.wake(force=True)
+            return {"storage": storage_id, "node": self._name, "volumes": ready, "dry_run": dry_run}
+
+    async def _activate_group(
+        self, model: Model, storage: Storage, volumes: Sequence[str], *, everything: bool, dry_run: bool
+    ) -> ActivatedGroupJson:
+        self._require_writable("activate logical volumes")
+        group, names = _vg_name(storage), resolve_logical_volumes(storage, volumes)
+        if not names and not everything:
+            await self._check_exclusive(storage, model, group)
+        lvm = self._checked_lvm()
+        self._check_group(storage, model, await lvm.report())
+        if names and (unknown := sorted({*names} - await lvm.volumes(group))):
+            message = f"volume group {group} has no volume {abbreviate_list(unknown, _MAX_LISTED)}"
+            raise UsageError(message, code="no-such-volume", hint=f"Run `{shell_command('lvs', group)}` to list its volumes")
+        elsewhere = remote_active_volumes(self._view, self._name, storage.id, names)
+        if not dry_run:
+            log.info("activating volumes", storage=storage.id, group=group, volumes=names or "all", elsewhere=elsewhere)
+            try:
+                await lvm.activate(group, names)
+            finally:
+                self._loop.wake(force=True)
+        answer: LogicalVolumesJson = {"storage": storage.id, "node": self._name, "vg": group, "volumes": list(names), "active": not dry_run}
+        return {**answer, "elsewhere": elsewhere, "dry_run": dry_run}
+
+    async def deactivate(self, storage_id: str, volumes: Sequence[str] = ()) -> LogicalVolumesJson:
+        """Deactivate the given logical volumes of an `lvm` storage on this node, or all of them. LVM refuses open volumes."""
+        storage = self._view.host_config.model.storages.get(storage_id)
+        if storage is None:
+            raise UsageError(
+                f"there is no storage {storage_id[:80]!r}", code="not-found", hint="Run `pathmesh storage ls` to list the storages"
+            )
+        if storage.type != Scope.LVM:
+            message = f"storage {storage_id} is of type {storage.type}, so there is nothing to deactivate"
+            hint = "A map exists as long as its LUN is configured. To remove it, run `pathmesh lun rm LUN`"
+            raise UsageError(message, code="no-volumes", hint=hint)
+        self._require_writable("deactivate logical volumes")
+        group, names = _vg_name(storage), resolve_logical_volumes(storage, volumes)
+        async with self._lock:
+            try:
+                await self._checked_lvm().deactivate(group, names)
+            finally:
+                self._loop.wake(force=True)
+            log.info("deactivated", storage=storage_id, group=group, volumes=names or "all")
+        return {"storage": storage_id, "node": self._name, "vg": group, "volumes": list(names), "active": False}
+
+    async def create_group(
+        self, storage_id: str, *, dry_run: bool, ignored: Collection[str] = (), overwrite_unknown_data: bool = False, reason: str = ""
+    ) -> CreatedGroupJson:
+        """Create the volume group of an `lvm` storage on the map of its base LUN, if all checks pass. `dry_run` only runs the checks.
+
+        `ignored` lists nodes that may be unreachable, because an admin has verified that they do not use the LUN.
+        """
+        self._require_writable("create volume groups")
+        async with self._lock:
+            model, storage = self._usable_storage(storage_id)
+            if storage.type != Scope.LVM:
+                message = f"storage {storage_id} is of type {storage.type}, which has no volume group"
+                hint = "Add an LVM storage with `pathmesh storage add lvm ID vgname=NAME base=STORAGE:WWID`"
+                raise UsageError(message, code="no-volume-group", hint=hint)
+            group, wwid = self._checked_target(storage_id)
+            lvm = self._checked_lvm()
+            await self._check_caught_up()
+            agentless = agentless_users(self._view, wwid)
+            unseen = {node.name: DiskUsers(unknown=[node.describe()]) for node in agentless.certain}
+            self._check_other_nodes(set(ignored) - unseen.keys())
+            device = await run_in_thread(check_device, wwid, self._root)
+            shared = bool(self._other_nodes(model, storage))
+            autoactivate = not shared or not await lvm.supports_autoactivation_flag()
+            guard = self._write_guard(wwid, ignored)
+            write = await guard.create_group(lvm, group, device, autoactivate=autoactivate, overwrite_unknown_data=overwrite_unknown_data)
+            # The state may have changed during the slow checks above. Repeat the fast ones.
+            await self._check_caught_up()
+            if self._checked_target(storage_id) != (group, wwid) or bool(self._other_nodes(*self._usable_storage(storage_id))) != shared:
+                message = f"storage {storage_id} was changed while its LUN was being checked"
+                raise UsageError(message, code="changed-meanwhile", hint="Check the storage with `pathmesh storage ls`, then try again")
+            self._check_name_is_free(storage, ignored)
+            reported = remote_users(self._view, self._name, wwid, ignored)
+            check_users(unseen | reported, lun=self._lun_name(wwid), writer=self._name, ignored=ignored)
+            if not dry_run:
+                request = {"ignored": sorted(ignored), "overwrite_unknown_data": overwrite_unknown_data, "reason": reason}
+                log.info("creating volume group", storage=storage_id, group=group, device=device, **request)
+                try:
+                    await write.run()
+                finally:
+                    self._loop.wake(force=True)
+                log.info("volume group created", storage=storage_id, group=group, device=device)
+        warnings = [_autoactivation_warning(group)] if shared and autoactivate else []
+        warnings += [
+            {"code": "not-fully-checked", "severity": "warning", "message": text, "hint": ""}
+            for text in (*write.warnings, *agentless.unknown)
+        ]
+        return {
+            "storage": storage_id,
+            "node": self._name,
+            "vg": group,
+            "wwid": wwid,
+            "path": device,
+            "dry_run": dry_run,
+            "autoactivation": autoactivate,
+            "warnings": warnings,
+        }
+
+    # -- checks -------------------------------------------------------------------------------------------------------
+
+    def _require_writable(self, action: str) -> None:
+        if self._read_only:
+            hint = "Use LVM's own commands, or set `multipath.mode = \"manage\"` in this node's settings and restart its agent"
+            raise MonitorModeError(action, hint)
+
+    def _lun_name(self, wwid: str) -> str:
+        """Return the alias and the WWID, because an admin must identify the exact disk before data is written to it."""
+        return self._view.config.model.name_of(wwid)
+
+    def _usable_storage(self, storage_id: str) -> tuple[Model, Storage]:
+        config, model = self._view.config, self._view.host_config.model
+        if config.hold is not None and storage_id in config.model.storages and storage_id not in model.storages:
+            raise TrialInProgress(f"storage {storage_id} has not reached this node, because a trial holds the node", config.hold)
+        return model, usable_storage(model, storage_id, self._name)
+
+    def _checked_target(self, storage_id: str) -> tuple[str, str]:
+        """Return the storage's volume group and base WWID, after checking that the local state allows creating the group."""
+        model, storage = self._usable_storage(storage_id)
+        group, wwid = _vg_name(storage), base_wwid(model, storage)
+        self._checked_lvm()
+        self._check_no_conflict(storage, wwid)
+        self._check_paths(wwid)
+        return group, wwid
+
+    async def _is_caught_up(self) -> bool:
+        """Return whether this node has all the configuration that determines which other nodes may use a LUN."""
+        return self._removal_gate.hold_reason() is None and await self._removal_gate.may_remove(self._view.config)
+
+    async def _check_caught_up(self) -> None:
+        if not await self._is_caught_up():
+            message = "this node's configuration may be out of date, so it does not write to a LUN that other nodes may use"
+            raise UnavailableError(message, code=NOT_CAUGHT_UP)
+
+    def _other_nodes(self, model: Model, storage: Storage) -> frozenset[str]:
+        """Return the storage's other nodes. A node that left counts until it is retired, because its guests may still be running."""
+        config, names = self._view.config, self._view.node_names()
+        nodes = storage_nodes(storage, model, names)
+        for other in (config.model, config.held.model):  # during a trial, other nodes may have either configuration
+            if storage.id in other.storages:
+                nodes |= storage_nodes(other.storages[storage.id], other, names)
+        return nodes - {self._name}
+
+    async def _check_exclusive(self, storage: Storage, model: Model, group: str) -> None:
+        """Raise UsageError unless the volume group is certainly exclusive to this node."""
+        others = self._other_nodes(model, storage)
+        if not others and await self._is_caught_up():
+            return
+        names = abbreviate_list(sorted(others), _MAX_LISTED)
+        detail = f"is shared with other nodes ({names})" if others else "may be shared with nodes that this node does not know yet"
+        command = shell_command("pathmesh", "storage", "activate", storage.id)
+        hint = f"Activate only the volumes that this node needs with `{command} VOLUME…`, or use `--all`"
+        raise UsageError(f"volume group {group} {detail}, which may be using its volumes", code="shared-group", hint=hint)
+
+    def _checked_lvm(self) -> Lvm:
+        """Return the LVM interface. Raises UnavailableError if LVM is not used on this host or might hang."""
+        if self._loop.lvm is None:
+            raise UnavailableError("the storage tools are disabled on this node", code=STORAGE_TOOLS_OFF)
+        if not self._loop.maps.polled:
+            message = "the agent has not polled the maps since it started"
+            raise UnavailableError(message, code=MAP_UNKNOWN, hint="Try again in a moment")
+        if self._loop.maps.blocks_io:
+            message = "LVM would hang, because a map on this node is suspended or is queueing I/O without paths"
+            raise UnavailableError(message, code=IO_HANGS)
+        if self._view.freshness_by_node().get(self._name, Freshness.FRESH) is not Freshness.FRESH:
+            message = "the status of this node's maps is out of date, because a poll is hanging"
+            raise UnavailableError(message, code=MAP_UNKNOWN)
+        if self._loop.maps.has_unknown:
+            message = "LVM might hang, because the state of a map on this node has been unknown since the agent started"
+            raise UnavailableError(message, code=MAP_UNKNOWN)
+        return self._loop.lvm
+
+    def _check_no_conflict(self, storage: Storage, wwid: str) -> None:
+        """Refuse to write while a relevant section is in conflict, because the current winner may not be the intended value."""
+        sections = {STORAGE_PREFIX + storage.id, WWID_PREFIX + wwid, *([STORAGE_PREFIX + storage.base[0]] if storage.base else [])}
+        for key in sorted(sections.intersection(self._view.config.conflicts)):
+            raise ConflictOpen(key)
+
+    def _check_paths(self, wwid: str) -> None:
+        """Refuse to write to a map whose last polled state is unknown or that has no usable path."""
+        cell = self._view.cell(self._name, MULTIPATH_MAP, wwid)
+        if cell is None or cell.state == "missing" or (cell.state == "pending" and not cell.read(MapDetail).path_list):
+            raise UnavailableError(f"LUN {self._lun_name(wwid)} has no map on this node", code=DEVICE_MISSING)
+        if cell.state == "unknown":
+            message = f"the state of LUN {self._lun_name(wwid)} is unknown on this node: {', '.join(cell.reasons)}"
+            raise UnavailableError(message, code=MAP_UNKNOWN)
+        paths = cell.read(MapDetail).paths
+        if paths["active"] + paths["marginal"] < 1:
+            hint = f"Run `{shell_command('pathmesh', 'lun', 'show', self._view.config.command_name(wwid))}` to check its paths"
+            raise UnavailableError(f"LUN {self._lun_name(wwid)} has no usable path", code=NO_USABLE_PATH, hint=hint)
+        self._check_single_disk(wwid)
+
+    def _check_single_disk(self, wwid: str) -> None:
+        """Verify that all paths of a map led to one disk when last known. Writes that are split between two disks corrupt both."""
+        cell = self._view.cell(self._name, MULTIPATH_MAP, wwid)
+        codes = map_problem_codes(cell) if cell is not None else None
+        if codes is None:
+            message = f"the state of LUN {self._lun_name(wwid)} has been unknown since the agent started"
+            raise UnavailableError(message, code=MAP_UNKNOWN)
+        if WRONG_DISK in codes:
+            hint = hint_for(WRONG_DISK, NODE=self._name, LUN=wwid)
+            raise UnavailableError(f"the map of LUN {self._lun_name(wwid)} leads to another disk", code=WRONG_DISK, hint=hint)
+        if MERGED_LUNS in codes:
+            message = f"the map of LUN {self._lun_name(wwid)} has paths to different disks"
+            hint = "Check the paths with `pathmesh node maps`. Either two LUNs have the same WWID, or a path used to lead to another LUN"
+            raise UnavailableError(message, code=MERGED_LUNS, hint=hint)
+
+    def _check_other_nodes(self, names: Collection[str]) -> None:
+        for node in sorted(set(names) - (set(self._view.node_names()) - {self._name})):
+            raise UsageError(
+                f"there is no other node named {node[:80]!r}", code="unknown-node", hint="Run `pathmesh node ls` to list the nodes"
+            )
+
+    def _check_name_is_free(self, storage: Storage, ignored: Collection[str]) -> None:
+        """Verify that the name of a new volume group is neither in /dev nor reported by another node."""
+        group = _vg_name(storage)
+        if os.path.lexists(self._root / "dev" / group):
+            message = f"/dev/{group} already exists, so LVM cannot create a volume group named {group}"
+            command = shell_command("pathmesh", "storage", "set", storage.id, "vgname=NAME")
+            raise UsageError(message, code="vg-exists", hint=f"Choose another name with `{command}`")
+        if node := node_with_volume_group(self._view, self._name, storage.id, ignored):
+            message = f"{node} already has a volume group {group}, which is not visible on this node"
+            command = shell_command("pathmesh", "storage", "status", storage.id)
+            raise UsageError(message, code="vg-exists", hint=f"Check `{command}`, or choose another `vgname`")
+
+    def _check_group(self, storage: Storage, model: Model, report: LvmReport) -> None:
+        """Verify that the group can be activated: it is unique, complete and on maps, and each map leads to a single disk."""
+        remote_luns = {node: group.on for node, group in remote_volume_groups(self._view, self._name, storage.id).items()}
+        group, members = check_activation(storage, model, report, self._loop.maps.readable, remote_luns)
+        if self._loop.is_stale:
+            message = f"the status of the volumes in {group.name} is out of date, because a device scan has failed or is hanging"
+            raise UnavailableError(message, code=STORAGES_NOT_LOOKED_AT)
+        if active := single_paths(self._loop.usage.direct, group, model):
+            message = f"volumes of {group.name} are active on a single path: {', '.join(active[:_MAX_LISTED])}"
+            command = shell_command("pathmesh", "storage", "deactivate", storage.id)
+            hint = f"Stop the processes that use them, run `{command}`, then activate the storage again"
+            raise UnavailableError(message, code=LV_ON_PATH, hint=hint)
+        for wwid in sorted({device.wwid for device in members if device.kind in ("map", "partition")}):
+            self._check_single_disk(wwid)
+
+
+def _autoactivation_warning(group: str) -> NoticeJson:
+    """Return the warning for a shared volume group whose autoactivation this LVM version cannot disable."""
+    entry = CODE_TABLE[SHARED_AUTOACTIVATION]
+    hint = hint_for(SHARED_AUTOACTIVATION, VG=group)
+    return {"code": SHARED_AUTOACTIVATION, "severity": entry.severity, "message": f"{group}: {entry.description}", "hint": hint}
+
+
+def _vg_name(storage: Storage) -> str:
+    """Return the volume group of an `lvm` storage.
+
+    Raises UsageError `missing-option` if there is none, because LVM treats a missing name as all groups.
+    """
+    group = storage.options.get("vgname", "")
+    if not group:
+        hint = f"Run `{shell_command('pathmesh', 'storage', 'set', storage.id, 'vgname=NAME')}`"
+        raise UsageError(f"storage {storage.id} does not specify a volume group", code="missing-option", hint=hint)
+    return group

@@ -1,0 +1,60 @@
+"""The running guests on each map, derived from the open devices that are stacked on the map.
+
+A guest is recognized by the process that has a device open or, without such a process, by the name of the logical volume. A file
+system or a ZFS pool hides its users, so on a host that can run guests, the list of such a map is marked as incomplete.
+"""
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from agent.host.storage.guests.names import GuestNames, named_guests
+from agent.host.storage.open_counts import OpenerTracker
+from apply.cells.guests import Guest, Guests
+from apply.volumes.inventory.model import guests_on
+from apply.volumes.usage import HostUsage, can_run_guests
+from store.limits import limit
+
+
+class GuestTracker:
+    """Tracker of the guests on the host whose /sys and /proc are below `root`. Without `names`, guests have only their IDs."""
+
+    def __init__(self, root: Path, names: GuestNames | None) -> None:
+        self.by_wwid: Mapping[str, Guests] = {}
+        """The guests on each map. A map is absent if nothing is known about its guests."""
+        self._root = root
+        self._names = names
+        self._stacked_openers = OpenerTracker(root)
+
+    async def update(
+        self, usage: HostUsage, counts: Mapping[str, int], map_openers: OpenerTracker, own_pids: frozenset[int] = frozenset()
+    ) -> None:
+        """Derive the guests from one poll. `counts` has the open counts by device number, and `map_openers` is already updated."""
+        stacked = tuple(device for devices in usage.stacked.values() for device in devices)
+        await self._stacked_openers.update(HostUsage(stacked, explained=usage.explained), counts, own_pids)
+        devices = [(device.wwid, device, map_openers) for device in usage.devices]
+        devices += [(wwid, device, self._stacked_openers) for wwid, above in usage.stacked.items() for device in above]
+        guests: dict[str, set[Guest]] = {device.wwid: set() for device in usage.devices}
+        uncounted: set[str] = set()
+        hidden: set[str] = set()
+        for wwid, device, tracker in devices:
+            if usage.unread or device.number not in tracker.counted:
+                uncounted.add(wwid)
+            openers = tracker.openers.get(device.number)
+            used_by_kernel = device.number in usage.mounted or openers == ()
+            on_device, has_no_others = guests_on(device, openers or (), used_by_kernel=used_by_kernel)
+            guests[wwid].update(on_device)
+            if not has_no_others:
+                hidden.add(wwid)
+        incomplete = uncounted | (hidden if hidden and can_run_guests(self._root) else set())
+        if self._names is not None:
+            self._names.request(frozenset(guest.id for on_map in guests.values() for guest in on_map if guest.id is not None))
+        self.by_wwid = {
+            wwid: named_guests(on_map, self._names, limit("map_guests"), complete=wwid not in incomplete)
+            for wwid, on_map in guests.items()
+            if on_map or wwid not in uncounted
+        }
+
+    async def stop(self) -> None:
+        """Cancel the background work."""
+        if self._names is not None:
+            await self._names.stop()

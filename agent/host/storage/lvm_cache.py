@@ -1,0 +1,139 @@
+"""A cache of LVM's report on volume groups, and the policy for refreshing it.
+
+LVM is queried when devices appear or disappear, when a LUN becomes readable again, when the configured groups change, when another
+node reports a missing group, and otherwise periodically. It is not queried while any map blocks I/O or might do so, because LVM
+would hang.
+"""
+
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+import structlog
+
+from agent.cluster.view.matrix.cell_json import blocks_io, map_problem_codes
+from apply.cells.storage_lock import StorageLock
+from apply.config.model import Storage
+from apply.volumes.lvm import Lvm
+from apply.volumes.usage import HostUsage
+from apply.volumes.vg_health import LvmState
+from apply.volumes.vg_report import LvmReport
+from store.codes.host import PROGRAM_MISSING
+from store.codes.maps import IO_HANGS
+from store.codes.storages import MAP_UNKNOWN
+from store.errors import UnavailableError
+from store.health.cells import MULTIPATH_MAP, Cell, is_repeated
+from store.health.matrix import CellState
+
+LVM_REFRESH_POLLS = 6
+"""The number of polls between LVM queries if this node has an `lvm` storage."""
+LVM_IDLE_REFRESH_POLLS = 30
+"""The number of polls between LVM queries if it has none. The report is then only informational."""
+_READABLE = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED})
+
+log = structlog.get_logger("host")
+
+
+@dataclass(frozen=True)
+class MapSummary:
+    """A summary of this node's maps, as far as they affect LVM. Nothing is known before the first poll.
+
+    `blocks_io` means that a read from some map would hang. `has_unknown` means that some map's state has never been known.
+    `readable` contains the LUNs whose map has a usable path.
+    """
+
+    polled: bool = False
+    blocks_io: bool = False
+    has_unknown: bool = False
+    readable: frozenset[str] = frozenset()
+    cache: Mapping[str, tuple[Cell, frozenset[str] | None]] = field(default_factory=dict, compare=False, repr=False)
+    """Each map's cell and problem codes. They are cached because most are unchanged at the next poll."""
+
+    def is_unchanged_by(self, cells: Iterable[Cell]) -> bool:
+        """Return whether replacing the cached cells with these leaves the summary unchanged."""
+        pairs = ((cell, *self.cache[cell.id]) for cell in cells if cell.kind == MULTIPATH_MAP)
+        return all(is_repeated(cell, old) or (cell.state == old.state and map_problem_codes(cell) == codes) for cell, old, codes in pairs)
+
+    def updated(self, maps: Iterable[Cell]) -> "MapSummary":
+        """Return the summary after another poll. A map that is currently unknown keeps its previous classification."""
+        cached = {
+            cell.id: old if (old := self.cache.get(cell.id)) and is_repeated(cell, old[0]) else (cell, map_problem_codes(cell))
+            for cell in maps
+        }
+        entries = cached.values()
+        return MapSummary(
+            polled=True,
+            blocks_io=any(blocks_io(codes) for _, codes in entries if codes),
+            has_unknown=any(codes is None for _, codes in entries),
+            readable=frozenset(
+                cell.id for cell, _ in entries if cell.state in _READABLE or (cell.state == CellState.UNKNOWN and cell.id in self.readable)
+            ),
+            cache=cached,
+        )
+
+
+class LvmCache:
+    """The latest LVM state, kept from one storage poll to the next."""
+
+    def __init__(self, lvm: Lvm, read_lock: Callable[[str], Awaitable[StorageLock]]) -> None:
+        self.state = LvmState()
+        self._lvm = lvm
+        self._read_lock = read_lock
+        self._last_inputs: object = None
+        """The inputs of the last query. If they change, LVM is queried again immediately."""
+        self._polls_since_query = 0
+        self._found_elsewhere: frozenset[str] = frozenset()
+
+    def invalidate(self) -> None:
+        """Force a query at the next poll."""
+        self._last_inputs = None
+
+    def note_found_elsewhere(self, storages: frozenset[str]) -> None:
+        """Record the storages whose group only other nodes have. A new one forces a query, because its group may have just been created."""
+        if not storages <= self._found_elsewhere:
+            self.invalidate()
+        self._found_elsewhere = storages
+
+    async def refresh(self, usage: HostUsage, maps: MapSummary, storages: Sequence[Storage], shared: Collection[str]) -> None:
+        """Query LVM if a query is due. `storages` are this node's `lvm` storages, and `shared` names the groups that other nodes
+        use too.
+        """
+        self.state = replace(self.state, active=usage.active, direct=usage.direct)
+        wanted = sorted(storage.options.get("vgname", "") for storage in storages)
+        if not self._lvm.installed:
+            self.state = LvmState(failure=PROGRAM_MISSING)
+            return
+        if not maps.polled or (not wanted and not usage.devices):
+            return
+        self._polls_since_query += 1
+        inputs = (usage.fingerprint, wanted, maps.readable)
+        if inputs == self._last_inputs and self._polls_since_query < (LVM_REFRESH_POLLS if wanted else LVM_IDLE_REFRESH_POLLS):
+            return
+        if maps.blocks_io or maps.has_unknown:
+            self.state = replace(self.state, failure=IO_HANGS if maps.blocks_io else MAP_UNKNOWN)
+            return
+        self._polls_since_query, self._last_inputs = 0, inputs
+        try:
+            report = await self._lvm.report()
+            self.state = replace(self.state, report=report, failure="", readable=maps.readable)
+        except UnavailableError as error:
+            if self.state.failure != error.code:
+                log.warning("failed to query LVM", code=error.code, why=error.message)
+            self.state = replace(self.state, failure=error.code)
+            return
+        at_boot = await self._activated_at_boot(report, shared)
+        self.state = replace(self.state, at_boot=at_boot, locks=await self._locks(report, shared))
+
+    async def _locks(self, report: LvmReport, shared: Collection[str]) -> dict[str, StorageLock]:
+        """Return the locks of the groups that a hint may tell an admin to change, even if only another node has the problem."""
+        names = {group.name for group in report.groups if group.name in shared and group.autoactivation}
+        names |= {device.group for device in report.devices if device.duplicate and device.group}
+        return {name: await self._read_lock(name) for name in sorted(names)}
+
+    async def _activated_at_boot(self, report: LvmReport, shared: Collection[str]) -> frozenset[str]:
+        """Return the UUIDs of the shared groups that LVM autoactivates, or the previous result if the query fails."""
+        groups = [matches[0] for name in sorted(shared) if len(matches := report.named(name)) == 1 and matches[0].autoactivation]
+        try:
+            return frozenset([group.uuid for group in groups if await self._lvm.activated_at_boot(group.name)])
+        except UnavailableError as error:
+            log.info("failed to query LVM autoactivation", code=error.code, why=error.message)
+            return self.state.at_boot

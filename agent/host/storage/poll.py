@@ -1,0 +1,349 @@
+"""The loop that polls the users of this host's maps: volume groups, mounts and iSCSI sessions.
+
+Kernel files and device-mapper are read in every poll. LVM is queried less often (see `agent.host.storage.lvm_cache`).
+"""
+
+import asyncio
+import math
+import time
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import structlog
+
+from agent.base.debounce import wait_for_event
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.queries.remote_usage import remote_volume_groups
+from agent.host.shared_state import HostState
+from agent.host.storage.guests.names import GuestNames
+from agent.host.storage.guests.tracker import GuestTracker
+from agent.host.storage.iscsi_logins import DiscoveryCredentials, IscsiLogins, SessionKey, login_targets
+from agent.host.storage.lvm_cache import LvmCache, MapSummary
+from agent.host.storage.open_counts import OpenerTracker
+from apply.cells.guests import Guests
+from apply.cells.multipath_map import with_uses
+from apply.cells.storage import DiscoveredVolumeGroups, StorageDetail
+from apply.config.expected_nodes import storage_nodes
+from apply.config.expected_portals import is_enabled_on, target_of
+from apply.config.login_portals import PortalPolicy
+from apply.config.model import Model, Storage
+from apply.health.maps.inputs import MapUsage
+from apply.host.iscsi.sessions import count_iscsi_sessions
+from apply.host.run_command import HostProgramRunner, ProgramRunner
+from apply.options.option import Scope
+from apply.tasks.storage_lock import read_storage_lock
+from apply.volumes import chap_file
+from apply.volumes.direct.scan import PROBE_SECONDS
+from apply.volumes.lvm import Lvm
+from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage, with_groups
+from apply.volumes.vg_health import LvmState, group_cell, groups_by_lun, groups_for_inference
+from store.codes.storages import STORAGES_NOT_LOOKED_AT
+from store.errors import PathmeshError, UnavailableError
+from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, changed_by_identity, content_hash, mark_unknown
+from store.limits import limit
+from store.threads import run_in_thread
+
+OPEN_COUNT_TIMEOUT_SECONDS = 10.0
+OWN_READERS_WAIT_SECONDS = 2.0
+"""How long a poll waits for the agent's own programs to close devices before it reads the open counts."""
+STORAGE_STALE_SECONDS = 90.0
+"""How long after its start a poll's result is valid, but at least three intervals. A poll may have to wait for LVM."""
+
+log = structlog.get_logger("host")
+
+
+async def _no_portals() -> PortalPolicy:
+    return PortalPolicy()
+
+
+class StorageLoop:
+    """Loop that polls the storages at a fixed interval, and immediately when woken."""
+
+    def __init__(
+        self,
+        state: HostState,
+        view: ClusterView,
+        programs: ProgramRunner | None,
+        *,
+        allowed: Callable[[], Awaitable[PortalPolicy]] = _no_portals,
+        desired_config: Callable[[], Awaitable[ConfigView | None]] | None = None,
+        root: Path = Path("/"),
+        simulated_root: Path | None = None,
+        proxmox_dir: Path | None = None,
+        storage_cfg: Path | None = None,
+        monotonic: Callable[[], float] = time.monotonic,
+        wall: Callable[[], float] = time.time,
+    ) -> None:
+        """Create the loop. If `programs` is None, the host is not polled (`multipath.storage_tools = off`).
+
+        `allowed()` returns the portals at which the host may log in. `desired_config()` returns the configuration for logins, which
+        can differ from the cluster's (see `ApplyLoop.desired_config`). With `simulated_root`, only the users of maps are polled, from
+        that directory. The names of guests are read from `proxmox_dir`, and the storage locks from `storage_cfg`.
+        """
+        self.lvm = Lvm(programs, root) if programs is not None else None
+        self._state = state
+        self._view = view
+        self._programs = programs
+        self._allowed = allowed
+        self._desired_config = desired_config
+        self._interval = state.settings.poll_interval_ms / 1000
+        self._root = simulated_root or root
+        self._simulated = simulated_root is not None
+        self._monotonic = monotonic
+        self._wall = wall
+        self.usage = HostUsage()
+        """The users of the maps at the last poll."""
+        read_lock = partial(read_storage_lock, HostProgramRunner(), root, storage_cfg)
+        self._lvm_cache = LvmCache(self.lvm, read_lock) if self.lvm is not None else None
+        self.maps = MapSummary()
+        self._polled: Sequence[Cell] = ()
+        self._annotated: dict[tuple[str, str], Cell] = {}
+        self._annotation_inputs: object = None
+        """The cells of the last health poll, their annotated versions, and the uses that they were annotated with."""
+        self._detail_cache: dict[str, tuple[object, object, dict[str, Any]]] = {}
+        """By WWID: a detail, its uses, and the combined detail. The combined object is reused while both inputs are unchanged."""
+        self._uses: dict[str, tuple[str, ...]] = {}
+        self._kernel_uses: tuple[dict[str, tuple[str, ...]], set[str]] = ({}, set())
+        self._lvm_uses: tuple[Mapping[str, Collection[str]], Mapping[str, Collection[str]]] = ({}, {})
+        """The volume groups and their copies, by WWID."""
+        self._scan_lock = asyncio.Lock()
+        self._map_usage = MapUsage()
+        self._scan_requested_at = -math.inf
+        self._openers = OpenerTracker(self._root)
+        names = GuestNames(proxmox_dir, HostProgramRunner(), monotonic, self.wake) if proxmox_dir is not None else None
+        self._guest_tracker = GuestTracker(self._root, names)
+        self._guests: Mapping[str, Guests] = {}
+        self._created_at = monotonic()
+        self._polled_at = -math.inf
+        """The monotonic start time of the poll that produced the current cells and uses."""
+        self._cells: list[Cell] = []
+        self.targets: frozenset[str] | None = None
+        """The lower-case names of the iSCSI targets that this host is logged in to, or None if they were not polled."""
+        self._logins = IscsiLogins(state.storages, monotonic, root, read_only=state.settings.monitor_only)
+        self._discoveries = DiscoveryCredentials(monotonic, root)
+
+    def wake(self, *, force: bool = False) -> None:
+        """Poll immediately. With `force`, also query LVM and retry logins, regardless of recent results."""
+        if force:
+            if self._lvm_cache is not None:
+                self._lvm_cache.invalidate()
+            self._logins.retry_now()
+        self._state.storages.set()
+
+    def request_scan(self) -> None:
+        """Poll immediately, and trigger a health poll afterwards even if the result is unchanged."""
+        self._scan_requested_at = self._monotonic()
+        self._state.storages.set()
+
+    async def refresh_users(self) -> None:
+        """Scan and publish the users of all maps now, even if a poll is waiting for LVM. A failure is raised."""
+        before = self._kernel_uses[0]
+        if not await self._scan_users():
+            return
+        uses, uncertain = self._kernel_uses
+        if uncertain or uses != before:  # a second scan distinguishes a new user from a probe
+            await asyncio.sleep(PROBE_SECONDS)
+            await self._scan_users()
+        self._publish(self._cells, self._polled_at)
+
+    @property
+    def uses(self) -> Mapping[str, tuple[str, ...]]:
+        """The users of each map whose usage is known, by WWID."""
+        return self._uses
+
+    @property
+    def map_usage(self) -> MapUsage:
+        """Which maps are in use. If the last poll is too old, no map is known to be unused."""
+        usage = self._map_usage
+        if self._is_too_old(self._polled_at):
+            return msgspec.structs.replace(usage, in_use={wwid: True for wwid, in_use in usage.in_use.items() if in_use})
+        return usage
+
+    @property
+    def lvm_state(self) -> LvmState | None:
+        """The latest LVM state, or None if this host is not polled."""
+        return self._lvm_cache.state if self._lvm_cache is not None else None
+
+    @property
+    def is_stale(self) -> bool:
+        """Whether the result of the last poll is too old to be trusted."""
+        return self._programs is not None and self._is_too_old(max(self._polled_at, self._created_at))
+
+    def _is_too_old(self, started: float) -> bool:
+        return self._monotonic() - started > max(STORAGE_STALE_SECONDS, 3 * self._interval)
+
+    def cells(self, maps: Sequence[Cell]) -> list[Cell]:
+        """Return the cells of a health poll with each map's users (`used_by`) added, followed by the cells of this node's storages.
+
+        If a map has no `used_by`, its usage is unknown.
+        """
+        before, is_current = self.maps, not self._is_too_old(self._polled_at)
+        inputs = (self._uses, self._guests, is_current)
+        fresh = changed_by_identity(self._polled, maps) if before.polled and self._annotation_inputs == inputs else None
+        if fresh is None or not before.is_unchanged_by(fresh):
+            self.maps = before.updated([cell for cell in maps if cell.kind == MULTIPATH_MAP])
+        annotated = {cell.key: self._with_uses(cell, is_current) for cell in (maps if fresh is None else fresh)}
+        self._annotated = annotated if fresh is None else self._annotated | annotated
+        self._polled, self._annotation_inputs = tuple(maps), inputs
+        if not before.polled or self.maps.readable != before.readable:
+            self._state.storages.set()  # the LVM query depends on this
+        return [*self._annotated.values(), *(self._stale_cells() if self.is_stale else self._cells)]
+
+    async def run(self) -> None:
+        """Poll until cancelled."""
+        if self._programs is None and not self._simulated:
+            return
+        try:
+            while True:
+                self._state.storages.clear()
+                try:
+                    if self._programs is not None and self._lvm_cache is not None:
+                        await self._poll(self._programs, self._lvm_cache)
+                    else:
+                        await self._poll_simulated_host()
+                except Exception as error:  # the loop must survive whatever the host's files contain
+                    log.error("failed to poll storages", why=str(error), exc_info=not isinstance(error, PathmeshError))
+                await wait_for_event(self._state.storages, self._interval)
+        finally:
+            await self._guest_tracker.stop()
+            await self._logins.stop()
+            await self._discoveries.stop()
+
+    # -- polling ------------------------------------------------------------------------------------------------------
+
+    async def _poll(self, programs: ProgramRunner, lvm_cache: LvmCache) -> None:
+        desired = await self._desired_config() if self._desired_config is not None else self._view.host_config
+        config = desired or self._view.host_config
+        is_hold_unknown = desired is None and self._view.config.is_held(self._state.name)
+        started, model = self._monotonic(), self._view.host_config.model
+        local_storages = self._local_storages()
+        await self._scan_users()
+        lvm_storages = [storage for storage in local_storages if storage.type == Scope.LVM]
+        lvm_cache.note_found_elsewhere(frozenset(storage.id for storage in lvm_storages if self._remote_luns(storage, lvm_cache.state)))
+        await lvm_cache.refresh(self.usage, self.maps, lvm_storages, self._shared_groups(model, lvm_storages))
+        session_counts = await run_in_thread(count_iscsi_sessions, self._root)
+        self.targets = frozenset(target for target, _, _ in session_counts)
+        # A node that is not an active member never logs in automatically.
+        logs_in = self._state.name in config.members and not is_hold_unknown
+        login_storages = [storage for storage in config.model.storages.values() if logs_in and is_enabled_on(storage, self._state.name)]
+        credentials = await run_in_thread(chap_file.read_chap_file, self._state.settings.chap_file)
+        allowed = await self._allowed()
+        self._logins.start(login_storages, session_counts, programs, credentials, allowed)
+        if not self._state.settings.monitor_only:
+            self._discoveries.start(login_targets(login_storages, allowed), programs, credentials)
+        self._store_result(model, local_storages, lvm_cache.state, session_counts, started)
+
+    async def _poll_simulated_host(self) -> None:
+        """Poll the users of a simulated host's maps, if it shows them. It has no LVM and no iSCSI."""
+        started = self._monotonic()
+        if await self._scan_users():
+            self._publish([], started)
+
+    async def _scan_users(self) -> bool:
+        """Read the users of all maps from the kernel. Return False if the host does not show them."""
+        async with self._scan_lock:
+            counts_file = self._root / "run" / "open-counts"
+            if self._programs is None and not (self._simulated and counts_file.exists()):
+                return False
+            usage = await run_in_thread(scan_usage, self._root)
+            if self._programs is None:
+                own_pids, counts = frozenset[int](), parse_open_counts(counts_file.read_text())
+            else:
+                own_pids = await self._programs.wait_for_readers(OWN_READERS_WAIT_SECONDS)
+                counts = await _open_counts(usage, self._programs)
+            await self._openers.update(usage, counts, own_pids)
+            await self._guest_tracker.update(usage, counts, self._openers, own_pids)
+            self.usage = usage
+            self._kernel_uses = self._with_openers(usage)
+            return True
+
+    def _local_storages(self) -> list[Storage]:
+        return [storage for storage in self._view.host_config.model.storages.values() if is_enabled_on(storage, self._state.name)]
+
+    def _shared_groups(self, model: Model, storages: Sequence[Storage]) -> frozenset[str]:
+        """Return the volume groups of these storages that other nodes use too."""
+        others = self._view.config.members - {self._state.name}
+        return frozenset(storage.options.get("vgname", "") for storage in storages if storage_nodes(storage, model, others))
+
+    def _store_result(
+        self, model: Model, local_storages: Sequence[Storage], lvm_state: LvmState, session_counts: Mapping[SessionKey, int], started: float
+    ) -> None:
+        """Derive the uses and the storages' cells from the poll that began at `started`, and publish them."""
+        groups, copies = groups_by_lun(lvm_state, model)
+        cells = []
+        for storage in local_storages:
+            target = target_of(storage)
+            if storage.type == Scope.LVM:
+                cells.append(group_cell(storage, model, lvm_state, self._wall(), self._remote_luns(storage, lvm_state)))
+            elif target is not None:
+                cells.append(self._logins.cell(storage, target, session_counts, self._wall()))
+        inferred = groups_for_inference(model, groups)
+        if inferred:
+            reported = DiscoveredVolumeGroups(dict(sorted(inferred.items())[: limit("inferred_groups")]))
+            cells.append(Cell(STORAGE_GROUPS, "groups", "healthy", (), reported.to_plain(), {}, self._wall()))
+        self._lvm_uses = (groups, copies)
+        self._publish(cells, started)
+
+    def _with_openers(self, usage: HostUsage) -> tuple[dict[str, tuple[str, ...]], set[str]]:
+        """Return the uses that the kernel shows by WWID, and the maps that may have further ones."""
+        uses, opened, uncertain = dict(usage.uses), self._openers.uses, set()
+        for device in usage.devices:
+            uses[device.wwid] += opened.get(device.number, ())
+            if usage.unread or device.number not in self._openers.counted:
+                uncertain.add(device.wwid)
+        return uses, uncertain
+
+    def _publish(self, cells: list[Cell], started: float) -> None:
+        """Store the latest uses and the cells of the poll that began at `started`. Trigger a health poll if they changed."""
+        kernel_uses, uncertain = self._kernel_uses
+        uses = {wwid: map_uses for wwid, map_uses in with_groups(kernel_uses, *self._lvm_uses).items() if map_uses or wwid not in uncertain}
+        changed = uses != self._uses or [*map(content_hash, cells)] != [*map(content_hash, self._cells)]
+        guests_changed, self._guests = self._guest_tracker.by_wwid != self._guests, self._guest_tracker.by_wwid
+        if self._scan_requested_at > self._polled_at:
+            self._state.poll.set()
+        self._uses, self._cells, self._polled_at = uses, cells, started
+        self._map_usage = MapUsage({wwid: bool(map_uses) for wwid, map_uses in uses.items()}, frozenset(self.usage.uses), started)
+        if changed or guests_changed:
+            self._detail_cache.clear()
+            self._state.poll.set()
+
+    def _remote_luns(self, storage: Storage, lvm_state: LvmState) -> dict[str, Sequence[str]]:
+        """Return the other nodes that have a locally missing volume group, with its LUNs there. Empty unless the group is missing."""
+        if lvm_state.report is None or lvm_state.report.named(storage.options.get("vgname", "")):
+            return {}
+        return {node: group.on for node, group in remote_volume_groups(self._view, self._state.name, storage.id).items()}
+
+    def _stale_cells(self) -> list[Cell]:
+        """Return the cells to publish when polls fail or hang. Each storage is unknown, with its last known state attached."""
+        cells_by_id = {cell.id: cell for cell in self._cells if cell.kind == STORAGE}
+        for storage in self._local_storages():
+            if storage.type == Scope.LVM or target_of(storage) is not None:
+                unknown = Cell(STORAGE, storage.id, "unknown", (), StorageDetail(storage.type).to_plain(), {}, self._wall())
+                cells_by_id.setdefault(storage.id, unknown)
+        stale = (mark_unknown(cell, STORAGES_NOT_LOOKED_AT) for cell in cells_by_id.values())
+        return [*stale, *(cell for cell in self._cells if cell.kind != STORAGE)]
+
+    def _with_uses(self, cell: Cell, is_current: bool) -> Cell:
+        uses = self._uses.get(cell.id) if cell.kind == MULTIPATH_MAP else None
+        if uses is None or not (uses or is_current):
+            return cell
+        guests = self._guests.get(cell.id) if is_current else None
+        cached = self._detail_cache.get(cell.id)
+        if cached is None or cached[0] is not cell.detail or cached[1] != (uses, guests):
+            cached = self._detail_cache[cell.id] = (cell.detail, (uses, guests), with_uses(cell, uses, guests).detail)
+        return msgspec.structs.replace(cell, detail=cached[2])
+
+
+async def _open_counts(usage: HostUsage, programs: ProgramRunner) -> dict[str, int]:
+    """Return the open count of each device-mapper device by device number, or an empty dict if dmsetup fails."""
+    if not usage.devices:
+        return {}
+    try:
+        output = await programs.run(*OPEN_COUNTS_COMMAND, seconds=OPEN_COUNT_TIMEOUT_SECONDS)
+    except UnavailableError:
+        return {}
+    return {} if output.status else parse_open_counts(output.stdout)

@@ -1,6 +1,0 @@
-"""The table of all sources of the audit's facts."""
-
-from agent.loops.audit import boot, files, names, paths, peers, usable
-from agent.loops.audit.source import Source
-
-SOURCES: tuple[Source, ...] = (*peers.SOURCES, *files.SOURCES, *names.SOURCES, *boot.SOURCES, *paths.SOURCES, *usable.SOURCES)

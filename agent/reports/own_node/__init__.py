@@ -1,0 +1,1 @@
+"""The checks of this node and its agent."""

@@ -1,0 +1,244 @@
+"""The report for `pathmesh doctor`: this node's findings from the status, plus checks of connections, disk, clocks and settings."""
+
+import shutil
+from collections.abc import Collection, Iterator
+from ipaddress import ip_address
+
+from agent.base.settings.file import DEFAULT_PATH, load_settings
+from agent.base.settings.notify_file import notify_findings
+from agent.base.settings.warnings import settings_findings
+from agent.base.statedir.bootstrap import advertised_endpoint
+from agent.cluster.diagnosis.cluster import diagnose_cluster
+from agent.cluster.diagnosis.disks import DATA_RISK_CODES
+from agent.cluster.diagnosis.outages import cause_finding
+from agent.cluster.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
+from agent.cluster.view.connectivity import describe_broken_links, read_connectivity
+from agent.cluster.view.time_format import approximate_duration
+from agent.node import Node
+from agent.reports.own_node.node_findings import list_names
+from apply.config import recheck_wwid
+from apply.config.expected_portals import is_enabled_on
+from apply.host.sandbox import ISCSI_DIRECTORIES, KEYS_DIRECTORY, LVM_DIRECTORIES, blocked_directories, describe_blocked
+from apply.options.option import Scope
+from gossip.peers.failure_detector import PeerStatus
+from gossip.peers.peer import SESSION_ACTIVE_MS, Peer
+from gossip.runner import boottime_ms
+from gossip.wire.addresses import parse_endpoint
+from gossip.wire.sockets import check_file_limit
+from store.codes.cluster import ADVERTISES_LOOPBACK, DISK_LOW, ENDPOINT_DIFFERS, NOT_CONNECTED, REACH
+from store.codes.entry import Severity
+from store.codes.finding import Finding, Subject, finding
+from store.codes.host import CLOCK_SKEW, EARLIER_FILES, FEW_ALERT_SENDERS, SETTINGS_CHANGED
+from store.codes.maps import FLAPPING
+from store.codes.multipath_options import RECHECK_WWID_OFF
+from store.codes.node_lifecycle import DIRECTORY_BLOCKED, FILE_LIMIT
+from store.codes.table import hint_for
+from store.errors import PathmeshError, UsageError
+from store.health.cells import ALERT_DESTINATION, GOSSIP_REACH, MULTIPATH_MAP, NODE_FACTS, STORAGE
+from store.replica.auth.key_rotation import successor_actor
+from store.replica.clocks import covers
+from store.replica.feature_level import BACKPORTS_LEVEL
+from store.shell import shell_command
+
+MIN_FREE_DISK_BYTES = 256 * 2**20
+_SEVERITY_ORDER = [*Severity]
+
+
+def doctor_findings(node: Node) -> list[Finding]:
+    """Return all findings for this node, worst first. A cause in the SAN comes before the warnings that it explains.
+
+    Two kinds of finding on other nodes are included if this node has the resource too: those about a storage, because a node
+    without it cannot take over, and those about a LUN whose data is at risk.
+    """
+    name = node.identity.name
+    local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.view.matrix.rows(kind).values() if name in row.nodes}
+    cluster_findings = diagnose_cluster(node.problems.snapshot(including=name)).findings
+    relevant = [item for item in cluster_findings if name in item.nodes or not item.nodes or _affects_local_resource(item, local_ids)]
+    outages = node.view.outages()
+    of_luns = [cause_finding(outage, relevant) for outage in outages.lun_causes if name in outage.nodes]
+    causes = [item for item in of_luns if item.severity is not Severity.INFO]  # an unused LUN must not change the exit status
+    causes += [outage.finding() for outage in outages.causes if name in outage.nodes]
+    findings = [*causes, *relevant, *_check_connections(node), *_check_resources(node), *_check_clocks(node), *_check_endpoint(node)]
+    findings += notify_findings(node.settings)
+    findings += _check_directories(node)
+    return sorted(findings, key=lambda item: _SEVERITY_ORDER.index(item.severity))
+
+
+def recommendations(node: Node) -> list[Finding]:
+    """Return advice for this node. It is separate from the findings, because any finding makes `pathmesh doctor` exit with status 1."""
+    return [*settings_findings(node.settings), *_multipath_recommendations(node), *_check_settings_file(node), *_check_alert_senders(node)]
+
+
+def _check_settings_file(node: Node) -> Iterator[Finding]:
+    """Compare the values in the file with those in use, so that a new comment does not ask for a restart."""
+    try:
+        is_unchanged = load_settings(node.settings.source) == node.settings
+    except PathmeshError as error:
+        yield finding(SETTINGS_CHANGED, f"the agent would not start with the current settings file: {error.message}")
+        return
+    file = node.settings.source or DEFAULT_PATH
+    if not is_unchanged and file.exists():
+        yield finding(SETTINGS_CHANGED, f"{file} has changed since the agent started")
+
+
+def _check_alert_senders(node: Node) -> Iterator[Finding]:
+    view, members = node.view, node.view.config.members
+    if any(view.cell(name, NODE_FACTS, "node") is None for name in members):
+        return  # a node that has not reported yet may have a destination
+    senders = [name for name in members if view.cells_of(name, ALERT_DESTINATION)]
+    if not senders:
+        yield finding(FEW_ALERT_SENDERS, "no node has an alert destination")
+    elif len(senders) == 1 < len(members):
+        yield finding(FEW_ALERT_SENDERS, f"only {senders[0]} has an alert destination, so no alert is sent while it is down")
+
+
+def _multipath_recommendations(node: Node) -> list[Finding]:
+    if node.host.monitor_only:  # advice about the configuration would have no effect on this host
+        files = ", ".join(map(str, node.host.written_files()))
+        return [finding(EARLIER_FILES, f"this node is in monitor mode, but Pathmesh wrote these files earlier: {files}")] if files else []
+    snapshot = node.view.multipathd
+    if snapshot is not None and recheck_wwid.is_recommended(node.view.config.model, snapshot.config, node.host.host_files()):
+        if recheck_wwid.KEYWORD in (node.view.node_facts(node.identity.name).backports or ()):
+            hint = f"This host has the option as a back-port. Run `pathmesh cluster level --raise {BACKPORTS_LEVEL}` to make it the default"
+            return [finding(RECHECK_WWID_OFF, hint=hint)]
+        return [finding(RECHECK_WWID_OFF)]
+    return []
+
+
+def _affects_local_resource(problem: Finding, local_ids: Collection[str]) -> bool:
+    return (problem.about is Subject.STORAGE or problem.code in DATA_RISK_CODES) and not set(local_ids).isdisjoint(problem.ids)
+
+
+def _check_connections(node: Node) -> Iterator[Finding]:
+    engine, now = node.runner.engine, boottime_ms()
+    if engine.member is None or not engine.member.active or node.runner.withdrawn:
+        return
+    in_maintenance, reach = node.view.maintenance(), node.host.connectivity
+    for peer in sorted(engine.peers.values(), key=lambda peer: peer.name):
+        lost = engine.failure_detector.status(peer.name) is not PeerStatus.ONLINE or peer.name in reach.unheard | reach.unreached
+        if peer.contested or peer.guest or not lost:
+            continue
+        yield _not_connected(node, peer, Severity.INFO if peer.name in in_maintenance else None, now)
+    flapping = [peer.name for peer in engine.peers.values() if engine.failure_detector.flapping(peer.name, now)]
+    if flapping:
+        yield finding(
+            FLAPPING,
+            f"the connection to these nodes is flapping: {list_names(flapping)}",
+            "Check the network, the load and the agent's log on these nodes",
+        )
+    reports = {name: read_connectivity(node.view.cell(name, GOSSIP_REACH, "reach")) for name in node.view.fresh_nodes()}
+    for line in describe_broken_links({**reports, node.identity.name: node.host.connectivity}):
+        yield finding(REACH, line)
+
+
+def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) -> Finding:
+    """Return a finding that describes the direction in which the connection to a peer is broken.
+
+    For a peer that is not online, either direction may be broken. The only known fact is whether a connection to it is open.
+    """
+    engine, reach, member = node.runner.engine, node.host.connectivity, node.runner.engine.member
+    status = engine.failure_detector.status(peer.name)
+    no_inbound = status is not PeerStatus.ONLINE or peer.name in reach.unheard
+    no_outbound = not peer.up if status is not PeerStatus.ONLINE else peer.name in reach.unreached
+    age = engine.failure_detector.direct_age_ms(peer.name, now)
+    since = "since this agent started" if age is None else f"for {approximate_duration(age / 1000)}"
+    own_port = f"this node's mesh port{f' ({member.endpoint})' if member is not None else ''}"
+    attempt_ms = engine.replaced_key_seen_ms(peer.name)
+    # A node that rotates its keys may use the old ones briefly, so only an attempt well after its last message counts.
+    if no_inbound and attempt_ms is not None and (age is None or attempt_ms - (now - age) > SESSION_ACTIVE_MS):
+        problem = f"a host tried to connect with the old keys of {peer.name}, so it was probably restored from an older backup"
+        hint = (
+            f"Run `pathmesh doctor` on {peer.name} for the next steps. If {peer.name} has a new address, "
+            f"first run `{shell_command('pathmesh', 'node', 'find', peer.name, 'ADDRESS')}` on {node.identity.name}"
+        )
+    elif no_inbound and no_outbound:
+        problem = f"no connection in either direction {since}"
+        hint = (
+            f"Check that the agent on {peer.name} is running, that this node can reach {peer.endpoint}, "
+            f"and that {peer.name} can reach {own_port}{_key_advice(node, peer, age)}"
+        )
+    elif no_inbound:
+        problem = f"the connection to {peer.name} is open, but no message has arrived directly from it {since}"
+        hint = (
+            f"Check that {peer.name} can reach {own_port}. "
+            f"Check the firewall and `gossip.advertise` on this node, and the agent's log on {peer.name}"
+        )
+    else:
+        problem = f"messages from {peer.name} arrive, but this node cannot connect to it"
+        hint = f"Check that this node can reach {peer.endpoint}. Check the route, and the firewall and `gossip.advertise` on {peer.name}"
+    return finding(NOT_CONNECTED, f"{peer.name} ({status.value}): {problem}", hint, severity)
+
+
+def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
+    """Return the sentences to add to a hint if a key change can explain why a peer is unreachable."""
+    name, engine = node.identity.name, node.runner.engine
+    me, added = engine.member, ""
+    if me is None:
+        return added
+    changed_keys = me.actor == successor_actor(name, me.signing_key, me.curve_key)
+    if changed_keys and not covers(engine.clock_of(peer.name) or {}, engine.replica.authors[me.actor][0].by):
+        command = shell_command("pathmesh", "node", "find", peer.name, "ADDRESS")
+        added += f". If {peer.name} missed this node's key rotation and has moved, run `{command}` on {name}"
+    if age_ms is not None:
+        return added
+    address = advertised_endpoint(node.settings.gossip.listen, node.settings.gossip.advertise)
+    if me.endpoint != address:
+        find = shell_command("pathmesh", "node", "find", name, address)
+        added += f". If keys were rotated while this node was offline, run `{find}` on {peer.name}"
+    if engine.identity.restored:
+        added += ". If keys were rotated after this node's backup was made, restore a newer backup or join this node again"
+    return added
+
+
+def _check_resources(node: Node) -> Iterator[Finding]:
+    directory = node.settings.node.state_dir
+    free = shutil.disk_usage(directory).free
+    if free < MIN_FREE_DISK_BYTES:
+        yield finding(DISK_LOW, f"{directory} has only {free / 2**20:.0f} MiB of free space")
+    try:
+        check_file_limit(len(node.runner.engine.replica.registry.active))
+    except PathmeshError as error:
+        yield finding(FILE_LIMIT, error.message, error.hint)
+
+
+def _check_directories(node: Node) -> Iterator[Finding]:
+    """Yield a finding if the agent needs a restart to write to a directory. Only directories that this node uses are checked."""
+    needed = [KEYS_DIRECTORY] if str(node.settings.node.keys_dir) == KEYS_DIRECTORY else []
+    for storage in node.view.config.model.storages.values():
+        if not is_enabled_on(storage, node.identity.name) or node.host.monitor_only:
+            continue
+        if storage.type == Scope.LVM:
+            needed += LVM_DIRECTORIES
+        elif storage.options.get("login") == "yes":
+            needed += ISCSI_DIRECTORIES
+    if blocked := blocked_directories(needed, node.host.root):
+        yield finding(DIRECTORY_BLOCKED, describe_blocked(blocked))
+
+
+def _check_clocks(node: Node) -> Iterator[Finding]:
+    for name, seconds in sorted(node.clock_skew.offsets().items()):
+        if name in node.view.node_names() and abs(seconds) > MAX_TOLERATED_SKEW_SECONDS:
+            direction = "ahead of" if seconds > 0 else "behind"
+            yield finding(CLOCK_SKEW, f"the wall clock of {name} is {approximate_duration(abs(seconds))} {direction} this node's clock")
+
+
+def _check_endpoint(node: Node) -> Iterator[Finding]:
+    member = node.runner.engine.member
+    if member is None or node.runner.withdrawn:
+        return
+    address = advertised_endpoint(node.settings.gossip.listen, node.settings.gossip.advertise)
+    if member.active and member.endpoint != address:
+        message = f"this node is registered at {member.endpoint} but now advertises {address}, so other nodes may be unable to reach it"
+        yield finding(ENDPOINT_DIFFERS, message, hint_for(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=address))
+    others = [m.name for m in node.runner.engine.replica.registry.active if m.name != member.name and not _is_loopback(m.endpoint)]
+    if others and _is_loopback(member.endpoint):
+        message = f"this node is registered at the loopback address {member.endpoint}, which {list_names(others)} cannot reach"
+        yield finding(ADVERTISES_LOOPBACK, message)
+
+
+def _is_loopback(endpoint: str) -> bool:
+    try:
+        host = parse_endpoint(endpoint).host
+        return host == "localhost" or ip_address(host).is_loopback
+    except (UsageError, ValueError):
+        return False  # a host name, or a format from another version

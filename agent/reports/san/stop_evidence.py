@@ -1,0 +1,77 @@
+"""The evidence about a node that `pathmesh san ok-to-stop` needs in addition to the snapshot of the SAN."""
+
+from collections.abc import Iterator
+from math import inf
+
+from msgspec import UNSET
+
+from agent.cluster.diagnosis.impact.collect import cell_guests_json
+from agent.cluster.san.checks.dependence import WAIT, Doubt
+from agent.cluster.san.checks.question import NodeAges
+from agent.cluster.san.parts import Link
+from agent.cluster.san.paths import Attachment, InUse, SanNode
+from agent.cluster.view.cluster_view import ClusterView
+from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAges
+from gossip.runner import boottime_ms
+from store.codes.maps import TRUNCATED
+from store.errors import abbreviate_list
+from store.health.cells import DIRECT_DISKS, KNOWN_KINDS, MULTIPATH_MAP, NODE_FACTS, SAN_PORTS
+from store.replica.feature_level import ARRAYS_LEVEL
+
+UPGRADE_HERE = "Upgrade Pathmesh on this node, or ask on another node"
+CHECK_MARGIN_SECONDS = 10
+"""The time that is added to multipathd's longest polling interval, for the check itself and for the node's report."""
+NVME_DETECTION_SECONDS = 30
+"""The detection time of a host without multipathd. The kernel sends a keep-alive every five seconds by default."""
+
+
+def node_ages(view: ClusterView, name: str) -> NodeAges | None:
+    """Return the ages of a node's links, or None if the node does not report them."""
+    entry = view.entries(name).get(LINK_AGES_CELL)
+    if entry is None or entry.cell.state != "healthy" or entry.cell.reasons:  # a truncated cell has a reason, and lacks its list
+        return None
+    report, elapsed = entry.cell.read(LinkAges), view.link_age_arrivals.elapsed(name, entry, boottime_ms() / 1000)
+    if len(report.changed) > MAX_CHANGED_LINKS:
+        return None
+    changed = {Link(name, link.host_port, link.array_port): link.seconds + elapsed for link in report.changed}
+    facts = view.node_facts(name)
+    detection = NVME_DETECTION_SECONDS if facts.daemon == "not-installed" else (facts.check_interval or inf) + CHECK_MARGIN_SECONDS
+    new = {Link(name, link.host_port, link.array_port) for link in report.changed if link.new}
+    return NodeAges(report.others + elapsed, changed, detection, new)
+
+
+def report_doubts(view: ClusterView, name: str) -> Iterator[Doubt]:
+    """Yield the reasons to distrust a node's report, as clauses that follow its name."""
+    if view.cell(name, NODE_FACTS, "node") is None:
+        return  # the snapshot has this gap
+    facts = view.node_facts(name)
+    if facts.level is UNSET or facts.level < ARRAYS_LEVEL:
+        yield Doubt("runs an older version of Pathmesh, which does not report all users of its paths", "Upgrade it")
+    elif facts.daemon == "busy":
+        yield Doubt("has only earlier path states, because its multipathd is busy", WAIT)
+    if unknown := {kind for kind, cell_id in view.entries(name) if kind not in KNOWN_KINDS and view.cell(name, kind, cell_id)}:
+        yield Doubt(f"sends reports that this version cannot read ({abbreviate_list(sorted(unknown), 3)})", UPGRADE_HERE)
+    lists = (entry.cell for (kind, _), entry in view.entries(name).items() if kind in (NODE_FACTS, DIRECT_DISKS, SAN_PORTS))
+    if any(TRUNCATED in cell.reasons for cell in lists):
+        yield Doubt("has more ports or disks than fit into its report", "Remove the ports and disks that it does not need")
+    if unread := view.direct_disks(name).unread:
+        yield Doubt(f"cannot read {abbreviate_list(unread, 3)}", "Run its agent as root under the packaged systemd unit")
+
+
+def reported_no_guests(view: ClusterView, node: SanNode) -> bool:
+    """Return whether a node's last report proves that no guest used a disk. A clean stop of the agent does not stop the guests."""
+    direct = view.direct_disks(node.name)
+    if node.gaps or direct.pathless or any(report_doubts(view, node.name)):
+        return False
+    if (ages := view.cell(node.name, *LINK_AGES_CELL)) is not None and ages.read(LinkAges).simulated:
+        return True  # the host has no block devices
+    if not all(disk.guests and disk.guests.complete and not disk.guests.running for disk in direct.disks):
+        return False
+    for group in (*node.groups, *node.detaching):
+        if group.pattern.in_use is InUse.NO or group.pattern.attachment is Attachment.DIRECT:
+            continue
+        for wwid in group.luns:
+            guests = cell_guests_json(view.cell(node.name, MULTIPATH_MAP, wwid))
+            if guests is None or guests["running"] or not guests["complete"]:
+                return False
+    return True

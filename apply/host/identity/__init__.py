@@ -1,0 +1,1 @@
+"""The identity of a path, and that of its disk as the kernel has cached it."""

@@ -1,0 +1,1 @@
+"""The records and the sessions of open-iscsi."""

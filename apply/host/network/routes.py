@@ -1,0 +1,48 @@
+"""Route lookups in the kernel, like `ip route get` (RTM_GETROUTE, see rtnetlink(7)). They need no privilege and send no packet."""
+
+import socket
+import struct
+from collections.abc import Callable
+from ipaddress import ip_address
+
+from apply.host.iscsi.sessions import Connection
+from apply.host.network.netlink import encode_attribute, query_attributes
+
+_ROUTE = struct.Struct("=BBB9x")
+"""struct rtmsg: the family, and the prefix lengths of the destination and the source."""
+_INDEX = struct.Struct("=I")
+_RTM_GETROUTE = 26
+_RTA_DST, _RTA_SRC, _RTA_OIF, _RTA_IP_PROTO, _RTA_SPORT, _RTA_DPORT = 1, 2, 4, 27, 28, 29
+
+Routes = Callable[[Connection], str]
+"""A function like `outgoing_interface`."""
+
+
+def outgoing_interface(connection: Connection) -> str:
+    """Return the network interface through which this machine sends the connection's packets, or "" if that is unknown."""
+    try:
+        index = query_attributes(socket.NETLINK_ROUTE, _RTM_GETROUTE, _request(connection), _ROUTE.size).get(_RTA_OIF)
+        return socket.if_indextoname(_INDEX.unpack(index)[0]) if index else ""
+    except (OSError, ValueError):
+        return ""
+
+
+def no_routes(_connection: Connection) -> str:
+    """Return no interface. A simulated host uses this, because the routes of the real machine say nothing about it."""
+    return ""
+
+
+def _request(connection: Connection) -> bytes:
+    peer, source = ip_address(connection.peer), ip_address(connection.source)
+    attributes = {
+        _RTA_DST: peer.packed,
+        _RTA_SRC: source.packed,
+        # Routing rules and multipath routes can depend on the ports.
+        _RTA_IP_PROTO: bytes([socket.IPPROTO_TCP]),
+        _RTA_SPORT: connection.local_port.to_bytes(2, "big"),
+        _RTA_DPORT: connection.peer_port.to_bytes(2, "big"),
+    }
+    if connection.device:
+        attributes[_RTA_OIF] = _INDEX.pack(socket.if_nametoindex(connection.device))
+    body = _ROUTE.pack(socket.AF_INET if peer.version == 4 else socket.AF_INET6, peer.max_prefixlen, source.max_prefixlen)
+    return body + b"".join(encode_attribute(kind, value) for kind, value in attributes.items())

@@ -1,0 +1,73 @@
+"""Grouping of findings: a message is true of every LUN and node that it names, and like problems are reported once."""
+
+from itertools import product
+
+import msgspec
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agent.cluster.diagnosis.grouping import group_findings
+from scripts.reference.situations import lun_cell
+from store.codes.finding import Subject, finding
+from store.codes.maps import PATH_FAILED, SINGLE_PATH
+
+
+def failed(wwid, *nodes):
+    return finding(PATH_FAILED, about=Subject.LUN, ids=[wwid], nodes=nodes)
+
+
+@given(st.sets(st.tuples(st.sampled_from("abcde"), st.sampled_from(["n1", "n2", "n3"]))))
+def test_the_groups_contain_exactly_the_affected_pairs(pairs):
+    grouped = group_findings([failed(wwid, node) for wwid, node in sorted(pairs)], str)
+    assert sorted(pair for each in grouped for pair in product(each.ids, each.nodes)) == sorted(pairs)
+    assert len(grouped) <= min(len({wwid for wwid, _ in pairs}), len({node for _, node in pairs}))
+
+
+def test_an_unrelated_fault_does_not_disappear_in_a_large_one():
+    grouped = group_findings([*(failed(wwid, "n1") for wwid in "abcd"), failed("e", "n1", "n2")], str)
+    assert [each.message.partition(":")[0] for each in grouped] == ["a, b, c and 2 more on n1", "e on n2"]
+
+
+def test_dead_maps_are_one_finding_whose_command_is_for_the_first(diagnose_row):
+    dead = [lun_cell("failed", "all-paths-failed", alias=f"mpath{number}", flags=["io-hangs"], health="failed") for number in range(30)]
+    rows = [diagnose_row({"n1": msgspec.structs.replace(cell, id=f"36{number:02}")}) for number, cell in enumerate(dead)]
+    [hangs] = [each for each in group_findings((each for row in rows for each in row.findings), str) if each.code == "io-hangs"]
+    assert len(hangs.ids) == 30
+    assert "`multipathd disablequeueing map mpath0` on n1" in hangs.instructions()
+    assert hangs.instructions().endswith("Do the same for the other LUNs")
+
+
+def test_a_command_uses_the_name_that_the_map_has_on_its_node(diagnose_row):
+    row = diagnose_row(
+        {name: lun_cell("degraded", "map-not-resized", alias=f"mpath-{name}") for name in ("n1", "n2")}, expected=("n1", "n2")
+    )
+    [both] = group_findings(row.findings, str)
+    task = f"Run `pathmesh lun resize {both.ids[0]}`. By hand: "
+    assert both.instructions() == task + "run `multipathd resize map mpath-n1` on n1. Do the same for the other nodes"
+    assert both._replace(nodes=("n2",)).instructions() == task + "run `multipathd resize map mpath-n2` on n2"
+
+
+def test_hints_keep_their_arguments_while_a_map_recovers(diagnose_row):
+    row = diagnose_row({"n1": lun_cell("degraded", "path-left-out", "non-optimized-group", "path-lost", "recovering")}, expected=("n1",))
+    assert [each.code for each in row.findings] == ["path-lost"]
+
+
+def test_a_command_that_applies_to_all_nodes_is_not_to_be_repeated(diagnose_row):
+    row = diagnose_row({name: lun_cell("degraded", "single-path") for name in ("n1", "n2")}, expected=("n1", "n2"))
+    [both] = group_findings(row.findings, str)
+    assert both.instructions().endswith("min-paths=1`")
+
+
+def test_a_grouped_finding_keeps_its_message_without_the_names():
+    [grouped] = group_findings([finding(PATH_FAILED, "sdc: timeout", nodes=[node]) for node in ("n1", "n2")], str)
+    assert (grouped.message, grouped.ungrouped_message) == ("n1, n2: sdc: timeout", "sdc: timeout")
+
+
+def test_a_command_names_the_lun_by_its_configured_alias():
+    findings = [finding(SINGLE_PATH, about=Subject.LUN, ids=[wwid], nodes=["n1"]) for wwid in ("36a", "36b")]
+    [both] = group_findings(findings, str, {"36a": "mail"})
+    assert both.instructions() == (
+        "Restore the other paths. If a LUN has one path by design, run `pathmesh lun set mail min-paths=1`. Do the same for the other LUNs"
+    )
+    [unnamed] = group_findings(findings, lambda _: "mpatha", {"36b": "wiki"})
+    assert "`pathmesh lun set 36a min-paths=1`" in unnamed.instructions()

@@ -1,0 +1,117 @@
+"""Every interface shows the one list of problems: the same codes with the same hints. Two agents run in virtual time."""
+
+import contextlib
+from unittest.mock import patch
+
+import pytest
+
+from agent import main
+from agent.cluster.problems.sources import Contribution
+from agent.features.audit.readers.usable import UsableReader
+from agent.features.trials.evidence import health_snapshot
+from apply.cells.audit.usable import WRITES, UsableFacts
+from scripts.cluster.san_sample import configure
+from store.codes.entry import Code, CodeEntry, Severity
+from store.codes.finding import Subject, finding
+from store.codes.table import _TABLE_POSITIONS, CODE_TABLE, CONDITIONS
+from tests.agent.cluster.san.setups import cluster as virtual
+from tests.agent.cluster.san.setups.hosts import Hosts, User
+from tests.agent.features.incidents.night import Night
+from tests.agent.problems_of import alert_collector
+
+pytestmark = pytest.mark.slow
+
+LUN = "vm-02"
+NEW_CODE = Code("lun-too-warm")
+
+
+@contextlib.contextmanager
+def running(**options):
+    """Yield a healthy cluster. Its attribute `n1` is the first agent's `Node`."""
+    nodes, open_agent = {}, virtual.open_agent
+
+    @contextlib.asynccontextmanager
+    async def open_and_remember(settings):
+        async with open_agent(settings) as agent:
+            nodes[settings.node.name] = agent.node
+            yield agent
+
+    with patch.object(virtual, "open_agent", open_and_remember), virtual.virtual_cluster() as cluster:
+        hosts = Hosts(cluster.directory, 2, 4, **options)
+        hosts.write()
+        with cluster.running():
+            configure(cluster.run, hosts)
+            cluster.wait(40)
+            night = Night(cluster, hosts)
+            night.n1 = nodes["n1"]
+            yield night
+
+
+def problems_everywhere(night):
+    """Return the hints of the LUN's problems by code, after checking that the status, `lun show` and the alerts agree."""
+    wwid, cluster = night.hosts.wwids[LUN], night.cluster
+
+    def of_lun(findings):
+        relevant = [item for item in findings if item["severity"] != "info" and wwid in item["ids"] and item["code"] != "common-cause"]
+        return {item["code"]: (item["severity"], item["hint"]) for item in relevant if "n2" in item["nodes"]}
+
+    status, shown = cluster.get("/v1/status")["findings"], cluster.get(f"/v1/luns/{wwid}")["findings"]
+    scan = cluster._loop.run_until_complete(alert_collector(night.n1).collect())
+    alerted = [item._replace(alias=LUN).json() for problem in scan.problems for item in night.n1.view.outages().with_hints(problem.finding)]
+    assert of_lun(status) == of_lun(shown) == of_lun(alerted)
+    return {code: hint for code, (_, hint) in of_lun(status).items()}
+
+
+def test_failing_io():
+    async def read(reader, requested):
+        return UsableFacts(failing_io={WRITES: [night.hosts.wwids[LUN]]} if reader._host.node == "n2" else {})
+
+    with running(users={"n2": {1: User("mount")}}) as night, patch.object(UsableReader, "read", read):
+        night.cluster.wait(60)
+        assert problems_everywhere(night).keys() == {"io-failing"}
+        assert [incident["code"] for incident in night.incidents()] == ["io-failing"]
+        assert [line.split()[0] for line in night.cluster.run("lun", "ls").stdout.splitlines() if "io-failing" in line] == [LUN]
+
+
+def test_a_retirement_that_waits_for_the_users_of_a_dead_lun():
+    with running(users={"n2": {1: User("mount")}}) as night:
+        night.hosts.unmapped.append(LUN)
+        night.hosts.write()
+        night.cluster.wait(30)
+        night.cluster.run("lun", "retire", LUN, "--dead", "--yes", "--no-wait")
+        night.cluster.wait(60)
+        hints = problems_everywhere(night)
+        assert any(code.startswith("retire-") for code in hints) and not any("rescan" in hint for hint in hints.values())
+        assert not any(incident["code"].startswith("retire-") for incident in night.incidents())
+
+
+def test_a_path_that_is_used_directly():
+    with running() as night:
+        night.hosts.users = {"n2": {1: User("mount", 0)}}
+        night.hosts.write()
+        night.cluster.wait(200)
+        hints = problems_everywhere(night)
+        assert [item["hint"] for item in night.cluster.get("/v1/nodes")["direct_use"]] == [hints["path-used-directly"]]
+
+
+def test_a_new_kind_of_problem_needs_only_a_code_and_a_source(monkeypatch):
+    entry, warm = CodeEntry(Severity.ERROR, "the LUN is too warm", "Open a window", "die LUN ist zu warm"), []
+
+    def source(scope):
+        return Contribution([finding(NEW_CODE, about=Subject.LUN, ids=[wwid], nodes=scope.nodes) for wwid in warm])
+
+    for table in (CODE_TABLE, CONDITIONS):
+        monkeypatch.setitem(table, NEW_CODE, entry)
+    monkeypatch.setitem(_TABLE_POSITIONS, NEW_CODE, len(CONDITIONS))
+    sources = main.problem_sources
+    monkeypatch.setattr(main, "problem_sources", lambda: [*sources(), source])
+    with running(guests=True) as night:
+        warm.append(night.hosts.wwids[LUN])
+        night.cluster.wait(120)
+        assert problems_everywhere(night).keys() == {NEW_CODE}
+        for command in ("status", "check", f"lun show {LUN}", "guest show 102", "audit", "incidents", "doctor"):
+            output = night.cluster.run(*command.split(), check=False).stdout
+            assert "too warm" in " ".join(output.split()), command
+        assert NEW_CODE in night.cluster.run("metrics").stdout
+        assert [error["code"] for error in night.cluster.get("/v1/headlines")["errors"]] == [NEW_CODE]
+        assert [key.code for key in health_snapshot(night.n1.problems).problems] == [NEW_CODE]

@@ -1,0 +1,143 @@
+"""Complete agents, their simulated hosts and the command line in one thread, in virtual time.
+
+Only the clocks and the network between the agents are replaced.
+"""
+
+import asyncio
+import contextlib
+import json
+import subprocess
+import tempfile
+import time
+from collections.abc import Coroutine, Iterator
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+from structlog.testing import capture_logs
+
+from agent.base.settings.schema import Settings
+from agent.base.statedir.bootstrap import init_cluster
+from agent.base.statedir.node_identity import NodeIdentity, encode_node_identity
+from agent.base.statedir.watermark import Watermark, write_watermark
+from agent.cli.client import AgentClient, _ResponseReader
+from agent.cli.root import root
+from agent.main import open_agent
+from apply.simulated.server import serve_simulated_host
+from scripts.cluster.seed_database import seed_database
+from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
+from store.database.sqlite import Database
+from store.replica.auth.members import Role
+from tests.agent.cli.conftest import runner
+from tests.agent.cluster.san.setups.virtual_time import virtual_loop
+from tests.agent.conftest import make_settings
+
+NODES = ("n1", "n2")
+POLL_SECONDS = 10
+
+
+class VirtualCluster:
+    """Two nodes. Commands and requests go to n1. Time passes only while a method of this class waits."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.plain_node = ""
+        """The node that publishes one cell per map, as older versions do, instead of the grouped format."""
+        self._settings = {"n1": self._prepare("n1")}
+        self._tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
+        self._loop: asyncio.AbstractEventLoop
+        init_cluster(self._settings["n1"], "n1", "san")
+        asyncio.run(self._join("n2"))
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        """Run the hosts and the agents. The LUN files must exist."""
+        with virtual_loop() as self._loop, capture_logs() as logs:
+            network, receive = MemoryNetwork(later=self._loop.call_later), _ResponseReader._receive
+
+            def open_transport(keys: Any, listen: str, allowed: Any, sink: Any, **_: Any) -> MemoryTransport:
+                return MemoryTransport(network, keys.mesh_public, listen, allowed, sink)
+
+            def serve_and_receive(reader: _ResponseReader) -> bool:
+                self._loop.add_reader(reader.connection, self._loop.stop)
+                timeout = self._loop.call_at(reader.deadline, self._loop.stop)
+                self._loop.run_forever()
+                timeout.cancel()
+                self._loop.remove_reader(reader.connection)
+                return receive(reader)
+
+            with patch("agent.main.ZeroMQTransport", open_transport), patch.object(_ResponseReader, "_receive", serve_and_receive):
+                try:
+                    for name, settings in self._settings.items():
+                        host, luns = settings.multipath, self.directory / name / "luns.toml"
+                        self._start(name, "host", serve_simulated_host(host.socket, host.etc_dir, luns, host.program))
+                        self._start(name, "agent", self._run_agent(settings))
+                    yield
+                finally:
+                    for name, process in reversed(list(self._tasks)):
+                        self.stop(name, process)
+        assert not [entry for entry in logs if entry.get("exc_info")], "an agent has logged an unexpected exception"
+
+    def wait(self, seconds: float) -> None:
+        """Let virtual time pass."""
+        self._loop.run_until_complete(asyncio.sleep(seconds))
+
+    def stop(self, node: str, process: str) -> None:
+        """Stop a node's `agent` or `host`. Raises the exception with which it has crashed, if any."""
+        task = self._tasks.pop((node, process))
+        task.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            self._loop.run_until_complete(task)
+
+    def get(self, path: str) -> Any:
+        """Send a GET request and return its JSON body."""
+        return json.loads(AgentClient(str(self._settings["n1"].api.socket), 60).request("GET", path).body)
+
+    def run(self, *arguments: str, check: bool = True, stdin: str | None = None) -> "subprocess.CompletedProcess[str]":
+        """Run a pathmesh command, as `scripts.cluster.nodes.Node.run` does."""
+        result = runner().invoke(root, ["--socket", str(self._settings["n1"].api.socket), *arguments], stdin, catch_exceptions=False)
+        assert not (check and result.exit_code), f"pathmesh {' '.join(arguments)}: {result.output}"
+        return subprocess.CompletedProcess(arguments, result.exit_code, result.stdout, result.stderr)
+
+    def _prepare(self, name: str, **gossip: str) -> Settings:
+        directory = self.directory / name
+        (directory / "etc" / "conf.d").mkdir(parents=True)
+        return make_settings(directory, node={"name": name}, gossip=gossip, multipath={"poll_interval_ms": 1000 * POLL_SECONDS})
+
+    async def _join(self, name: str) -> None:
+        """Give a node the state that `pathmesh join` leaves."""
+        async with seed_database(self._settings["n1"], time.time()) as seeder:
+            keys = seeder.join(name, Role.ADMIN)
+        registry = seeder.replica.registry
+        settings = self._settings[name] = self._prepare(name, listen=registry.by_name[name].endpoint)
+        identity = NodeIdentity(name, seeder.actor(name), seeder.birth.cluster_id, "san", tuple(registry.active))
+        keys.save(settings.node.keys_dir)
+        database = await Database.open(settings.node.state_dir)
+        await database.put_meta({"node": encode_node_identity(identity)})
+        await database.close()
+        write_watermark(settings.node.state_dir, Watermark(identity, members=identity.bootstrap))
+
+    def _start(self, node: str, process: str, work: Coroutine[Any, Any, None]) -> None:
+        self._tasks[node, process] = self._loop.create_task(work)
+        self.wait(0.5)
+
+    async def _run_agent(self, settings: Settings) -> None:
+        async with open_agent(settings) as agent:
+            node = agent.node
+            if settings.node.name == self.plain_node:
+                node.host._poll_loop._format.encode = list
+            serving = asyncio.create_task(agent.server.serve(sockets=[agent.local_socket]))
+            try:
+                async with asyncio.TaskGroup() as group:
+                    for component in (node.runner, node.host, node.event_producer):
+                        group.create_task(component.run())
+            finally:
+                agent.server.finish()
+                await serving
+
+
+@contextlib.contextmanager
+def virtual_cluster() -> Iterator[VirtualCluster]:
+    """Yield a cluster that is not running yet. Its directory has a short name, because it contains sockets."""
+    with tempfile.TemporaryDirectory(prefix="san-") as directory:
+        yield VirtualCluster(Path(directory))

@@ -1,0 +1,59 @@
+"""Unconfigured maps across the cluster: their names, accepting their paths, and the LUNs that storages need."""
+
+from typing import Any
+
+import pytest
+
+from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.lun_names import resolve_lun
+from agent.edits.accept.paths import accept_paths
+from agent.host.health.needed_luns import needed_luns
+from apply.config.expected_nodes import Consumer, ProxmoxNodes
+from apply.config.model import Model, Storage
+from store.errors import UsageError
+from store.health.cells import MULTIPATH_MAP, Cell
+from store.limits import limit
+from tests.agent.cluster.view.test_cluster_view import wait_until_fresh
+
+A, B = "3600140500000000a0000000000000001", "3600140500000000b0000000000000002"
+
+
+def named(wwid: str, name: str, state: str = "healthy", *reasons: Any) -> Cell:
+    return Cell(MULTIPATH_MAP, wwid, state, reasons, {"alias": name})
+
+
+def test_a_storage_needs_its_luns_only_on_its_nodes() -> None:
+    storages = {"vm": Storage("vm", "lvm", nodes=frozenset({"n1"}), options={"vgname": "vg"})}
+    proxmox = {B: {Consumer("pve", "lvm", ""): ProxmoxNodes(frozenset({"n2"}))}}
+    uses = {A: ("pv:vg",), "36other": ("pv:other",)}
+    assert [needed_luns(node, Model(storages=storages), proxmox, uses) for node in ("n1", "n2", "n3")] == [{A}, {B}, set()]
+
+
+@pytest.mark.anyio
+async def test_a_map_is_named_and_accepted_by_its_name_on_the_affected_node(memory_cluster: Any, eventually: Any) -> None:
+    cluster = memory_cluster("n1", "n2")
+    await wait_until_fresh(cluster, eventually)
+    cluster["n1"].runner.observe([named(A, "mpatha"), named(B, "mpathb")])
+    cluster["n2"].runner.observe([named(A, "mpathb", "failed", "map-vanished")])
+    view = cluster["n1"].view
+    await eventually("n2 has reported", lambda: A in view.cells_of("n2", MULTIPATH_MAP))
+    assert display_names(view).full(A) == f"mpathb ({A})"
+    assert (resolve_lun(view, "/dev/mapper/mpatha"), resolve_lun(view, "mpathb", ["n2"], writing=True)) == (A, A)
+    with pytest.raises(UsageError, match="more than one LUN"):
+        resolve_lun(view, "mpathb", writing=True)
+    result = await accept_paths(view, cluster["n1"].writer, A, None, by="n1", reason="", expires_seconds=None, dry_run=False)
+    assert list(result.paths) == ["n2"] and list(view.config.acks) == [f"ack/n2/{A}"]
+
+
+@pytest.mark.anyio
+@pytest.mark.slow
+async def test_the_reports_of_2000_detached_volumes_do_not_accumulate(memory_cluster: Any, eventually: Any) -> None:
+    cluster = memory_cluster("n1", "n2")
+    for cycle in range(2000):
+        cluster["n1"].runner.observe([named(f"36001405{cycle:025x}", "mpatha")])
+        cluster["n1"].runner.observe([])
+    cluster["n1"].runner.observe([named(A, "mpatha")])
+    await eventually("n2 has the last report", lambda: A in cluster["n2"].view.cells_of("n1", MULTIPATH_MAP))
+    for node in cluster.nodes.values():
+        assert len(node.view.entries("n1")) <= limit("stream_tombstones") + 2
+        assert list(node.view.matrix.rows(MULTIPATH_MAP)) == [A]

@@ -1,0 +1,133 @@
+"""Alerts from real agents, under the systemd unit's restrictions if this user can impose them."""
+
+import asyncio
+import dataclasses
+import json
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from agent.features.alerts.delivery_state import DESTINATION_KIND
+from agent.features.alerts.schedule import AlertKind, DueAlert
+from scripts.cluster import confined
+from scripts.cluster.nodes import Cluster, Node, together, wait_for
+from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
+from scripts.memory_records import MemoryRecords
+from tests.agent.conftest import make_settings
+from tests.agent.problems_of import alerts_of
+
+
+def start(node: Node) -> None:
+    node.start_agent(prefix=confined.prefix(node.directory / "state", node.directory / "run", node.etc))
+
+
+def codes(node: Node, of: str = "status") -> list[str]:
+    return [each["code"] for each in node.get(f"/v1/{of}")["findings"]]
+
+
+@pytest.mark.slow
+def test_a_failed_path_is_sent_once_to_each_destination(tmp_path: Path, mailbox: Any, hook: Any, request: pytest.FixtureRequest) -> None:
+    box, posts, program, fed = mailbox(), hook(), tmp_path / "s3cret", tmp_path / "n2/run/fed"
+    alerts = {"mail_to": "ops@example.org", "smtp": box.address, "webhook": posts.url, "program": program}
+    cluster = Cluster(tmp_path, 2, settings={"alerts": alerts | {"gather_seconds": 1, "grace_seconds": 600}})
+    request.addfinalizer(cluster.stop)
+    n1, n2 = cluster.nodes
+    program.write_text(f'#!/bin/sh\nread -r line\ncase $line in *\'"demo","node":"n1"\'*) exit 3;; esac\nprintf "%s\\n" "$line" >> {fed}\n')
+    program.chmod(0o700)
+    for node in cluster.nodes:
+        write_luns(node)
+        node.start_host()
+    n1.run("init", "--cluster", "demo")
+    start(n1)
+    n2.run("join", n1.ask("POST", "/v1/members/tokens", {"role": "admin"}).json["token"])
+    start(n2)
+    together(n1, n2)
+    n1.run("lun", "add", LUN_A, "--alias", "vmpool-a")
+    wait_for("two maps", lambda: [each["state"] for each in n1.get("/v1/status")["luns"][0]["nodes"].values()] == ["healthy"] * 2)
+    assert not box.got and not posts.got
+
+    begun = time.monotonic()
+    n2.ask_host("fail path sda")
+    wait_for("a mail and a webhook", lambda: box.got and posts.got)
+    print(f"sent after {time.monotonic() - begun:.2f} s\n{box.got[0]['Subject']}\n{box.got[0].get_content()}")
+    assert ": vmpool-a on n2" in box.got[0]["Subject"] and f"failed: {path_id(n2, 1)}" in box.got[0].get_content()
+    assert json.loads(wait_for("n2 runs the program that fails on n1", fed.read_text))["luns"] == posts.got[0]["luns"]
+    assert "alert-failed" in codes(n2) and "alert-failed" in codes(n1, "doctor")
+    done = n1.run("alerts", "test", check=False)
+    assert done.returncode == 1 and "status 3" in done.stdout and done.stdout.count(" sent") == 2
+    shown = [n2.ask("GET", f"/v1/{what}").body for what in ("status", "dump", "recording")]
+
+    # A sender that stops before it has shared what it sent causes a repeat. A later report from n1 proves that n2 has that too.
+    n1.run("lun", "add", LUN_B)
+    wait_for("a later report", lambda: [lun["nodes"].get("n1", {}).get("state") for lun in n2.get("/v1/status")["luns"]] == ["healthy"] * 2)
+    n1.stop()
+    wait_for("n2 is the sender", lambda: "reporter-offline" in codes(n2))
+    n2.ask_host("fail path sdb")
+    wait_for("the change is sent", lambda: len(box.got) > 2 and len(posts.got) > 2)
+    n2.stop()
+    reported = [(each["node"], each["kind"], each["cut_off_from"]) for each in posts.got]
+    assert reported == [("n1", "problem", []), ("n1", "test", []), ("n2", "change", ["n1"])] and len(box.got) == 3
+    kept = [file.read_bytes() for pattern in ("n?/agent.log", "n?/state/pathmesh.db*") for file in tmp_path.glob(pattern)]
+    assert not any(b"s3cret" in each or b"failed to check for alerts" in each for each in (*shown, *kept))
+
+
+@pytest.mark.slow
+def test_a_single_node_remembers_sent_alerts_after_a_restart(tmp_path: Path, hook: Any, request: pytest.FixtureRequest) -> None:
+    posts = hook()
+    cluster = Cluster(tmp_path, 1, settings={"alerts": {"webhook": posts.url, "gather_seconds": 1, "grace_seconds": 2}})
+    request.addfinalizer(cluster.stop)
+    [node] = cluster.nodes
+    write_luns(node)
+    cluster.start()
+    node.run("lun", "add", LUN_A)
+    wait_for("a map", lambda: node.get("/v1/status")["luns"][0]["nodes"]["n1"]["state"] == "healthy")
+    node.ask_host("fail path sda")
+    wait_for("the alert is sent", lambda: "alert sent" in node.log("agent"))
+    node.stop()
+    node.ask_host("reinstate path sda")
+    node.start_agent()
+    wait_for("the resolution is sent", lambda: len(posts.got) > 1)
+    assert [each["kind"] for each in posts.got] == ["problem", "resolved"]
+
+
+class BusyRecords(MemoryRecords):
+    """A database that is busy with other writes until `free` is set."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.queued, self.free, self.written = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    async def change(self, *arguments: Any) -> None:
+        self.queued.set()
+        await self.free.wait()
+        await super().change(*arguments)
+        self.written.set()
+
+
+def test_a_sent_alert_is_stored_although_the_agent_stops_while_the_database_is_busy(lone: Any, hook: Any, tmp_path: Path) -> None:
+    posts = hook()
+    node = dataclasses.replace(lone.node, settings=make_settings(tmp_path / "alerting", alerts={"webhook": posts.url}))
+
+    async def send_and_stop() -> dict[str, bytes]:
+        records = BusyRecords()
+        alerts = alerts_of(node, records)
+        sending = asyncio.create_task(alerts._send(alerts._channels[0], DueAlert(AlertKind.RESOLVED, {})))
+        await records.queued.wait()
+        sending.cancel()
+        await asyncio.wait([sending])
+        records.free.set()
+        await asyncio.wait_for(records.written.wait(), 5)
+        return await records.load(DESTINATION_KIND)
+
+    assert len(lone.run(send_and_stop())) == len(posts.got) == 1
+
+
+@pytest.mark.slow
+def test_without_a_destination_a_test_is_refused_and_nothing_is_loaded(lone: Any) -> None:
+    answer = lone.ask("POST", "/v1/alerts/test")
+    assert answer.status == 422 and b"alerts.mail_to" in answer.body
+    subprocess.run([sys.executable, "-c", "import sys, agent.main; assert 'agent.features.alerts' not in sys.modules"], check=True)

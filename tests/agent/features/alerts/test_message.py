@@ -1,0 +1,86 @@
+"""The subject and the text of an alert."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agent.features.alerts.message import AlertMessage, Origin, compose
+from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
+from agent.features.alerts.schedule import AlertKind, DueAlert
+from agent.features.alerts.subject import problem_subject
+from store.codes.finding import Subject, finding
+from store.codes.maps import PATH_FAILED, PATH_LOST
+
+WWID = "3600140500000000a0000000000000001"
+ORIGIN = Origin("demo", "n1", name_of=lambda wwid: f"vm-01 ({wwid})", short_name_of=lambda _: "vm-01")
+
+
+def failed(paths: PathSummary) -> AlertProblem:
+    return AlertProblem(finding(PATH_FAILED, "a path has failed", about=Subject.LUN, ids=[WWID], nodes=["n3"]), paths)
+
+
+def alert(*problems: AlertProblem) -> AlertMessage:
+    return compose(DueAlert(AlertKind.PROBLEM, {}, problems), ORIGIN, 0)
+
+
+def test_the_subject_has_the_problem_first_and_the_alias_without_the_wwid() -> None:
+    message = alert(failed(PathSummary(3, 4, ("a",))))
+    assert message["subject"] == "[pathmesh demo] WARNING: a path has failed: vm-01 on n3"
+    assert "warning: vm-01 on n3: a path has failed (path-failed)\n" in message["text"]
+
+
+def test_the_subject_reports_the_last_path_and_counts_the_other_problems() -> None:
+    other = AlertProblem(finding(PATH_LOST, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
+    subject = alert(other, failed(PathSummary(1, 2)))["subject"]
+    assert subject == "[pathmesh demo] WARNING: one path left, a path has failed: vm-01 on n3 (and 1 more problem)"
+
+
+def test_the_text_distinguishes_failed_from_lost_paths_and_the_json_lists_both() -> None:
+    message = alert(failed(PathSummary(1, 4, ("a", "b", "c"), lost=("c",))))
+    assert f"  vm-01 ({WWID}) on n3: 1 of 4; failed: a, b; lost: c\n" in message["text"]
+    assert message["luns"] == [
+        {
+            "wwid": WWID,
+            "name": f"vm-01 ({WWID})",
+            "short_name": "vm-01",
+            "node": "n3",
+            "usable": 1,
+            "expected": 4,
+            "io_fails": False,
+            "gone": ("a", "b", "c"),
+            "storages": [],
+            "guests": None,
+        }
+    ]
+
+
+def test_a_long_subject_keeps_the_problem_the_node_and_the_counts() -> None:
+    subject = problem_subject("demo", "ERROR", "all paths have failed", [f"{n}" * 63 for n in range(5)], ["n3"], 12)
+    assert subject == f"[pathmesh demo] ERROR: all paths have failed: {'0' * 36}... +4 on n3 (+12)"
+
+
+def test_long_names_leave_room_for_the_first_words_of_the_problem():
+    subject = problem_subject("c" * 40, "improved, but still WARNING", "one path left (1 of 4)", ["v" * 40], [], 1)
+    assert subject.endswith("WARNING: one path left...: vvvvvvvvv... (+1)")
+
+
+names = st.text(min_size=1, max_size=5) | st.text(min_size=40, max_size=130)
+any_problem = st.builds(
+    lambda text, about, name, node, usable: AlertProblem(
+        finding(PATH_FAILED, f"fault{text}", about=about, ids=name, nodes=node), PathSummary(usable, 4) if name else None
+    ),
+    st.sampled_from(["", " x" * 20, "\n" * 200]),
+    st.sampled_from(Subject),
+    st.lists(names, max_size=1),
+    st.lists(names, max_size=1),
+    st.integers(0, 4),
+)
+
+
+@given(st.sampled_from(AlertKind), st.lists(any_problem, max_size=6), st.booleans(), names, names)
+def test_every_subject_is_one_line_of_at_most_100_characters(
+    kind: AlertKind, problems: list[AlertProblem], improved: bool, cluster: str, node: str
+) -> None:
+    subject = compose(DueAlert(kind, {}, problems, improved=improved), Origin(cluster, node), 0)["subject"]
+    assert len(subject) <= 100 and subject.isprintable()
+    if problems and kind is not AlertKind.TEST:
+        assert "WARNING: fault" in subject or "WARNING: one path left" in subject

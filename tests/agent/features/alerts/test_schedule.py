@@ -1,0 +1,369 @@
+"""The alert schedule of three nodes in virtual time: which node sends which alert, and when."""
+
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from agent.features.alerts.delivery_state import DeliveryReport, SentAlert, decode_sent
+from agent.features.alerts.message import AlertMessage, Origin, compose
+from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.features.alerts.schedule import AlertKind, DueAlert, Schedule
+from scripts.golden.alerts import alert_files
+from store.codes.entry import Code
+from store.codes.finding import Subject, finding
+from store.codes.host import DAEMON_DOWN, WRITE_FAILED
+from store.codes.maps import (
+    ALL_PATHS_FAILED,
+    FLAPPING,
+    LUN_SHRUNK,
+    NAMESPACE_LOST,
+    PATH_FAILED,
+    REPORTER_OFFLINE,
+    SINGLE_PATH,
+    STANDBY_ONLY,
+)
+from store.health.detail import read_detail
+from store.limits import limit
+
+NAMES = ("n1", "n2", "n3")
+
+
+def lun(name: str, usable: int = 1, node: str = "n3", code: Code = PATH_FAILED) -> AlertProblem:
+    return AlertProblem(finding(code, about=Subject.LUN, ids=[name], nodes=[node]), PathSummary(usable, 4, ("fc:1>2",)))
+
+
+class World:
+    def __init__(self) -> None:
+        self.now = 0
+        self.nodes = {name: (ProblemTracker(30), Schedule(name, 120, 86_400)) for name in NAMES}
+        self.sides: list[tuple[str, ...]] = [NAMES]
+        self.broken: set[str] = set()
+        self.healthy = True
+        self.maintenance: set[str] = set()
+        self.last: AlertMessage = {}
+
+    def run(self, seconds: int, *problems: AlertProblem, step: int = 1) -> list[tuple[int, str, str]]:
+        """Advance time and return each delivery attempt as (elapsed seconds, node, alert kind or "failed")."""
+        tries = []
+        for passed in range(0, seconds, step):
+            reports = {name: read_detail(schedule.report.to_plain(), DeliveryReport) for name, (_, schedule) in self.nodes.items()}
+            for side in self.sides:
+                tries += [
+                    (passed, name, kind) for name in side if (kind := self._check_node(name, {n: reports[n] for n in side}, problems))
+                ]
+            self.now += step
+        return tries
+
+    def _check_node(self, name: str, reports: dict[str, DeliveryReport], problems: tuple[AlertProblem, ...]) -> str:
+        tracker, schedule = self.nodes[name]
+        away = [each for each in NAMES if each not in reports]
+        seen = [each for each in problems if each.node not in away] + [
+            AlertProblem(finding(REPORTER_OFFLINE, nodes=[each])) for each in away
+        ]
+        seen = [each for each in seen if each.node not in self.maintenance]
+        incarnations = {each: None if each in away else 1 for each in NAMES if each not in self.maintenance}
+        situation = tracker.update(seen, incarnations, self.now, healthy=self.healthy, maintenance=self.maintenance)
+        for report in reports.values():
+            schedule.merge_sent(report.sent, self.now - report.sent.at, self.now)
+        if (due := schedule.due(situation, reports, reports, self.now)) is None:
+            return ""
+        if name in self.broken:
+            schedule.record_failure(self.now)
+            return "failed"
+        schedule.record_success(due, self.now, self.now)
+        self.last = compose(due, Origin("c", name, away, sorted(self.maintenance)), self.now)
+        return due.kind
+
+    def failing(self) -> list[str]:
+        """Return the nodes that show `alert-failed`."""
+        return [name for name, (_, schedule) in self.nodes.items() if schedule.failing]
+
+
+@pytest.fixture
+def world() -> World:
+    found = World()
+    assert found.run(40) == []
+    return found
+
+
+def test_a_problem_is_followed_by_a_change_a_reminder_and_a_resolution(world: World) -> None:
+    assert world.run(10, lun("a")) == [(2, "n1", "problem")]
+    assert world.run(10, lun("a"), lun("b")) == []
+    assert world.run(400, lun("a"), lun("b"), lun("c")) == [(102, "n1", "change")]
+    assert world.run(90_000, lun("a"), lun("b"), lun("c"), step=300) == [(86_400, "n1", "reminder")]
+    assert "What to do: " in world.last["text"]
+    assert world.run(200_000, step=1000) == [(0, "n1", "resolved")]
+
+
+def test_one_more_lost_path_is_a_change_and_a_fault_after_the_resolution_is_a_new_problem(world: World) -> None:
+    world.run(200, lun("a", 3))
+    assert world.run(200, lun("a", 2)) == [(2, "n1", "change")]
+    assert world.run(5) + world.run(5, lun("a")) == [(0, "n1", "resolved"), (2, "n1", "problem")]
+
+
+def test_a_problem_that_passed_between_two_messages_is_reported(world: World) -> None:
+    world.run(10, lun("a"))
+    world.run(1, lun("a", 0, code=ALL_PATHS_FAILED))
+    assert world.run(400, lun("a")) == [(111, "n1", "change")]
+    assert [each["code"] for each in world.last["passed"]] == [ALL_PATHS_FAILED]
+
+
+def test_state_changes_of_a_flapping_lun_send_no_alert(world: World) -> None:
+    world.run(200, lun("a"), lun("a", code=FLAPPING))
+    assert world.run(200, lun("a", 2, code=FLAPPING)) == []
+
+
+def test_no_resolution_is_sent_until_the_cluster_is_known_to_be_healthy(world: World) -> None:
+    world.run(200, lun("a"))
+    world.healthy = False
+    assert world.run(200) == []
+
+
+def test_the_next_node_takes_over_after_a_failed_attempt_and_stays_the_sender(world: World) -> None:
+    world.broken = {"n1"}
+    assert world.run(200, lun("a")) == [(2, "n1", "failed"), (3, "n2", "problem")]
+    assert world.run(200) == [(0, "n2", "resolved")]
+
+
+def test_nodes_retry_in_rotation_when_all_fail_and_no_alert_is_lost(world: World) -> None:
+    world.broken = set(NAMES)
+    assert [each[:2] for each in world.run(60, lun("a"))] == [(2, "n1"), (3, "n2"), (4, "n3"), (35, "n1")]
+    world.broken = set()
+    assert world.run(300) == [(6, "n2", "resolved")] and world.last["passed"]
+
+
+@pytest.mark.parametrize("name", ["n1", "n3"])
+def test_a_quick_restart_raises_ends_and_repeats_nothing(world: World, name: str) -> None:
+    faults = (lun("a"), AlertProblem(finding(WRITE_FAILED, nodes=[name])))
+    world.run(200, *faults)
+    world.sides = [tuple(each for each in NAMES if each != name)]
+    assert world.run(25, *faults) == []
+    world.sides, world.nodes[name] = [NAMES], (ProblemTracker(30), Schedule(name, 120, 86_400))
+    assert world.run(10, faults[0]) + world.run(300, *faults) == []
+
+
+def test_problems_caused_by_a_restart_have_a_grace_time_but_a_failed_path_has_none(world: World) -> None:
+    stopped, unwritten = AlertProblem(finding(DAEMON_DOWN, nodes=["n2"])), AlertProblem(finding(WRITE_FAILED, nodes=["n2"]))
+    assert world.run(20, stopped) + world.run(5) + world.run(40, stopped) == [(32, "n1", "problem")]
+    assert World().run(40, unwritten) == [(32, "n1", "problem")]
+    assert World().run(40, lun("a")) == [(2, "n1", "problem")]
+
+
+def test_each_side_of_a_partition_sends_once(world: World) -> None:
+    world.sides = [("n1", "n2"), ("n3",)]
+    world.run(3)
+    world.sides = [("n1",), ("n2",), ("n3",)]
+    assert world.run(600) == [(29, name, "problem") for name in NAMES]
+    assert "n3 cannot reach n1, n2" in world.last["text"]
+    world.sides = [NAMES]
+    assert [each[1:] for each in world.run(600)] == [("n1", "resolved")]
+
+
+def test_luns_with_the_fewest_usable_paths_come_first_and_the_message_is_bounded(world: World) -> None:
+    many = [lun(f"a{number}", 3, f"{number:063}") for number in range(600)]
+    assert len(world.run(600, *many, lun("y", 2), lun("z\nBcc: x", 1), step=200)) == 1
+    assert [each["usable"] for each in world.last["luns"][:3]] == [1, 2, 3] and world.last["more_luns"] == 552
+    assert "WARNING: one path left, a path has failed: z Bcc: x on n3 (and " in world.last["subject"]
+    assert len(msgspec.msgpack.encode(world.nodes["n1"][1].report)) < limit("cell_bytes")
+
+
+def test_a_malformed_report_is_read_as_nothing_sent() -> None:
+    assert read_detail({"sent": {"number": 2**64 - 1, "at": "x", "marks": {"a": 1}}, "failed": -1}, DeliveryReport) == DeliveryReport()
+    assert decode_sent(b"\xff") == decode_sent(b"[]") == SentAlert()
+
+
+def test_the_released_format_is_read_and_hashed_the_same() -> None:
+    golden, made = Path(__file__).parents[3] / "data/golden/alerts-1", dict(alert_files())
+    sent = decode_sent((golden / "record.json").read_bytes())
+    assert sent.number == 7 and sent == decode_sent(made["record.json"])
+    assert read_detail(msgspec.json.decode((golden / "report.json").read_bytes()), DeliveryReport) == DeliveryReport(sent, 2)
+
+
+def test_the_end_of_a_partition_is_one_message_though_reports_come_before_their_nodes_count(world: World) -> None:
+    world.sides, fault = [("n1",), ("n2", "n3")], lun("a", node="n1")
+    world.run(600, fault, lun("b"))
+    world.nodes["n1"][1].merge_sent(world.nodes["n2"][1].report.sent, 480, world.now)
+    assert world.run(2, fault, lun("b")) == []
+    world.sides = [NAMES]
+    assert world.run(600, fault, lun("b")) == [(30, "n1", "change")]
+
+
+# -- sequences of problems ---------------------------------------------------------------------------------------------
+
+
+def down(name: str = "a", node: str = "n3") -> AlertProblem:
+    return lun(name, 0, node, ALL_PATHS_FAILED)
+
+
+def flapping(usable: int) -> list[AlertProblem]:
+    return [lun("a", usable, code=FLAPPING), *([lun("a", usable)] if usable < 4 else [])]
+
+
+def paths(world: World) -> list[tuple[str, int]]:
+    return [(each["node"], each["usable"]) for each in world.last["luns"]]
+
+
+def test_a_flapping_lun_that_gets_worse_is_reported(world: World) -> None:
+    world.run(10, *flapping(3))
+    assert world.run(200, *flapping(1)) == [(112, "n1", "change")]
+    assert paths(world) == [("n3", 1)] and "one path left" in world.last["subject"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("failed_for", "up_for"), [(60, 60), (3, 100), (1, 20)])
+def test_a_path_that_keeps_flapping_is_not_reported_again_and_again(world: World, failed_for: int, up_for: int) -> None:
+    world.run(10, *flapping(4))
+    sent = [each for _ in range(15) for each in world.run(failed_for, *flapping(3)) + world.run(up_for, *flapping(4))]
+    assert 1 <= len(sent) <= 2
+
+
+def test_a_flapping_lun_that_stays_better_is_reported_in_the_end(world: World) -> None:
+    world.run(200, *flapping(1))
+    assert world.run(1000, *flapping(3), step=10) == [(600, "n1", "change")] and paths(world) == [("n3", 3)]
+
+
+def test_another_failed_path_in_place_of_the_reported_one_is_reported(world: World) -> None:
+    world.run(200, lun("a", 3))
+    assert len(world.run(200, lun("a")._replace(paths=PathSummary(3, 4, ("fc:3>4",))))) == 1 and world.last["luns"][0]["gone"] == (
+        "fc:3>4",
+    )
+
+
+def test_a_short_loss_of_one_more_path_is_reported(world: World) -> None:
+    world.run(10, lun("a", 3))
+    assert len(world.run(10, lun("a", 2)) + world.run(400, lun("a", 3))) == 1
+    assert "a on n3: only 2 of 4 paths were usable" in world.last["text"]
+
+
+def test_an_error_does_not_wait_for_the_gathering_time(world: World) -> None:
+    world.run(3, lun("a"))
+    assert world.run(3, down()) == [(2, "n1", "change")] and world.last["severity"] == "error"
+    assert world.run(20, down(), down("b")) == [(9, "n1", "change")]
+
+
+def test_a_fault_on_all_nodes_is_not_blamed_on_the_first_to_report_it(world: World) -> None:
+    assert world.run(1, down(node="n2")) + world.run(300, *(down(node=name) for name in NAMES)) == [(1, "n1", "problem")]
+    assert paths(world) == [(name, 0) for name in NAMES]
+
+
+def test_a_recovery_path_by_path_and_node_by_node_sends_only_the_end(world: World) -> None:
+    world.run(200, down(node="n1"), down())
+    steps = [(down(),), (lun("a"), lun("a", code=SINGLE_PATH)), (lun("a", 2),), (lun("a", 3),), ()]
+    assert [each[2] for step in steps for each in world.run(20, *step)] == ["resolved"]
+
+
+def test_a_recovery_that_stops_halfway_is_reported_as_an_improvement(world: World) -> None:
+    world.run(200, down(node="n1"), down())
+    assert world.run(200, down()) == [(30, "n1", "change")] and re.search("improved, but still ERROR: .+: a on n3$", world.last["subject"])
+
+
+def test_an_outage_that_is_already_recovering_is_reported_as_passed(world: World) -> None:
+    assert world.run(1, down()) + world.run(5, down()._replace(recovering=True)) + world.run(5) == [(0, "n1", "resolved")]
+    assert [each["code"] for each in world.last["passed"]] == [ALL_PATHS_FAILED]
+
+
+def test_a_sender_that_takes_over_distinguishes_better_from_worse(world: World) -> None:
+    world.run(200, down(), down("b"))
+    world.broken = {"n1"}
+    assert world.run(200, down()) == [(30, "n1", "failed"), (31, "n2", "change")] and "improved" in world.last["subject"]
+
+
+@pytest.mark.parametrize(("afterwards", "sent"), [((), ["resolved"]), ((lun("a"),), [])])
+def test_maintenance_ends_no_problem(world: World, afterwards: tuple[AlertProblem, ...], sent: list[str]) -> None:
+    world.run(10, lun("a"))
+    world.run(10, lun("a"), lun("b"))
+    world.maintenance = {"n3"}
+    assert world.run(2000, lun("a"), lun("b"), step=10) == []
+    world.maintenance = set()
+    assert [each[2] for each in world.run(200, *afterwards)] == sent
+
+
+def test_the_other_nodes_are_reported_during_maintenance_and_the_node_itself_again_afterwards(world: World) -> None:
+    world.run(200, lun("a"), lun("a", node="n1"))
+    world.maintenance = {"n3"}
+    assert world.run(200, lun("a")) == [(0, "n1", "change")]
+    assert world.last["subject"] == "[pathmesh c] no problems outside maintenance" and "not included: n3" in world.last["text"]
+    world.maintenance = set()
+    assert len(world.run(200, lun("a"))) == 1 and paths(world) == [("n3", 1)]
+
+
+def test_a_problem_that_an_alert_left_out_during_a_restart_is_reported_again(world: World) -> None:
+    world.run(200, lun("a"))
+    world.sides = [("n1", "n2")]
+    assert len(world.run(10, lun("a"), lun("a", node="n1"))) == 1 and paths(world) == [("n1", 1)]
+    world.sides = [NAMES]
+    world.run(200, lun("a"), lun("a", node="n1"))
+    assert paths(world) == [("n1", 1), ("n3", 1)]
+
+
+@pytest.mark.parametrize("by_test", [False, True])
+def test_a_failure_ends_on_all_nodes_once_the_destination_works_again(world: World, by_test: bool) -> None:
+    world.broken = set(NAMES)
+    world.run(10, lun("a"))
+    assert world.failing() == list(NAMES)
+    world.broken = set()
+    if by_test:
+        world.nodes["n3"][1].record_success(DueAlert(AlertKind.TEST, {}), world.now, world.now)
+    assert [each[2] for each in world.run(60, lun("a"))] == ["problem"] and world.failing() == []
+    world.broken = {"n1"}
+    assert [each[1:] for each in world.run(200)] == [("n1", "failed"), ("n2", "resolved")] and world.failing() == ["n1"]
+
+
+def test_a_node_that_alone_failed_tries_again_after_a_later_message(world: World) -> None:
+    world.broken = {"n1"}
+    world.run(200, lun("a"))
+    assert world.failing() == ["n1"]
+    world.run(200)
+    assert world.failing() == []
+    assert [each[1:] for each in world.run(200, lun("a"))] == [("n1", "failed"), ("n2", "problem")] and world.failing() == ["n1"]
+
+
+def test_a_failure_after_a_restart_is_not_ended_by_an_earlier_success(world: World) -> None:
+    world.broken = set(NAMES)
+    world.run(10, lun("a"))
+    world.broken = set()
+    world.run(200, lun("a"))
+    world.nodes["n1"], world.broken = (ProblemTracker(30), Schedule("n1", 120, 86_400)), {"n1"}
+    world.run(200)
+    assert world.failing() == ["n1"]
+
+
+def test_the_subject_names_a_problem_of_the_severity_that_it_claims(world: World) -> None:
+    world.run(10, lun("a"), AlertProblem(finding(LUN_SHRUNK, about=Subject.LUN, ids=["b"], nodes=["n1"])))
+    assert re.search(r"ERROR: data at risk.*: b on n1 \((and 1 more problem|\+1)\)$", world.last["subject"])
+
+
+def test_a_step_up_to_an_error_is_no_recovery_although_more_paths_are_usable(world: World) -> None:
+    world.run(10, lun("a"), lun("a", code=SINGLE_PATH))
+    assert world.run(10, lun("a", 2), lun("a", 2, code=STANDBY_ONLY)) == [(2, "n1", "change")]
+    assert "improved" not in world.last["subject"]
+
+
+def test_standby_paths_that_return_after_an_outage_are_a_recovery(world: World) -> None:
+    world.run(200, lun("a", 0, code=ALL_PATHS_FAILED))
+    assert world.run(60, lun("a", 2, code=STANDBY_ONLY)) == [(30, "n1", "change")]
+    assert "improved" in world.last["subject"]
+
+
+def test_each_further_lost_namespace_is_a_new_error(world: World) -> None:
+    def lost(*wwids: str) -> AlertProblem:
+        return lun("nqn.a", 4, code=NAMESPACE_LOST)._replace(namespaces=frozenset(wwids))
+
+    world.run(20, lost("eui.1"))
+    assert world.run(200, lost("eui.1", "eui.2")) == [(2, "n1", "change")]
+    assert "improved" not in world.last["subject"]
+    assert world.run(200, lost("eui.2")) == [(30, "n1", "change")]
+    assert "improved" in world.last["subject"]
+
+
+@pytest.mark.parametrize(("refused", "gaps"), [(False, [30] * 7), (True, [30, 60, 120, 240, 480, 600, 600])])
+def test_a_destination_that_refuses_is_retried_less_and_less_often(refused: bool, gaps: list[int]) -> None:
+    tracker, schedule, attempts = ProblemTracker(30), Schedule("n1", 120, 86_400), []
+    for now in range(2400):
+        snapshot = tracker.update([lun("a", node="n1")], {"n1": 1}, now, healthy=False, maintenance=())
+        if schedule.due(snapshot, {}, {"n1"}, now) is not None:
+            schedule.record_failure(now, refused=refused)
+            attempts.append(now)
+    assert [attempts[index + 1] - attempts[index] for index in range(7)] == gaps

@@ -1,0 +1,245 @@
+"""The checks that storage returns after a reboot and survives one failure, from the host's files to the warnings."""
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from agent.features.audit.readers import boot
+from apply.cells.audit.facts import read_facts
+from apply.config.model import Storage
+from apply.host.port_sysfs import PortSysfs
+from scripts.golden.host.audit_boot import BOOT_SAMPLES
+from store.health.cells import NODE_FACTS, Cell
+from tests.agent.features.audit.boot_host import ALIAS_FILE, SECRET, UNITS, WANTS, WWID, BootHost
+from tests.apply.host.iscsi_tree import INITIATOR, TARGET
+
+pytestmark = pytest.mark.anyio
+
+SERVICE, SESSION, RECORD, MAP = "service-not-enabled", "session-not-persistent", "record-without-session", "map-not-persistent"
+NAME_FILE = "etc/iscsi/initiatorname.iscsi"
+NO_MULTIPATHD, NO_ISCSID = {f"{WANTS}/multipathd.service": None}, {f"{WANTS}/iscsid.service": None}
+MOUNTED = {"proc/self/mountinfo": "30 1 253:0 / /srv rw - ext4 /dev/mapper/data rw"}
+UNLISTED = {"etc/multipath/wwids": f"#{WWID}/"}
+BLACKLIST = {"etc/multipath.conf": 'blacklist {\nwwid ".*"\n}'}
+BINDINGS = "etc/multipath/bindings"
+FRIENDLY = {ALIAS_FILE: "defaults {\nuser_friendly_names yes\n}", BINDINGS: f"data {WWID}"}
+KUBERNETES = {"var/lib/kubelet/config.yaml": ""}
+NODE = {"var/lib/pathmesh/pathmesh.db": ""}
+STORAGE = f"iscsi: san\n\tportal 10.0.1.10\n\ttarget {TARGET}"
+
+
+@pytest.fixture
+def host(tmp_path, monkeypatch):
+    host = BootHost(tmp_path / "n1")
+    monkeypatch.setattr(boot, "port_sysfs", lambda root: PortSysfs(root / "sys", list, lambda connection: host.routes.get(connection.peer)))
+    return host
+
+
+@pytest.mark.parametrize(
+    ("files", "verdict"),
+    [
+        ({}, ""),
+        (NO_MULTIPATHD, SERVICE),
+        (NO_MULTIPATHD | {f"{WANTS}/multipathd.socket": ""}, ""),
+        (NO_MULTIPATHD | {"run/systemd/system/sysinit.target.wants/multipathd.service": ""}, SERVICE),
+        (NO_MULTIPATHD | {"sys/block/dm-0/dm/uuid": "CRYPT-1"}, ""),
+        ({"etc/systemd/system/multipathd.service": Path("/dev/null")}, SERVICE),
+        ({f"{UNITS}/multipathd.service": "ConditionPathExists=/etc/multipath.conf"}, SERVICE),
+        ({f"{UNITS}/multipathd.service": "ConditionPathExists=/etc/multipath.conf", "etc/multipath.conf": ""}, ""),
+        ({"proc/cmdline": "quiet multipath=off"}, SERVICE),
+        ({"proc/cmdline": "quiet nvme_core.multipath=off"}, ""),
+        (NO_ISCSID, SERVICE),
+        (NO_ISCSID | {f"{UNITS}/open-iscsi.service": "Wants=network.target iscsid.service"}, ""),
+        (NO_ISCSID | {"etc/iscsi/iscsid.conf": "iscsid.startup = /bin/systemctl start iscsid.socket"}, ""),
+        ({f"{UNITS}/iscsid.service": None}, f"{SERVICE}?"),
+        ({f"{WANTS}/open-iscsi.service": None}, SESSION),
+        ({"usr/sbin/iscsiadm": "/var/lib/iscsi/nodes"}, SESSION),
+        ({"usr/sbin/iscsiadm": "/etc/iscsi/nodes"}, ""),
+        ({NAME_FILE: "InitiatorName=iqn.2020-01.other"}, "initiator-name-changed"),
+        ({NAME_FILE: None}, "initiator-name-changed"),
+        ({NAME_FILE: f"InitiatorName={INITIATOR.upper()}"}, ""),
+        ({NAME_FILE: "InitiatorName=iqn.2020-01.other", "etc/iscsi/ifaces/default": f"iface.initiatorname = {INITIATOR}"}, ""),
+        ({NAME_FILE: Path(NAME_FILE)}, f"initiator-name-changed? {RECORD}? {SESSION}?"),
+        (UNLISTED, ""),
+        (UNLISTED | MOUNTED, MAP),
+        (UNLISTED | {"proc/self/mountinfo": None}, f"{MAP}?"),
+        (UNLISTED | MOUNTED | {"etc/multipath.conf": "defaults {\nfind_multipaths yes\n}"}, ""),
+        ({ALIAS_FILE: None}, ""),
+        (MOUNTED | {ALIAS_FILE: None}, MAP),
+        (MOUNTED | {ALIAS_FILE: f"multipaths {{\nmultipath {{\nwwid {WWID}\nalias other\n}}\n}}"}, MAP),
+        (MOUNTED | FRIENDLY, ""),
+        (MOUNTED | FRIENDLY | {ALIAS_FILE: "defaults {\nuser_friendly_names no\n}"}, MAP),
+        (MOUNTED | FRIENDLY | {BINDINGS: None}, MAP),
+        (MOUNTED | FRIENDLY | {BINDINGS: Path(BINDINGS)}, f"{MAP}?"),
+        (MOUNTED | {ALIAS_FILE: "defaults {\nconfig_dir /elsewhere\n}"}, f"{MAP}?"),
+        (BLACKLIST | MOUNTED, MAP),
+        (BLACKLIST | MOUNTED | {"etc/multipath/conf.d/a.conf": f"blacklist_exceptions {{\nwwid {WWID}\n}}"}, ""),
+    ],
+)
+async def test_changed_files(host, files, verdict):
+    host.change(files)
+    assert await host.verdict() == verdict
+
+
+@pytest.mark.parametrize(
+    ("files", "verdict"),
+    [
+        ({}, SESSION),
+        ({"etc/pve/storage.cfg": STORAGE}, ""),
+        ({"etc/pve/storage.cfg": f"{STORAGE}\n\tnodes n2"}, SESSION),
+        ({"etc/pve/storage.cfg": f"{STORAGE}-other"}, SESSION),
+        ({"etc/libvirt/storage/autostart/san.xml": f"<device path='{TARGET}'/>"}, ""),
+        ({"sys/firmware/ibft/target0/target-name": TARGET}, ""),
+        (KUBERNETES | {"proc/self/mountinfo": "30 1 253:0 / /var/lib/kubelet/pods/a rw - ext4 /dev/mapper/data rw"}, ""),
+        (KUBERNETES | MOUNTED, SESSION),
+        ({"var/lib/nova/compute_id": ""}, ""),
+        ({"proc/cmdline": f"netroot=iscsi:user:{SECRET}@10.0.1.10"}, f"{SESSION}?"),
+        (NODE, f"{SESSION}?"),
+    ],
+)
+async def test_a_manual_session_needs_another_program_that_logs_in(host, files, verdict):
+    host.record(1, "manual")
+    host.change(files)
+    assert await host.verdict() == verdict
+    assert TARGET in host.programs.output and SECRET not in host.programs.output
+
+
+async def test_pathmesh_logs_in_only_if_it_is_told_to_and_starts(host):
+    def config(login):
+        storage = Storage("san", "iscsi", options={"target": TARGET, "portals": "10.0.1.10:3260", "login": login})
+        return SimpleNamespace(for_node=lambda _: SimpleNamespace(model=SimpleNamespace(storages={"san": storage})))
+
+    host.record(1, "manual")
+    host.change(NODE)
+    assert await host.verdict(config=config("yes")) == ""
+    assert await host.verdict(config=config("no")) == SESSION
+    assert await host.verdict(config=config("yes"), cells=[Cell(NODE_FACTS, "node", "healthy", detail={"mode": "monitor"})]) == SESSION
+    host.change({f"{WANTS}/pathmesh.service": None})
+    assert await host.verdict(config=config("yes")) == SESSION
+
+
+async def test_a_built_in_entry_takes_precedence_for_friendly_names(host):
+    host.change(MOUNTED | FRIENDLY | {ALIAS_FILE: None})
+    host.loaded += "devices {\ndevice {\nvendor LIO\nproduct disk\nuser_friendly_names yes\n}\n}\n"
+    assert await host.verdict() == ""
+
+
+@pytest.mark.parametrize(("interface", "is_alone", "warns"), [("default", True, True), ("if1", False, True), ("if1", True, False)])
+async def test_a_leading_login_restores_one_session_through_a_named_interface(host, interface, is_alone, warns):
+    host.record(1, "automatic", "node.leading_login = Yes", f"iface.iscsi_ifacename = {interface}")
+    host.write("sys/class/iscsi_session/session1", ifacename=interface)
+    if is_alone:
+        host.write("sys/class/iscsi_session/session2", targetname=f"{TARGET}-other")
+    cures = [result.cure for code, result in await host.results() if code == SESSION and "10.0.1.10" in result.key]
+    assert ["-n node.leading_login -v No" in cure for cure in cures] == [True] * warns
+
+
+@pytest.mark.parametrize(
+    ("device", "files", "verdict"),
+    [
+        ("eth1", {}, ""),
+        ("eth7", {}, SESSION),
+        ("eth7", {"etc/pve/storage.cfg": STORAGE}, SESSION),
+        ("altname", {"sys/class/iscsi_host/host1/netdev": "altname"}, ""),
+    ],
+)
+async def test_the_network_interface_of_a_record_must_exist(host, device, files, verdict):
+    host.record(1, "automatic", "iface.iscsi_ifacename = if1", "iface.net_ifacename = eth1")
+    host.write("sys/class/iscsi_session/session1", ifacename="if1")
+    host.change({"etc/iscsi/ifaces/if1": f"iface.net_ifacename = {device}", **files})
+    assert await host.verdict() == verdict
+
+
+@pytest.mark.parametrize(("route", "target", "rescans"), [("eth2", TARGET, True), ("eth1", TARGET, False), ("eth2", "iqn.other", False)])
+async def test_a_rescan_is_the_cure_if_a_session_on_another_interface_lacks_the_lun(host, route, target, rescans):
+    host.disks.pop()
+    host.routes["10.0.2.10"] = route
+    host.write("sys/class/iscsi_session/session2", targetname=target)
+    [warning] = [result for code, result in await host.results() if code == "single-interface"]
+    assert ("--rescan" in warning.cure) == rescans
+
+
+async def test_a_record_needs_a_session_if_it_is_automatic_or_another_node_has_one(host, tmp_path):
+    host.record(3, "manual", "node.conn[0].startup = automatic")
+    assert await host.verdict() == RECORD
+    host.record(3, "automatic", "node.leading_login = Yes")
+    assert await host.verdict() == ""
+    host.record(3, "manual")
+    other = BootHost(tmp_path / "n2")
+    assert await host.verdict(n2=await other.facts()) == ""
+    other.session(3)
+    other.record(3, "automatic")
+    assert await host.verdict(n2=await other.facts()) == RECORD
+    host.change(KUBERNETES)
+    assert await host.verdict(n2=await other.facts()) == ""
+
+
+@pytest.mark.parametrize(
+    ("routes", "files", "verdict"),
+    [
+        ("eth1 eth1", {}, "single-interface"),
+        ("eth1 vlan", {"vlan/lower_eth1": ""}, "single-interface"),
+        ("bond bond", {"bond/lower_eth1": "", "bond/lower_eth2": ""}, ""),
+        ("bond bond", {"bond/lower_eth1": "", "bond/lower_eth2": "", "eth2/operstate": "down"}, "single-interface"),
+        ("eth1 eth2", {"eth2/operstate": "down"}, ""),
+        ("eth1 vf", {"vf/device/physfn/net/eth1": ""}, "single-interface"),
+        ("eth1 ovs", {}, "single-interface?"),
+        ("eth1", {}, "single-interface?"),
+    ],
+)
+async def test_the_routes_decide_about_the_interfaces(host, routes, files, verdict):
+    host.routes = dict(zip(host.routes, routes.split(), strict=False))
+    host.change({f"sys/class/net/{name}": text for name, text in files.items()})
+    assert await host.verdict() == verdict
+    host.disks.append("sdc")  # a path over another transport
+    assert await host.verdict() == ""
+
+
+async def test_a_single_session_is_no_warning_where_volumes_come_and_go(host):
+    host.disks.pop()
+    assert await host.verdict() == "single-interface"
+    host.change(KUBERNETES)
+    assert await host.verdict() == "single-interface?"
+
+
+@pytest.mark.parametrize(("volume", "verdict"), [("vm--100--disk--0", "guest-vg-active"), ("backing", "")])
+async def test_a_group_inside_a_volume(host, volume, verdict):
+    host.device(1, f"pve-{volume}", f"LVM-{'a' * 64}", "dm-0")
+    assert await host.verdict() == ""
+    host.device(2, "pve-root", f"LVM-{'b' * 64}", "dm-1")
+    assert await host.verdict() == verdict
+    assert all('"a|.*|"' in result.cure and "`pvs`" in result.cure for code, result in await host.results() if code == verdict)
+
+
+@pytest.mark.parametrize("below", ["dm-0", "sda"])
+@pytest.mark.parametrize(("disk", "verdict"), [("data", "guest-vg-active"), ("vg-root", "")])
+async def test_a_group_on_a_lun_that_is_passed_through(host, below, disk, verdict):
+    host.device(1, "vg-root", f"LVM-{'a' * 64}", below)
+    host.change({"etc/pve/nodes/n2/qemu-server/100.conf": f"scsi1: /dev/mapper/{disk}", "sys/dev/block/8:0": Path("sys/block/sda")})
+    assert await host.verdict() == verdict
+
+
+@pytest.mark.parametrize(
+    ("queueing", "features", "words"),
+    [
+        ("12 chk", "1 queue_if_no_path", "for 60 s"),
+        ("on", "1 queue_if_no_path", "without a time limit"),
+        ("-", "1 queue_if_no_path", "without a time limit"),
+        ("-", "0", "not queued"),
+        ("off", "0", "not queued"),
+        ("7 sec", "1 queue_if_no_path", "does not report"),
+    ],
+)
+async def test_the_outage_tolerance_follows_the_queueing_in_effect(host, queueing, features, words):
+    host.queueing, host.features = queueing, features
+    [(code, (_, text, luns))] = await host.results()
+    assert (code, [*luns]) == ("outage-tolerance", [WWID]) and words in text
+
+
+@pytest.mark.parametrize(("name", "facts"), BOOT_SAMPLES.items())
+def test_the_golden_cells_are_readable(name, facts):
+    file = Path(__file__).parents[3] / f"data/golden/audit_boot-1/{name}.cell"
+    reading = read_facts(msgspec.msgpack.decode(file.read_bytes(), type=Cell), type(facts))
+    assert msgspec.json.encode(reading.facts) == msgspec.json.encode(facts)

@@ -1,0 +1,180 @@
+"""`pathmesh audit` with an agent on a simulated host, and without an agent."""
+
+import csv
+import json
+
+import pytest
+
+from agent.base.statedir.bootstrap import init_cluster
+from agent.cli.root import root
+from agent.cluster.problems.collector import OwnFindings
+from agent.features.audit.check import Check, Warn
+from agent.features.audit.report import local
+from agent.features.audit.report.cluster import audit_report_json
+from agent.features.audit.table import CHECKS
+from store.codes.audit.files import FOREIGN_DISK_CLAIMED
+from store.codes.cluster import CATCHING_UP
+from store.codes.finding import finding
+from tests.agent.cli.conftest import runner
+from tests.agent.conftest import LiveNode, make_settings
+from tests.agent.features.audit.test_files import WWID, device, section
+from tests.agent.problems_of import alert_collector
+from tests.apply.volumes.test_direct_scan import Host
+
+LUNS = f'[[lun]]\nwwid = "{WWID}"\nvendor = "DellEMC"\nproduct = "ME5"\nsize_bytes = 67108864\n' + "".join(
+    f'[[lun.path]]\ndev = "sd{port}"\nhost_wwpn = "0x2100000e1e00010{port}"\nhost_adapter = "0000:3{port}:00.0"\n'
+    f'target_wwnn = "0x208000c0ff3a0000"\ntarget_wwpn = "0x2{port}7000c0ff3a0000"\n'
+    for port in "ab"
+)
+TYPO = section("defaults", "<script> 5")
+
+
+@pytest.fixture
+def node(tmp_path):
+    settings = make_settings(tmp_path, multipath={"mode": "monitor"})
+    settings.multipath.etc_dir.mkdir()
+    (settings.multipath.etc_dir / "wwids").write_text(f"/{WWID}/\n")
+    init_cluster(settings, "n1", "san")
+    with LiveNode(settings, luns=LUNS) as live:
+        live.get("/v1/audit")  # waits for a poll
+        yield live
+
+
+def run(settings, *words, status=0):
+    result = runner().invoke(root, ["--config", str(settings.source), *map(str, words)], catch_exceptions=False)
+    assert result.exit_code == status, result.stdout + result.stderr
+    return result.stdout if "--json" in words else result.stdout + result.stderr
+
+
+def checks(settings, *words, status=0):
+    return {check["code"]: check for check in json.loads(run(settings, "audit", "--json", *words, status=status))["checks"]}
+
+
+def test_a_weakness_warns_only_in_the_audit_until_it_is_accepted_or_cured(node, tmp_path):
+    settings, file = node.settings, tmp_path / "etc/conf.d/local.conf"
+    assert checks(settings)["local-file-broken"]["status"] == "passed"
+    file.write_text(TYPO)
+    assert "--refresh" in run(settings, "audit", "--no-refresh")
+    [warning] = checks(settings, status=1)["local-file-broken"]["warnings"]
+    assert node.get("/v1/status")["findings"] == []
+    assert 'pathmesh_audit_warnings{cluster="san",code="local-file-broken",node="n1"} 1.0' in run(settings, "metrics")
+    rows = csv.DictReader(run(settings, "audit", "-o", "csv", status=1).splitlines())
+    assert [row for row in rows if warning["id"] in row.values() and warning["cure"] in row.values()]
+    assert warning["evidence"] in run(settings, "audit", "--html", tmp_path / "a.html", status=1)
+    page = (tmp_path / "a.html").read_text()
+    assert "&lt;script&gt;" in page and not any(text in page for text in ("<script", "src=", "href="))
+
+    run(settings, "audit", "accept", warning["id"], status=2)
+    assert "no warning" in run(settings, "audit", "accept", warning["id"], "nothing", "--reason", "x", status=1)
+    run(settings, "audit", "accept", warning["id"], "--reason", "x", "--dry-run")
+    run(settings, "audit", status=1)
+    run(settings, "audit", "accept", warning["id"], "--reason", "on purpose")
+    file.write_text("# another line number\n" + TYPO)
+    assert "accepted: on purpose" in run(settings, "audit")
+    assert warning["id"] not in run(settings, "san", "audit")
+    file.unlink()
+    assert f"accepted, but not present now: {warning['id']}" in run(settings, "audit")
+    run(settings, "audit", "accept", "--revoke", warning["id"])
+    file.write_text(TYPO)
+    run(settings, "audit", status=1)
+
+
+@pytest.mark.parametrize("luns", [[WWID], []])
+def test_something_broken_is_a_problem_everywhere_until_it_is_accepted(node, monkeypatch, luns):
+    broken = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: [Warn("n1", "it is broken", luns=luns, broken=True)], in_status=True)
+    for module in ("audit_problems", "audit.cluster"):
+        monkeypatch.setattr(f"agent.reports.{module}.CHECKS", (*CHECKS, broken))
+
+    def alerts():
+        return [problem.finding.code for problem in node.run(alert_collector(node.node).collect()).problems]
+
+    [warning] = checks(node.settings, status=1)[broken.code]["warnings"]
+    assert "it is broken" in run(node.settings, "status")
+    assert f"it is broken ({broken.code})" in run(node.settings, "check", *(["--lun", WWID] if luns else []), status=1)
+    assert alerts() == [broken.code]
+    run(node.settings, "audit", "accept", warning["id"], "--reason", "passive node")
+    run(node.settings, "check")
+    assert alerts() == []
+
+
+def test_a_failed_path_fails_the_audit_with_and_without_an_agent(node, tmp_path):
+    (tmp_path / "luns.toml").write_text(LUNS + 'state = "offline"\n')
+    node.ask_host("fail path sdb")
+    for options in ((), ("--local",)):
+        assert "(path-failed)" in str(checks(node.settings, *options, status=1)["host-problem"]["warnings"])
+
+
+def unchecked(node, **options):
+    """Return the reasons for which a check that otherwise passes was not made."""
+    [check] = (check for check in node.run(audit_report_json(node.node, **options))["checks"] if check["code"] == "local-file-broken")
+    assert check["status"] == ("not-checked" if check["not_checked"] else "passed")
+    return " ".join(item["reason"] for item in check["not_checked"])
+
+
+def test_a_node_that_does_not_refresh_its_facts_passes_no_check(node, monkeypatch):
+    async def poll_without_answers(*_):
+        return set()
+
+    assert not unchecked(node, refresh=True)
+    monkeypatch.setattr("agent.features.audit.report.cluster.poll_all_nodes", poll_without_answers)
+    assert "did not read its facts again" in unchecked(node, refresh=True)
+
+
+def test_a_node_with_a_stale_view_passes_no_check(node, monkeypatch):
+    assert not unchecked(node, refresh=False)
+    monkeypatch.setattr(node.node.problems, "own", lambda: OwnFindings([finding(CATCHING_UP)]))
+    assert CATCHING_UP in unchecked(node, refresh=False)
+
+
+def test_an_overlong_file_name_is_an_error_with_its_cause(node, tmp_path):
+    file = tmp_path / f"{'x' * 300}.prom"
+    for command in ("audit --no-refresh --html", "record", "backup", "restore", "metrics --file"):
+        assert "File name too long" in run(node.settings, *command.split(), file, status=1)
+    for command in ("config import", "overrides set"):
+        assert "File name too long" in run(node.settings, *command.split(), file, status=2)
+
+
+def test_a_dry_run_shows_the_vendor_and_product_that_a_section_misses(node, tmp_path):
+    file = tmp_path / "vendor.conf"
+    for product, warns in (("ME4", True), ("ME5", False)):
+        file.write_text(device("DellEMC", product))
+        for command in (("config", "import"), ("overrides", "set")):
+            assert ('reports vendor "DellEMC" and product "ME5"' in run(node.settings, *command, file, "--dry-run")) == warns
+
+
+def test_the_local_audit_needs_no_agent_and_writes_nothing(node, tmp_path):
+    multipath = {name: getattr(node.settings.multipath, name) for name in ("socket", "etc_dir", "program")}
+    settings = make_settings(tmp_path / "stranger", multipath=multipath)
+
+    def files():
+        return {path: path.stat().st_mtime_ns for name in ("stranger", "etc") for path in (tmp_path / name).rglob("*")}
+
+    before, report = files(), checks(settings, "--local")
+    assert (report["local-file-broken"]["status"], report["single-point-of-failure"]["status"]) == ("passed", "not-checked")
+    assert "internal error" not in str(report) and files() == before
+    assert "audit --local" in run(settings, "audit", status=3)
+
+
+def test_without_multipath_tools_the_files_are_still_read_and_no_map_passes(tmp_path):
+    settings = make_settings(tmp_path)
+    report = checks(settings, "--local")
+    for code in ("local-file-broken", "foreign-disk-claimed", "host-problem"):
+        assert report[code]["status"] == "not-checked" and "not installed" in report[code]["not_checked"][0]["reason"]
+    assert "internal error" not in str(report)
+    (tmp_path / "etc.conf").write_text(TYPO)
+    assert checks(settings, "--local", status=1)["local-file-broken"]["status"] == "warning"
+
+
+@pytest.mark.parametrize("lasts", [True, False])
+def test_the_local_audit_reports_a_lasting_use_of_one_path(tmp_path, monkeypatch, lasts):
+    settings = make_settings(tmp_path)
+    host = Host(settings.simulated_root)
+    host.disks("sda sdb")
+    host.write("proc/self/mountinfo", "30 1 8:0 / /srv rw - ext4 /dev/sda rw\n")
+
+    async def pause(seconds):
+        if not lasts:
+            host.mount()
+
+    monkeypatch.setattr(local, "sleep", pause)
+    assert ("sda (mounted on /srv) without a map" in run(settings, "audit", "--local", status=int(lasts))) == lasts

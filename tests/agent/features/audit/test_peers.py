@@ -1,0 +1,146 @@
+"""The checks that the nodes agree."""
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from agent.features.audit.acceptances import Acceptances
+from agent.features.audit.check import NotChecked, Warn
+from agent.features.audit.checks.peers.table import CHECKS
+from agent.features.audit.readers.peers import peer_facts
+from agent.features.audit.results import run_check
+from apply.cells.audit.peers import PeerFacts
+from apply.cells.audit.proxmox import ProxmoxFacts
+from apply.cells.multipath_map import no_paths
+from apply.config.expected_nodes import ExpectedNodes
+from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
+from apply.syntax.reader import read_conf
+from scripts.golden.host.map_settings import MAP_SETTINGS
+from scripts.golden.host.proxmox import MEMBERS
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
+from tests.agent.features.audit.evidence import evidence_of
+
+A, B, C = (f"3600c0ff0003a1111222233330{number}000000" for number in (1, 2, 3))
+POD = {"used_by": ["mount:/var/lib/kubelet/plugins/x"]}
+INSTANCE = {"used_by": ["open:qemu"], "guests": {"running": [{"name": "instance-0000002a"}]}}
+
+
+def lun(*groups, wwid=A, state="healthy", reasons=(), kind=MULTIPATH_MAP, **more):
+    """Return a map with these priorities in each group. A negative priority stands for a failed path."""
+    paths, priorities = [], {}
+    for number, group in enumerate(groups, 1):
+        for priority in group:
+            priorities[f"p{len(paths)}"] = abs(priority)
+            paths.append({"id": f"p{len(paths)}", "class": "active" if priority > 0 else "failed", "group": number})
+    detail = {"vendor": "ACME", "product": "X", "path_list": paths, "paths": no_paths() | {"visible": len(paths)}, **more}
+    return Cell(kind, wwid, state, reasons, detail, {"priorities": priorities})
+
+
+def sees(**more):
+    return Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "visible": [{"wwid": A, "paths": 4, **more}]})
+
+
+def settings(conf="", handler="1 alua", **state):
+    maps = tuple(Map(wwid, vend="ACME", prod="X", hwhandler=handler, **state) for wwid in (A, B, C))
+    return peer_facts(DaemonSnapshot(1, read_conf(conf), Topology(maps), {}))
+
+
+def results(kind=Warn, **nodes):
+    evidence = evidence_of(**nodes)
+    return {(check.code, result.node) for check in CHECKS for result in check.run(evidence) if isinstance(result, kind)}
+
+
+[AGENTS] = (check for check in CHECKS if check.code == "node-without-agent")
+SOUND = lun((50, 50), (10, 10))
+
+
+@pytest.mark.parametrize(
+    ("third", "code"),
+    [
+        ([SOUND], None),
+        ([], None),
+        ([Cell(STORAGE, "proxmox:san", "missing", ("proxmox-lun-lost",), {"luns": [A]})], "needed-lun-missing"),
+        ([SOUND, Cell(STORAGE, "proxmox:san", "healthy")], None),
+        ([sees()], "paths-without-map"),
+        ([lun(state="missing", reasons=("blacklisted",))], "paths-without-map"),
+        ([sees(local=True)], None),
+        ([sees(retired=True)], None),
+        ([lun((50,), (10,))], "path-counts-differ"),
+        ([lun((50,), (10,), acked={"id": "1"})], None),
+        ([lun((50,), (10,), baseline=list("abcd"))], None),
+        ([lun((50,), reasons=("detaching",)), sees()], None),
+        ([lun((50,) * 8, acked={"id": "1"})], None),
+        ([lun((1, 1, 1, 1))], "alua-ignored"),
+        ([lun((10, 10), (50, 50))], None),
+        ([lun((10, 10, 10, 10))], None),
+        ([lun((50, 50, 10, 10))], "mixed-path-group"),
+        ([lun((50, 50, -10, -10))], None),
+        ([lun((50,), (50,), (10,), (10,))], "path-groups-differ"),
+        ([lun((50,), (-50,), (10, 10))], None),
+        ([SOUND, settings("overrides {\n no_path_retry 18\n}\n")], "map-settings-differ"),
+        ([SOUND, settings("defaults {\n no_path_retry fail\n failback manual\n}\n")], None),
+        ([SOUND, settings(f"multipaths {{\n multipath {{\n wwid {A}\n no_path_retry 5\n }}\n}}\n")], "map-settings-differ"),
+        ([SOUND, settings(f"multipaths {{\n multipath {{\n wwid {B}\n no_path_retry 5\n }}\n}}\n")], None),
+    ],
+)
+def test_a_node_is_compared_with_two_sound_nodes(third, code):
+    assert results(n1=[SOUND, settings()], n2=[SOUND, settings()], n3=third) == ({(code, "n3")} if code else set())
+
+
+@pytest.mark.parametrize(("retries", "path", "warns"), [("18", "active", True), ("18", "failed", False), ("fail", "active", False)])
+def test_disabled_queueing_differs_unless_the_retries_may_have_run_out(retries, path, warns):
+    conf = f"overrides {{\n no_path_retry {retries}\n}}\n"
+    off = settings(conf, queueing="off", path_groups=(PathGroup(paths=(DaemonPath(dm_st=path),)),))
+    assert results(n1=[SOUND, off], n2=[SOUND, settings(conf)]) == ({("map-settings-differ", "n1")} if warns else set())
+
+
+def test_without_a_majority_both_nodes_are_named():
+    found = results(n1=[SOUND, settings()], n2=[SOUND, settings(handler="0")])
+    assert found == {("map-settings-differ", "n1"), ("map-settings-differ", "n2")}
+
+
+@pytest.mark.parametrize(("handler", "found"), [("1 alua", {("alua-ignored", "n1")}), ("0", set())])
+def test_one_host_alone_can_ignore_alua(handler, found):
+    assert results(n1=[lun((1, 1)), settings("overrides {\n prio const\n detect_prio no\n}\n", handler)]) == found
+
+
+@pytest.mark.parametrize("users", [POD, INSTANCE])
+def test_a_volume_is_compared_only_between_the_nodes_that_use_it(users):
+    found = results(n1=[lun((50, 50), **users)], n2=[sees()], n3=[lun((50,))], n4=[lun((50,), **users)])
+    assert found == {("path-counts-differ", "n4")}
+
+
+def test_only_the_expected_nodes_need_a_configured_lun():
+    config = SimpleNamespace(
+        members=(), hold=None, is_held=lambda _: False, expected={A: ExpectedNodes(frozenset({"n1", "n2"}), "explicit")}
+    )
+    missing = lun(state="missing", reasons=("not-visible",))
+    assert results(config=config, n1=[SOUND], n2=[missing], n3=[missing], n4=[lun((50,))]) == {("needed-lun-missing", "n2")}
+
+
+def test_the_paths_of_nvme_subsystems_are_counted():
+    assert results(n1=[lun((1, 1), kind=NVME_SUBSYSTEM)], n2=[lun((1,), kind=NVME_SUBSYSTEM)]) == {("path-counts-differ", "n2")}
+
+
+def test_unknown_facts_do_not_pass():
+    assert not results(NotChecked, n1=[SOUND, settings(), sees()])
+    assert results(NotChecked, n1=[lun(state="unknown"), sees()]) == {(check.code, "n1") for check in CHECKS if check is not AGENTS}
+    assert ("mixed-path-group", "n1") in results(NotChecked, n1=[lun((50, -10))])
+    assert results(NotChecked, n1=[lun((50,), product="new"), settings()]) == {("map-settings-differ", "n1")}
+
+
+def test_the_golden_facts_are_readable():
+    cell = msgspec.msgpack.decode((Path(__file__).parents[3] / "data/golden/audit_peers-1/facts.cell").read_bytes(), type=Cell)
+    assert evidence_of(n1=[cell]).facts(PeerFacts) == {"n1": MAP_SETTINGS}
+
+
+def test_a_proxmox_node_without_an_agent_is_a_warning_unless_an_older_agent_may_run_on_it():
+    cell = msgspec.msgpack.decode((Path(__file__).parents[3] / "data/golden/proxmox-1/members.cell").read_bytes(), type=Cell)
+    assert evidence_of(n1=[cell]).facts(ProxmoxFacts) == {"n1": MEMBERS}
+    for others, warned in (({}, ["pve9"]), ({"n2": []}, [])):
+        evidence = evidence_of(SimpleNamespace(members={"n1", *others}), n1=[cell, sees()], **others)
+        outcome = run_check(AGENTS, evidence, Acceptances({}))
+        assert [node for item in outcome.warnings for node in item.places[0].nodes] == warned
+        assert {node for places in outcome.not_checked.values() for node in places[0].nodes} == {"pve9", *others}

@@ -1,0 +1,38 @@
+"""The reasons why a canary's report does not show that a change is in effect."""
+
+import pytest
+
+from agent.features.trials.coverage import Coverage
+from agent.features.trials.evidence import UNKNOWN_HEALTH, observe
+from apply.cells.apply_outcome import APPLY_ID
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell
+
+WWID = "3624a9370e92ace0b12e941bf000cb4d5"
+
+
+def obstacles(lone, *, apply_state="in-sync", applied=None, map_state="healthy"):
+    """Return the obstacles of a canary with this report. By default, it has applied the current configuration."""
+    digest = lone.call(lambda: lone.node.view.config.apply_digest)
+    lone.observe(
+        Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"}, {}, 0.0),
+        Cell(MULTIPATH_APPLY, APPLY_ID, "healthy", (), {"state": apply_state, "desired": digest, "applied": applied or digest}, {}, 0.0),
+        Cell(MULTIPATH_MAP, WWID, map_state, (), {}, {}, 0.0),
+    )
+    return lone.call(lambda: observe(lone.node, Coverage(lone.node.view, ["n1"], {}, {}), UNKNOWN_HEALTH).obstacles)
+
+
+@pytest.mark.parametrize("state", ["in-sync", "teardown"])
+def test_a_canary_must_have_applied_the_current_configuration(lone, state):
+    assert obstacles(lone, apply_state=state) == []
+    assert obstacles(lone, apply_state=state, applied="0" * 64) == ["n1 has not applied the change yet"]
+
+
+@pytest.mark.parametrize("state", ["pending", "failed", "held"])
+def test_an_equal_digest_counts_only_after_a_finished_apply(lone, state):
+    assert obstacles(lone, apply_state=state) == ["n1 has not applied the change yet"]
+
+
+@pytest.mark.parametrize("state", ["pending", "unknown"])
+def test_a_canary_must_know_the_state_of_its_maps(lone, state):
+    [obstacle] = obstacles(lone, map_state=state)
+    assert obstacle.startswith("n1 does not know the state of")

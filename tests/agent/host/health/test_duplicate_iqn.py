@@ -1,0 +1,41 @@
+"""Two hosts with one iSCSI initiator name."""
+
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from agent.host.health.duplicate_iqn import DuplicateIqnCheck
+from agent.host.health.periodic_checks import PeriodicChecks
+from apply.cells.node_facts import NodeFacts
+
+pytestmark = pytest.mark.anyio
+
+MASTER, OWN = "iqn.1993-08.org.debian:01:master", "iqn.1993-08.org.debian:01:own"
+
+
+def sessions(root: Path, *names: str) -> None:
+    for number, name in enumerate(names):
+        session = root / f"sys/class/iscsi_session/session{number}"
+        session.mkdir(parents=True, exist_ok=True)
+        (session / "initiatorname").write_text(f"{name}\n")
+
+
+async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Path) -> None:
+    facts = {"n1": NodeFacts(), "n2": NodeFacts(initiators=[MASTER]), "n3": NodeFacts()}
+    received = [*facts]
+    view: Any = SimpleNamespace(node_facts=facts.__getitem__, fresh_nodes=lambda: received)
+    found = DuplicateIqnCheck("n1", view, tmp_path)
+    checks = PeriodicChecks([found.refresh], dict, lambda: None, peer_notes=found.notes)
+    await checks.run_once()
+    assert (found.names, checks.notes) == ((), ()), "it has no session"
+    sessions(tmp_path, OWN, OWN)
+    await checks.run_once()
+    assert (found.names, checks.notes) == ((OWN,), ())
+    sessions(tmp_path, OWN, MASTER.upper())
+    await checks.run_once()
+    assert checks.notes == (f"same-initiator: several hosts have the iSCSI initiator name {MASTER}",)
+    received.remove("n2")
+    await checks.run_once()
+    assert checks.notes == ()

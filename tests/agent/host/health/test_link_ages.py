@@ -1,0 +1,107 @@
+"""The ages of a node's links: what restarts them, and what leaves the report unchanged."""
+
+import asyncio
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from agent.host.health.link_ages import LinkAgeTracker
+from apply.cells.link_ages import MAX_CHANGED_LINKS, LinkAges
+from scripts.golden.host.link_ages import AGES
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, content_hash
+
+FIRST, SECOND = "fc:1>a", "fc:2>b"
+
+
+def lun(name: str = "w", second: str | None = "active", faults: int = 0) -> Cell:
+    paths = [{"id": FIRST, "class": "active"}, *([{"id": SECOND, "class": second}] if second else [])]
+    return Cell(MULTIPATH_MAP, name, "healthy", (), {"path_list": paths}, {"path_faults": faults})
+
+
+def ages(*polls: Any) -> tuple[float, dict[str, float]]:
+    """Return the age of unchanged links and the other ages by array port, after polls that are ten seconds apart."""
+    tracker = LinkAgeTracker(40)
+    for number, cells in enumerate(polls):
+        tracker.record_poll(cells, 10.0 * number)
+    report = tracker.cell({}, 10.0 * (len(polls) - 1), 0).read(LinkAges)
+    return report.others, {link.array_port: link.seconds for link in report.changed}
+
+
+@pytest.mark.parametrize("down", ["failed", "suspect", None])
+def test_a_failure_and_a_return_restart_the_age_of_their_link(down: str | None) -> None:
+    assert ages([lun()], [lun(second=down)], [lun(second=down)]) == (20, {"fc:b": 10})
+    assert ages([lun()], [lun(second=down)], [lun()], [lun()]) == (30, {"fc:b": 10})
+
+
+def test_a_failover_and_a_new_lun_on_known_links_are_no_change() -> None:
+    assert ages([lun()], [lun(second="standby")], [lun(), lun("new")], [lun("new")]) == (30, {})
+
+
+def test_a_new_link_is_a_change() -> None:
+    assert ages([lun(second=None)], [lun(second=None), lun("new")]) == (10, {"fc:b": 0})
+
+
+def test_a_failure_between_two_polls_restarts_all_links_of_the_map() -> None:
+    assert ages([lun()], [lun(faults=1)]) == (10, {"fc:a": 0, "fc:b": 0})
+
+
+def test_a_namespace_that_becomes_accessible_is_a_change() -> None:
+    def subsystem(state: str) -> Cell:
+        return Cell(NVME_SUBSYSTEM, "nqn", "healthy", (), {**lun().detail, "namespaces": [{"nsid": 1, "paths": {SECOND: state}}]})
+
+    assert ages([subsystem("inaccessible")], [subsystem("non-optimized")], [subsystem("optimized")]) == (20, {"fc:b": 10})
+
+
+def test_unobserved_time_restarts_all_ages() -> None:
+    assert ages([lun()], [lun()], None, [lun()], [lun()]) == (10, {})
+    tracker = LinkAgeTracker(40)
+    tracker.record_poll([lun()], 0)
+    tracker.record_poll([lun()], 41)
+    assert tracker.cell({}, 41, 0).read(LinkAges).others == 0
+    tracker.record_poll(None, 42)
+    assert tracker.cell({}, 42, 0).state == "unknown"
+
+
+def test_changes_that_do_not_fit_restart_the_other_links() -> None:
+    paths = [{"id": f"fc:1>{number}", "class": "active"} for number in range(MAX_CHANGED_LINKS + 1)]
+    others, changed = ages([], [Cell(MULTIPATH_MAP, "w", "healthy", (), {"path_list": paths})])
+    assert (others, len(changed)) == (0, MAX_CHANGED_LINKS)
+
+
+def test_time_alone_changes_no_report_but_a_request_updates_the_ages() -> None:
+    tracker, reports = LinkAgeTracker(40), []
+    for now in (0, 10, 20):
+        tracker.record_poll([lun()], now)
+        reports.append(tracker.cell({"n2": 7} if now == 20 else {}, now, now))
+    assert content_hash(reports[0]) == content_hash(reports[1])
+    assert (reports[2].read(LinkAges).others, reports[2].read(LinkAges).answered) == (20, {"n2": 7})
+
+
+def test_the_released_format_is_readable() -> None:
+    cell = msgspec.msgpack.decode((Path(__file__).parents[3] / "data/golden/links-1/ages.cell").read_bytes(), type=Cell)
+    assert cell.read(LinkAges).to_plain() == AGES.to_plain()
+
+
+@pytest.mark.anyio
+async def test_a_request_is_answered_only_after_a_successful_scan_that_began_after_it() -> None:
+    tracker, scans, poll = LinkAgeTracker(40), asyncio.Queue[asyncio.Future[None]](), asyncio.Event()
+
+    async def scan() -> None:
+        result = asyncio.Future[None]()
+        scans.put_nowait(result)
+        await result
+
+    async with asyncio.timeout(20), asyncio.TaskGroup() as group:
+        task = group.create_task(tracker.serve_requests([scan], poll.set))
+        tracker.new_request()
+        (await scans.get()).set_exception(OSError())
+        second = tracker.new_request()
+        running = await scans.get()
+        assert tracker.open_requests("n1") == {}
+        tracker.new_request()
+        running.set_result(None)
+        await poll.wait()
+        assert tracker.open_requests("n1") == {"n1": second}
+        task.cancel()

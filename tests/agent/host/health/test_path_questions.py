@@ -1,0 +1,211 @@
+"""Maps that lead to another disk, from the files in sysfs and the answers of the devices to the cell."""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from agent.host.health.path_questions import PathQuestions
+from apply.health import wrong_disks
+from apply.health.baseline import Baseline
+from apply.health.maps.derive import PollState, derive_map_cells
+from apply.health.wrong_disks import ASK_AGAIN_SECONDS, REREAD_SECONDS, WrongDiskTracker
+from apply.host.identity.cached_identity import CachedIdentities
+from apply.host.scsi.devices import Answer, Identity, ScsiDevice
+from apply.host.sysfs import Sysfs
+from apply.multipathd.topology import parse_paths
+from store.errors import UnavailableError
+from store.health.cells import Cell
+from tests.apply.health.maps.views import W, a_map, cell, fc, view
+
+pytestmark = pytest.mark.anyio
+
+OTHER = "35000c500a0b00002"
+
+
+class Host:
+    """A host whose map has the paths sda and sdb. `array` has the WWID with which each device answers, or None for silence."""
+
+    def __init__(self, root: Path) -> None:
+        self.root, self.block = root, root / "sys/block"
+        self.write("sys/block/dm-0/dm/uuid", f"mpath-{W}")
+        self.paths = {dev: fc(dev) for dev in ("sda", "sdb")}
+        self.cached: dict[str, str] = {}
+        for number, dev in enumerate(self.paths):
+            self.write(f"sys/block/{dev}/holders/dm-0", "")
+            self.write(f"sys/block/{dev}/dev", f"8:{number}")
+            self.write(f"run/udev/data/b8:{number}", f"E:ID_SERIAL={W}\nE:ID_SERIAL_SHORT={W[1:]}\n")
+            self.cache(dev, W)
+        self.array: dict[str, str | None] = dict.fromkeys(self.paths, W)
+        self.asked: list[str] = []
+        self.error: Exception | None = None
+        self.listing = ""
+        self.now = 0.0
+        self.baselines: Any = {}
+        self.restart()
+
+    def restart(self) -> None:
+        devices: Any = self
+        self.memory = PollState()
+        self.tracker = WrongDiskTracker(CachedIdentities(Sysfs(self.root / "sys")))
+        self.questions = PathQuestions(self.tracker, lambda: devices, lambda: None)
+
+    def write(self, name: str, text: str) -> None:
+        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / name).write_text(text)
+
+    def cache(self, dev: str, wwid: str) -> None:
+        self.cached[dev] = wwid
+        self.write(f"sys/block/{dev}/device/wwid", f"naa.{wwid[1:]}\n")
+        (self.block / dev / "device/vpd_pg83").write_bytes(bytes([0, 0x83, 0, 12, 1, 3, 0, 8]) + bytes.fromhex(wwid[1:]))
+
+    def reuse_number(self, *rescanned: str) -> None:
+        self.array = dict.fromkeys(self.array, OTHER)
+        for dev in rescanned:
+            self.cache(dev, OTHER)
+
+    async def disks(self) -> list[ScsiDevice]:
+        return [ScsiDevice(dev, "0:0:0:1", "", frozenset({wwid}), 1, "running", ()) for dev, wwid in self.cached.items()]
+
+    async def identify(self, devices: Sequence[ScsiDevice]) -> list[Identity]:
+        if self.error is not None:
+            raise self.error
+        self.asked += [device.name for device in devices]
+        wwids = [self.array[device.name] for device in devices]
+        return [Identity(Answer.IDENTIFIED, frozenset({wwid})) if wwid else Identity(Answer.SILENT) for wwid in wwids]
+
+    def poll(self) -> Cell:
+        self.now += 1
+        maps, listed = [a_map(*self.paths.values())], parse_paths(self.listing)
+        self.tracker.update(view(maps).topology, listed, self.now)
+        derived = derive_map_cells(view(maps, self.now, wrong=self.tracker.wrong, lun_paths=listed), self.memory, self.baselines)
+        self.memory, self.baselines = derived.memory, derived.baselines
+        self.tracker.review(derived.cells)
+        return cell(derived)
+
+    async def settle(self, after: float = 0.0) -> Cell:
+        self.now += after
+        for _ in range(3):
+            self.poll()
+            await self.questions.ask()
+        return self.poll()
+
+
+@pytest.fixture
+async def host(tmp_path: Path) -> Host:
+    host = Host(tmp_path)
+    assert (await host.settle()).state == "healthy" and not host.asked
+    return host
+
+
+async def test_paths_with_another_wwid_are_an_error_until_they_answer_as_the_lun_again(host: Host) -> None:
+    host.reuse_number("sda", "sdb")
+    assert host.poll().detail["flags"] == ["paths-unverified"]
+    wrong = await host.settle()
+    assert (wrong.state, wrong.reasons, wrong.detail["flags"]) == ("failed", ("wrong-disk",), ["wrong-disk"])
+    assert wrong.detail["wrong_devices"] == sorted(host.asked) == ["sda", "sdb"]
+    host.array = dict.fromkeys(host.array)
+    assert (await host.settle(ASK_AGAIN_SECONDS)).state == "failed"
+    host.array = dict.fromkeys(host.array, W)
+    assert (await host.settle(ASK_AGAIN_SECONDS)).state == "healthy"
+
+
+async def test_an_outdated_wwid_in_the_kernel_is_never_an_error(host: Host) -> None:
+    host.cache("sda", OTHER)
+    assert host.poll().state == "healthy"
+    await host.settle()
+    assert (await host.settle(REREAD_SECONDS)).detail["flags"] == [] and sorted(host.asked) == ["sda", "sdb"]
+
+
+@pytest.mark.parametrize("obstacle", ["silent", "down", "refused", "bug"])
+async def test_without_an_answer_the_kernel_decides(host: Host, obstacle: str) -> None:
+    host.cache("sda", OTHER)
+    host.array["sda"] = None
+    host.error = {"refused": UnavailableError("no permission", code="scsi-failed"), "bug": ValueError()}.get(obstacle)
+    if obstacle == "down":
+        host.paths["sda"] = fc("sda", dm_st="failed", chk_st="faulty")
+    assert (await host.settle()).detail["wrong_devices"] == ["sda"]
+    assert ("sda" in host.asked) == (obstacle == "silent")
+
+
+async def test_a_wwid_that_udev_assigns_is_no_error_even_if_the_path_is_asked(host: Host) -> None:
+    host.write("run/udev/data/b8:0", f"E:ID_SERIAL={W}\nE:ID_SERIAL_SHORT={OTHER[1:]}\n")
+    host.reuse_number("sda")
+    assert (await host.settle()).state == "healthy" and not host.asked
+    del host.paths["sdb"]
+    host.restart()
+    await host.settle()
+    assert (await host.settle(REREAD_SECONDS)).state == "degraded" and host.asked == ["sda"]
+
+
+async def test_a_device_that_only_has_the_name_of_a_listed_path_is_ignored(host: Host) -> None:
+    (host.block / "sda").rename(host.root / "deleted")
+    host.reuse_number("sda")
+    assert (await host.settle()).state == "healthy" and not host.asked
+
+
+@pytest.mark.parametrize("trigger", ["time", "sda", None])
+async def test_a_large_host_reads_a_wwid_again_after_an_event_or_some_minutes(
+    host: Host, monkeypatch: pytest.MonkeyPatch, trigger: str | None
+) -> None:
+    monkeypatch.setattr(wrong_disks, "REREADS_PER_POLL", 0)
+    host.reuse_number("sda")
+    host.tracker.expire("sdb")
+    assert (await host.settle()).state == "healthy"
+    if trigger != "time":
+        host.tracker.expire(trigger)
+    assert (await host.settle(REREAD_SECONDS if trigger == "time" else 0)).detail["wrong_devices"] == ["sda", "sdb"]
+
+
+@pytest.mark.parametrize("noticed_by", ["kernel", "multipathd"])
+async def test_the_other_paths_are_asked_when_a_path_is_dropped_for_its_wwid(host: Host, noticed_by: str) -> None:
+    host.reuse_number()
+    del host.paths["sda"]
+    assert "path-reassigned" not in (await host.settle()).reasons and not host.asked
+    if noticed_by == "kernel":
+        host.cache("sda", OTHER)
+    else:
+        host.listing = f"{OTHER}|0:0:0:1|sda|64M|[orphan]|S|LAB,DISK\n"
+    wrong = await host.settle()
+    assert {"wrong-disk", "path-reassigned"} <= set(wrong.reasons) and wrong.detail["wrong_devices"] == host.asked == ["sdb"]
+    host.array["sdb"] = None
+    assert (await host.settle(ASK_AGAIN_SECONDS)).state == "failed"
+    host.array["sdb"] = OTHER
+    host.restart()
+    assert (await host.settle()).detail["wrong_devices"] == ["sdb"]
+
+
+async def test_a_path_is_unverified_until_it_answers_and_is_then_not_asked_again(host: Host) -> None:
+    host.cache("sda", OTHER)
+    host.array["sdb"] = None
+    del host.paths["sda"]
+    silent = await host.settle()
+    assert (silent.state, silent.detail["flags"]) == ("degraded", ["paths-unverified"])
+    host.array["sdb"] = W
+    await host.settle(ASK_AGAIN_SECONDS)
+    verified = await host.settle(REREAD_SECONDS)
+    assert verified.reasons == ("path-lost", "single-path", "path-reassigned") and verified.detail["flags"] == []
+    assert host.asked == ["sdb", "sdb"]
+
+
+async def test_a_replaced_path_does_not_explain_a_later_loss(host: Host) -> None:
+    host.cache("sda", OTHER)
+    del host.paths["sda"]
+    await host.settle()
+    host.paths["sdc"], host.baselines = fc("sdc"), {W: Baseline()}
+    assert (await host.settle()).state == "healthy"
+    del host.paths["sdc"]
+    assert (await host.settle()).reasons == ("path-lost", "single-path")
+
+
+async def test_the_size_of_the_other_disk_is_neither_reported_nor_remembered(host: Host) -> None:
+    def sizes(size: str) -> str:
+        return "".join(f"{W}|0:0:0:1|{dev}|{size}|a|{size}|LAB,DISK\n" for dev in host.paths)
+
+    host.listing = sizes("64M")
+    await host.settle()
+    before = host.baselines[W].disk
+    host.reuse_number("sda", "sdb")
+    host.listing = sizes("128M")
+    assert (await host.settle()).reasons == ("wrong-disk",) and host.baselines[W].disk == before

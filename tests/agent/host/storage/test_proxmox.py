@@ -1,0 +1,247 @@
+"""A node's report of Proxmox VE storages, including remembered LUNs and LUNs that other nodes report."""
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import msgspec
+import pytest
+
+from agent.cluster.view.reported_cells import GivenCells
+from agent.host.storage.proxmox import ProxmoxLoop
+from agent.host.storage.proxmox_absent import LoginGrace
+from apply.cells.audit.facts import read_facts
+from apply.cells.audit.proxmox import ProxmoxFacts
+from apply.cells.storage import ProxmoxStorages
+from apply.config.expected_nodes import Consumer, ProxmoxNodes, expected_nodes
+from apply.config.model import build_model
+from apply.syntax.proxmox_members import Members
+from apply.syntax.storage_cfg import ProxmoxStorage
+from apply.volumes.vg_health import LvmState
+from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
+from scripts.memory_records import MemoryRecords
+from store.codes.maps import MAP_VANISHED
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell
+from store.limits import limit
+
+pytestmark = pytest.mark.anyio
+
+A = "3624a9370e92ace0b12e941bf000cb4d5"
+MAP = Cell(MULTIPATH_MAP, A, "healthy")
+FACTS = Cell(NODE_FACTS, "node", "healthy", (), {"notes": ["x"]})
+SHARED = ProxmoxStorage("lvm", "vm", vgname="vg", shared=True)
+OWN = ProxmoxStorage("lvmthin", "vm", vgname="vg")
+ON_A = LvmState(
+    LvmReport((LvmDevice("/dev/a", "253:0", "map", A, True, True, False, "vg", "g", "p"),), (VolumeGroup("vg", "g", 9, 9, 0, 1),))
+)
+NOWHERE = LvmState(LvmReport((LvmDevice("/dev/a", "253:0", "map", A),)))
+
+
+class Rig:
+    def __init__(self, *storages: ProxmoxStorage, root: Path = Path("/nowhere"), reports: Any = None) -> None:
+        self.cfg = SimpleNamespace(storages=storages, luns=(), is_stale=False, load=lambda: asyncio.sleep(0))
+        self.host = SimpleNamespace(
+            lvm_state=ON_A, targets=frozenset(), usage=SimpleNamespace(wwids_by_device_number=lambda: {"253:0": A}), is_stale=False
+        )
+        self.elsewhere: dict[str, list[str]] = {}
+        proxmox = SimpleNamespace(nodes_of=lambda name: self.elsewhere)
+        self.view: Any = GivenCells(reports or {})
+        self.view.host_config, self.view.proxmox = SimpleNamespace(model=build_model({f"wwid/{A}": {}}, {}), expected={}), proxmox
+        self.records, self.root = MemoryRecords(), root
+        self.loop = self.new_loop()
+
+    def new_loop(self) -> ProxmoxLoop:
+        given: Any = (self.cfg, self.host, self.view)
+        return ProxmoxLoop("n1", *given, self.records, root=self.root)
+
+    def cells_by_kind(self) -> Mapping[str, Cell]:
+        return {cell.kind: cell for cell in self.loop.cells([MAP, FACTS])}
+
+    def state(self) -> str | None:
+        return self.cells_by_kind()[STORAGE].state if STORAGE in self.cells_by_kind() else None
+
+
+async def test_a_host_without_proxmox_storages_reports_its_cells_unchanged() -> None:
+    assert Rig().loop.cells([MAP, FACTS]) == [MAP, FACTS]
+
+
+async def test_a_storage_that_was_present_is_missed_even_after_a_restart() -> None:
+    rig = Rig(OWN)
+    assert rig.state() == "healthy"
+    assert rig.cells_by_kind()[PROXMOX_STORAGES].detail == {"storages": {"proxmox:vm": {"type": "lvmthin", "luns": [A], "nodes": []}}}
+    await rig.loop.poll()
+    rig.host.lvm_state = NOWHERE
+    assert rig.state() == "missing"
+    rig.loop = rig.new_loop()
+    assert rig.state() is None
+    await rig.loop.load()
+    assert rig.state() == "missing"
+
+
+async def test_other_nodes_determine_the_luns_only_of_a_shared_storage() -> None:
+    for storage, state in ((SHARED, "missing"), (OWN, None)):
+        rig = Rig(storage)
+        rig.host.lvm_state = NOWHERE
+        rig.elsewhere = {"n1": [A]}
+        assert rig.state() is None, "its own word is no other node's"
+        rig.elsewhere = {"n2": [A]}
+        assert rig.state() == state
+
+
+@pytest.mark.parametrize(("shared", "nodes"), [(True, ["n1", "n2"]), (False, ["n1"])])
+async def test_only_a_shared_storage_needs_its_luns_on_its_other_nodes(shared: bool, nodes: list[str]) -> None:
+    rig = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared, nodes=frozenset({"N1", "n2"})))
+    assert rig.cells_by_kind()[PROXMOX_STORAGES].detail["storages"]["proxmox:vm"]["nodes"] == nodes
+    rig.loop, rig.host.lvm_state, rig.elsewhere = rig.new_loop(), NOWHERE, {"n2": [A]}
+    assert rig.state() == ("missing" if shared else None)
+
+
+@pytest.mark.parametrize(("shared", "nodes"), [(True, {"n1", "n2"}), (False, {"n1"})])
+async def test_without_a_nodes_line_only_a_shared_storage_needs_its_luns_on_all_nodes(shared: bool, nodes: set[str]) -> None:
+    cell = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared)).cells_by_kind()[PROXMOX_STORAGES]
+    named = cell.read(ProxmoxStorages).storages["proxmox:vm"].nodes
+    users = {A: {Consumer("proxmox:vm", "lvm", ""): ProxmoxNodes(frozenset({"n1"}), None if named is None else frozenset(named))}}
+    model = build_model({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}}, {})
+    assert expected_nodes(model, ["n1", "n2"], proxmox=users)[0][A].nodes == nodes
+
+
+@pytest.mark.parametrize(("learned_paths", "state"), [([], "healthy"), (["fc:1:2"], "missing")])
+async def test_an_own_pool_forgets_the_lun_of_another_node_unless_it_was_here(tmp_path: Path, learned_paths: list[str], state: str) -> None:
+    other = "3600a098038314353763f505349676e35"
+    rig = Rig(ProxmoxStorage("zfspool", "tank", pool="tank", nodes=frozenset({"n1", "n2"})), root=tmp_path)
+    rig.view.host_config = SimpleNamespace(model=build_model({f"wwid/{A}": {}, f"wwid/{other}": {}}, {}), expected={})
+    (tmp_path / "run/udev/data").mkdir(parents=True)
+    (tmp_path / "run/udev/data/b253:0").write_text("E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL=tank\n")
+    await rig.records.change("proxmox", {"luns": msgspec.json.encode({"proxmox:tank": [A, other]})})
+    rig.elsewhere = {"n2": [A, other]}
+    await rig.loop.load()
+    await rig.loop.poll()
+    cells = rig.loop.cells([MAP, Cell(MULTIPATH_MAP, other, "missing", (), {"baseline": learned_paths})])
+    assert [cell.state for cell in cells if cell.kind == STORAGE] == [state]
+
+
+async def test_a_lun_that_was_given_to_other_nodes_is_not_missed() -> None:
+    rig = Rig(SHARED)
+    rig.host.lvm_state, rig.elsewhere = NOWHERE, {"n2": [A]}
+    for nodes, state in (("n2", None), ("n1,n2", "missing")):
+        rig.view.host_config = SimpleNamespace(model=build_model({f"wwid/{A}": {"nodes": nodes}}, {}), expected={})
+        assert rig.state() == state
+
+
+async def test_an_old_reading_is_reported_as_stale() -> None:
+    rig = Rig(SHARED)
+    rig.cfg.is_stale = True
+    assert rig.cells_by_kind()[NODE_FACTS].detail["notes"] == ["x", "storage-cfg-old"] and rig.state() == "healthy"
+
+
+async def test_a_host_that_cannot_be_scanned_is_not_healthy() -> None:
+    rig = Rig(SHARED)
+    rig.host.is_stale = True
+    assert rig.state() == "unknown"
+
+
+async def test_pools_are_found_by_their_labels(tmp_path: Path) -> None:
+    rig = Rig(ProxmoxStorage("zfspool", "tank", pool="tank/vm"), root=tmp_path)
+    (tmp_path / "run/udev/data").mkdir(parents=True)
+    (tmp_path / "run/udev/data/b253:0").write_text("E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL=tank\n")
+    assert rig.state() is None
+    await rig.loop.poll()
+    assert rig.state() == "healthy"
+
+
+async def test_the_report_fits_into_a_cell() -> None:
+    nodes = frozenset(f"{'n' * 50}{number}" for number in range(30))
+    rig = Rig(*(ProxmoxStorage("lvm", f"vm{number}", vgname="vg", shared=True, nodes=nodes | {"n1"}) for number in range(200)))
+    cell = rig.cells_by_kind()[PROXMOX_STORAGES]
+    assert 20 < len(cell.detail["storages"]) < 200 and len(msgspec.msgpack.encode(cell)) < limit("cell_bytes")
+
+
+async def test_a_storage_on_an_unconfigured_lun_is_monitored_and_needs_the_lun() -> None:
+    rig = Rig(SHARED)
+    rig.view.host_config.model = build_model({}, {})
+    assert rig.state() == "healthy"
+    assert rig.cells_by_kind()[PROXMOX_STORAGES].detail["storages"]["proxmox:vm"]["luns"] == [A]
+    rig.host.lvm_state = NOWHERE
+    cells = rig.loop.cells([Cell(MULTIPATH_MAP, A, "failed", (MAP_VANISHED,))])
+    assert [cell.reasons for cell in cells if cell.kind == STORAGE] == [("proxmox-lun-lost",)]
+
+
+@pytest.mark.parametrize(
+    ("storage", "facts", "on_peer", "is_missed"),
+    [
+        (SHARED, {}, [MAP], True),
+        (ProxmoxStorage("lvm", "vm", vgname="vg", shared=True, base=f"san:0.0.1.scsi-{A}"), {}, [], True),
+        (SHARED, {}, [], False),
+        (SHARED, {"visible": [{"wwid": A, "paths": 2}]}, [MAP], False),
+        (SHARED, {"daemon": "stopped"}, [MAP], False),
+        (ProxmoxStorage("lvm", "vm", vgname="vg"), {}, [MAP], False),
+        (ProxmoxStorage("lvm", "vm", vgname="vg", shared=True, nodes=frozenset({"n2"})), {}, [MAP], False),
+    ],
+)
+async def test_a_node_misses_the_unconfigured_lun_of_a_shared_storage(storage, facts, on_peer, is_missed) -> None:
+    rig = Rig(storage, reports={"n1": [Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", **facts})], "n2": on_peer})
+    rig.view.host_config.model, rig.host.lvm_state, rig.elsewhere = build_model({}, {}), LvmState(LvmReport(())), {"n2": [A]}
+    assert [cell.state for cell in rig.loop.cells([]) if cell.kind == STORAGE] == ["pending"] * is_missed
+    await rig.loop.poll()
+    rig.loop = rig.new_loop()
+    await rig.loop.load()
+    assert [cell.reasons for cell in rig.loop.cells([]) if cell.kind == STORAGE] == [("proxmox-lun-lost",)] * is_missed
+
+
+def test_a_new_storage_waits_a_minute_for_its_lun() -> None:
+    grace = LoginGrace()
+    assert grace.is_waiting("vm", [A], [], 0) and grace.is_waiting("vm", [A], [A], 59)
+    assert not grace.is_waiting("vm", [A], [A], 60)
+
+
+async def test_an_iscsi_storage_does_not_need_the_unconfigured_luns_of_its_target() -> None:
+    target = "iqn.2001-05.com.example:a"
+    rig = Rig(ProxmoxStorage("iscsi", "san", target=target, shared=True))
+    volume = Cell(MULTIPATH_MAP, A, "healthy", (), {"path_list": [{"id": f"iscsi:10.0.1.2>10.0.1.10:3260,1,{target}"}]})
+    assert STORAGE in [cell.kind for cell in rig.loop.cells([volume])]
+    rig.view.host_config = SimpleNamespace(model=build_model({}, {}), expected={})
+    assert rig.loop.cells([volume]) == [volume]
+
+
+def shared_luns(rig: Rig, *cells: Cell) -> dict[str, Any]:
+    rig.cfg.members, rig.cfg.members_error = Members("pve1", "lab", ("pve1", "pve9")), ""
+    cell = rig.loop.members_cell(list(cells or [MAP]))
+    assert len(msgspec.msgpack.encode(cell)) < limit("cell_bytes")
+    return {storage.id: storage.luns and list(storage.luns) for storage in read_facts(cell, ProxmoxFacts).facts.storages}
+
+
+@pytest.mark.parametrize(
+    ("storage", "is_shared"),
+    [
+        (SHARED, True),
+        (replace(SHARED, nodes=frozenset({"pve9"})), True),
+        (replace(SHARED, disable=True), False),
+        (replace(SHARED, shared=False), False),
+        (replace(OWN, shared=True), False),
+        (replace(SHARED, type="iscsidirect"), False),
+    ],
+)
+async def test_a_shared_storage_is_reported_even_if_it_is_not_monitored(storage: ProxmoxStorage, is_shared: bool) -> None:
+    rig = Rig(storage)
+    rig.view.host_config.model = build_model({"storage/vm": {"type": "lvm", "vgname": "vg"}}, {})
+    assert shared_luns(rig) == ({"vm": [A]} if is_shared else {})
+
+
+async def test_the_luns_of_a_shared_group_come_from_lvm_its_base_or_the_last_poll() -> None:
+    rig = Rig(SHARED, replace(SHARED, id="based", vgname="other", base=f"san:0.0.1.scsi-{A}"))
+    rig.host.lvm_state = None
+    assert shared_luns(rig) == {"vm": None, "based": [A]}
+    for rig.host.lvm_state, luns in ((NOWHERE, []), (ON_A, [A]), (NOWHERE, [A])):
+        assert shared_luns(rig)["vm"] == luns
+
+
+async def test_the_unconfigured_luns_of_a_target_are_reported_while_they_fit() -> None:
+    target = "iqn.2001-05.com.example:a"
+    rig = Rig(ProxmoxStorage("iscsi", "san", target=target.upper(), shared=True), SHARED)
+    detail = {"path_list": [{"id": f"iscsi:10.0.1.2>10.0.1.10:3260,1,{target}"}]}
+    volumes = [Cell(MULTIPATH_MAP, f"36{number:031}", "healthy", (), detail) for number in range(2500)]
+    assert shared_luns(rig, MAP, volumes[0]) == {"san": [volumes[0].id], "vm": [A]}
+    assert shared_luns(rig, MAP, *volumes) == {"san": None, "vm": [A]}
