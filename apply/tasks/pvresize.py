@@ -73,7 +73,8 @@ async def _resize_volume(context: TaskContext, guard: WriteGuard, sizes: LunSize
         if programs is None or not programs.has("lvm"):
             raise _refusal("LVM is not installed on this node")
         lvm = Lvm(programs, context.host.root)
-        device = _only_volume(await lvm.report(), context.task.wwid)
+        report = await lvm.report()
+        device = _only_volume(report, context.task.wwid)
         if device.kind == "partition":
             raise _partition_refusal(context, sizes.map_name, device, await _storage_lock(context, programs, device.group))
         volume = await lvm.physical_volume(device.name)
@@ -84,7 +85,7 @@ async def _resize_volume(context: TaskContext, guard: WriteGuard, sizes: LunSize
     if volume.can_grow:
         await update_record(context.journal, volume_bytes=volume.size_bytes)
         # A step that is left to the admin is polled for up to a week. The nodes were asked before its command was first shown.
-        write = None if read_record(context.journal).left_to_admin else await guard.resize_volume(lvm, volume.name)
+        write = None if read_record(context.journal).left_to_admin else await guard.resize_volume(lvm, device, report)
         await add_notes(context.journal, write.warnings if write else ())
         lock = await _storage_lock(context, programs, device.group)
         await _confirm_sizes(context, sizes.map_bytes)

@@ -111,15 +111,21 @@ def create_and_grow_a_shared_group(nodes, array):
 
 
 def leave_a_disk_that_has_taken_over_the_number(nodes, array):
-    """The successor is an unused physical volume that could grow, so only its WWID protects it."""
-    n1, number = nodes[0], list(ALIASES).index(REUSED)
-    n1.guest.run(f"pvcreate {n1.disk(REUSED, 'reused')} && cp /var/lib/lab-san/{REUSED}.raw /var/lib/lab-san/{SUCCESSOR}.raw")
+    """The successor is an unused physical volume that could grow, so only its WWID protects it. Then it stands in for a copy of a member
+    of the pool, to which `pvresize` of any other member writes."""
+    n1, number, disk = nodes[0], list(ALIASES).index(REUSED), nodes[0].disk(REUSED, "reused")
+    n1.guest.run(f"pvcreate {disk} && cp /var/lib/lab-san/{REUSED}.raw /var/lib/lab-san/{SUCCESSOR}.raw")
+    n1.guest.run(f"vgextend host_pool {disk} && cp /var/lib/lab-san/{REUSED}.raw /tmp/member.raw")
     array.unmap(number)
     array.map(number, SUCCESSOR)
     array.grow(SUCCESSOR, 96)
     with unchanged(array, SUCCESSOR):
         assert "another disk" in refused(n1, "storage", "create-vg", "reused", "--overwrite-unknown-data")
         assert "another disk" in refused(n1, "lun", "resize", "reused", "--pvresize")
+    n1.guest.run(f"dd if=/tmp/member.raw of=/var/lib/lab-san/{SUCCESSOR}.raw bs=1M count=1 conv=notrunc,fsync")
+    array.grow(POOL, 128)
+    with unchanged(array, SUCCESSOR):
+        assert "another disk" in refused(n1, "lun", "resize", "pool", "--pvresize")
 
 
 @on_both_releases(nightly="trixie")

@@ -5,7 +5,7 @@ repeat its own fast checks. `CheckedWrite.run` finally asks the paths which disk
 """
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import NamedTuple
 
@@ -17,6 +17,7 @@ from apply.tasks.lun_sizes import device_list, read_map
 from apply.tasks.writes.new_group import check_blank, check_new_group
 from apply.tasks.writes.users import all_users, check_users, disk_users, unchecked_users
 from apply.volumes.lvm import Lvm
+from apply.volumes.vg_report import LvmDevice, LvmReport
 from store.codes.storages import DEVICE_MISSING, MAP_UNKNOWN, NO_USABLE_PATH, STORAGE_TOOLS_OFF
 from store.errors import UnavailableError, UsageError
 from store.shell import shell_command
@@ -55,16 +56,28 @@ class WriteGuard:
         check_blank(report, self.wwid, contents, overwrite_unknown_data=overwrite_unknown_data)
         return CheckedWrite(warnings, partial(self._write, partial(lvm.vgcreate, group, device, autoactivate=autoactivate)))
 
-    async def resize_volume(self, lvm: Lvm, device: str) -> CheckedWrite:
-        """Check `pvresize` on the LUN's map, whose path is `device`."""
-        return CheckedWrite(await self.check_host_may_resize(), partial(self._write, partial(lvm.pvresize, device)))
+    async def resize_volume(self, lvm: Lvm, volume: LvmDevice, report: LvmReport) -> CheckedWrite:
+        """Check `pvresize` of the physical volume on the LUN's map.
+
+        LVM writes the group's metadata to all of its physical volumes, so the paths of its other LUNs are checked too.
+        """
+        members = [device for device in report.devices if volume.group_uuid and device.group_uuid == volume.group_uuid]
+        mapped = {device.wwid: device.name for device in members if device.kind in ("map", "partition") and device.wwid != self.wwid}
+        others = [replace(self, wwid=wwid, name=f"{wwid} ({name}, in the same volume group)") for wwid, name in sorted(mapped.items())]
+        warnings = await self.check_host_may_resize()
+        for other in others:
+            warnings += await other._check_paths()
+        if unmapped := [device.name for device in members if device.number and device.kind not in ("map", "partition")]:
+            warnings.append(f"the disk behind {device_list(unmapped)} was not verified, because it is not a multipath map")
+        return CheckedWrite(warnings, partial(self._write, partial(lvm.pvresize, volume.name), others))
 
     async def check_host_may_resize(self) -> list[str]:
         """Check that the LUN's contents are the hosts' own, and return the warnings. Advice on growing them needs this check too."""
         return [*await self._check_users(disk_users), *await self._check_paths()]
 
-    async def _write(self, write: Callable[[], Awaitable[None]]) -> None:
-        await self._check_paths()
+    async def _write(self, write: Callable[[], Awaitable[None]], others: Sequence["WriteGuard"] = ()) -> None:
+        for guard in (*others, self):
+            await guard._check_paths()
         await write()
 
     async def _check_users(self, users_in: Callable[[str, LunInspection | str], DiskUsers]) -> list[str]:

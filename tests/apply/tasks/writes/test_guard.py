@@ -1,6 +1,7 @@
 """The check before `pvresize`, and that no write avoids the check. The tests of the storage actions cover `vgcreate`."""
 
 import ast
+import contextlib
 from pathlib import Path
 
 import pytest
@@ -98,7 +99,21 @@ async def test_pvresize_waits_while_the_node_inspects_other_luns(host):
 
 async def checked_resize(host):
     guard = WriteGuard(host=host.task_host(), wwid=WWID, name="pool", inspect_everywhere=host.inspect_everywhere)
-    return await guard.resize_volume(Lvm(host.lvm, host.root), "/dev/mapper/pool")
+    lvm = Lvm(host.lvm, host.root)
+    report = await lvm.report()
+    return await guard.resize_volume(lvm, report.devices[0], report)
+
+
+@pytest.mark.parametrize(("group", "is_refused"), [("vg", True), ("another", False)])
+async def test_the_other_luns_of_the_group_are_asked_too(host, group, is_refused):
+    host.lvm.add_volume("/dev/mapper/other", f"mpath-{OTHER}")
+    host.lvm.rows[-1].update(pv_uuid="second", vg_uuid=group)
+    write = await checked_resize(host)
+    host.table["sdx"].array_wwid = "3600c"
+    for step in (write.run, lambda: checked_resize(host)):
+        with pytest.raises(PathmeshError, match=r"another disk .* answers on sdx") if is_refused else contextlib.nullcontext():
+            await step()
+    assert bool(host.lvm.resized) != is_refused
 
 
 @pytest.mark.parametrize(
