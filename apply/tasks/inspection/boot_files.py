@@ -89,6 +89,8 @@ def references_to(references: Collection[Reference], names: LunNames, stack: Lun
         if present and (number := _device_number(present, stack.root)):
             # A guest's disk can contain the labels and volume names that the host's own disk has, so only a fellow member counts.
             return udev_properties(number, stack.root).get("ID_FS_UUID") in names.spanning
+        if "-iscsi-" in device and any(kernel_name(link, stack.root) in own for link in _through_other_portals(device, stack.root)):
+            return True
         return device in links or any(refers_to_lun(device, names.wwid, name) for name in names.map_names)
 
     return [entry for entry in references if refers(entry.device)]
@@ -112,6 +114,12 @@ def links_for(properties: dict[str, str]) -> Iterator[str]:
 def words_of(value: str) -> list[str]:
     """Split a value of a guest's configuration, such as `file=/dev/sdb,if=none`, so that each device path is one word."""
     return _WORD.findall(value)
+
+
+def _through_other_portals(device: str, root: Path) -> Iterator[str]:
+    """Yield the links in /dev/disk/by-path to the same iSCSI target and LUN number. The entry's own portal may have no session now."""
+    suffix = "-iscsi-" + re.sub(r"-part[0-9]+$", "", device.partition("-iscsi-")[2])
+    return (f"/dev/disk/by-path/{link.name}" for link in root.glob("dev/disk/by-path/*") if link.name.endswith(suffix))
 
 
 def _path(spec: str) -> str:

@@ -47,19 +47,24 @@ class Hypervisors(NamedTuple):
     storage_cfg: Path | None = None
     own_guests_only: bool = False
     """Whether to omit the guests of Proxmox VE's other nodes."""
+    follow_links: bool = True
+    """Whether to find the image files that are symbolic links to a device. That accesses the file systems of all images."""
 
     async def read(self) -> HypervisorFacts:
         """Return the facts within a bounded time. If a file cannot be read, the result has the reason and the facts until then."""
         references: list[Reference] = []
         targets: dict[str, str] = {}
         try:
-            references += await run_in_thread(libvirt_references, self.root)
+            of_libvirt = await run_in_thread(libvirt_references, self.root)
+            references += [entry for entry in of_libvirt if entry.device.startswith("/dev/")]
             if self.proxmox_dir is not None:
                 grep = ("grep", "--recursive", "--with-filename", "--text", "--include=*.conf", "--extended-regexp", _DISK_LINE)
                 others = () if self.own_guests_only else (f"{self.proxmox_dir}/nodes",)
                 lines = await self._output(*grep, *others, f"{self.proxmox_dir}/local/")
                 references += await run_in_thread(list, _proxmox_references(lines))
             text = await self._output("cat", str(self.storage_cfg), optional=True) if self.storage_cfg is not None else ""
+            if self.follow_links:
+                references += await self._linked_devices([entry for entry in of_libvirt if not entry.device.startswith("/dev/")])
         except UnavailableError as error:
             return HypervisorFacts(references, unknown=f"the configurations of guests cannot be read: {error.message}")
         for storage in (await run_in_thread(read_storage_cfg, text)).storages:
@@ -69,8 +74,19 @@ class Hypervisors(NamedTuple):
                 targets[storage.target.lower()] = storage.id
         return HypervisorFacts(references, targets, storage_cfg=text)
 
+    async def _linked_devices(self, files: Sequence[Reference]) -> list[Reference]:
+        """Return the entries whose file is a symbolic link into /dev, with that device. A subprocess follows them, as NFS can hang."""
+        if not files:
+            return []
+        prefix = str(await run_in_thread(self.root.resolve)).rstrip("/")
+        output = await self._output("realpath", "--canonicalize-missing", "--zero", "--", *(prefix + entry.device for entry in files))
+        targets = [target.removeprefix(prefix) for target in output.split("\0")[:-1]]
+        if len(targets) != len(files):
+            raise UnavailableError("realpath did not resolve all disk images", code=PROGRAM_FAILED)
+        return [entry._replace(device=target) for entry, target in zip(files, targets, strict=True) if target.startswith("/dev/")]
+
     async def _output(self, *argv: str, optional: bool = False) -> str:
-        """Return the output of a program that reads Proxmox VE's files. Missing files are an error if pmxcfs should provide them."""
+        """Return the output of a program that reads files. Missing files are an error if pmxcfs should provide them."""
         has_pmxcfs = await run_in_thread((self.root / "usr/bin/pmxcfs").exists)
         run = partial(run_reader, self.programs) if has_pmxcfs else self.programs.run
         output = await run(*argv, seconds=READ_SECONDS)

@@ -12,7 +12,7 @@ from store.errors import UnavailableError
 
 
 def libvirt_references(root: Path) -> list[Reference]:
-    """Return the devices of all persistent domains. Raises UnavailableError. This call blocks."""
+    """Return the devices and the image files of all persistent domains. Raises UnavailableError. This call blocks."""
     references = []
     for driver in ("qemu", "lxc", "libxl"):
         place = root / "etc" / "libvirt" / driver
@@ -36,9 +36,11 @@ def _domain_devices(domain: Element, root: Path) -> Iterator[str]:
 
 
 def _indirect_devices(source: Element, root: Path) -> Iterator[str]:
-    """Yield the devices of a `source` element that has no path: a pool's volume, QEMU's own iSCSI client, or SCSI passthrough."""
+    """Yield the devices of a `source` element that is not in /dev: a file, a pool's volume, an iSCSI LUN, or SCSI passthrough."""
     adapter, address = source.find("adapter"), source.find("address")
-    if "pool" in source.attrib:
+    if (path := source.get("file") or source.get("dev") or "").startswith("/") and not path.startswith("/dev/"):
+        yield path
+    elif "pool" in source.attrib:
         yield from _pool_devices(source.attrib["pool"], source.get("volume", ""), root)
     elif source.get("protocol") == "iscsi":
         target, _, lun = source.get("name", "").partition("/")
@@ -60,6 +62,8 @@ def _pool_devices(name: str, volume: str, root: Path) -> Iterator[str]:
         yield from _scsi_devices(adapter, volume.split(":")[1:], root)
     elif kind in ("mpath", "disk", "logical"):
         yield from (f"/dev/{volume}", f"{pool.findtext('target/path')}/{volume}")
+    elif directory := pool.findtext("target/path"):
+        yield f"{directory.rstrip('/')}/{volume}"
 
 
 def _iscsi_devices(target: str, lun: str, root: Path) -> Iterator[str]:

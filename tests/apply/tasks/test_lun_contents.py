@@ -182,6 +182,32 @@ async def test_a_stopped_guest_is_found_by_the_number_of_its_lun(host, source, f
     assert codes(await host.inspect()) == ["retire-listed"] * found
 
 
+@pytest.mark.usefixtures("two_adapters")
+@pytest.mark.parametrize(
+    ("source", "found"),
+    [
+        ("file='/var/lib/images/linked disk.img'", True),
+        ("dev='/var/lib/images/second-link.img'", True),
+        ("pool='images' volume='second-link.img'", True),
+        ("pool='mapper' volume='old'", True),
+        ("file='/var/lib/images/plain.img'", False),
+        ("file='/var/lib/absent/other.img'", False),
+        ("dev='/dev/disk/by-path/ip-10.0.9.9:3260-iscsi-iqn.a-lun-1-part1'", True),
+        ("dev='/dev/disk/by-path/ip-10.0.9.9:3260-iscsi-iqn.a-lun-2'", False),
+    ],
+)
+async def test_a_stopped_guest_is_found_through_links(host, source, found):
+    host.link("dev/mapper/old", "../dm-0")
+    host.link("var/lib/images/linked disk.img", "../../../dev/mapper/old")
+    host.link("var/lib/images/second-link.img", "linked disk.img")
+    host.write("var/lib/images/plain.img", "")
+    for pool, directory in (("images", "/var/lib/images"), ("mapper", "/dev/mapper/")):
+        host.write(f"etc/libvirt/storage/{pool}.xml", f"<pool type='dir'><target><path>{directory}</path></target></pool>")
+    host.write(f"etc/{DOMAIN}", f"<domain><disk><source {source}/></disk></domain>")
+    inspection = await host.inspect()
+    assert (codes(inspection), len(inspection.disk_users.guests)) == (["retire-listed"] * found, found)
+
+
 @pytest.mark.parametrize(("misses", "code"), [(2, "retire-listed"), (99, "retire-unknown")])
 async def test_a_guests_file_is_read_again_if_it_is_missing_for_a_moment(host, misses, code):
     host.write("usr/bin/pmxcfs", "")

@@ -56,7 +56,7 @@ class NameReader:
         from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
 
         proxmox_dir = self._host.settings.proxmox_dir
-        facts = await Hypervisors(self._root, self._programs, proxmox_dir, own_guests_only=True).read()
+        facts = await Hypervisors(self._root, self._programs, proxmox_dir, own_guests_only=True, follow_links=False).read()
         if facts.unknown:
             return [*self._guests, *facts.references], facts.unknown
         self._guests = facts.references
