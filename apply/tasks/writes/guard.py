@@ -49,8 +49,8 @@ class WriteGuard:
         # Without this check, the others would describe whichever disk answers, and advise erasing it.
         warnings = await self._check_paths()
         report = await lvm.report()
-        check_new_group(report, self.wwid, group)
         contents = await probe_contents(self.host.programs, device)
+        check_new_group(report, self.wwid, group, contents)
         warnings += await self._check_users(all_users)
         # This comes last, because its hints are safe only for a LUN without users.
         check_blank(report, self.wwid, contents, overwrite_unknown_data=overwrite_unknown_data)

@@ -10,7 +10,7 @@ from store.codes.table import hint_for
 from store.errors import UsageError
 
 
-def check_new_group(report: LvmReport, wwid: str, name: str) -> None:
+def check_new_group(report: LvmReport, wwid: str, name: str, contents: Sequence[Content]) -> None:
     """Raise UsageError unless LVM would create the volume group `name` on the LUN's map, and finds no group there."""
     lun_devices = [device for device in report.devices if device.wwid == wwid]
     paths = [device.name for device in lun_devices if device.kind == "path"]
@@ -18,6 +18,10 @@ def check_new_group(report: LvmReport, wwid: str, name: str) -> None:
         hint = "Set multipath_component_detection = 1 in lvm.conf, or exclude the paths with LVM's filter or devices file"
         raise UsageError(f"LVM would use single paths of LUN {wwid}: {', '.join(paths[:4])}", code="lvm-sees-paths", hint=hint)
     map_device = next((device for device in lun_devices if device.kind == "map"), None)
+    if map_device is None and any(content.signature.type == PHYSICAL_VOLUME for content in contents):
+        message = f"LUN {wwid} contains a physical volume that LVM does not list on this node"
+        hint = "Choose another LUN. This one may belong to a guest, or to a volume group with another host's system ID or with lvmlockd"
+        raise UsageError(message, code=LVM_IGNORES_MAP, hint=hint)
     if map_device is None:
         raise UsageError(
             f"LVM ignores the map of LUN {wwid}",

@@ -10,8 +10,9 @@ from tests.apply.volumes.test_vg_report import DISK, OTHER, PATH, A, member, rep
 
 
 def check(rows, signatures, *, overwrite=False):
-    check_new_group(report(*rows), A, "vg")
-    check_blank(report(*rows), A, [Content(Signature(kind)) for kind in signatures], overwrite_unknown_data=overwrite)
+    contents = [Content(Signature(kind)) for kind in signatures]
+    check_new_group(report(*rows), A, "vg", contents)
+    check_blank(report(*rows), A, contents, overwrite_unknown_data=overwrite)
 
 
 def test_an_empty_map_may_become_a_group():
@@ -33,6 +34,7 @@ def test_unknown_data_needs_the_option():
     [
         ([], (), "lvm-ignores-map", "devices file"),
         ([row(DISK)], (), "lvm-ignores-map", "devices file"),
+        ([], ("LVM2_member",), "lvm-ignores-map", "Choose another LUN"),
         ([row(), row(PATH)], (), "lvm-sees-paths", "/dev/8:0"),
         ([member()], ("LVM2_member",), "exists", "already"),
         ([member(group="other")], ("LVM2_member",), "in-use", "volume group other"),
