@@ -10,7 +10,7 @@ The reconciler's guards read this machine, because another socket may still lead
 with its own sysfs, as in the demo.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import cached_property, partial
 from pathlib import Path
 
@@ -37,11 +37,14 @@ from store.codes.finding import Finding
 class HostAccess:
     """The root, sysfs and programs of one node's host. In monitor mode, every component refuses changes."""
 
-    def __init__(self, node: str, settings: Settings, client: MultipathdClient) -> None:
+    def __init__(
+        self, node: str, settings: Settings, client: MultipathdClient, on_other_disk: Callable[[str], None] = lambda wwid: None
+    ) -> None:
         multipath, simulated_root = settings.multipath, settings.simulated_root
         self._node = node
         self._settings = settings
         self._client = client
+        self._on_other_disk = on_other_disk
         self.is_real = multipath.socket in ADDRESSES
         """Only the socket's address decides. No other setting can make the agent of a simulated host delete this machine's disks."""
         self.has_tools = multipath.storage_tools == "auto"
@@ -125,6 +128,7 @@ class HostAccess:
             programs=programs,
             inspect=partial(inspect_with_resize_risks, inspector, hypervisors, programs),
             storage_cfg=settings.storage_cfg,
+            report_other_disk=self._on_other_disk,
         )
 
     async def _stale_path_errors(self, wwids: Collection[str], dead: Collection[str]) -> Mapping[str, Finding]:

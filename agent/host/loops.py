@@ -106,7 +106,7 @@ class Host:
             daemon_timeout=lambda: _busy_timeout(view.host_config.model),
             read_only=self.monitor_only,
         )
-        self._access = access = HostAccess(name, settings, client)
+        self._access = access = HostAccess(name, settings, client, lambda wwid: self._poll_loop.report_other_disk(wwid))
         reply_cache = ReplyCache()
         self._state = HostState(name, multipath)
         self._view = view

@@ -5,7 +5,7 @@ The kernel's cached WWID can be out of date in both directions, so the answer of
 | check of a path | entered when | the path leads to another disk |
 |--|--|--|
 | `NONE` | it joins a map, or answers with the map's WWID | no |
-| `WANTED` | its cached WWID or that of another path of the map differs, or the map lacks a path at startup | not known yet |
+| `WANTED` | a cached WWID in its map differs, a command has seen another disk, or the map lacks a path at startup | not known yet |
 | `UNANSWERED` | it is down, is silent, or cannot be asked | if its cached WWID differs |
 | `INCONCLUSIVE` | its answer cannot be compared with the map's WWID | if its cached WWID differs |
 | `OTHER_DISK` | it answers with the WWID of another disk | yes, until it answers with the map's WWID or leaves the map |
@@ -88,6 +88,7 @@ class WrongDiskTracker:
         self._paths: dict[tuple[str, str], TrackedPath] = {}
         """By WWID and device. A reassigned device may already be a path of another map."""
         self._expired: set[str | None] = set()
+        self._reported: set[str] = set()
         self._questions: dict[tuple[str, str], TrackedPath] = {}
         self._answers: list[PathAnswer] = []
         self._is_first_review = True
@@ -97,6 +98,10 @@ class WrongDiskTracker:
     def expire(self, dev: str | None = None) -> None:
         """Make the next update read the kernel's WWID of this device again, or of all devices."""
         self._expired.add(dev)
+
+    def report(self, wwid: str) -> None:
+        """Make the next update ask the paths of a map, because another disk has answered a command on one of them."""
+        self._reported.add(wwid)
 
     def take_questions(self) -> list[TrackedPath]:
         """Return the paths to ask now. The caller must `answer` each of them."""
@@ -112,7 +117,7 @@ class WrongDiskTracker:
         while self._answers:
             self._apply_answer(self._answers.pop(0))
         suspects = self._read_cached_wwids(now) | self._find_reassigned(lun_paths)
-        self._suspect(suspects)
+        self._suspect(suspects | {self._reported.pop() for _ in range(len(self._reported))})
         doubtful = [path for path in self._paths.values() if path.reassigned or (path.in_map and path.check is not Check.NONE)]
         by_map = defaultdict(list)
         for path in doubtful:

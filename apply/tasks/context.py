@@ -56,6 +56,8 @@ class TaskHost:
     """Inspects the LUN with this WWID now. It changes nothing, and returns within a bounded time even if the LUN's I/O hangs."""
     storage_cfg: Path | None = None
     """Proxmox VE's storage.cfg, or None if it must not be read."""
+    report_other_disk: Callable[[str], None] = lambda wwid: None
+    """Tells the health poll that a path of this LUN's map has answered as another disk, which the kernel may not have noticed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

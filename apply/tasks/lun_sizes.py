@@ -114,6 +114,7 @@ async def _confirmed_devices(host: TaskHost, wwid: str, devices: Sequence[ScsiDe
         for device, identity in zip(devices, await host.devices.identify(devices), strict=True)
     }
     if other := [name for name in in_map if verdicts.get(name) is Verdict.OTHER_DISK]:
+        host.report_other_disk(wwid)
         message = f"another disk answers on {device_list(other)}, so the map was not resized"
         raise CannotContinue(StepState.FAILED, RESIZE_OTHER_DISK, message)
     if unmapped := [name for name in in_map if verdicts.get(name) is Verdict.UNMAPPED]:

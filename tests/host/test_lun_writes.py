@@ -122,6 +122,7 @@ def leave_a_disk_that_has_taken_over_the_number(nodes, array):
     with unchanged(array, SUCCESSOR):
         assert "another disk" in refused(n1, "storage", "create-vg", "reused", "--overwrite-unknown-data")
         assert "another disk" in refused(n1, "lun", "resize", "reused", "--pvresize")
+    wait_for("the health shows the other disk", lambda: "wrong-disk" in n1.lun(REUSED)["nodes"]["n1"]["reasons"], 60, 0.3)
     n1.guest.run(f"dd if=/tmp/member.raw of=/var/lib/lab-san/{SUCCESSOR}.raw bs=1M count=1 conv=notrunc,fsync")
     array.grow(POOL, 128)
     with unchanged(array, SUCCESSOR):

@@ -217,6 +217,11 @@ class PollLoop:
         """This node's connectivity, as it is reported to its peers."""
         return self._connectivity_filter.connectivity
 
+    def report_other_disk(self, wwid: str) -> None:
+        """Check the paths of a map soon, because a command has found another disk behind it."""
+        self._wrong_disks.report(wwid)
+        self._state.poll.set()
+
     async def run(self) -> None:
         """Poll until cancelled."""
         async with asyncio.TaskGroup() as group:

@@ -73,6 +73,7 @@ async def check_before_scan(host: TaskHost, aliases: Mapping[str, str]) -> None:
     mapped = {holder.removeprefix(prefix) for disk in disks for holder in disk.holders if holder.startswith(prefix)}
     for wwid, answers in (await _ask(host, mapped.union(aliases), disks)).items():
         if names := [device.name for device, result in answers if result is Verdict.OTHER_DISK]:
+            host.report_other_disk(wwid)
             message = (
                 f"nothing was scanned, because writes to {aliases.get(wwid) or wwid} could reach another disk through {listing(names)}"
             )

@@ -112,6 +112,7 @@ class WriteGuard:
             }
 
         if other_disk := [name for name, result in verdicts.items() if result is Verdict.OTHER_DISK]:
+            self.host.report_other_disk(self.wwid)
             message = f"another disk than LUN {self.name} answers on {device_list(other_disk)}"
             hint = "Do not use the map. Check on the array which disk has the LUN's number now, and restore the former mapping"
             raise UsageError(message, code="other-disk", hint=hint)

@@ -84,6 +84,7 @@ class FakeHost:
     proxmox_nodes: tuple[str, ...] = ()
     answers: dict[str, LunInspection | str] = field(default_factory=lambda: {"n1": UNUSED})
     agentless: tuple[str, ...] = ()
+    other_disks: list[str] = field(default_factory=list)
     inspection_count: int = 0
 
     def add_lun(self, wwid: str, size: int, *names: str, map_name: str = "") -> None:
@@ -108,6 +109,7 @@ class FakeHost:
             udev=NoUdev(),
             programs=programs or self.lvm,
             inspect=unused,
+            report_other_disk=self.other_disks.append,
             storage_cfg=self.root / "etc/pve/storage.cfg",
         )
 

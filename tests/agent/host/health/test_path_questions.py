@@ -111,6 +111,13 @@ async def test_paths_with_another_wwid_are_an_error_until_they_answer_as_the_lun
     assert (await host.settle(ASK_AGAIN_SECONDS)).state == "healthy"
 
 
+async def test_another_disk_that_only_a_command_has_seen_becomes_an_error(host: Host) -> None:
+    host.reuse_number()
+    assert (await host.settle()).state == "healthy"
+    host.tracker.report(W)
+    assert (await host.settle()).reasons == ("wrong-disk",)
+
+
 async def test_an_outdated_wwid_in_the_kernel_is_never_an_error(host: Host) -> None:
     host.cache("sda", OTHER)
     assert host.poll().state == "healthy"

@@ -140,6 +140,14 @@ async def test_the_paths_are_asked_immediately_before_the_write(host, paths, eve
         assert (code, len(host.lvm.resized)) == (None, 1)
 
 
+@pytest.mark.parametrize("operation", [Operation.RESIZE, Operation.RESCAN, None])
+async def test_the_health_poll_learns_of_another_disk(host, operation):
+    host.table["sdb"].array_wwid = OTHER
+    with contextlib.suppress(PathmeshError):
+        await (host.run(operation, wwid=WWID) if operation else checked_resize(host))
+    assert host.other_disks == [WWID]
+
+
 async def test_a_wwid_from_udev_passes_with_a_warning(host):
     for name in ("sda", "sdb"):
         vars(host.table[name]).update(wwid="1VENDOR_7", array_wwid="1VENDOR_7")
