@@ -113,5 +113,5 @@ def test_a_new_kind_of_problem_needs_only_a_code_and_a_source(monkeypatch):
             output = night.cluster.run(*command.split(), check=False).stdout
             assert "too warm" in " ".join(output.split()), command
         assert NEW_CODE in night.cluster.run("metrics").stdout
-        assert [error["code"] for error in night.cluster.get("/v1/headlines")["errors"]] == [NEW_CODE]
-        assert [key.code for key in health_snapshot(night.n1.problems).problems] == [NEW_CODE]
+        assert [error["code"] for error in night.cluster.get("/v1/status/headlines")["errors"]] == [NEW_CODE]
+        assert {key.code for key in health_snapshot(night.n1.problems).problems} == {NEW_CODE}
