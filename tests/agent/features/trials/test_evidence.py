@@ -18,7 +18,7 @@ def obstacles(lone, *, apply_state="in-sync", applied=None, map_state="healthy")
         Cell(MULTIPATH_APPLY, APPLY_ID, "healthy", (), {"state": apply_state, "desired": digest, "applied": applied or digest}, {}, 0.0),
         Cell(MULTIPATH_MAP, WWID, map_state, (), {}, {}, 0.0),
     )
-    return lone.call(lambda: observe(lone.node, Coverage(lone.node.view, ["n1"], {}, {}), UNKNOWN_HEALTH).obstacles)
+    return lone.call(lambda: observe(lone.node.problems, Coverage(lone.node.view, ["n1"], {}, {}), UNKNOWN_HEALTH).obstacles)
 
 
 @pytest.mark.parametrize("state", ["in-sync", "teardown"])
