@@ -9,29 +9,34 @@ JOINING = MEMBERSHIP_CODES.warning(
     "this node has not received the cluster's configuration yet",
     "dieser Knoten hat die Konfiguration des Clusters noch nicht erhalten",
     "Wait a moment. If the problem persists, check that another node is reachable from this node",
+    outdates_view=True,
 )
 CATCHING_UP = MEMBERSHIP_CODES.info(
     "catching-up",
     "this node is far out of date and is fetching a snapshot",
     "dieser Knoten ist stark veraltet und lädt einen Snapshot",
+    outdates_view=True,
 )
 LEFT = MEMBERSHIP_CODES.warning(
     "left",
     "this node has left the cluster, is read-only and no longer changes its host",
     "dieser Knoten hat den Cluster verlassen, ist schreibgeschützt und ändert seinen Host nicht mehr",
     "To remove the configuration from the host, run `pathmesh leave --purge` on that node. `pathmesh doctor` shows how to join again",
+    outdates_view=True,
 )
 RETIRED = MEMBERSHIP_CODES.error(
     "retired",
     "this node was retired from the cluster and is read-only",
     "dieser Knoten wurde aus dem Cluster entfernt und ist schreibgeschützt",
     "Stop the agent, or let the node join again. `pathmesh doctor` on that node lists the commands",
+    outdates_view=True,
 )
 NAME_TAKEN = MEMBERSHIP_CODES.error(
     "name-taken",
     "this node is read-only because another node has its name",
     "dieser Knoten ist schreibgeschützt, weil ein anderer Knoten seinen Namen hat",
     "Let this node join again under another name. `pathmesh doctor` on that node lists the commands",
+    outdates_view=True,
 )
 MEMBER_FORGOTTEN = MEMBERSHIP_CODES.warning(
     "member-forgotten",

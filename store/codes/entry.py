@@ -27,6 +27,9 @@ class CodeEntry(NamedTuple):
     `description` is a generic message without case-specific details, and `german` is its translation for the web page. `hint` explains
     what to do, and is empty if no action is needed. Words in capitals are placeholders, as in `pathmesh storage create-vg ID`.
     Only conditions (see `store.codes.table`) have a hint and a translation.
+
+    The boolean fields are the code's *traits*: facts about its meaning, which rules read through the sets in `store.codes.table`.
+    Word a new trait so that its absence is safe, because a code from another version has no traits.
     """
 
     severity: Severity
@@ -34,26 +37,64 @@ class CodeEntry(NamedTuple):
     hint: str = ""
     german: str = ""
 
+    # The harm that the problem does.
+    stops_io: bool = False
+    """No path is left to serve I/O. The I/O fails, unless a code with `hangs_io` reports that it waits."""
+    hangs_io: bool = False
+    """I/O waits in the map, and so does every program that reads the device."""
+    lacks_device: bool = False
+    """The node has no map, namespace or working disk for a LUN that it needs, so nothing can queue I/O."""
+    risks_data: bool = False
+    """A write can damage data. The problem concerns every node that sees the LUN, and outlasts the loss of the map."""
+    hides_state: bool = False
+    """The node cannot query multipathd. As an error, the problem makes the cluster's state unknown instead of degraded."""
+    outdates_view: bool = False
+    """The view of the node that has this problem does not reflect the cluster."""
+
+    # The origin of the problem.
+    describes_map: bool = False
+    """The problem was seen on a map or its paths, so no restart can cause it. Alerts need no grace period, and follow the usable paths."""
+    follows_path_loss: bool = False
+    """The loss of some paths produces this warning. A failed part of the SAN explains it, and that part's maintenance silences it."""
+    follows_sick_path: bool = False
+    """A path that is up, but slow or erring, produces this warning. A part of the SAN can explain it, but maintenance never silences it."""
+    follows_lun: bool = False
+    """On a storage, the problem only repeats that of a LUN. Incidents record the LUN's problem instead."""
+    follows_restart: bool = False
+    """A restart of the agent or of multipathd causes the problem temporarily, so alerts wait for the grace period."""
+
+    # The problems that incidents and trials leave out.
+    no_incident: bool = False
+    """On a LUN or a storage, the problem concerns the setup or a task. It is not an event on the SAN, so incidents leave it out."""
+    not_in_effect: bool = False
+    """A part of the configuration is not in effect. This does not abort a trial, but can keep it from passing."""
+    harmless_in_trial: bool = False
+    """The problem is no evidence against a change: it is a wait, follows from any change or from none, or is due to another node."""
+
 
 class CodeGroup:
-    """A group of related codes, which is also one section of the reference page. `about` is that section's introduction."""
+    """A group of related codes, which is also one section of the reference page. `about` is that section's introduction.
 
-    def __init__(self, title: str, about: str = "") -> None:
+    `traits` are boolean fields of `CodeEntry`. Those of the group are the defaults for its codes, and each code can override them.
+    """
+
+    def __init__(self, title: str, about: str = "", **traits: bool) -> None:
         self.title = title
         self.about = about
+        self._default_traits = traits
         self.entries: dict[Code, CodeEntry] = {}
 
-    def error(self, name: str, description: str, german: str, hint: str) -> Code:
+    def error(self, name: str, description: str, german: str, hint: str, **traits: bool) -> Code:
         """Add a code with the severity `error`, and return its constant."""
-        return self._add(name, CodeEntry(Severity.ERROR, description, hint, german))
+        return self._add(name, CodeEntry(Severity.ERROR, description, hint, german, **self._default_traits | traits))
 
-    def warning(self, name: str, description: str, german: str, hint: str) -> Code:
+    def warning(self, name: str, description: str, german: str, hint: str, **traits: bool) -> Code:
         """Add a code with the severity `warning`, and return its constant."""
-        return self._add(name, CodeEntry(Severity.WARNING, description, hint, german))
+        return self._add(name, CodeEntry(Severity.WARNING, description, hint, german, **self._default_traits | traits))
 
-    def info(self, name: str, description: str, german: str, hint: str = "") -> Code:
+    def info(self, name: str, description: str, german: str, hint: str = "", **traits: bool) -> Code:
         """Add a code with the severity `info`, and return its constant."""
-        return self._add(name, CodeEntry(Severity.INFO, description, hint, german))
+        return self._add(name, CodeEntry(Severity.INFO, description, hint, german, **self._default_traits | traits))
 
     def _add(self, name: str, entry: CodeEntry) -> Code:
         code = Code(name)

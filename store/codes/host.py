@@ -3,7 +3,12 @@
 from store.codes.distributions import RUN_UPDATE_INITRAMFS, START_DAEMON, THEN_UPDATE_INITRAMFS, run_install
 from store.codes.entry import CodeGroup
 
-DAEMON_CODES = CodeGroup("multipathd and other programs", "These codes explain why an apply failed, or why a state is unknown.")
+DAEMON_CODES = CodeGroup(
+    "multipathd and other programs",
+    "These codes explain why an apply failed, or why a state is unknown.",
+    hides_state=True,
+    follows_restart=True,
+)
 
 NOT_INSTALLED = DAEMON_CODES.error(
     "not-installed",
@@ -28,6 +33,7 @@ AGENT_OVERLOADED = DAEMON_CODES.error(
     "the agent is overloaded and cannot read multipathd's replies in time",
     "der Agent ist überlastet und kann die Antworten von multipathd nicht rechtzeitig lesen",
     "Check the node's CPU load and swap usage, and any CPU limit of the service. The agent slows down and retries automatically",
+    harmless_in_trial=True,
 )
 DAEMON_GARBAGE = DAEMON_CODES.error(
     "daemon-garbage",
@@ -154,6 +160,7 @@ PRUNE_DEFERRED = APPLY_CODES.info(
     "a removal is postponed, usually because the device is in use",
     "das Entfernen ist verschoben, meist weil das Gerät benutzt wird",
     "The removal continues automatically when the cause is resolved",
+    not_in_effect=True,
 )
 WAITING_IO = APPLY_CODES.error(
     "waiting-io",
@@ -161,12 +168,14 @@ WAITING_IO = APPLY_CODES.error(
     "das Anwenden ist verschoben, weil wartendes I/O dabei fehlschlagen würde",
     "Restore a path. If the array has removed the LUN, run `pathmesh lun retire MAP --dead`. "
     "To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP`",
+    harmless_in_trial=True,
 )
 MAP_AT_RISK = APPLY_CODES.warning(
     "map-at-risk",
     "the apply is postponed because it could damage a map or another disk",
     "das Anwenden ist verschoben, weil es eine Map oder eine andere Platte beschädigen könnte",
     "Run `pathmesh apply` to see the map and the repair. The apply continues automatically after the repair",
+    harmless_in_trial=True,
 )
 MAP_HARMED = APPLY_CODES.warning(
     "map-harmed",
@@ -185,6 +194,8 @@ RECONFIGURE_PENDING = APPLY_CODES.warning(
     "multipathd is still reloading its configuration",
     "multipathd lädt seine Konfiguration noch neu",
     "Check for paths in the state `i/o pending`, because unresponsive LUNs delay the reload. The apply continues automatically",
+    follows_restart=True,
+    harmless_in_trial=True,
 )
 RECONFIGURE_FAILED = APPLY_CODES.error(
     "reconfigure-failed",
@@ -197,6 +208,8 @@ APPLY_BEHIND = APPLY_CODES.warning(
     "the configuration has not been applied for a minute or more",
     "die Konfiguration ist seit mindestens einer Minute nicht angewendet",
     "Run `pathmesh apply` to see what the node is waiting for",
+    follows_restart=True,
+    harmless_in_trial=True,
 )
 WWID_NOT_VISIBLE = APPLY_CODES.info(
     "wwid-not-visible",
@@ -222,12 +235,14 @@ RENDER_UNSUPPORTED_OPTION = APPLY_CODES.warning(
     "an option is skipped because the installed multipath-tools do not support it",
     "eine Option wird übersprungen, weil die installierten multipath-tools sie nicht unterstützen",
     "Upgrade multipath-tools, or remove the option",
+    not_in_effect=True,
 )
 RESTART_REQUIRED = APPLY_CODES.warning(
     "restart-required",
     "an option takes effect only after multipathd restarts",
     "eine Option wirkt erst, wenn multipathd neu startet",
     "Run `systemctl restart multipathd` at a convenient time",
+    not_in_effect=True,
 )
 WRITE_FAILED = APPLY_CODES.error(
     "write-failed",
@@ -264,6 +279,7 @@ STOPPING = APPLY_CODES.info(
     "the agent is stopping",
     "der Agent wird beendet",
     "Try again when the agent is running",
+    harmless_in_trial=True,
 )
 
 NODE_NOTE_CODES = CodeGroup("Host problems", "`pathmesh status` lists these problems. They do not affect the state of any LUN.")
@@ -273,18 +289,21 @@ DISABLED_CMDLINE = NODE_NOTE_CODES.error(
     "multipath is disabled on the kernel command line",
     "Multipath ist in der Kernel-Kommandozeile deaktiviert",
     "Remove `nompath` or `multipath=off` from the boot loader configuration and reboot. Until then, multipathd does not start",
+    hides_state=True,
 )
 MODULE_MISSING = NODE_NOTE_CODES.error(
     "module-missing",
     "the kernel module dm_multipath is not loaded",
     "das Kernelmodul dm_multipath ist nicht geladen",
     "Run `modprobe dm_multipath`",
+    hides_state=True,
 )
 INITRAMFS_STALE = NODE_NOTE_CODES.warning(
     "initramfs-stale",
     "the multipath files in the initramfs are out of date",
     "die Multipath-Dateien im initramfs sind veraltet",
     f"{RUN_UPDATE_INITRAMFS} before the next reboot. The host uses these files until the root file system is mounted",
+    harmless_in_trial=True,
 )
 BOOT_NAME = NODE_NOTE_CODES.error(
     "boot-name",
@@ -316,6 +335,7 @@ ALERT_FAILED = NODE_NOTE_CODES.warning(
     "an alert could not be sent",
     "eine Benachrichtigung konnte nicht gesendet werden",
     "Fix the receiver, or fix `[alerts]` in the node's settings and restart its agent. Then run `pathmesh alerts test`",
+    harmless_in_trial=True,
 )
 NO_ALERTS = NODE_NOTE_CODES.info(
     "no-alerts",
@@ -346,4 +366,5 @@ STORAGE_CFG_OLD = NODE_NOTE_CODES.warning(
     "storage.cfg or multipath.cfg is unreadable, so its last known content is used",
     "die storage.cfg oder multipath.cfg von Proxmox VE ist nicht lesbar, daher gilt ihr zuletzt bekannter Inhalt",
     'Check that pmxcfs is running with `systemctl status pve-cluster`. If Proxmox VE was uninstalled, set `proxmox.storage_cfg` to ""',
+    harmless_in_trial=True,
 )

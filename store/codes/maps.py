@@ -2,19 +2,21 @@
 
 from store.codes.entry import CodeGroup
 
-MAP_CODES = CodeGroup("Problems of a LUN that has a map", "These codes appear in brackets after the LUN's state.")
+MAP_CODES = CodeGroup("Problems of a LUN that has a map", "These codes appear in brackets after the LUN's state.", describes_map=True)
 
 PATH_FAILED = MAP_CODES.warning(
     "path-failed",
     "a path has failed",
     "ein Pfad ist ausgefallen",
     "Check the fabric, the array port and the cable. `pathmesh node maps NODE` shows the failed path",
+    follows_path_loss=True,
 )
 PATH_LOST = MAP_CODES.warning(
     "path-lost",
     "an expected path is lost",
     "ein erwarteter Pfad ist verloren",
     "Restore the path. If it was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
+    follows_path_loss=True,
 )
 PATH_REASSIGNED = MAP_CODES.warning(
     "path-reassigned",
@@ -35,6 +37,7 @@ PATH_SUSPECT = MAP_CODES.warning(
     "a path check hangs or returns an unknown state",
     "eine Pfadprüfung hängt oder liefert einen unbekannten Zustand",
     "Check the fabric, the array port and the cable. The path does not count as usable",
+    follows_path_loss=True,
 )
 PATH_MARGINAL = MAP_CODES.warning(
     "path-marginal",
@@ -47,12 +50,14 @@ PATH_SLOW = MAP_CODES.warning(
     "a path is much slower than the other paths of its group",
     "ein Pfad ist viel langsamer als die anderen Pfade seiner Gruppe",
     "Check the cable, the optics and the ports of this path for congestion. For the latencies, run `pathmesh node maps NODE` on NODE",
+    follows_sick_path=True,
 )
 PATH_ERRORS = MAP_CODES.warning(
     "path-errors",
     "a path has I/O errors or timeouts that the other paths of its group do not have",
     "ein Pfad hat E/A-Fehler oder Zeitüberschreitungen, die die anderen Pfade seiner Gruppe nicht haben",
     "Check the cable, the optics and the ports of this path, and the kernel log of NODE. The warning ends after ten minutes without errors",
+    follows_sick_path=True,
 )
 PATH_PHANTOM = MAP_CODES.warning(
     "path-phantom",
@@ -72,6 +77,7 @@ MERGED_LUNS = MAP_CODES.error(
     "Daten in Gefahr: die Pfade führen zu verschiedenen Platten",
     "Stop using the LUN until you know the cause, because data written to one disk is missing on the other. Check on the array that only "
     "one LUN has this WWID. If it is one disk with a serial number per controller, see `pathmesh lun confirm-disk LUN --dry-run`",
+    risks_data=True,
 )
 WRONG_DISK = MAP_CODES.error(
     "wrong-disk",
@@ -80,6 +86,7 @@ WRONG_DISK = MAP_CODES.error(
     "First unmap the other disk from NODE on the array. Until then, do not rescan, restore paths or unmount, because every write can "
     "damage that disk. Then map this LUN under its old number, or run `pathmesh lun retire LUN --dead` if it was removed on purpose. "
     "Check the data of both disks",
+    risks_data=True,
 )
 LUN_SHRUNK = MAP_CODES.error(
     "lun-shrunk",
@@ -87,6 +94,7 @@ LUN_SHRUNK = MAP_CODES.error(
     "Daten in Gefahr: die LUN ist kleiner geworden",
     "Restore the LUN's former size on the array before anything is written, and do not shrink the map. "
     "If the LUN was shrunk on purpose, see `pathmesh lun accept-size LUN --dry-run`",
+    risks_data=True,
 )
 PRODUCT_DIFFERS = MAP_CODES.warning(
     "product-differs",
@@ -113,24 +121,28 @@ SIZES_DIFFER = MAP_CODES.warning(
     "die LUN ist auf anderen Knoten größer",
     "Run `pathmesh lun resize LUN`. By hand: rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`. "
     "If the rescan finds no larger size, the LUN may have shrunk: rescan it on the other nodes too",
+    harmless_in_trial=True,
 )
 SINGLE_PATH = MAP_CODES.warning(
     "single-path",
     "only one path is usable",
     "nur ein Pfad ist nutzbar",
     "Restore the other paths. If a LUN has one path by design, run `pathmesh lun set LUN min-paths=1`",
+    follows_path_loss=True,
 )
 BELOW_MIN_PATHS = MAP_CODES.warning(
     "below-min-paths",
     "fewer usable paths than the minimum",
     "weniger nutzbare Pfade als das Minimum",
     "Restore the failed or lost paths, or lower the option `min-paths`",
+    follows_path_loss=True,
 )
 BELOW_EXPECTED = MAP_CODES.warning(
     "below-expected",
     "fewer paths than expected",
     "weniger Pfade als erwartet",
     "Check the zoning and the LUN masking of this host",
+    follows_path_loss=True,
 )
 FEWER_THAN_PEERS = MAP_CODES.warning(
     "fewer-than-peers",
@@ -153,6 +165,7 @@ NO_OPTIMIZED = MAP_CODES.warning(
     "only non-optimized paths are usable",
     "nur nicht optimierte Pfade sind nutzbar",
     "Restore the paths to the controller that owns the LUN. If the current paths are correct, run `pathmesh lun accept LUN --node NODE`",
+    follows_path_loss=True,
 )
 NON_OPTIMIZED_GROUP = MAP_CODES.warning(
     "non-optimized-group",
@@ -171,6 +184,7 @@ STANDBY_ONLY = MAP_CODES.error(
     "only standby paths are left, so I/O is not possible",
     "nur Standby-Pfade sind übrig, daher ist kein I/O möglich",
     "Restore a path to the active controller, or fail over to the other controller on the array",
+    stops_io=True,
 )
 ALL_PATHS_FAILED = MAP_CODES.error(
     "all-paths-failed",
@@ -178,6 +192,7 @@ ALL_PATHS_FAILED = MAP_CODES.error(
     "alle Pfade sind ausgefallen",
     "Restore at least one path. Check the fabric, the array ports and the cables. "
     "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`",
+    stops_io=True,
 )
 NO_PATHS = MAP_CODES.error(
     "no-paths",
@@ -185,12 +200,14 @@ NO_PATHS = MAP_CODES.error(
     "die Map hat keine Pfade",
     "Check the zoning, the LUN masking and the iSCSI sessions of this node, then run `pathmesh lun rescan`. "
     "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`",
+    stops_io=True,
 )
 SUSPENDED = MAP_CODES.error(
     "suspended",
     "the map is suspended, so all I/O hangs",
     "die Map ist angehalten, daher hängt jedes I/O",
     "Check with `dmsetup info MAP` on NODE that no operation is in progress, then run `dmsetup resume MAP`",
+    hangs_io=True,
 )
 UNMANAGEABLE_WWID = MAP_CODES.info(
     "unmanageable-wwid",
@@ -203,6 +220,7 @@ CONTROLLER_LOST = MAP_CODES.warning(
     "die Verbindung zu einem NVMe-Controller ist verloren",
     "Check the network and the array's ports, then run `nvme connect-all`. With `ctrl_loss_tmo -1` the kernel keeps reconnecting. "
     "If the connection is no longer needed, disconnect its controller and then run `pathmesh lun accept LUN --node NODE`",
+    follows_path_loss=True,
 )
 NAMESPACE_LOST = MAP_CODES.error(
     "namespace-lost",
@@ -210,6 +228,8 @@ NAMESPACE_LOST = MAP_CODES.error(
     "ein NVMe-Namespace ist verloren, daher schlägt jedes I/O darauf fehl",
     "Check on the array that the namespace exists and is attached to this host. "
     "If it was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
+    stops_io=True,
+    lacks_device=True,
 )
 ANA_INACCESSIBLE = MAP_CODES.warning(
     "ana-inaccessible",
@@ -237,12 +257,15 @@ NOT_VISIBLE = NO_MAP_CODES.error(
     "the LUN is not visible on the node",
     "die LUN ist auf dem Knoten nicht sichtbar",
     "Check the zoning, the LUN masking and the iSCSI sessions of this node, then rescan",
+    lacks_device=True,
 )
 MAP_VANISHED = NO_MAP_CODES.error(
     "map-vanished",
     "the map has disappeared, and it was not detached cleanly",
     "die Map ist verschwunden und wurde nicht sauber getrennt",
     "Check the array and the paths of NODE. If the LUN was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
+    stops_io=True,
+    lacks_device=True,
 )
 NOT_ASSEMBLED = NO_MAP_CODES.error(
     "not-assembled",
@@ -295,10 +318,13 @@ NOT_REPORTED = NO_MAP_CODES.warning(
     "the node does not report this LUN or storage",
     "der Knoten meldet diese LUN oder diesen Storage nicht",
     "Run `pathmesh doctor` on NODE",
+    follows_restart=True,
 )
 
 UNKNOWN_STATE_CODES = CodeGroup(
-    "Causes of an unknown state", "The last known state is also shown. Errors from multipathd are listed in a separate section below."
+    "Causes of an unknown state",
+    "The last known state is also shown. Errors from multipathd are listed in a separate section below.",
+    follows_restart=True,
 )
 
 REPORTER_STALE = UNKNOWN_STATE_CODES.warning(
@@ -356,12 +382,16 @@ IO_HANGS = FLAG_CODES.error(
     "Restore a path (`pathmesh lun show LUN` lists the failed ones). "
     "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`. To fail the queued I/O instead, which loses its data, run "
     "`multipathd disablequeueing map MAP` on NODE. The option `no-path-retry` limits how long I/O is queued",
+    hangs_io=True,
+    describes_map=True,
+    follows_lun=True,
 )
 DIRECT_PATH_DOWN = FLAG_CODES.error(
     "direct-path-down",
     "the disk is in use without a map, and its path is down",
     "die Platte wird ohne Map genutzt, und ihr Pfad ist ausgefallen",
     "Restore the path (`pathmesh san ls` shows the ports). Then check the guests and file systems on the disk, and move them to a map",
+    lacks_device=True,
 )
 LAST_PATH_IN_MAINTENANCE = FLAG_CODES.error(
     "last-path-in-maintenance",
@@ -382,6 +412,7 @@ MAP_DIFFERS = FLAG_CODES.warning(
     "die aktive Map weicht von ihrer Konfiguration ab",
     "Run `pathmesh apply` on NODE to see the difference, and `multipathd reload map MAP` to reload the map."
     " See also `path-grouping-policy` and `detect-prio`",
+    not_in_effect=True,
 )
 SESSION_WITHOUT_PATH = FLAG_CODES.warning(
     "session-without-path",
@@ -394,24 +425,28 @@ MORE_THAN_PEERS = FLAG_CODES.warning(
     "more paths than on most other nodes",
     "mehr Pfade als auf den meisten anderen Knoten",
     "Check the zoning and the LUN masking of NODE. If they are correct, run `pathmesh lun accept LUN --node NODE`",
+    harmless_in_trial=True,
 )
 UNLIKE_PEER = FLAG_CODES.warning(
     "unlike-peer",
     "the number of paths differs between nodes",
     "die Zahl der Pfade unterscheidet sich zwischen den Knoten",
     "Compare the zoning and the LUN masking of the nodes. If those of NODE are correct, run `pathmesh lun accept LUN --node NODE`",
+    harmless_in_trial=True,
 )
 SINGLE_FAILURE_DOMAIN = FLAG_CODES.warning(
     "single-failure-domain",
     "all paths use the same host port or array port",
     "alle Pfade nutzen denselben Host-Port oder Array-Port",
     "Add paths through other ports of the host and the array",
+    follows_path_loss=True,
 )
 SINGLE_POINT_OF_FAILURE = FLAG_CODES.warning(
     "single-point-of-failure",
     "a node depends on one controller or fabric, unlike other nodes",
     "ein Knoten hängt anders als andere Knoten von einem einzigen Controller oder einer einzigen Fabric ab",
     "Compare the node's cabling and zoning with those of the other nodes. If they are intended, run `pathmesh san accept ID --reason TEXT`",
+    harmless_in_trial=True,
 )
 PATHS_UNVERIFIED = FLAG_CODES.info(
     "paths-unverified",

@@ -2,7 +2,9 @@
 
 from store.codes.entry import CodeGroup
 
-RETIRE_CODES = CodeGroup("Retiring LUNs", "A node reports these codes for its part of `lun retire`.")
+RETIRE_CODES = CodeGroup(
+    "Retiring LUNs", "A node reports these codes for its part of `lun retire`.", no_incident=True, harmless_in_trial=True
+)
 
 RETIRE_UNKNOWN = RETIRE_CODES.warning(
     "retire-unknown",

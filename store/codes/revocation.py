@@ -72,6 +72,7 @@ KEY_REPLACED = TRUST_CODES.error(
     "this node is read-only because it uses keys that were replaced",
     "dieser Knoten ist schreibgeschützt, weil er ersetzte Schlüssel benutzt",
     "Restore a backup that was made after the key rotation, or let the node join again. `pathmesh doctor` on that node lists the commands",
+    outdates_view=True,
 )
 KEY_UNSIGNED = TRUST_CODES.warning(
     "key-unsigned",

@@ -23,6 +23,7 @@ VG_LUN_LOST = STORAGE_CODES.warning(
     "the LUN of the volume group has no readable map",
     "die LUN der Volume-Gruppe hat keine lesbare Map",
     "Restore the LUN's paths. Run `pathmesh lun show LUN` for details",
+    follows_lun=True,
 )
 VG_ELSEWHERE = STORAGE_CODES.warning(
     "vg-elsewhere",
@@ -103,6 +104,7 @@ MAP_UNKNOWN = STORAGE_CODES.warning(
     "LVM is not queried because the state of a map is unknown",
     "LVM wird nicht abgefragt, weil der Zustand einer Map unbekannt ist",
     "Check that multipathd is running. Run `pathmesh matrix --state unknown` to list the affected LUNs",
+    follows_lun=True,
 )
 STORAGES_NOT_LOOKED_AT = STORAGE_CODES.error(
     "storages-not-looked-at",
@@ -118,6 +120,7 @@ SESSION_MISSING = ISCSI_SESSION_CODES.warning(
     "an iSCSI session is missing",
     "eine iSCSI-Sitzung fehlt",
     "Log in manually, or run `pathmesh storage set ID login=yes` to make the nodes log in automatically",
+    follows_path_loss=True,
 )
 PORTAL_NOT_ALLOWED = ISCSI_SESSION_CODES.warning(
     "portal-not-allowed",
@@ -137,6 +140,7 @@ PORTAL_UNREACHABLE = ISCSI_SESSION_CODES.warning(
     "a portal is unreachable",
     "ein Portal ist nicht erreichbar",
     "Check the target, and the network between the node and the portal",
+    follows_path_loss=True,
 )
 LOGIN_REFUSED = ISCSI_SESSION_CODES.warning(
     "login-refused",
@@ -162,6 +166,7 @@ LOGIN_FAILED = ISCSI_SESSION_CODES.warning(
     "the iSCSI login failed",
     "die iSCSI-Anmeldung ist fehlgeschlagen",
     "See the message from iscsiadm for the cause",
+    follows_path_loss=True,
 )
 
 PROXMOX_CODES = CodeGroup(
@@ -175,12 +180,14 @@ PROXMOX_LUN_DEGRADED = PROXMOX_CODES.warning(
     "a LUN of the Proxmox VE storage is degraded",
     "eine LUN des Proxmox-VE-Storage ist eingeschränkt",
     "Run `pathmesh lun show LUN` for details",
+    follows_lun=True,
 )
 PROXMOX_LUN_LOST = PROXMOX_CODES.error(
     "proxmox-lun-lost",
     "a LUN of the Proxmox VE storage is not usable",
     "eine LUN des Proxmox-VE-Storage ist nicht nutzbar",
     "Restore the LUN's paths. Run `pathmesh lun show LUN` for details",
+    follows_lun=True,
 )
 PROXMOX_LUN_AWAITED = PROXMOX_CODES.info(
     "proxmox-lun-awaited",

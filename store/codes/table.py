@@ -4,7 +4,7 @@ The table has two parts. Conditions are the states and problems that nodes repor
 and a translation. The other codes belong to rejected requests and to validation, which bring their own message and hint.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from store.codes.audit.boot import AUDIT_BOOT_CODES
 from store.codes.audit.files import AUDIT_FILES_CODES
@@ -67,6 +67,28 @@ CONDITIONS: Mapping[Code, CodeEntry] = {code: entry for group in CONDITION_GROUP
 
 _SEVERITY_RANKS = {severity: rank for rank, severity in enumerate(Severity)}
 _TABLE_POSITIONS = {code: place for place, code in enumerate(CONDITIONS)}
+
+
+def _codes(has_trait: Callable[[CodeEntry], bool]) -> frozenset[Code]:
+    return frozenset(code for code, entry in CONDITIONS.items() if has_trait(entry))
+
+
+# The codes that have each trait of `CodeEntry`. Rules test these sets instead of looking up entries, because many of them run for every
+# LUN on every node. A code from another version is in no set.
+STOPS_IO = _codes(lambda entry: entry.stops_io)
+HANGS_IO = _codes(lambda entry: entry.hangs_io)
+LACKS_DEVICE = _codes(lambda entry: entry.lacks_device)
+RISKS_DATA = _codes(lambda entry: entry.risks_data)
+HIDES_STATE = _codes(lambda entry: entry.hides_state)
+OUTDATES_VIEW = _codes(lambda entry: entry.outdates_view)
+DESCRIBES_MAP = _codes(lambda entry: entry.describes_map)
+FOLLOWS_PATH_LOSS = _codes(lambda entry: entry.follows_path_loss)
+FOLLOWS_SICK_PATH = _codes(lambda entry: entry.follows_sick_path)
+FOLLOWS_LUN = _codes(lambda entry: entry.follows_lun)
+FOLLOWS_RESTART = _codes(lambda entry: entry.follows_restart)
+NO_INCIDENT = _codes(lambda entry: entry.no_incident)
+NOT_IN_EFFECT = _codes(lambda entry: entry.not_in_effect)
+HARMLESS_IN_TRIAL = _codes(lambda entry: entry.harmless_in_trial)
 
 
 def lookup_condition(code: str) -> CodeEntry | None:

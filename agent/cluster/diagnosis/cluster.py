@@ -18,9 +18,9 @@ from store.codes.cluster import CONFLICTS
 from store.codes.distributions import Distribution, with_initramfs_command
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, decode_note, finding
-from store.codes.host import APPLY_BEHIND, DAEMON_CODES, DISABLED_CMDLINE, MODULE_MISSING
+from store.codes.host import APPLY_BEHIND
 from store.codes.maps import PATH_USED_DIRECTLY, REPORTER_OFFLINE, REPORTER_STALE, REPORTER_UNHEARD
-from store.codes.table import lookup_condition, needs_action, worst_first
+from store.codes.table import HIDES_STATE, lookup_condition, needs_action, worst_first
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
@@ -28,8 +28,6 @@ from store.health.matrix import Freshness, RollUp, Row, worst
 
 RESOURCE_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
 """The kinds of resource that hold data, and whose states therefore determine the cluster's state."""
-_DAEMON_BLOCKERS = frozenset({DISABLED_CMDLINE, MODULE_MISSING})
-"""Codes that explain why multipathd cannot run."""
 _SEVERITY_RANK = {severity: rank for rank, severity in enumerate(Severity)}
 _UNREACHABLE_CODES: Mapping[Freshness, Code] = {
     Freshness.OFFLINE: REPORTER_OFFLINE,
@@ -168,7 +166,7 @@ def _best_state_with(problem: Finding) -> RollUp:
 
     So does a host that is behind.
     """
-    if problem.severity is Severity.ERROR and (problem.code in DAEMON_CODES.entries or problem.code in _DAEMON_BLOCKERS):
+    if problem.severity is Severity.ERROR and problem.code in HIDES_STATE:
         return RollUp.UNKNOWN  # a node that cannot query multipathd does not know its state
     return RollUp.DEGRADED if problem.severity is Severity.ERROR or problem.code in (APPLY_BEHIND, PATH_USED_DIRECTLY) else RollUp.UNUSED
 

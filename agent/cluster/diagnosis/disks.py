@@ -13,7 +13,6 @@ from store.codes.entry import Code
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, WRONG_DISK
 from store.health.detail import Detail
 
-DATA_RISK_CODES = frozenset({MERGED_LUNS, LUN_SHRUNK, WRONG_DISK})
 _MAX_LISTED = 4
 
 

@@ -13,33 +13,12 @@ import msgspec
 from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, FLAPPING_HINT, MAPPING_HINT, ON_WORKING_LINKS, PLANNED_HINT, SICK_HINT
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
-from store.codes.maps import (
-    BELOW_EXPECTED,
-    BELOW_MIN_PATHS,
-    COMMON_CAUSE,
-    CONTROLLER_LOST,
-    FLAPPING,
-    NO_OPTIMIZED,
-    PATH_ERRORS,
-    PATH_FAILED,
-    PATH_LOST,
-    PATH_SLOW,
-    PATH_SUSPECT,
-    SINGLE_FAILURE_DOMAIN,
-    SINGLE_PATH,
-)
-from store.codes.storages import LOGIN_FAILED, PORTAL_UNREACHABLE, PROXMOX_LUN_DEGRADED, SESSION_MISSING
-from store.codes.table import hint_for
+from store.codes.maps import COMMON_CAUSE, FLAPPING
+from store.codes.storages import PROXMOX_LUN_DEGRADED
+from store.codes.table import FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH, hint_for
 from store.health.matrix import RollUp, Row
 
-SYMPTOM_CODES = frozenset(
-    {PATH_FAILED, PATH_LOST, PATH_SUSPECT, CONTROLLER_LOST, SINGLE_PATH, BELOW_MIN_PATHS, BELOW_EXPECTED, NO_OPTIMIZED}
-    | {SINGLE_FAILURE_DOMAIN, SESSION_MISSING, PORTAL_UNREACHABLE, LOGIN_FAILED}
-)
-"""The warnings that the loss of some paths can produce."""
-SICK_CODES = frozenset({PATH_SLOW, PATH_ERRORS})
-"""The warnings that a cause of sick paths explains, on a LUN without down paths. Maintenance never silences them."""
-EXPLAINABLE_CODES = SYMPTOM_CODES | SICK_CODES | {FLAPPING, PROXMOX_LUN_DEGRADED}
+EXPLAINABLE_CODES = FOLLOWS_PATH_LOSS | FOLLOWS_SICK_PATH | {FLAPPING, PROXMOX_LUN_DEGRADED}
 _GENERAL_HINTS = {code: hint_for(code) for code in ON_WORKING_LINKS}
 """The hints that list every part that can fail."""
 

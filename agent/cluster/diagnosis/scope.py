@@ -4,11 +4,10 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.disks import DATA_RISK_CODES
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
 from agent.cluster.diagnosis.san_errors import errors_of
 from store.codes.finding import Finding
-from store.codes.table import needs_action
+from store.codes.table import RISKS_DATA, needs_action
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up
@@ -45,7 +44,7 @@ def _findings_on(findings: Collection[Finding], nodes: Collection[str]) -> Itera
     for finding in findings:
         if affected := tuple(node for node in finding.nodes if node in nodes):
             yield finding._replace(nodes=affected)
-        elif nodes and finding.code in DATA_RISK_CODES:
+        elif nodes and finding.code in RISKS_DATA:
             yield finding
 
 

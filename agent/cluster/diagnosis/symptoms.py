@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, ValuesView
 from typing import NamedTuple
 
-from agent.cluster.diagnosis.outages import EXPLAINABLE_CODES, SICK_CODES, SYMPTOM_CODES, Explanation, Rows
+from agent.cluster.diagnosis.outages import EXPLAINABLE_CODES, Explanation, Rows
 from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import MapCell, Situation, split_cell
@@ -23,6 +23,7 @@ from store.codes.maps import (
     SINGLE_FAILURE_DOMAIN,
 )
 from store.codes.storages import PROXMOX_LUN_DEGRADED
+from store.codes.table import FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH
 from store.health.cells import STORAGE
 from store.health.matrix import CellState, EffectiveCell, Row
 
@@ -134,7 +135,7 @@ def _with_targets(shared: Explanation, node: str, rows: Mapping[str, Row]) -> di
 
 
 def _explain(node: str, paths: _Paths, recovering: bool, blame: Callable[[str, str], Blame]) -> Explanation | None:
-    codes = SYMPTOM_CODES - {BELOW_EXPECTED, BELOW_MIN_PATHS} if paths.too_few else SYMPTOM_CODES
+    codes = FOLLOWS_PATH_LOSS - {BELOW_EXPECTED, BELOW_MIN_PATHS} if paths.too_few else FOLLOWS_PATH_LOSS
     if single_failure_domain({*paths.working, *paths.down}):
         codes -= {SINGLE_FAILURE_DOMAIN}
     flapping = {path: blame(node, path).flapping_cause for path in paths.flapping}
@@ -146,7 +147,7 @@ def _explain(node: str, paths: _Paths, recovering: bool, blame: Callable[[str, s
         if flaps_are_explained:
             return Explanation(flapping, False, codes | {FLAPPING} if recovering else frozenset({FLAPPING}))
         sick = {path: blame(node, path).sick_cause for path in paths.sick}
-        return Explanation(sick, False, SICK_CODES) if sick and all(sick.values()) else None
+        return Explanation(sick, False, FOLLOWS_SICK_PATH) if sick and all(sick.values()) else None
     blames = {path: blame(node, path) for path in paths.down}
     causes = {path: item.cause for path, item in blames.items()} if all(item.cause for item in blames.values()) else {}
     planned = all(item.planned for item in blames.values())

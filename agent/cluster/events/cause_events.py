@@ -20,11 +20,11 @@ A part whose paths are up has no episode, even if they are slow, erring or flapp
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from agent.cluster.diagnosis.outages import SYMPTOM_CODES, Link, Outage, Outages
+from agent.cluster.diagnosis.outages import Link, Outage, Outages
 from agent.cluster.events.flap_damping import FlapDamper
 from agent.cluster.events.matrix_events import EventDraft
 from store.codes.maps import RECOVERING
-from store.codes.table import needs_action
+from store.codes.table import FOLLOWS_PATH_LOSS, needs_action
 from store.health.matrix import CellState, RollUp
 
 BEGAN, CHANGED, ENDED = CAUSE_KINDS = ("cause-began", "cause-changed", "cause-ended")
@@ -163,7 +163,7 @@ def _extend(locations: dict[str, frozenset[str]], more: Mapping[str, frozenset[s
 
 def _is_explainable(before: str, after: str, reasons: tuple[str, ...]) -> bool:
     """Return whether the loss or the return of some paths can produce this change."""
-    return {before, after} <= _WORKING_STATES and not any(code not in SYMPTOM_CODES and needs_action(code) for code in reasons)
+    return {before, after} <= _WORKING_STATES and not any(code not in FOLLOWS_PATH_LOSS and needs_action(code) for code in reasons)
 
 
 def _flap_key(outage: Outage) -> tuple[str, str, str]:

@@ -32,15 +32,14 @@ from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.config.checks.shadowed_options import check_ignored_options, defaults_needing_level
 from apply.config.checks.unseen_luns import check_mistyped_wwids
 from apply.config.expected_portals import is_enabled_on
-from store.codes.cluster import CATCHING_UP, JOINING, LEFT, LEVEL_ABOVE, NAME_TAKEN, RETIRED
+from store.codes.cluster import LEVEL_ABOVE
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import Finding, decode_note, encode_note
 from store.codes.host import ALERT_FAILED
-from store.codes.revocation import KEY_REPLACED
+from store.codes.table import OUTDATES_VIEW
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS
 from store.health.matrix import Freshness, Row
 
-_STALE_VIEW_CODES = frozenset({JOINING, CATCHING_UP, LEFT, RETIRED, NAME_TAKEN, KEY_REPLACED})
 _MAX_PROBLEMS_PER_CHECK = 20
 """Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
 
@@ -154,7 +153,7 @@ class Problems:
 
 def stale_view_reason(whole: Evidence) -> str:
     """Return the reason why this node's view does not reflect the cluster, or an empty string if it does."""
-    return next((f"{item.message} ({item.code})" for item in whole.own if item.code in _STALE_VIEW_CODES), "")
+    return next((f"{item.message} ({item.code})" for item in whole.own if item.code in OUTDATES_VIEW), "")
 
 
 def _fresh(reporters: Mapping[str, Freshness]) -> list[str]:

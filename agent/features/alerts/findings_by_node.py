@@ -15,7 +15,7 @@ from agent.cluster.diagnosis.rows.nvme import affected_namespaces
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.matrix.cell_json import failed_paths
 from agent.features.alerts.delivery_state import AGENT_CELL, AgentFindings
-from agent.features.alerts.problem_tracker import NO_IO_CODES, AlertProblem, PathSummary
+from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.situations import split_cell
 from gossip.engine import Engine
@@ -23,8 +23,8 @@ from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.hints import placeholders
 from store.codes.host import ALERT_FAILED
-from store.codes.maps import IO_HANGS, RECOVERING, SUSPENDED
-from store.codes.table import CONDITIONS
+from store.codes.maps import RECOVERING
+from store.codes.table import CONDITIONS, HANGS_IO, STOPS_IO
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, EffectiveCell, Freshness, RollUp, Row
 
@@ -175,6 +175,6 @@ def _path_summary(effective: EffectiveCell | None) -> PathSummary | None:
 
 
 def _io_fails(reasons: Collection[Code], flags: Collection[Code]) -> bool:
-    if NO_IO_CODES.isdisjoint(reasons) or RECOVERING in reasons:  # a recovering cell has its former reasons, but current flags
+    if STOPS_IO.isdisjoint(reasons) or RECOVERING in reasons:  # a recovering cell has its former reasons, but current flags
         return False
-    return IO_HANGS not in flags and SUSPENDED not in reasons
+    return HANGS_IO.isdisjoint(flags) and HANGS_IO.isdisjoint(reasons)

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from agent.cluster.diagnosis.disks import DATA_RISK_CODES
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.text import describe_impact
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
@@ -19,7 +18,7 @@ from store.codes.finding import Finding, Subject
 from store.codes.finding import finding as make_finding
 from store.codes.finding_json import FindingJson
 from store.codes.maps import PATH_FAILED, SINGLE_PATH
-from store.codes.table import worst_first
+from store.codes.table import RISKS_DATA, worst_first
 from store.errors import abbreviate_list
 from store.limits import limit
 
@@ -215,7 +214,7 @@ def _headline(problems: Sequence[AlertProblem], severity: str, origin: Origin) -
     """
     worst = [problem for problem in problems if problem.finding.severity.value == severity]
     failing = [problem for problem in worst if problem.io_fails]
-    if failing and min(worst, key=_urgency).finding.code not in DATA_RISK_CODES:
+    if failing and min(worst, key=_urgency).finding.code not in RISKS_DATA:
         first = _grouped(failing, origin)[0]
         return first, f"I/O fails, {first.ungrouped_message}"
     on_last_path = [problem for problem in worst if problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable)]

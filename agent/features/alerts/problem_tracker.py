@@ -11,17 +11,13 @@ from typing import NamedTuple
 
 from agent.features.alerts.delivery_state import Fingerprints
 from store.codes.finding import Finding
-from store.codes.host import APPLY_BEHIND, DAEMON_CODES, RECONFIGURE_PENDING
-from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, IO_HANGS, MAP_CODES, NO_PATHS, NOT_REPORTED, STANDBY_ONLY, UNKNOWN_STATE_CODES
+from store.codes.maps import FLAPPING
+from store.codes.table import DESCRIBES_MAP, FOLLOWS_RESTART, LACKS_DEVICE, STOPS_IO
 from store.health.matrix import CellState
 from store.limits import limit
 
-_PATH_CODES = frozenset({*MAP_CODES.entries, IO_HANGS})
-"""Codes that an agent restart cannot cause."""
-NO_IO_CODES = frozenset({ALL_PATHS_FAILED, NO_PATHS, STANDBY_ONLY})
-"""Codes with which I/O either hangs or fails."""
-_RESTART_CODES = frozenset({*UNKNOWN_STATE_CODES.entries, *DAEMON_CODES.entries, NOT_REPORTED, APPLY_BEHIND, RECONFIGURE_PENDING})
-"""Codes that a restart of the agent or of multipathd causes temporarily."""
+_HANGS_OR_FAILS = STOPS_IO - LACKS_DEVICE
+"""The codes with which I/O can change between waiting and failing. Without a device it always fails."""
 UNREACHABLE_KEY = "silent"
 _OVERFLOW_KEY = " more"
 _UNLISTED = "unlisted"
@@ -69,8 +65,8 @@ class AlertProblem(NamedTuple):
 
     @property
     def io_fails(self) -> bool:
-        """Whether this problem is the reason why I/O to its LUN returns errors."""
-        return self.paths is not None and self.paths.io_fails and self.finding.code in NO_IO_CODES
+        """Whether I/O that could also be queued returns errors because of this problem. A change of this justifies a new alert."""
+        return self.paths is not None and self.paths.io_fails and self.finding.code in _HANGS_OR_FAILS
 
     @property
     def key(self) -> str:
@@ -127,7 +123,7 @@ class ProblemSnapshot:
         node, _, code = key.partition(" ")
         if key not in self.hashes:
             return key != _OVERFLOW_KEY and (node in self.uncertain_nodes or node in self.maintenance)
-        return node in self.uncertain_nodes and code not in _PATH_CODES
+        return node in self.uncertain_nodes and code not in DESCRIBES_MAP
 
     def in_maintenance(self, key: str) -> bool:
         """Return whether the key belongs to a node in maintenance."""
@@ -184,13 +180,16 @@ class ProblemTracker:
 def _skips_grace(problem: AlertProblem, settling: Collection[str]) -> bool:
     """Return whether a problem needs no grace period, because a restart cannot have caused it."""
     code = problem.finding.code
-    return code in _PATH_CODES or not (code in _RESTART_CODES or problem.from_agent or problem.node in settling)
+    return code in DESCRIBES_MAP or not (code in FOLLOWS_RESTART or problem.from_agent or problem.node in settling)
 
 
 def _fingerprint_fields(problem: AlertProblem) -> tuple[str, ...]:
-    """Return the fields whose change justifies a new alert. The message is excluded: it contains times and differs between versions."""
+    """Return the fields whose change justifies a new alert. The message is excluded: it contains times and differs between versions.
+
+    The hashes are stored and shared, so an upgrade repeats an alert if it changes these fields, or the traits that they depend on.
+    """
     finding, paths = problem.finding, problem.paths
-    usable = str(paths.usable) if paths is not None and finding.code in _PATH_CODES and finding.code != FLAPPING else ""
+    usable = str(paths.usable) if paths is not None and finding.code in DESCRIBES_MAP and finding.code != FLAPPING else ""
     fields = (finding.severity.value, usable, *finding.ids, *sorted(problem.namespaces))
     return (*fields, "io-fails") if problem.io_fails else fields
 

@@ -10,7 +10,6 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
 from agent.cluster.diagnosis.impact.collect import bounded_guests
-from agent.cluster.diagnosis.outages import SYMPTOM_CODES
 from agent.cluster.problems.collector import Problems
 from agent.cluster.san.faults.causes import Cause, CauseKind
 from agent.cluster.san.faults.direct_paths import lost_direct_paths
@@ -23,24 +22,18 @@ from agent.cluster.view.queries.display_names import display_names
 from agent.features.incidents.model import ACCESS, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level, fewest
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import SessionsDetail
-from store.codes import maps, storages
-from store.codes.audit.paths import LARGE_FRAMES_LOST
+from store.codes import maps
 from store.codes.entry import Code, Severity
 from store.codes.finding import decode_note
 from store.codes.host import DAEMON_CODES
-from store.codes.retire import RETIRE_CODES
-from store.codes.table import lookup_condition, worst_first
+from store.codes.table import FOLLOWS_LUN, FOLLOWS_PATH_LOSS, HANGS_IO, LACKS_DEVICE, NO_INCIDENT, STOPS_IO, lookup_condition, worst_first
 from store.health.cells import MULTIPATH_APPLY, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, Freshness
 
-_NO_IO_CODES = frozenset({maps.ALL_PATHS_FAILED, maps.NO_PATHS, maps.STANDBY_ONLY, maps.NAMESPACE_LOST, maps.MAP_VANISHED})
-_UNUSABLE_CODES = _NO_IO_CODES | {maps.IO_HANGS, maps.SUSPENDED, maps.NOT_VISIBLE, maps.DIRECT_PATH_DOWN}
-_PATH_CODES = SYMPTOM_CODES | {maps.LUN_UNMAPPED, maps.PATH_PHANTOM, maps.ANA_INACCESSIBLE, maps.SESSION_WITHOUT_PATH}
+_UNUSABLE_CODES = STOPS_IO | HANGS_IO | LACKS_DEVICE
+_PATH_CODES = FOLLOWS_PATH_LOSS | {maps.LUN_UNMAPPED, maps.PATH_PHANTOM, maps.ANA_INACCESSIBLE, maps.SESSION_WITHOUT_PATH}
 _PATH_CODES |= {maps.FEWER_THAN_PEERS, maps.UNLIKE_PEER}
-_STORAGE_SYMPTOMS = {storages.PROXMOX_LUN_DEGRADED, storages.PROXMOX_LUN_LOST, storages.VG_LUN_LOST, storages.MAP_UNKNOWN, maps.IO_HANGS}
-"""The problems of a storage that only repeat those of a LUN."""
-_NO_OUTAGE = {LARGE_FRAMES_LOST, *RETIRE_CODES.entries}
-"""The problems of the setup and of tasks, which are no event on the SAN."""
+"""The problems that join the incident of a LUN's down paths. The additional ones can have other causes, so the diagnosis keeps them."""
 _PATH_STATES = {maps.PATH_SLOW: PathState.SICK, maps.PATH_ERRORS: PathState.SICK, maps.FLAPPING: PathState.FLAPPING}
 """The problems of paths that are up, with the state that identifies these paths."""
 _SILENT_CODES = {
@@ -173,9 +166,9 @@ class Observation:
             reasons = situation.fields.reasons
             if maps.RECOVERING in reasons:
                 self._recovering[node].update(ids)
-            elif maps.IO_HANGS in situation.detail.flags or maps.SUSPENDED in reasons:
+            elif not (HANGS_IO.isdisjoint(situation.detail.flags) and HANGS_IO.isdisjoint(reasons)):
                 self.queued[node].update(ids)
-            elif not _NO_IO_CODES.isdisjoint(reasons):
+            elif not STOPS_IO.isdisjoint(reasons):
                 self.failed[node].update(ids)
 
     def _stranded_guests(self, node: str) -> Iterator[Fault]:
@@ -244,7 +237,7 @@ class Observation:
     def _resource_faults(self, problems: _Problems, of_nodes: Iterable[Fault]) -> Iterator[Fault]:
         reported = {(fault.headline.code, fault.headline.id) for fault in of_nodes}
         for (kind, code, node), ids in problems.items():
-            if (code, node) in reported or (kind == "storage" and code in _STORAGE_SYMPTOMS):
+            if (code, node) in reported or (kind == "storage" and code in FOLLOWS_LUN):
                 continue
             if code in _PATH_CODES or code in _UNUSABLE_CODES:
                 yield from self._access_faults(kind, code, node, ids)
@@ -264,7 +257,7 @@ class Observation:
                 for item in row.findings:
                     alike[item.code, item.severity, item.nodes or tuple(row.nodes)].append(row.id)
             for (code, severity, nodes), ids in alike.items():
-                for node in self._watched.intersection(nodes) if severity is not Severity.INFO and code not in _NO_OUTAGE else ():
+                for node in self._watched.intersection(nodes) if severity is not Severity.INFO and code not in NO_INCIDENT else ():
                     problems["storage" if kind == STORAGE else "lun", code, node].update(ids)
         if self._view.san_index.has_down_paths():
             for path in lost_direct_paths(self._san, {path.link for cause in self._causes for path in cause.direct}):

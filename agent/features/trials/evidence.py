@@ -15,18 +15,13 @@ from apply.cells.node_maps import NodeMaps
 from store.codes import host, maps
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
-from store.codes.retire import RETIRE_CODES
+from store.codes.table import HARMLESS_IN_TRIAL, NOT_IN_EFFECT
 from store.health.cells import MULTIPATH_APPLY, STORAGE
 from store.health.matrix import CellState
 
 DEFAULT_CHECK_SECONDS, MAX_CHECK_SECONDS = 20, 60
 """multipathd's usual longest time between two checks of a path, and the longest such time that delays an abort."""
-_WAITING = {host.MAP_AT_RISK, host.WAITING_IO, host.RECONFIGURE_PENDING, host.APPLY_BEHIND, host.AGENT_OVERLOADED, host.STOPPING}
-_NOT_IN_EFFECT = {maps.MAP_DIFFERS, host.PRUNE_DEFERRED, host.RESTART_REQUIRED, host.RENDER_UNSUPPORTED_OPTION}
-_UNRELATED = {host.INITRAMFS_STALE, host.ALERT_FAILED, host.STORAGE_CFG_OLD, maps.MORE_THAN_PEERS, maps.UNLIKE_PEER, maps.SIZES_DIFFER}
-_UNRELATED |= {maps.SINGLE_POINT_OF_FAILURE, *RETIRE_CODES.entries}
-"""Problems that follow from any change or from none, and those that one node has because of another node's state."""
-_NO_HARM = _WAITING | _NOT_IN_EFFECT | _UNRELATED
+_NO_HARM = HARMLESS_IN_TRIAL | NOT_IN_EFFECT
 _UNSETTLED = (CellState.PENDING, CellState.UNKNOWN)
 
 
@@ -101,7 +96,7 @@ def _apply_detail(view: ClusterView, name: str) -> ApplyDetail:
 def _unapplied(view: ClusterView, name: str) -> dict[ProblemKey, ReportedError]:
     """Return the parts of the configuration that an apply has left out. A postponed removal is an error of a host that is in sync."""
     apply = _apply_detail(view, name)
-    reports = [report for report in (*apply.errors, *apply.notes) if report.code in _NOT_IN_EFFECT]
+    reports = [report for report in (*apply.errors, *apply.notes) if report.code in NOT_IN_EFFECT]
     return {ProblemKey(name, Code(report.code), report.wwid or report.message): report for report in reports}
 
 

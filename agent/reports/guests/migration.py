@@ -14,7 +14,6 @@ from collections.abc import Collection, Iterator, Mapping, Set
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.disks import DATA_RISK_CODES
 from agent.cluster.san.graph import San
 from agent.cluster.view.queries.guests import RunningGuest
 from agent.reports.drift import map_differences
@@ -24,6 +23,7 @@ from apply.cells.situations import split_cell
 from apply.health.disk_identity import is_generic_wwid
 from store.codes.entry import Severity
 from store.codes.maps import NAMES_DIFFER, TRUNCATED
+from store.codes.table import RISKS_DATA
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, EffectiveCell, Row, read_state
@@ -152,7 +152,7 @@ def _check_row(row: Row, hosts: Mapping[str, GuestHost]) -> Iterator[tuple[str, 
     cells = {node: split_cell(item.cell) for node, item in row.nodes.items() if item.cell and item.state is not CellState.UNKNOWN}
     largest = max((cell.inventory.size_bytes or 0 for cell in cells.values()), default=0)
     is_writable = any(cell.situation.detail.read_only is False for cell in cells.values())
-    is_at_risk = any(not DATA_RISK_CODES.isdisjoint(effective.reasons) for effective in row.nodes.values())
+    is_at_risk = any(not RISKS_DATA.isdisjoint(effective.reasons) for effective in row.nodes.values())
     is_generic = row.kind == MULTIPATH_MAP and is_generic_wwid(row.id)
     problems = {node: item.message for item in reversed(row.findings) if item.severity is not Severity.INFO for node in item.nodes}
     for node, effective in row.nodes.items():

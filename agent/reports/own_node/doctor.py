@@ -9,7 +9,6 @@ from agent.base.settings.notify_file import notify_findings
 from agent.base.settings.warnings import settings_findings
 from agent.base.statedir.bootstrap import advertised_endpoint
 from agent.cluster.diagnosis.cluster import diagnose_cluster
-from agent.cluster.diagnosis.disks import DATA_RISK_CODES
 from agent.cluster.diagnosis.outages import cause_finding
 from agent.cluster.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
 from agent.cluster.view.connectivity import describe_broken_links, read_connectivity
@@ -32,7 +31,7 @@ from store.codes.host import CLOCK_SKEW, EARLIER_FILES, FEW_ALERT_SENDERS, SETTI
 from store.codes.maps import FLAPPING
 from store.codes.multipath_options import RECHECK_WWID_OFF
 from store.codes.node_lifecycle import DIRECTORY_BLOCKED, FILE_LIMIT
-from store.codes.table import hint_for
+from store.codes.table import RISKS_DATA, hint_for
 from store.errors import PathmeshError, UsageError
 from store.health.cells import ALERT_DESTINATION, GOSSIP_REACH, MULTIPATH_MAP, NODE_FACTS, STORAGE
 from store.replica.auth.key_rotation import successor_actor
@@ -106,7 +105,7 @@ def _multipath_recommendations(node: Node) -> list[Finding]:
 
 
 def _affects_local_resource(problem: Finding, local_ids: Collection[str]) -> bool:
-    return (problem.about is Subject.STORAGE or problem.code in DATA_RISK_CODES) and not set(local_ids).isdisjoint(problem.ids)
+    return (problem.about is Subject.STORAGE or problem.code in RISKS_DATA) and not set(local_ids).isdisjoint(problem.ids)
 
 
 def _check_connections(node: Node) -> Iterator[Finding]:

@@ -9,6 +9,7 @@ LARGE_FRAMES_LOST = AUDIT_PATHS_CODES.warning(
     "an iSCSI path answers small pings but not full-size ones",
     "ein iSCSI-Pfad beantwortet kleine Pings, aber keine in voller Größe",
     "Allow the host's MTU on every switch port of this path, then run `pathmesh audit --refresh`",
+    no_incident=True,
 )
 MTU_DIFFERS = AUDIT_PATHS_CODES.warning(
     "mtu-differs",

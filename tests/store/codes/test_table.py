@@ -2,6 +2,7 @@
 
 import pytest
 
+from store.codes import table
 from store.codes.entry import CodeEntry, CodeGroup, Severity
 from store.codes.maps import FLAG_CODES, IO_HANGS, MERGED_LUNS, MORE_THAN_PEERS, RECOVERING
 from store.codes.storages import VG_LUN_LOST, VG_MISSING
@@ -64,3 +65,25 @@ def test_codes_of_rejections_and_validation_have_a_description_and_do_not_affect
         assert description and not description.endswith(".") and description.count("`") % 2 == 0
         assert (lookup_condition(code), describe_code(code), hint_for(code), needs_action(code)) == (None, code, "", True)
         assert worst_first(code)[:2] == worst_first("zz")[:2]
+
+
+def test_a_group_gives_default_traits_that_a_code_can_override() -> None:
+    group = CodeGroup("x", no_incident=True)
+    usual, special = group.warning("a", "a", "a", "a", stops_io=True), group.info("b", "b", "b", no_incident=False)
+    assert group.entries[usual] == CodeEntry(Severity.WARNING, "a", "a", "a", stops_io=True, no_incident=True)
+    assert group.entries[special] == CodeEntry(Severity.INFO, "b", "", "b")
+    with pytest.raises(TypeError, match="stop_io"):
+        group.error("c", "c", "c", "c", stop_io=True)
+
+
+@pytest.mark.parametrize("trait", [name for name, default in CodeEntry._field_defaults.items() if default is False])
+def test_each_trait_has_a_set_of_its_codes(trait: str) -> None:
+    codes = {code for code, entry in CODE_TABLE.items() if getattr(entry, trait)}
+    assert codes and getattr(table, trait.upper()) == codes
+
+
+def test_a_problem_that_does_harm_is_never_excused() -> None:
+    harmful = table.STOPS_IO | table.HANGS_IO | table.LACKS_DEVICE | table.RISKS_DATA
+    excused = table.FOLLOWS_PATH_LOSS | table.FOLLOWS_RESTART | table.NO_INCIDENT | table.NOT_IN_EFFECT | table.HARMLESS_IN_TRIAL
+    assert harmful & excused == set()
+    assert {CONDITIONS[code].severity for code in harmful} == {Severity.ERROR}

@@ -11,7 +11,7 @@ from operator import attrgetter
 
 from msgspec import UNSET
 
-from agent.cluster.diagnosis.disks import DATA_RISK_CODES, DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
+from agent.cluster.diagnosis.disks import DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
 from agent.cluster.diagnosis.redundancy import fewer_paths_than_peers
 from agent.cluster.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, with_monitor_hints
 from agent.cluster.diagnosis.rows.wrong_disks import with_wrong_disk_advice
@@ -41,6 +41,7 @@ from store.codes.maps import (
     SIZES_DIFFER,
     WRONG_DISK,
 )
+from store.codes.table import RISKS_DATA
 from store.errors import abbreviate_list, format_precise_size
 from store.health.matrix import CellState, EffectiveCell, Expectation, RollUp, RowDiagnosis, read_state
 
@@ -82,7 +83,7 @@ class _ReportedDisk(DiskDetail, frozen=True):
 def has_data_risk(situation: Situation) -> bool:
     """Return whether the node has found a risk to the LUN's data, now or when it last saw the map."""
     last = situation.detail.last or LastMap()
-    return not DATA_RISK_CODES.isdisjoint((*situation.fields.reasons, *situation.detail.flags, *last.reasons, *last.flags))
+    return not RISKS_DATA.isdisjoint((*situation.fields.reasons, *situation.detail.flags, *last.reasons, *last.flags))
 
 
 def names_paths(situation: Situation) -> bool:
@@ -152,7 +153,7 @@ def disk_reports(cells: Mapping[str, EffectiveCell]) -> dict[str, DiskReport]:
             continue
         detail = effective.cell.read(_ReportedDisk)
         last = detail.last or _LastDisk()
-        risks = DATA_RISK_CODES.intersection((*effective.cell.reasons, *detail.flags, *last.reasons, *last.flags))
+        risks = RISKS_DATA.intersection((*effective.cell.reasons, *detail.flags, *last.reasons, *last.flags))
         reports[node] = DiskReport(last if last.serials or last.product else detail, risks, effective.state in _VISIBLE_STATES)
     return reports
 

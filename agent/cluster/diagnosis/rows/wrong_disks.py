@@ -2,9 +2,10 @@
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from agent.cluster.diagnosis.disks import DATA_RISK_CODES, DiskReport
+from agent.cluster.diagnosis.disks import DiskReport
 from store.codes.finding import Finding
 from store.codes.maps import PATH_REASSIGNED, WRONG_DISK
+from store.codes.table import RISKS_DATA
 from store.errors import abbreviate_list
 
 CHECK_MAPPING_FIRST = "Correct the LUN's mapping on the array first, because its number has been given to another disk"
@@ -21,7 +22,7 @@ def with_wrong_disk_advice(findings: Sequence[Finding], reports: Mapping[str, Di
         if problem.code == WRONG_DISK:
             yield _with_devices(problem, reports)
             continue
-        overruled = wrong if problem.code == PATH_REASSIGNED or problem.code in DATA_RISK_CODES else affected
+        overruled = wrong if problem.code == PATH_REASSIGNED or problem.code in RISKS_DATA else affected
         if overruled.isdisjoint(problem.nodes):
             yield problem
             continue

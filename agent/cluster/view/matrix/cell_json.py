@@ -16,7 +16,7 @@ from apply.cells.apply_outcome import APPLIED_CLOCK
 from apply.cells.multipath_map import MapDetail, MapMeasures, ReportedAcceptance, listed_paths
 from apply.cells.situations import split_cell
 from apply.health.classify import PathClass
-from store.codes.maps import IO_HANGS, SUSPENDED
+from store.codes.table import HANGS_IO
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView, LastKnown, last_known
 from store.health.detail import read_detail
 from store.health.matrix import SEVERITY, CellState, EffectiveCell, Row
@@ -125,9 +125,6 @@ def row_json(row: Row, seq: Callable[[str, str, str], int]) -> dict[str, Any]:
     return {"kind": row.kind, "id": row.id, "state": row.state.value, "nodes": nodes}
 
 
-_BLOCKING_CODES = frozenset({IO_HANGS, SUSPENDED})
-
-
 def map_problem_codes(cell: Cell | CellView) -> frozenset[str] | None:
     """Return the reasons and flags of a map, or the last known ones if it is unknown. Return None if it was never known."""
     detail = cell.read(MapDetail)
@@ -139,4 +136,4 @@ def map_problem_codes(cell: Cell | CellView) -> frozenset[str] | None:
 
 def blocks_io(codes: frozenset[str]) -> bool:
     """Return whether a map with these codes blocks I/O, because it is queueing without paths or is suspended."""
-    return not _BLOCKING_CODES.isdisjoint(codes)
+    return not HANGS_IO.isdisjoint(codes)

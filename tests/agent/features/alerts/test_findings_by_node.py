@@ -2,8 +2,11 @@
 
 from typing import Any
 
+import pytest
+
 from agent.features.alerts.delivery_state import AGENT_CELL, AgentFindings
 from agent.features.alerts.message import Origin, compose
+from agent.features.alerts.problem_tracker import ProblemTracker
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from apply.cells.multipath_map import no_paths
 from store.codes.cluster import FLOOR_BLOCKED
@@ -15,9 +18,13 @@ from store.codes.maps import (
     FLAPPING,
     IO_HANGS,
     MAP_NOT_RESIZED,
+    MAP_VANISHED,
     NAMESPACE_LOST,
+    NO_PATHS,
     PATH_FAILED,
     RECOVERING,
+    STANDBY_ONLY,
+    SUSPENDED,
 )
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from tests.agent.problems_of import alert_collector
@@ -76,3 +83,27 @@ def test_a_problem_of_a_subsystem_knows_the_affected_namespaces(lone: Any) -> No
     lone.observe(Cell(NVME_SUBSYSTEM, "nqn.a", "failed", (ANA_INACCESSIBLE, ALL_PATHS_FAILED, NAMESPACE_LOST), detail))
     affected = {each.finding.code: each.namespaces for each in lone.run(alert_collector(lone.node).collect()).problems}
     assert affected == {ANA_INACCESSIBLE: {"eui.2"}, ALL_PATHS_FAILED: {"eui.3"}, NAMESPACE_LOST: {"eui.4"}}
+
+
+@pytest.mark.parametrize(
+    ("kind", "code", "released_fingerprint"),
+    [
+        (MULTIPATH_MAP, NO_PATHS, "33435e25e3e8"),
+        (MULTIPATH_MAP, ALL_PATHS_FAILED, "33435e25e3e8"),
+        (MULTIPATH_MAP, STANDBY_ONLY, "33435e25e3e8"),
+        (MULTIPATH_MAP, MAP_VANISHED, "bb83614dd080"),
+        (NVME_SUBSYSTEM, NAMESPACE_LOST, "e7c6849fb2f0"),
+    ],
+)
+def test_failing_io_is_reported_and_an_upgrade_does_not_repeat_it(lone: Any, kind: str, code: Code, released_fingerprint: str) -> None:
+    lone.observe(Cell(kind, "a", "failed", (code,), {"paths": no_paths()}))
+    problems = lone.run(alert_collector(lone.node).collect()).problems
+    message = compose(DueAlert(AlertKind.PROBLEM, {}, problems), Origin("san", "n1"), 0)
+    assert [lun["io_fails"] for lun in message["luns"]] == [True]
+    assert ProblemTracker(30).update(problems, {}, 0, healthy=False).hashes == {f"n1 {code}": released_fingerprint}
+
+
+@pytest.mark.parametrize(("reasons", "flags"), [((NO_PATHS,), [IO_HANGS]), ((NO_PATHS, SUSPENDED), []), ((Code("from-the-future"),), [])])
+def test_io_that_waits_or_is_unknown_is_not_reported_as_failing(lone: Any, reasons: tuple[Code, ...], flags: list[Code]) -> None:
+    lone.observe(Cell(MULTIPATH_MAP, "a", "failed", reasons, {"paths": no_paths(), "flags": flags}))
+    assert {problem.paths.io_fails for problem in lone.run(alert_collector(lone.node).collect()).problems} == {False}

@@ -3,7 +3,7 @@
 import pytest
 
 from agent.features.trials.coverage import Coverage
-from agent.features.trials.evidence import UNKNOWN_HEALTH, observe
+from agent.features.trials.evidence import UNKNOWN_HEALTH, health_snapshot, observe
 from apply.cells.apply_outcome import APPLY_ID
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell
 
@@ -36,3 +36,11 @@ def test_an_equal_digest_counts_only_after_a_finished_apply(lone, state):
 def test_a_canary_must_know_the_state_of_its_maps(lone, state):
     [obstacle] = obstacles(lone, map_state=state)
     assert obstacle.startswith("n1 does not know the state of")
+
+
+@pytest.mark.parametrize(
+    ("code", "counts"), [("path-failed", True), ("from-the-future", True), ("sizes-differ", False), ("map-differs", False)]
+)
+def test_a_problem_counts_against_a_trial_unless_a_trait_excuses_it(lone, code, counts):
+    lone.observe(Cell(MULTIPATH_MAP, WWID, "degraded", (code,), {}, {}, 0.0))
+    assert [key.code for key in lone.call(lambda: health_snapshot(lone.node.problems)).problems] == ([code] if counts else [])
