@@ -12,7 +12,6 @@ class CausesOnly(Observation):
 
     def __init__(self, san):
         view = SimpleNamespace(
-            matrix=SimpleNamespace(rows_by_kind=lambda: defaultdict(dict)),
             maintenance=dict,
             excluded_nodes=set,
             freshness_by_node=dict,
@@ -21,7 +20,7 @@ class CausesOnly(Observation):
             san_maintenance=dict,
             cell=lambda *_: None,
         )
-        super().__init__(view)
+        super().__init__(SimpleNamespace(view=view, rows=lambda: SimpleNamespace(rows=defaultdict(dict))))
 
     def _problems(self):
         return {}
