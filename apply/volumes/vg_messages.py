@@ -21,6 +21,7 @@ from store.codes.storages import (
 )
 from store.codes.table import hint_for, lookup_condition
 from store.errors import abbreviate_list
+from store.shell import shell_command
 
 _MAX_LISTED = 3
 _CODES_WITH_LUNS = frozenset({LVM_IGNORES_MAP, VG_LUN_LOST, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, PROXMOX_MISSING})
@@ -61,9 +62,17 @@ def change_hint(code: Code, storage: str, affected: Sequence[str], groups: Mappi
 
 
 def copy_hint(wwid: str, group: str, locks: Locks) -> str:
-    """Return the hint for a LUN that contains a copy of a group. `locks` has the nodes that see the copy."""
+    """Return the hint for a LUN that contains a copy of a group. `locks` has the nodes that see the copy.
+
+    Health reports do not show stopped guests, so the write is advised only after the inspection that does.
+    """
+    inspect = shell_command("pathmesh", "lun", "retire", wwid, "--dry-run")
     advice = change_advice(separate_copy(device_path(wwid), group), locks)
-    return f"Unmap the copy, because LVM activates no volume of the group until then. To turn it into a separate group instead, {advice}"
+    return (
+        "Unmap the copy, because LVM activates no volume of the group until then. If a guest needs the copy, reject it with "
+        "`global_filter` in the hosts' lvm.conf instead. Turning it into a separate group writes to the copy. Only if "
+        f"`{inspect}` has checked all nodes and lists no guest, {advice}"
+    )
 
 
 def _reported_lock(storage: str, detail: VolumeGroupDetail) -> StorageLock | None:

@@ -35,8 +35,8 @@ COPIED_LUN = STORAGE_CODES.error(
     "copied-lun",
     "a LUN contains a copy of another LUN's volume group",
     "eine LUN enthält eine Kopie der Volume-Gruppe einer anderen LUN",
-    "Unmap the copy from NODE, or turn `DEVICE` into a separate group with vgimportclone, under the storage's lock if Proxmox VE uses "
-    "the group. Until then, LVM activates no volume of the group",
+    "Unmap the copy from NODE. If no guest has `DEVICE` as its disk, you can instead turn it into a separate group with vgimportclone, "
+    "under the storage's lock if Proxmox VE uses the group. Until then, LVM activates no volume of the group",
 )
 SHARED_AUTOACTIVATION = STORAGE_CODES.warning(
     "shared-autoactivation",

@@ -179,6 +179,7 @@ def test_a_snapshot_visible_together_with_its_original(copy: str, preferred: str
     hint = change_hint(found.reasons[0], "vm", ["n1"], {"n1": found.read(VolumeGroupDetail)})
     assert "`vgimportclone" not in change_hint(found.reasons[0], "proxmox:vm", ["n1"], {"n1": found.read(VolumeGroupDetail)})
     assert "(snap_tier1 has a copy of tier1)" in words and f"vgimportclone /dev/disk/by-id/dm-uuid-mpath-{B}" in hint
+    assert hint.index(f"`pathmesh lun retire {B} --dry-run`") < hint.index("`vgimportclone"), "the copy may be a stopped guest's disk"
     assert groups_by_lun(known, made) == ({A: {"vg"}}, {B: {"vg"}} if copy == "253:1" else {})
     in_use = group_cell(made.storages["vm"], made, LvmState(known.report, "", {GROUP.replace("-", ""): ("lv",)}), 1.0)
     assert (in_use.state, in_use.reasons) == ("degraded", ("copied-lun",)), "what is active works on"

@@ -71,7 +71,7 @@ def test_each_volume_group_problem_has_a_hint(diagnose_row: Any, reason: Code) -
 
 def test_a_lun_with_a_copied_volume_group_is_reported_with_its_device(diagnose_row: Any) -> None:
     row = diagnose_row({"n1": Cell(MULTIPATH_MAP, "361", "healthy", (), {"flags": [COPIED_LUN]})}, expected=("n1",))
-    assert "from n1, or turn `/dev/disk/by-id/dm-uuid-mpath-361` into" in row.findings[0].instructions()
+    assert "from n1. If no guest has `/dev/disk/by-id/dm-uuid-mpath-361` as" in row.findings[0].instructions()
 
 
 def test_reports_with_different_details_are_separate_findings(diagnose_row: Any) -> None:
