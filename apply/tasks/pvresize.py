@@ -159,6 +159,8 @@ def _manual(context: TaskContext, progress: TaskProgress, reason: str, device: L
     if agentless := abbreviate_list(context.nodes_without_agent(), _MAX_NAMED):
         message = f"the nodes with an agent have the new size, but pvresize was not run, because {reason}"
         hint = f"First grow the map on {agentless}, where no agent runs. {hint}"
+    # The nodes are not asked again while the command is shown, and the LUN can get another user meanwhile.
+    hint += f". If you run it much later, check the LUN again with `{_repeat_command(context)} --dry-run` first"
     commands = [pvresize_command(device.name, device.group, lock)]
     return Outcome(
         StepState.MANUAL, replace(progress, step="pvresize", code=PVRESIZE_MANUAL, message=message, hint=hint, commands=commands)

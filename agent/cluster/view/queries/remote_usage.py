@@ -44,15 +44,20 @@ def remote_users(view: ClusterView, local_name: str, wwid: str, ignored: Collect
 def complete_answers(view: ClusterView, wwid: str, answers: Answers) -> Answers:
     """Return an answer for every node that may use the LUN. A node that has left counts, because its guests may still be running.
 
-    If a reachable node has sent no inspection, the users of the whole LUN in its health report still count.
+    If a reachable node has sent no inspection, the users of the whole LUN in its health report still count. The last report of an
+    unreachable node is only quoted, because the admin who ignores a dead node must be able to continue.
     """
     complete: dict[str, LunInspection | str] = {}
     for node, freshness in view.freshness_by_node().items():
         answer = complete[node] = answers.get(node, _NOT_FRESH_REASONS.get(freshness, "it did not answer"))
-        reported = _map_users(view.cell(node, MULTIPATH_MAP, wwid)) if freshness is Freshness.FRESH else None
+        reported = _map_users(view.cell(node, MULTIPATH_MAP, wwid))
         users = [use for use in reported or () if not use.startswith(("pv:", "copy:"))]
-        if isinstance(answer, str) and users:
+        if not isinstance(answer, str) or not users:
+            continue
+        if freshness is Freshness.FRESH:
             complete[node] = LunInspection(users=users, disk_users=DiskUsers(unknown=[answer], others=users))
+        else:
+            complete[node] = f"{answer}, and the LUN was in use at its last report ({users[0]})"
     return complete
 
 

@@ -102,6 +102,7 @@ def test_a_node_without_an_inspection_is_unknown_but_its_fresh_report_counts(rep
     answers = complete_answers(fake_view(reporter, a_map(used_by=uses)), A, {"n1": LunInspection()})
     users = disk_users(A, answers["n2"])
     assert (users.known, list(users.others), answers["n1"]) == (False, others, LunInspection())
+    assert ("at its last report (open:kvm 100)" in users.unknown[0]) == (reporter is Freshness.LEFT)
 
 
 @pytest.mark.parametrize(
