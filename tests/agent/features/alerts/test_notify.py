@@ -275,7 +275,7 @@ def test_a_missing_apprise_is_reported_with_the_command_to_install_it(lone: Any,
 @pytest.mark.slow
 def test_the_agent_never_loads_apprise(tmp_path: Path, services: Services) -> None:
     script = """
-import asyncio, pathlib, sys, agent.main, agent.alerts.loop
+import asyncio, pathlib, sys, agent.main, agent.features.alerts.loop
 from agent.features.alerts import destinations, message
 [destination] = destinations.configured_destinations(destinations.AlertsSettings(notify=pathlib.Path(sys.argv[1])), "demo", 120)
 asyncio.run(destination.send(message.compose_large_test("demo", "n1", 0)))
