@@ -18,9 +18,10 @@ from agent.cli.terminal.output import (
     printable_line,
     state_cell,
 )
-from agent.cluster.diagnosis.impact.text import ALL_GUESTS, describe_impact, guest_label, running_guest_lines
+from agent.cluster.diagnosis.impact.text import ALL_GUESTS, describe_guests, describe_impact, guest_label, running_guest_lines
 from agent.cluster.diagnosis.path_text import Labeller, labeller_of
 from store.codes.table import describe_code, worst_first
+from store.errors import abbreviate_list, amount
 
 if TYPE_CHECKING:
     from agent.responses.cells import CellJson
@@ -37,6 +38,7 @@ _EXPECTED_SOURCES = {
     "none": "no storage uses the LUN",
 }
 """Why a LUN is expected on its nodes, by the `expected_source` of the API."""
+_USER_NODES_SHOWN = 3
 
 
 def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", health: "LunDetailsJson | None") -> None:
@@ -102,17 +104,35 @@ def _tsv_records(options: Mapping[str, str], health: "LunDetailsJson | None") ->
 
 def _fact_lines(health: "LunDetailsJson") -> list[str]:
     source = format_value(health.get("expected_source"))
-    used = ", ".join(f"{c.get('storage')} ({c.get('type')})" for c in health.get("consumers") or ())
     rows: list[list[TableCell]] = [
         ["array", format_array(health) or "-"],
         ["size", format_size(health.get("size_bytes"))],
         ["device", format_value(health.get("device"))],
         ["expected on", f"{format_value(health.get('expected_nodes'))} ({_EXPECTED_SOURCES.get(source, source)})"],
-        ["used by", used or "-"],
+        ["used by", _users(health) or "-"],
     ]
     if health.get("since"):
         rows.append([f"{health.get('state')} since", f"{'before ' if health.get('since_before') else ''}{health['since']}"])
     return format_table(("", ""), rows, color=False, indent="  ")
+
+
+def _users(health: "LunDetailsJson") -> str:
+    """Return the storages and the running guests of a LUN. The lines below the node table list all guests."""
+    storages = ", ".join(f"{c.get('storage')} ({c.get('type')})" for c in health.get("consumers") or ())
+    users = [storages] if storages else []
+    in_use, unknown = [], []
+    for node, cell in sorted((health.get("nodes") or {}).items()):
+        guests = cell.get("guests")
+        if guests and (guests["running"] or guests["omitted"]):
+            in_use.append(f"{describe_guests(guests)} on {node}")
+        elif cell.get("state") == "unknown" or (guests and not guests["complete"]):
+            unknown.append(node)
+    users += in_use[:_USER_NODES_SHOWN]
+    if further := len(in_use[_USER_NODES_SHOWN:]):
+        users.append(f"guests on {amount(further, 'more node')}")
+    if unknown:
+        users.append(f"guests unknown on {abbreviate_list(unknown, _USER_NODES_SHOWN)}")
+    return "; ".join(users)
 
 
 def _bad_paths(cell: "CellJson") -> Iterator[tuple[str, str]]:
