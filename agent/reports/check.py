@@ -6,13 +6,17 @@ from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.nagios import PluginResult, PluginStatus, check_cluster, check_lun_health
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node, scope_to_nodes, scope_to_resources
+from agent.cluster.diagnosis.silence_text import describe_acceptances, name_windows
 from agent.cluster.problems.collector import stale_view_reason
+from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
+from agent.cluster.view.queries.trials import trials_json
 from agent.node import Node
+from agent.reports.silences import acceptance_counts, maintenance_json
 from agent.reports.storages import storages_json
 from agent.responses.service import CheckJson, CheckResultJson, LunCheckJson
 from agent.responses.storages import StorageJson
-from store.errors import UsageError, abbreviate_list
+from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, RollUp, Row
 from store.shell import shell_command
@@ -48,9 +52,10 @@ async def check_document(node: Node, *, lun: str | None, on: str | None, storage
         part = await run_in_thread(scope_to_storage, part, _find_storage(node, storage, on))
     if lun is not None:
         part = _scope_to_lun(node, part, lun)
+    notes = _silence_notes(node.view, whole_cluster=(lun, on, storage) == (None, None, None))
 
     def result_json(row: Row | None, scope: Evidence) -> CheckResultJson:
-        note = f"skipped because of maintenance: {abbreviate_list(in_maintenance, 3)}"
+        note = f"skipped because of maintenance: {', '.join(in_maintenance)}"
         if in_maintenance and on is not None:
             return _result_json(PluginResult(PluginStatus.OK, note, {}))
         result = check_cluster(scope) if row is None else check_lun_health(row, scope)
@@ -58,11 +63,23 @@ async def check_document(node: Node, *, lun: str | None, on: str | None, storage
 
     def document() -> CheckJson:
         overall = result_json(None, part) if lun is None else result_json(*next(evidence_per_lun(part), (None, part)))
+        overall["summary"] = "; ".join([overall["summary"], *notes])
         if not per_lun:
             return _check_json(overall, None)
         return _check_json(overall, [{"id": row.id, **result_json(row, scope)} for row, scope in evidence_per_lun(part)])
 
     return await run_in_thread(document)
+
+
+def _silence_notes(view: ClusterView, *, whole_cluster: bool) -> list[str]:
+    """Return the notes on parts in maintenance and on trials. The counts of acceptances describe only the whole cluster."""
+    notes = []
+    if parts := [window for window in maintenance_json(view) if window["kind"] == "part"]:
+        notes.append(name_windows(parts))
+    notes += [f"trial open on {', '.join(trial['canaries'])}" for trial in trials_json(view.config)]
+    if whole_cluster and (counts := acceptance_counts(view)):
+        notes.append(describe_acceptances(counts))
+    return notes
 
 
 def _find_storage(node: Node, name: str, on: str | None) -> StorageJson:

@@ -21,6 +21,7 @@ from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
 from agent.reports.drift import status_drift
 from agent.reports.nvme import subsystem_json
+from agent.reports.silences import acceptance_counts, maintenance_json
 from agent.responses.cells import CellJson
 from agent.responses.host import ApplyJson, FaultJson
 from agent.responses.status import AffectedLunJson, GroupedLunJson, LunIdentityJson, LunJson, NodeJson, StatusJson
@@ -94,6 +95,10 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
     }
     if trials := trials_json(config):
         document["trials"] = trials
+    if windows := maintenance_json(view):
+        document["maintenance"] = windows
+    if acceptances := acceptance_counts(view):
+        document["acceptances"] = acceptances
     return document
 
 

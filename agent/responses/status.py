@@ -5,6 +5,7 @@ from typing import NotRequired, TypedDict, final
 
 from agent.responses.cells import CellJson, CellStateJson, GroupedCellJson, GuestsJson, ImpactJson, PathSummaryJson, SinceJson
 from agent.responses.host import ApplyJson
+from agent.responses.membership import MaintenanceJson
 from agent.responses.san import SanCauseJson
 from agent.responses.trials import TrialJson
 from store.codes.finding_json import FindingJson, ProblemJson
@@ -179,6 +180,14 @@ class OutageJson(SanCauseJson):
     affects: list[ImpactJson]
 
 
+class OpenMaintenanceJson(MaintenanceJson):
+    """An open maintenance window. Its `kind` is node or part, and `id` is the argument for the command that ends it."""
+
+    kind: str
+    id: str
+    title: str
+
+
 class ClusterStatusJson(TypedDict):
     """The fields that both forms of the status have. `counts` counts the LUNs by state."""
 
@@ -189,6 +198,8 @@ class ClusterStatusJson(TypedDict):
     cluster_state: str
     config: ConfigStatusJson
     trials: NotRequired[list[TrialJson]]
+    maintenance: NotRequired[list[OpenMaintenanceJson]]
+    acceptances: NotRequired[dict[str, int]]
     findings: list[FindingJson]
     causes: NotRequired[list[OutageJson]]
     path_labels: NotRequired[dict[str, str]]

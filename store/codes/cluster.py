@@ -50,6 +50,12 @@ TRIAL_OPEN = MEMBERSHIP_CODES.warning(
     "ein Probelauf ist seit über einer Stunde offen, daher wenden die zurückgehaltenen Knoten keine Änderungen an",
     "Check it with `pathmesh config rollout`, then run `pathmesh config rollout --continue` or `pathmesh config rollout --abort`",
 )
+MAINTENANCE_OPEN = MEMBERSHIP_CODES.warning(
+    "maintenance-open",
+    "a maintenance without an expiry is still open an hour after the paths through its part returned",
+    "eine Wartung ohne Ablaufzeit ist eine Stunde nach der Rückkehr der betroffenen Pfade noch offen",
+    "If the work is finished, end the maintenance. `pathmesh status` lists the parts in maintenance",
+)
 CONFLICTS = MEMBERSHIP_CODES.warning(
     "conflicts",
     "the configuration has conflicting changes",

@@ -28,6 +28,7 @@ from agent.cli.terminal.output import (
 from agent.cli.terminal.problems import group_problems, problem_text
 from agent.cluster.diagnosis.impact.text import describe_impact
 from agent.cluster.diagnosis.path_text import Labeller, labeller_of
+from agent.cluster.diagnosis.silence_text import describe_acceptances, describe_window, name_windows
 from store.codes.cluster import CONFLICTS
 from store.codes.finding import decode_note
 from store.codes.table import describe_code, hint_for
@@ -44,6 +45,8 @@ NODES_SHOWN = 8
 """How many findings, broken paths and nodes fit on one screen. With --verbose, all are shown."""
 _AFFECTED_SHOWN, _AFFECTED_SHOWN_VERBOSE = 2, 100
 """How many nodes, guests per node and storages the line about the affected guests names."""
+_WINDOWS_DESCRIBED = 3
+"""More maintenance windows than this are only named, unless the output is verbose."""
 _NODES_BESIDE_PROBLEMS = 3
 """While there are problems, healthy nodes fill the node table only up to this many rows."""
 
@@ -112,10 +115,22 @@ def _header_lines(console: Console, document: Mapping[str, Any]) -> Iterator[str
     yield f"cluster {console.paint(cluster, 'bold')}  {console.paint(state, state)}"
     seen_from, version = printable(str(document.get("node", ""))), short_digest(config.get("digest"))
     yield f"{online} of {len(nodes)} nodes online, seen from {seen_from}; configuration version {version}"
-    for trial in document.get("trials") or ():
-        yield printable_line(f"trial open on {', '.join(trial['canaries'])} since {trial['started']}: see `pathmesh config rollout`")
+    yield from map(printable_line, _silence_lines(console, document))
     if console.verbose:
         yield f"changes: {format_value(config.get('edits'))}; generated at {document.get('generated', '')}"
+
+
+def _silence_lines(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the open trials and maintenance windows, and the counts of acceptances."""
+    for trial in document.get("trials") or ():
+        yield f"trial open on {', '.join(trial['canaries'])} since {trial['started']}: see `pathmesh config rollout`"
+    windows = document.get("maintenance") or ()
+    if console.verbose or len(windows) <= _WINDOWS_DESCRIBED:
+        yield from map(describe_window, windows)
+    else:
+        yield f"{name_windows(windows)}: run `pathmesh status -v` for details"
+    if counts := document.get("acceptances"):
+        yield describe_acceptances(counts)
 
 
 def _node_table(console: Console, nodes: "Collection[NodeJson]") -> list[str]:

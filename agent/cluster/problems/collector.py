@@ -25,6 +25,7 @@ from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.forgotten_maintenance import forgotten_maintenance
 from agent.cluster.view.queries.host_facts import ReportedHostFacts
 from agent.cluster.view.queries.trials import overdue_trials
 from agent.cluster.view.san.path_labels import path_labeller
@@ -101,6 +102,7 @@ class Problems:
             problems=(
                 *config.problems,
                 *overdue_trials(config, time.time()),
+                *forgotten_maintenance(self.view),
                 *defaults_needing_level(config.model, self._hosts),
                 *islice(check_ignored_options(config.model, self._hosts), _MAX_PROBLEMS_PER_CHECK),
                 *islice(check_mistyped_wwids(config.model, self._hosts), _MAX_PROBLEMS_PER_CHECK),

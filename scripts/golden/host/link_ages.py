@@ -29,6 +29,12 @@ def restart_files() -> Iterator[tuple[str, bytes]]:
     yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), LinkAges(returned=dict([window])).to_plain()))
 
 
+def return_time_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the record that also says when a part in maintenance has returned."""
+    window, link = Window("controller:CT0", 1_800_000_000), Link("n1", "fc:2100000e1e000101", "fc:524a937000bb0201")
+    yield "restarts.json", encode_restarts({window: Restart(Phase.RETURNED, (link,), returned_at=1_800_000_600)})
+
+
 def acceptance_files() -> Iterator[tuple[str, bytes]]:
     """Yield an acceptance that says what it covers."""
     part = Part("controller:C0", PartKind.CONTROLLER, "C0", frozenset(), "controller C0")

@@ -16,7 +16,8 @@ from collections.abc import Collection, Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
+from msgspec.structs import replace
 
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link, Part
@@ -35,6 +36,8 @@ class Restart(Struct, frozen=True):
 
     phase: Phase = Phase.WAITING
     links: tuple[Link, ...] = ()
+    returned_at: int | UnsetType = UNSET
+    """When this node learned of the return, in Unix seconds. `with_return_time` sets it."""
 
 
 class Window(NamedTuple):
@@ -56,8 +59,15 @@ def advance(
         if part is not None:
             restart = _next_state(restart or _renamed(ended, part), san, part)
         restart = restart or Restart()
-        result[window] = Restart(Phase.RETURNED, restart.links) if window in seen_by_peers else restart
+        result[window] = replace(restart, phase=Phase.RETURNED) if window in seen_by_peers else restart
     return result
+
+
+def with_return_time(restart: Restart, now: int) -> Restart:
+    """Return the state with the time of its return. A time in the future is corrected, because the clock has been set back."""
+    if restart.phase is Phase.RETURNED and (restart.returned_at is UNSET or restart.returned_at > now):
+        return replace(restart, returned_at=now)
+    return restart
 
 
 def _renamed(ended: Collection[Restart], part: Part) -> Restart:

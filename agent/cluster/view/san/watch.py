@@ -4,7 +4,8 @@ The states are stored, so that they survive a restart of the agent. Each node al
 that were not running at that time.
 """
 
-from collections.abc import AsyncIterator, Mapping
+import time
+from collections.abc import AsyncIterator, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Protocol
 
@@ -14,7 +15,7 @@ import structlog
 from agent.base.debounce import Debouncer
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.checks.last_paths import with_certain_links
-from agent.cluster.san.checks.maintenance_progress import Phase, Restart, Window, advance
+from agent.cluster.san.checks.maintenance_progress import Phase, Restart, Window, advance, with_return_time
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Part
 from agent.cluster.view.config_view import ConfigView
@@ -77,6 +78,17 @@ class MaintenanceWatch:
                 pending.append(part)
         return pending
 
+    def returned_parts(self, names: Collection[str], seconds: float) -> dict[str, Part]:
+        """Return those of the named parts that still exist, and that went down and returned at least `seconds` ago."""
+        returned = {}
+        for window, part in self._update().items() if names else ():
+            returned_at = self._restarts[window].returned_at
+            if part is None or window.name not in names or returned_at is msgspec.UNSET:
+                continue
+            if time.time() - returned_at >= seconds:
+                returned[window.name] = part
+        return returned
+
     def returns(self) -> dict[str, int]:
         """Return the value of `LinkAges.returned` for this node's report."""
         returned = [window for window, restart in self._restarts.items() if restart.phase is Phase.RETURNED]
@@ -94,7 +106,8 @@ class MaintenanceWatch:
         for name in names:
             window = Window(name, int(view.config.san_maintenance[name].since))
             parts[window] = with_certain_links(exposures, known[name]) if name in known else None
-        self._restarts = advance(self._restarts, san, parts, self._reported_returns())
+        restarts, now = advance(self._restarts, san, parts, self._reported_returns()), int(time.time())
+        self._restarts = {window: with_return_time(restart, now) for window, restart in restarts.items()}
         return parts
 
     def _reported_returns(self) -> set[Window]:

@@ -81,7 +81,7 @@ def test_the_last_report_of_a_canary_that_has_just_died_does_not_pass(site):
 def test_an_interrupted_trial_stays_open_until_an_editor_ends_it(site, monkeypatch):
     trial = site.open_trial(CHANGE)
     site.wait(70)
-    site.run("check")
+    assert "trial open on n2" in site.run("check")
     assert "trial open on n2" in site.run("status")
     output = site.run("config rollout --wait 2", 1, on="n2")
     assert "n1    held" in output and "n2    applied" in output and "--abort" in output
