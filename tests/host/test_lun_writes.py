@@ -72,8 +72,9 @@ def leave_the_image_of_a_stopped_guest(nodes, array):
     n1.guest.run(rf"{{ printf 'QFI\373\0\0\0\3'; yes guest | head -c 65528; }} | dd of={disk} bs=64k iflag=fullblock oflag=direct")
     array.grow(IMAGE, 96)
     with unchanged(array, IMAGE):
-        for node in nodes:
-            with stopped_guest(node, "/dev/mapper/image"):
+        nodes[1].guest.run("ln -s /dev/mapper/image /var/lib/db.img")
+        for node, source in zip(nodes, ("/dev/mapper/image", "/var/lib/db.img"), strict=True):
+            with stopped_guest(node, source):
                 expected = f"guest's disk on {node.name}: it is listed in the configuration of libvirt guest db"
                 assert expected in refused(n1, "storage", "create-vg", "image", "--overwrite-unknown-data", "--ignore-node", "n2")
                 assert expected in refused(n1, "lun", "resize", "image", "--pvresize")
