@@ -25,6 +25,8 @@ PLAIN_REPORT = (
     'report { binary_values_as_numeric=0 compact_output=0 compact_output_cols="" prefixes=0 } log { command_names=0 report_command_log=0 }'
 )
 """Overrides for the lvm.conf settings that would alter a JSON report. All settings of LVM 2.03.16 were tested."""
+_WITHOUT_WAITING = ("--config", "global/wait_for_locks=0")
+"""Makes a command raise `LvmLocked` instead of waiting, because the check of the disk before a write would age meanwhile."""
 AUTOACTIVATION_FLAG_VERSION = (2, 3, 12)
 """The first LVM version in which autoactivation can be disabled per volume group."""
 DEVICES_OPTION_VERSION = (2, 3, 12)
@@ -143,7 +145,7 @@ class Lvm:
 
     async def pvresize(self, device: str) -> None:
         """Set a physical volume to the size of its device, even if the device is smaller. Only `WriteGuard` may call this."""
-        await self._change("pvresize", device)
+        await self._change("pvresize", device, *_WITHOUT_WAITING)
 
     async def rows(self, command: str, fields: Sequence[str], *arguments: str, only: Sequence[str]) -> list[dict[str, str]]:
         """Return these fields of each row of a report, with sizes in bytes.
@@ -173,7 +175,7 @@ class Lvm:
 
         `autoactivate=False` requires `supports_autoactivation_flag`.
         """
-        await self._change("vgcreate", *(() if autoactivate else ("--setautoactivation", "n")), name, device)
+        await self._change("vgcreate", *(() if autoactivate else ("--setautoactivation", "n")), name, device, *_WITHOUT_WAITING)
 
     async def activate(self, name: str, volumes: Sequence[str] = ()) -> None:
         """Activate the given logical volumes of a group, or all of them."""

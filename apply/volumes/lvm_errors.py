@@ -11,10 +11,18 @@ from store.shell import shell_command
 
 _MISSING_TARGET = re.compile(r": (thin|snapshot|raid|mirror|cache|writecache|integrity|zero)[\w+-]* target support missing from kernel")
 """LVM's message if it cannot activate a segment type, such as `thin-pool` or `raid5_ls`. The group captures the type's family."""
+_LOCK_BUSY = "flock failed: Resource temporarily unavailable"
+
+
+class LvmLocked(UnavailableError):
+    """A command that must not wait has found one of LVM's locks taken, and has changed nothing."""
 
 
 def lvm_error(command: str, output: ProgramOutput, root: Path) -> UnavailableError:
     """Return the error for an LVM command that failed on the host below `root`."""
+    if _LOCK_BUSY in output.stderr:
+        hint = "Find the command with `lslocks`, and try again when it has ended"
+        return LvmLocked(f"lvm {command}: another command on this node holds a lock of LVM", code=LVM_FAILED, hint=hint)
     message, hints = f"lvm {command}: {output.error_summary}", []
     if modules := _missing_modules(output.stderr):
         hints.append(_module_hint(modules))

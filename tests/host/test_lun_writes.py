@@ -98,6 +98,11 @@ def leave_the_physical_volume_of_a_running_guest(nodes, array):
 
 def create_and_grow_a_shared_group(nodes, array):
     n1, n2 = nodes
+    # The wait for a lock must not fall between the question to the paths and the write.
+    holder = n1.guest.start(["sh", "-c", "exec 3>>/run/lock/lvm/V_host_pool && flock -s 3 && exec sleep 9999"], "/dev/null")
+    wait_for("the lock is held", lambda: n1.guest.read(f"/proc/{holder}/comm").startswith("sleep"))
+    assert "holds a lock of LVM" in refused(n1, "storage", "create-vg", "pool")
+    n1.guest.run(f"kill {holder}")
     n1.run("storage", "create-vg", "pool", seconds=SECONDS)
     n1.guest.run("lvcreate -qq -Wn -L 8M -n first host_pool && lvcreate -qq -Wn -Zn -an -L 8M -n second host_pool")
     n2.guest.run("lvchange -ay host_pool/second")

@@ -4,6 +4,7 @@ A write has two steps. `WriteGuard` first makes the slow checks, which ask all n
 repeat its own fast checks. `CheckedWrite.run` finally asks the paths which disk they lead to, and writes without a further wait.
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -17,10 +18,15 @@ from apply.tasks.lun_sizes import device_list, read_map
 from apply.tasks.writes.new_group import check_blank, check_new_group
 from apply.tasks.writes.users import all_users, check_users, disk_users, unchecked_users
 from apply.volumes.lvm import Lvm
+from apply.volumes.lvm_errors import LvmLocked
 from apply.volumes.vg_report import LvmDevice, LvmReport
 from store.codes.storages import DEVICE_MISSING, MAP_UNKNOWN, NO_USABLE_PATH, STORAGE_TOOLS_OFF
 from store.errors import UnavailableError, UsageError
 from store.shell import shell_command
+
+LOCK_RETRIES = 20
+LOCK_PAUSE_SECONDS = 0.5
+"""Reports, including the agent's own, hold LVM's locks for a moment. A longer wait would outdate the nodes' answers."""
 
 
 class CheckedWrite(NamedTuple):
@@ -76,9 +82,15 @@ class WriteGuard:
         return [*await self._check_users(disk_users), *await self._check_paths()]
 
     async def _write(self, write: Callable[[], Awaitable[None]], others: Sequence["WriteGuard"] = ()) -> None:
-        for guard in (*others, self):
-            await guard._check_paths()
-        await write()
+        for retries_left in reversed(range(LOCK_RETRIES + 1)):
+            for guard in (*others, self):
+                await guard._check_paths()
+            try:
+                return await write()
+            except LvmLocked:
+                if not retries_left:
+                    raise
+            await asyncio.sleep(LOCK_PAUSE_SECONDS)
 
     async def _check_users(self, users_in: Callable[[str, LunInspection | str], DiskUsers]) -> list[str]:
         answers = {self.host.node: "it is not a member of the cluster", **await self.inspect_everywhere()}

@@ -80,8 +80,8 @@ async def test_the_arguments_passed_to_lvm(host: Any, tmp_path: Path) -> None:
     await lvm.activate("vg", ("a", "b"))
     await lvm.deactivate("vg", ("a",))
     assert calls(tmp_path) == [
-        "lvm vgcreate vg /dev/x",
-        "lvm vgcreate --setautoactivation n vg2 /dev/y",
+        "lvm vgcreate vg /dev/x --config global/wait_for_locks=0",
+        "lvm vgcreate --setautoactivation n vg2 /dev/y --config global/wait_for_locks=0",
         "lvm vgchange --activate y vg",
         "lvm vgchange --activate n vg",
         "lvm lvchange --activate y vg/a vg/b",

@@ -1,6 +1,7 @@
 """Storage actions on a fake host: a directory tree, with stub `lvm` and `wipefs` programs."""
 
 import asyncio
+import dataclasses
 import json
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -160,13 +161,15 @@ async def test_a_volume_group_is_created_on_an_empty_map(rig: Rig) -> None:
     answer = await rig.actions.create_group("vm", dry_run=False)
     expected = {"storage": "vm", "node": "n1", "vg": "vg", "wwid": A, "path": DEVICE, "dry_run": False}
     assert answer == {**expected, "autoactivation": False, "warnings": []}
-    assert rig.changes() == [f"lvm vgcreate --setautoactivation n vg {DEVICE}"]
+    assert rig.changes() == [f"lvm vgcreate --setautoactivation n vg {DEVICE} --config global/wait_for_locks=0"]
 
 
 async def test_a_group_of_this_node_alone_is_activated_at_boot(rig: Rig) -> None:
     rig.view.config.model = build_model({**DOCUMENT, "storage/vm": {**DOCUMENT["storage/vm"], "nodes": "n1"}}, {})
     answer = await rig.actions.create_group("vm", dry_run=False)
-    assert (answer["autoactivation"], answer["warnings"]) == (True, []) and rig.changes() == [f"lvm vgcreate vg {DEVICE}"]
+    assert (answer["autoactivation"], answer["warnings"]) == (True, []) and rig.changes() == [
+        f"lvm vgcreate vg {DEVICE} --config global/wait_for_locks=0"
+    ]
 
 
 async def test_an_lvm_that_cannot_disable_autoactivation_is_reported(rig: Rig) -> None:
@@ -176,7 +179,7 @@ async def test_an_lvm_that_cannot_disable_autoactivation_is_reported(rig: Rig) -
         answer = await rig.actions.create_group("vm", dry_run=dry_run)
         [warning] = answer["warnings"]
         assert answer["autoactivation"] and warning["code"] == "shared-autoactivation" and "auto_activation_volume_list" in warning["hint"]
-    assert rig.changes() == [f"lvm vgcreate vg {DEVICE}"]
+    assert rig.changes() == [f"lvm vgcreate vg {DEVICE} --config global/wait_for_locks=0"]
 
 
 async def test_a_dry_run_creates_nothing(rig: Rig) -> None:
@@ -253,7 +256,7 @@ async def test_a_map_that_may_be_in_use_on_another_node_is_refused(rig: Rig, rep
         fault = await refused(rig.actions.create_group("vm", dry_run=dry_run))
         assert fault.code == "users-unknown" and " n2: " in fault.message and "--ignore-node n2" in fault.hint and rig.changes() == []
     assert await rig.actions.create_group("vm", dry_run=False, ignored=["n2"], reason="it is switched off")
-    assert rig.changes() == [f"lvm vgcreate --setautoactivation n vg {DEVICE}"]
+    assert rig.changes() == [f"lvm vgcreate --setautoactivation n vg {DEVICE} --config global/wait_for_locks=0"]
 
 
 @pytest.mark.parametrize("node", ["n1", "n9", "", "n2 "])
@@ -378,6 +381,13 @@ async def test_a_proxmox_node_without_an_agent_must_be_ignored(rig: Rig, monkeyp
     fault = await refused(rig.actions.create_group("vm", dry_run=False))
     assert fault.code == "users-unknown" and "`--ignore-node pve3`" in fault.hint and rig.changes() == []
     assert await rig.actions.create_group("vm", dry_run=False, ignored=["pve3"])
+
+
+async def test_a_host_that_cannot_probe_the_lun_does_not_write(rig: Rig) -> None:
+    host = dataclasses.replace(rig.host.task_host(), programs=None)
+    guard = WriteGuard(host=host, wwid=A, name="pool", inspect_everywhere=rig.host.inspect_everywhere)
+    fault = await refused(guard.create_group(rig.loop.lvm, "vg", DEVICE, autoactivate=True, overwrite_unknown_data=True))
+    assert fault.code == "storage-tools-off"
 
 
 async def test_data_without_a_signature_is_overwritten_only_on_request(rig: Rig) -> None:

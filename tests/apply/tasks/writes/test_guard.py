@@ -3,6 +3,7 @@
 import ast
 import contextlib
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +11,7 @@ from apply.cells.tasks import DiskUsers, LunInspection, StepState
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.tasks.inspection.paths import Verdict, verdict_before_change
 from apply.tasks.task import Operation
+from apply.tasks.writes import guard as guard_module
 from apply.tasks.writes.guard import WriteGuard
 from apply.volumes.lvm import Lvm
 from store.errors import PathmeshError
@@ -138,6 +140,33 @@ async def test_the_paths_are_asked_immediately_before_the_write(host, paths, eve
         assert (error.code, host.lvm.resized) == (code, [])
     else:
         assert (code, len(host.lvm.resized)) == (None, 1)
+
+
+@pytest.mark.parametrize(("event", "code"), [("released", None), ("reassigned", "other-disk"), ("held", "lvm-failed")])
+async def test_the_paths_are_asked_again_after_waiting_for_a_lock_of_lvm(host, monkeypatch, event, code):
+    async def pause(seconds):
+        if event != "held":
+            host.lvm.error = ""
+        if event == "reassigned":
+            host.table["sdb"].array_wwid = OTHER
+
+    write = await checked_resize(host)
+    host.lvm.error = "  /run/lock/lvm/V_data: flock failed: Resource temporarily unavailable"
+    monkeypatch.setattr(guard_module, "asyncio", SimpleNamespace(sleep=pause))
+    try:
+        await write.run()
+    except PathmeshError as error:
+        assert (error.code, host.lvm.resized) == (code, [])
+    else:
+        assert (code, len(host.lvm.resized)) == (None, 1)
+
+
+async def test_a_path_that_only_the_kernel_has_in_the_map_is_asked_too(host):
+    write = await checked_resize(host)
+    host.table["sdx"].holders = (f"mpath-{WWID}",)
+    host.maps[OTHER].paths.remove("sdx")
+    with pytest.raises(PathmeshError, match="answers on sdx"):
+        await write.run()
 
 
 @pytest.mark.parametrize("operation", [Operation.RESIZE, Operation.RESCAN, None])
