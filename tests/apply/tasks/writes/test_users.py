@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from apply.cells.tasks import LunInspection
-from apply.tasks.writes.users import LunInUse, check_users, disk_users, unchecked_users
+from apply.cells.tasks import DiskUsers, LunInspection
+from apply.tasks.writes.users import LunInUse, all_users, check_users, disk_users, is_guest_disk, unchecked_users
 from store.errors import UnavailableError
 from tests.apply.tasks import test_lun_contents
 from tests.apply.tasks.test_inspect import THIS, WWID
@@ -103,3 +103,24 @@ async def test_an_older_agents_answer_passes_with_a_warning(host):
     inspection = await host.inspect()
     [warning] = unchecked_users(WWID, {"n1": inspection, "n2": replace(inspection, disk_users=None)})
     assert "on n2 were not fully checked" in warning
+
+
+async def test_the_users_are_unknown_without_the_open_counts(host):
+    inspection = await host.inspect(has_tools=False)
+    assert verdict(inspection) == "unknown" and "open count" in inspection.disk_users.unknown[0]
+
+
+def test_ignoring_one_node_does_not_excuse_another():
+    with pytest.raises(UnavailableError, match="n3"):
+        check_users({"n2": DiskUsers(), "n3": DiskUsers()}, lun="old", writer="n1", ignored=["n2"])
+
+
+@pytest.mark.parametrize("field", [{"boot": ["it is listed in crypttab"]}, {"listed_in": ["fstab"]}, {"volume_group": "data"}])
+def test_every_use_of_the_contents_forbids_a_new_group(field):
+    inspection = LunInspection(complete=True, disk_users=DiskUsers(known=True), **field)
+    assert all_users(WWID, inspection).others and not disk_users(WWID, inspection).others
+
+
+def test_a_guest_is_ruled_out_only_if_all_nodes_have_answered():
+    free, unknown, guest = DiskUsers(known=True), DiskUsers(), DiskUsers(guests=["guest 104"])
+    assert [is_guest_disk(users) for users in ([free], [free, unknown], [], [unknown, guest])] == [False, None, None, True]
