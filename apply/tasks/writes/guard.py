@@ -24,8 +24,8 @@ from store.codes.storages import DEVICE_MISSING, MAP_UNKNOWN, NO_USABLE_PATH, ST
 from store.errors import UnavailableError, UsageError
 from store.shell import shell_command
 
-LOCK_RETRIES = 20
-LOCK_PAUSE_SECONDS = 0.5
+LOCK_RETRIES = 10
+LOCK_PAUSE_SECONDS = 1.0
 """Reports, including the agent's own, hold LVM's locks for a moment. A longer wait would outdate the nodes' answers."""
 
 

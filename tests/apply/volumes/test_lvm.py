@@ -75,6 +75,7 @@ async def test_the_arguments_passed_to_lvm(host: Any, tmp_path: Path) -> None:
     assert lvm.installed
     await lvm.vgcreate("vg", "/dev/x")
     await lvm.vgcreate("vg2", "/dev/y", autoactivate=False)
+    await lvm.pvresize("/dev/x")
     await lvm.activate("vg")
     await lvm.deactivate("vg")
     await lvm.activate("vg", ("a", "b"))
@@ -82,6 +83,7 @@ async def test_the_arguments_passed_to_lvm(host: Any, tmp_path: Path) -> None:
     assert calls(tmp_path) == [
         "lvm vgcreate vg /dev/x --config global/wait_for_locks=0",
         "lvm vgcreate --setautoactivation n vg2 /dev/y --config global/wait_for_locks=0",
+        "lvm pvresize /dev/x --config global/wait_for_locks=0",
         "lvm vgchange --activate y vg",
         "lvm vgchange --activate n vg",
         "lvm lvchange --activate y vg/a vg/b",
