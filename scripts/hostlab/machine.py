@@ -25,7 +25,8 @@ from scripts.hostlab.network import Net, Network
 PORT = 7777
 """The port on which `guest/guest_agent.py` listens."""
 BOOT_SECONDS = 300.0
-MEMORY_MIB = 224
+MEMORY_MIB = 320
+"""Enough for a guest that runs an agent, the array and LVM. With less, its kernel drops iSCSI connections for lack of memory."""
 _LENGTH = struct.Struct(">I")
 
 

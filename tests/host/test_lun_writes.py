@@ -52,6 +52,16 @@ def running_guest(node, device):
     node.guest.run(f"kill {pid}")
 
 
+@contextmanager
+def without_reads(nodes):
+    """Pause the agents, and wait for udev and LVM. A read while a LUN number has no disk would fail the paths."""
+    for node in nodes:
+        node.guest.run(f"kill -STOP {node.pid} && udevadm settle && flock /run/lock/lvm/P_global true")
+    yield
+    for node in nodes:
+        node.guest.run(f"kill -CONT {node.pid}")
+
+
 def set_up(nodes, array):
     array.up(*ALIASES)
     each(nodes, lambda node: log_in(node.guest, nodes[0].guest, silence_seconds=30))
@@ -105,6 +115,9 @@ def create_and_grow_a_shared_group(nodes, array):
     n1.guest.run(f"kill {holder}")
     n1.run("storage", "create-vg", "pool", seconds=SECONDS)
     n1.guest.run("lvcreate -qq -Wn -L 8M -n first host_pool && lvcreate -qq -Wn -Zn -an -L 8M -n second host_pool")
+    # This prepares the next step. udev reads the disk afterwards, which would fail its paths if its number were being reassigned.
+    member = n1.disk(REUSED, "reused")
+    n1.guest.run(f"pvcreate {member} && cp /var/lib/lab-san/{REUSED}.raw /var/lib/lab-san/{SUCCESSOR}.raw && vgextend host_pool {member}")
     n2.guest.run("lvchange -ay host_pool/second")
     array.grow(POOL, 96)
     with (
@@ -119,17 +132,16 @@ def create_and_grow_a_shared_group(nodes, array):
 def leave_a_disk_that_has_taken_over_the_number(nodes, array):
     """The successor is an unused physical volume that could grow, so only its WWID protects it. Then it stands in for a copy of a member
     of the pool, to which `pvresize` of any other member writes."""
-    n1, number, disk = nodes[0], list(ALIASES).index(REUSED), nodes[0].disk(REUSED, "reused")
-    n1.guest.run(f"pvcreate {disk} && cp /var/lib/lab-san/{REUSED}.raw /var/lib/lab-san/{SUCCESSOR}.raw")
-    n1.guest.run(f"vgextend host_pool {disk} && cp /var/lib/lab-san/{REUSED}.raw /tmp/member.raw")
-    array.unmap(number)
-    array.map(number, SUCCESSOR)
+    n1, number = nodes[0], list(ALIASES).index(REUSED)
+    with without_reads(nodes):
+        array.unmap(number)
+        array.map(number, SUCCESSOR)
     array.grow(SUCCESSOR, 96)
     with unchanged(array, SUCCESSOR):
         assert "another disk" in refused(n1, "storage", "create-vg", "reused", "--overwrite-unknown-data")
         assert "another disk" in refused(n1, "lun", "resize", "reused", "--pvresize")
     wait_for("the health shows the other disk", lambda: "wrong-disk" in n1.lun(REUSED)["nodes"]["n1"]["reasons"], 60, 0.3)
-    n1.guest.run(f"dd if=/tmp/member.raw of=/var/lib/lab-san/{SUCCESSOR}.raw bs=1M count=1 conv=notrunc,fsync")
+    n1.guest.run(f"dd if=/var/lib/lab-san/{REUSED}.raw of=/var/lib/lab-san/{SUCCESSOR}.raw bs=1M count=1 conv=notrunc,fsync")
     array.grow(POOL, 128)
     with unchanged(array, SUCCESSOR):
         assert "another disk" in refused(n1, "lun", "resize", "pool", "--pvresize")
