@@ -85,9 +85,22 @@ class LunInspector:
         try:
             return await self._inspect(wwid, hypervisors)
         except PathmeshError as error:
-            return LunInspection(unknown=_texts([error.message]))
+            unknown = _texts([error.message])
         except OSError as error:
-            return LunInspection(unknown=_texts([f"{error.filename}: {error.strerror}"]))
+            unknown = _texts([f"{error.filename}: {error.strerror}"])
+        # An admin can excuse an unknown answer, so a guest that is known despite the failure must still be reported.
+        guests = await run_in_thread(self._configured_guests, wwid, hypervisors)
+        return LunInspection(unknown=unknown, disk_users=DiskUsers(unknown=unknown, guests=guests) if guests else None)
+
+    def _configured_guests(self, wwid: str, hypervisors: HypervisorFacts) -> tuple[str, ...]:
+        """Return the guests that have the LUN as their disk, as far as that is known without multipathd. This call blocks."""
+        try:
+            names = LunNames(wwid, self._read_multipath_files(wwid, None)[0], set(), set())
+            stack = replace(read_stack(wwid, (), self._root), above=())
+            entries = references_to([entry for entry in hypervisors.references if entry.guest], names, stack)
+        except (PathmeshError, OSError):
+            return ()
+        return _texts(f"it is listed in {entry.text}" for entry in entries)
 
     async def _inspect(self, wwid: str, hypervisors: HypervisorFacts) -> LunInspection:
         disks = [device for device in await self._devices.disks() if is_listed_as_path(wwid, device)]

@@ -79,6 +79,19 @@ async def test_only_a_user_of_the_whole_lun_forbids_pvresize(host, name):
     assert verdict(inspection, writer="n2", ignored=["n2"]) == expected
 
 
+@pytest.mark.parametrize("name", ["unused", "stopped guest", "guest of another node", "running guest on a volume"])
+async def test_a_configured_guest_is_found_while_multipathd_is_stopped(host, name):
+    async def stopped():
+        raise UnavailableError("multipathd is not running", code="daemon-down")
+
+    prepare, expected, _ = SETUPS[name]
+    prepare(host)
+    host.read = stopped
+    inspection = await host.inspect()
+    assert (verdict(inspection), verdict(inspection, ignored=["n2"])) == (expected.replace("free", "unknown"), expected)
+    assert not inspection.complete
+
+
 async def test_the_users_of_nvme_paths_are_found(host):
     host.add("nvme0n1")
     host.answers = {"nvme0n1": THIS}
