@@ -86,11 +86,13 @@ class WriteGuard:
             for guard in (*others, self):
                 await guard._check_paths()
             try:
-                return await write()
+                await write()
             except LvmLocked:
                 if not retries_left:
                     raise
-            await asyncio.sleep(LOCK_PAUSE_SECONDS)
+                await asyncio.sleep(LOCK_PAUSE_SECONDS)
+            else:
+                return
 
     async def _check_users(self, users_in: Callable[[str, LunInspection | str], DiskUsers]) -> list[str]:
         answers = {self.host.node: "it is not a member of the cluster", **await self.inspect_everywhere()}
