@@ -110,7 +110,7 @@ def test_lvm_operations_are_refused(node: Any) -> None:
 
 
 def test_the_lowest_layers_refuse_changes_too(node: Any) -> None:
-    reconciler, programs = node.node.host.apply_loop._reconciler, node.node.host.storages._in_use._programs
+    reconciler, programs = node.node.host.apply_loop._reconciler, node.node.host._access.programs
     for change in (reconciler.recover(), reconciler.converge(None), programs.run_modifying("true", seconds=5)):
         with pytest.raises(MonitorModeError):
             node.run(change)

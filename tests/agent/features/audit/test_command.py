@@ -82,8 +82,8 @@ def test_a_weakness_warns_only_in_the_audit_until_it_is_accepted_or_cured(node, 
 @pytest.mark.parametrize("luns", [[WWID], []])
 def test_something_broken_is_a_problem_everywhere_until_it_is_accepted(node, monkeypatch, luns):
     broken = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: [Warn("n1", "it is broken", luns=luns, broken=True)], in_status=True)
-    for module in ("audit_problems", "audit.cluster"):
-        monkeypatch.setattr(f"agent.reports.{module}.CHECKS", (*CHECKS, broken))
+    for module in ("problems", "report.cluster"):
+        monkeypatch.setattr(f"agent.features.audit.{module}.CHECKS", (*CHECKS, broken))
 
     def alerts():
         return [problem.finding.code for problem in node.run(alert_collector(node.node).collect()).problems]
@@ -106,7 +106,8 @@ def test_a_failed_path_fails_the_audit_with_and_without_an_agent(node, tmp_path)
 
 def unchecked(node, **options):
     """Return the reasons for which a check that otherwise passes was not made."""
-    [check] = (check for check in node.run(audit_report_json(node.node, **options))["checks"] if check["code"] == "local-file-broken")
+    report = node.run(audit_report_json(node.node.problems, node.node.host, "san", **options))
+    [check] = (check for check in report["checks"] if check["code"] == "local-file-broken")
     assert check["status"] == ("not-checked" if check["not_checked"] else "passed")
     return " ".join(item["reason"] for item in check["not_checked"])
 
