@@ -52,7 +52,7 @@ TRIAL_OPEN = MEMBERSHIP_CODES.warning(
 )
 MAINTENANCE_OPEN = MEMBERSHIP_CODES.warning(
     "maintenance-open",
-    "a maintenance without an expiry is still open an hour after the paths through its part returned",
+    "a maintenance without an expiry is still open an hour after its part returned",
     "eine Wartung ohne Ablaufzeit ist eine Stunde nach der Rückkehr der betroffenen Pfade noch offen",
     "If the work is finished, end the maintenance. `pathmesh status` lists the parts in maintenance",
 )
