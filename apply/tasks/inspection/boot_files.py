@@ -116,10 +116,14 @@ def words_of(value: str) -> list[str]:
     return _WORD.findall(value)
 
 
+def iscsi_links(address: str, root: Path) -> Iterator[str]:
+    """Yield the links in /dev/disk/by-path to an iSCSI LUN, through all portals. `address` has the form `TARGET-lun-NUMBER`."""
+    return (f"/dev/disk/by-path/{link.name}" for link in root.glob("dev/disk/by-path/*") if link.name.endswith(f"-iscsi-{address}"))
+
+
 def _through_other_portals(device: str, root: Path) -> Iterator[str]:
-    """Yield the links in /dev/disk/by-path to the same iSCSI target and LUN number. The entry's own portal may have no session now."""
-    suffix = "-iscsi-" + re.sub(r"-part[0-9]+$", "", device.partition("-iscsi-")[2])
-    return (f"/dev/disk/by-path/{link.name}" for link in root.glob("dev/disk/by-path/*") if link.name.endswith(suffix))
+    """Yield the links to the same iSCSI target and LUN number. The entry's own portal may have no session now."""
+    return iscsi_links(re.sub(r"-part[0-9]+$", "", device.partition("-iscsi-")[2]), root)
 
 
 def _path(spec: str) -> str:

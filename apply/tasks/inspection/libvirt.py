@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
 from apply.host.sysfs import read_or_empty
-from apply.tasks.inspection.boot_files import Reference, words_of
+from apply.tasks.inspection.boot_files import Reference, iscsi_links, words_of
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
 
@@ -44,7 +44,7 @@ def _indirect_devices(source: Element, root: Path) -> Iterator[str]:
         yield from _pool_devices(source.attrib["pool"], source.get("volume", ""), root)
     elif source.get("protocol") == "iscsi":
         target, _, lun = source.get("name", "").partition("/")
-        yield from _iscsi_devices(target, lun or "0", root)
+        yield from iscsi_links(f"{target}-lun-{lun or '0'}", root)
     elif adapter is not None and address is not None:
         yield from _scsi_devices(adapter, [address.get(name, "0") for name in ("bus", "target", "unit")], root)
 
@@ -57,18 +57,13 @@ def _pool_devices(name: str, volume: str, root: Path) -> Iterator[str]:
     pool = ElementTree.parse(file).getroot()
     kind, target, adapter = pool.get("type"), pool.find("source/device"), pool.find("source/adapter")
     if kind in ("iscsi", "iscsi-direct") and target is not None:
-        yield from _iscsi_devices(target.get("path", ""), volume.rpartition(":")[2], root)
+        yield from iscsi_links(f"{target.get('path', '')}-lun-{volume.rpartition(':')[2]}", root)
     elif kind == "scsi" and adapter is not None:
         yield from _scsi_devices(adapter, volume.split(":")[1:], root)
     elif kind in ("mpath", "disk", "logical"):
         yield from (f"/dev/{volume}", f"{pool.findtext('target/path')}/{volume}")
     elif directory := pool.findtext("target/path"):
         yield f"{directory.rstrip('/')}/{volume}"
-
-
-def _iscsi_devices(target: str, lun: str, root: Path) -> Iterator[str]:
-    suffix = f"-iscsi-{target}-lun-{lun}"
-    return (f"/dev/disk/by-path/{link.name}" for link in root.glob("dev/disk/by-path/*") if link.name.endswith(suffix))
 
 
 def _scsi_devices(adapter: Element, address: list[str], root: Path) -> Iterator[str]:
