@@ -5,11 +5,12 @@ from typing import Any
 
 import msgspec
 
-from agent.cluster.diagnosis.cluster import diagnose_cluster
+from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.impact.collect import impact_json
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.problems.causes import causes_json
 from agent.cluster.problems.collector import storages_on
+from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.matrix.cell_json import map_cell_json, reported_map_name
 from agent.cluster.view.matrix.shared_json import CellEncoder, CellGroups
@@ -69,7 +70,7 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
     config = view.config
     rows = view.matrix.rows(MULTIPATH_MAP)
     evidence = node.problems.snapshot()
-    diagnosis = diagnose_cluster(evidence)
+    diagnosis = node.problems.diagnose(evidence)
     document: StatusJson = {
         "schema": STATUS_SCHEMA,
         "generated": format_timestamp(time.time()),
@@ -83,6 +84,7 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
             "conflicts": len(config.conflicts),
             "problems": [p.problem_json() for p in config.problems] + [finding.problem_json() for finding in diagnosis.local_findings],
         },
+        "problems": [problem_json(problem, node.problems) for problem in problem_list(evidence).problems],
         "findings": [finding.json() for finding in with_cause_findings(diagnosis.findings, view.outages().all_causes)],
         "causes": causes_json(view),
         "path_labels": path_labels(view, (cell for cell in sample_cells(view, view.node_names()) if cell.state != "healthy")),

@@ -6,6 +6,7 @@ from typing import NotRequired, TypedDict, final
 from agent.responses.cells import CellJson, CellStateJson, GroupedCellJson, GuestsJson, ImpactJson, PathSummaryJson, SinceJson
 from agent.responses.host import ApplyJson
 from agent.responses.membership import MaintenanceJson
+from agent.responses.problems import ClusterProblemJson
 from agent.responses.san import SanCauseJson
 from agent.responses.trials import TrialJson
 from store.codes.finding_json import FindingJson, ProblemJson
@@ -200,6 +201,7 @@ class ClusterStatusJson(TypedDict):
     trials: NotRequired[list[TrialJson]]
     maintenance: NotRequired[list[OpenMaintenanceJson]]
     acceptances: NotRequired[dict[str, int]]
+    problems: NotRequired[list[ClusterProblemJson]]
     findings: list[FindingJson]
     causes: NotRequired[list[OutageJson]]
     path_labels: NotRequired[dict[str, str]]

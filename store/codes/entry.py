@@ -56,6 +56,10 @@ class CodeEntry(NamedTuple):
     """The problem was seen on a map or its paths, so no restart can cause it. Alerts need no grace period, and follow the usable paths."""
     follows_path_loss: bool = False
     """The loss of some paths produces this warning. A failed part of the SAN explains it, and that part's maintenance silences it."""
+    names_path_fault: bool = False
+    """The code says what is wrong with a path or its map. It names the problem, and the codes that count paths are its symptoms."""
+    overrules_paths: bool = False
+    """The usual advice about the LUN's paths would do harm. The code is a problem of its own, and the lost paths are its symptoms."""
     follows_sick_path: bool = False
     """A path that is up, but slow or erring, produces this warning. A part of the SAN can explain it, but maintenance never silences it."""
     follows_lun: bool = False

@@ -5,7 +5,7 @@ A hint in the code table is a template. Its commands are in backticks, and a wor
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from store.shell import shell_command
 
@@ -21,6 +21,10 @@ _HOST_COMMAND = re.compile(
 """Commands whose effect or answer depends on the host that runs them. The other `pathmesh` commands work on every node."""
 _HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: (?:there|on th(?:is|at) (?:node|host))\b)?")
 """A host command and words such as "on this node" after it, which are wrong when the hint is shown on another node."""
+_ACCEPT = "`pathmesh accept ID "
+_SENTENCE = re.compile(r"(?:`[^`]*`|[^`])+?(?:\. (?=[A-Z`])|$)")
+_LOSES_DATA = re.compile(r"`(?:pathmesh lun retire [^`]*--dead|multipathd disablequeueing )")
+_ALTERNATIVE = " By hand: "
 
 
 def placeholders(hint: str) -> set[str]:
@@ -52,3 +56,21 @@ def name_host(hint: str, hosts: str) -> str:
     if re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint):
         return hint
     return _HOST_COMMAND_AND_PLACE.sub(lambda command: f"{command[1]} (on {hosts})", hint, count=1)
+
+
+def needs_problem_id(hint: str) -> bool:
+    """Return whether a hint offers `pathmesh accept` and still lacks the ID."""
+    return _ACCEPT in hint
+
+
+def with_problem_ids(hint: str, ids: Sequence[str]) -> str:
+    """Return the hint with these IDs in its `pathmesh accept`. Without any, the placeholder stays."""
+    return hint.replace(_ACCEPT, _ACCEPT.replace("ID", " ".join(ids))) if ids else hint
+
+
+def first_step(hint: str) -> str:
+    """Return a hint without the commands that give up data, and without the way to do the same by hand."""
+    usual = hint.partition(_ALTERNATIVE)[0]
+    if _LOSES_DATA.search(usual):
+        usual = "".join(sentence for sentence in _SENTENCE.findall(usual) if not _LOSES_DATA.search(sentence))
+    return usual.rstrip(". ") or hint

@@ -10,6 +10,7 @@ PATH_FAILED = MAP_CODES.warning(
     "ein Pfad ist ausgefallen",
     "Check the fabric, the array port and the cable. `pathmesh node maps NODE` shows the failed path",
     follows_path_loss=True,
+    names_path_fault=True,
 )
 PATH_LOST = MAP_CODES.warning(
     "path-lost",
@@ -17,6 +18,7 @@ PATH_LOST = MAP_CODES.warning(
     "ein erwarteter Pfad ist verloren",
     "Restore the path. If it was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
     follows_path_loss=True,
+    names_path_fault=True,
 )
 PATH_REASSIGNED = MAP_CODES.warning(
     "path-reassigned",
@@ -24,6 +26,7 @@ PATH_REASSIGNED = MAP_CODES.warning(
     "multipathd hat einen Pfad entfernt, weil er jetzt zu einer anderen Platte führt",
     "Do not rescan or reload the map yet. Correct the mapping of this LUN's number on the array for each port of NODE, and only then "
     "rescan the dropped device. If the LUN was removed on purpose, run `pathmesh lun retire LUN --dead`",
+    overrules_paths=True,
 )
 PATH_LEFT_OUT = MAP_CODES.warning(
     "path-left-out",
@@ -31,6 +34,7 @@ PATH_LEFT_OUT = MAP_CODES.warning(
     "ein Pfad ist auf dem Host vorhanden, fehlt aber in der Map",
     "If the LUN has grown, run `pathmesh lun resize LUN`. By hand: if the map still has the old size, "
     "rescan its paths and run `multipathd resize map MAP` on NODE. Then run `multipathd add path PATH`",
+    names_path_fault=True,
 )
 PATH_SUSPECT = MAP_CODES.warning(
     "path-suspect",
@@ -38,12 +42,14 @@ PATH_SUSPECT = MAP_CODES.warning(
     "eine Pfadprüfung hängt oder liefert einen unbekannten Zustand",
     "Check the fabric, the array port and the cable. The path does not count as usable",
     follows_path_loss=True,
+    names_path_fault=True,
 )
 PATH_MARGINAL = MAP_CODES.warning(
     "path-marginal",
     "a path is or was recently marked as marginal because of errors",
     "ein Pfad ist oder war kürzlich wegen Fehlern als marginal markiert",
     "Check the cable, the optics and the switch port. The warning ends after the path's recovery time",
+    names_path_fault=True,
 )
 PATH_SLOW = MAP_CODES.warning(
     "path-slow",
@@ -51,6 +57,7 @@ PATH_SLOW = MAP_CODES.warning(
     "ein Pfad ist viel langsamer als die anderen Pfade seiner Gruppe",
     "Check the cable, the optics and the ports of this path for congestion. For the latencies, run `pathmesh node maps NODE` on NODE",
     follows_sick_path=True,
+    names_path_fault=True,
 )
 PATH_ERRORS = MAP_CODES.warning(
     "path-errors",
@@ -58,18 +65,21 @@ PATH_ERRORS = MAP_CODES.warning(
     "ein Pfad hat E/A-Fehler oder Zeitüberschreitungen, die die anderen Pfade seiner Gruppe nicht haben",
     "Check the cable, the optics and the ports of this path, and the kernel log of NODE. The warning ends after ten minutes without errors",
     follows_sick_path=True,
+    names_path_fault=True,
 )
 PATH_PHANTOM = MAP_CODES.warning(
     "path-phantom",
     "multipathd lists a path whose device no longer exists",
     "multipathd führt einen Pfad, dessen Gerät nicht mehr existiert",
     "The path usually disappears after a moment. If it stays, run `multipathd reload map MAP` on NODE",
+    names_path_fault=True,
 )
 LUN_UNMAPPED = MAP_CODES.warning(
     "lun-unmapped",
     "the array no longer presents the LUN",
     "das Array stellt die LUN nicht mehr bereit",
     "Check the LUN masking for this host's ports on the array",
+    names_path_fault=True,
 )
 MERGED_LUNS = MAP_CODES.error(
     "merged-luns",
@@ -87,6 +97,7 @@ WRONG_DISK = MAP_CODES.error(
     "damage that disk. Then map this LUN under its old number, or run `pathmesh lun retire LUN --dead` if it was removed on purpose. "
     "Check the data of both disks",
     risks_data=True,
+    overrules_paths=True,
 )
 LUN_SHRUNK = MAP_CODES.error(
     "lun-shrunk",
@@ -208,6 +219,7 @@ SUSPENDED = MAP_CODES.error(
     "die Map ist angehalten, daher hängt jedes I/O",
     "Check with `dmsetup info MAP` on NODE that no operation is in progress, then run `dmsetup resume MAP`",
     hangs_io=True,
+    names_path_fault=True,
 )
 UNMANAGEABLE_WWID = MAP_CODES.info(
     "unmanageable-wwid",
@@ -221,6 +233,7 @@ CONTROLLER_LOST = MAP_CODES.warning(
     "Check the network and the array's ports, then run `nvme connect-all`. With `ctrl_loss_tmo -1` the kernel keeps reconnecting. "
     "If the connection is no longer needed, disconnect its controller and then run `pathmesh lun accept LUN --node NODE`",
     follows_path_loss=True,
+    names_path_fault=True,
 )
 NAMESPACE_LOST = MAP_CODES.error(
     "namespace-lost",
@@ -236,6 +249,7 @@ ANA_INACCESSIBLE = MAP_CODES.warning(
     "an NVMe namespace is inaccessible through one of the controllers",
     "ein NVMe-Namespace ist über einen der Controller nicht erreichbar",
     "Check on the array whether the namespace was moved to another controller or has failed",
+    names_path_fault=True,
 )
 RECOVERING = MAP_CODES.info(
     "recovering",
@@ -248,6 +262,7 @@ FLAPPING = MAP_CODES.warning(
     "ein Pfad ist instabil (wiederholte Ausfälle innerhalb von zehn Minuten)",
     "Check the cable, the optics and the ports of this path. For iSCSI, also check the MTU with `pathmesh audit`. "
     "The warning ends after ten minutes without a failure",
+    names_path_fault=True,
 )
 
 NO_MAP_CODES = CodeGroup("Problems of a LUN that has no map")
@@ -404,7 +419,7 @@ COMMON_CAUSE = FLAG_CODES.warning(
     "common-cause",
     "paths through one part of the SAN, or to one LUN, are down or unreliable",
     "Pfade über einen Teil des SAN oder zu einer LUN sind ausgefallen oder unzuverlässig",
-    "Check this part of the SAN, its cables and its switch ports. Run `pathmesh san ls` to see the state of all ports",
+    "Check this part of the SAN, its cables and its switch ports",
 )
 MAP_DIFFERS = FLAG_CODES.warning(
     "map-differs",
@@ -419,6 +434,7 @@ SESSION_WITHOUT_PATH = FLAG_CODES.warning(
     "an iSCSI session is logged in but provides no path",
     "eine iSCSI-Sitzung ist angemeldet, liefert aber keinen Pfad",
     "Check the LUN masking on the array, or run `iscsiadm -m session --rescan`",
+    names_path_fault=True,
 )
 MORE_THAN_PEERS = FLAG_CODES.warning(
     "more-than-peers",

@@ -3,7 +3,11 @@
 from store.codes.entry import CodeGroup
 
 RETIRE_CODES = CodeGroup(
-    "Retiring LUNs", "A node reports these codes for its part of `lun retire`.", no_incident=True, harmless_in_trial=True
+    "Retiring LUNs",
+    "A node reports these codes for its part of `lun retire`.",
+    no_incident=True,
+    harmless_in_trial=True,
+    overrules_paths=True,
 )
 
 RETIRE_UNKNOWN = RETIRE_CODES.warning(

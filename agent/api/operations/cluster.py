@@ -45,7 +45,7 @@ async def get_grouped_status(node: Node, _: Request) -> JsonResponse[GroupedStat
 async def get_nodes(node: Node, _: Request) -> JsonResponse[NodesJson]:
     view, evidence = node.view, node.problems.of_resources()
     of_direct_uses = scope_to_resources(evidence, {MULTIPATH_MAP: [wwid for wwid, _ in evidence.direct], STORAGE: evidence.rows[STORAGE]})
-    direct = [problem for problem in resource_findings(of_direct_uses) if names_direct_use(problem, evidence.direct)]
+    direct = evidence.with_problem_ids(item for item in resource_findings(of_direct_uses) if names_direct_use(item, evidence.direct))
     error_codes = {error.template.code for error in evidence.san_errors}
     errors = [problem for problem in rowless_findings(evidence) if problem.code in error_codes]
     return json_response(

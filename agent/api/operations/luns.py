@@ -136,7 +136,7 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     own = [problem for problem in resource_findings(evidence) if problem.about is not Subject.STORAGE]
     findings = group_findings(own, str if kind == NVME_SUBSYSTEM else lambda _: "", evidence.aliases, evidence.node_count)
     findings += lun_drift(view, row) if kind == MULTIPATH_MAP else ()
-    problems = [finding.json() for finding in with_path_labels(findings, evidence.label_paths)]
+    problems = [finding.json() for finding in with_path_labels(evidence.with_problem_ids(findings), evidence.label_paths)]
     labels = path_labels(view, (effective.cell for effective in row.nodes.values()))
     if kind == NVME_SUBSYSTEM:
         return json_response({"wwid": wwid, **subsystem_json(view, row), "findings": problems, "path_labels": labels})

@@ -7,8 +7,10 @@ from starlette.responses import Response
 
 from agent.api.requests import JsonResponse, json_response, query_flag
 from agent.api.routes import Operation, ParameterKind, QueryParam
+from agent.cluster.problems.documents import find_problem, problem_details_json
 from agent.node import Node
 from agent.responses.headlines import HeadlinesJson
+from agent.responses.problems import ProblemDetailsJson
 from agent.responses.service import CheckJson
 from store.threads import run_in_thread
 
@@ -26,6 +28,11 @@ async def get_headlines(node: Node, _: Request) -> JsonResponse[HeadlinesJson]:
     from agent.reports.headlines import headlines_json
 
     return json_response(await headlines_json(node))
+
+
+async def get_problem(node: Node, request: Request) -> JsonResponse[ProblemDetailsJson]:
+    evidence = await node.problems.current()
+    return json_response(problem_details_json(find_problem(evidence, request.path_params["id"]), node.problems))
 
 
 async def get_metrics(node: Node, _: Request) -> Response:
@@ -48,5 +55,6 @@ OPERATIONS = (
         query=(QueryParam("lun"), QueryParam("node"), QueryParam("storage"), QueryParam("luns", ParameterKind.FLAG)),
     ),
     Operation("GET", "/v1/status/headlines", get_headlines, "The current errors and causes, with the guests that they affect"),
+    Operation("GET", "/v1/problems/{id}", get_problem, "One problem of the status, with its symptoms and paths"),
     Operation("GET", "/metrics", get_metrics, "This node's metrics, in Prometheus' text format", skip_startup_gate=True),
 )

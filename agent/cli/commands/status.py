@@ -1,5 +1,6 @@
 """The `pathmesh status` command with its filters and --watch. `agent.cli.fast_status` handles the plain form."""
 
+import re
 from functools import partial
 from typing import Any
 
@@ -7,15 +8,19 @@ import click
 
 from agent.cli.base import CliUsageError, Command
 from agent.cli.screens.filters import LUN_STATES, NODE_STATES, StatusFilter
+from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.status import show_filtered_status, show_status, status_screen
 from agent.cli.screens.status_groups import fetch_status
+from agent.cli.screens.status_problems import details_lines
 from agent.cli.screens.watch import poll_and_show, watch_options
 from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
 
+_PROBLEM_ID = re.compile(r"[0-9a-f]{8}")
+
 
 @click.command(cls=Command)
-@click.argument("name", required=False, metavar="[NODE|LUN|GUEST]")
+@click.argument("name", required=False, metavar="[ID|NODE|LUN|GUEST]")
 @click.option(
     "--state", type=click.Choice(sorted({*LUN_STATES, *NODE_STATES})), metavar="S", help="Show only LUNs and nodes in this state."
 )
@@ -28,6 +33,7 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
     The output shows problems and conflicts first, then the nodes and up to ten LUNs, the worst first. Use -v to list all problems,
     nodes and LUNs.
 
+    `status ID` shows one problem in full: its symptoms with their codes, its paths, and further steps.
     `status NODE` is short for `status --node NODE`, `status LUN` for `lun show LUN`, and `status GUEST` for `guest show GUEST`.
 
     --state and --node filter the output as they do for `lun ls` and `node ls`. The cluster state and the totals always cover the whole
@@ -36,6 +42,7 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
     \b
     Examples:
       pathmesh status
+      pathmesh status 3f2a91c0
       pathmesh status --node n3 --watch
       pathmesh status --json | jq -r .cluster_state
     """
@@ -44,7 +51,7 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
             raise CliUsageError("specify either a name or --node")
         is_node = any(entry["node"] == name for entry in console.get("/v1/nodes")["nodes"])
         if not (is_node or state or watch):
-            _show_lun_or_guest(name)
+            _show_by_name(console, name)
             return
         node = name
     selection = StatusFilter(state, node)
@@ -64,8 +71,8 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
         show_status(console)
 
 
-def _show_lun_or_guest(name: str) -> None:
-    """Show the LUN with this name, or else the guest. If neither exists, raise the LUN's error, which suggests similar names."""
+def _show_by_name(console: Console, name: str) -> None:
+    """Show the LUN, the guest or the problem with this name. If none exists, raise the LUN's error, which suggests similar names."""
     from agent.cli.commands import guest, lun
 
     ctx = click.get_current_context()
@@ -77,4 +84,16 @@ def _show_lun_or_guest(name: str) -> None:
         try:
             ctx.invoke(guest.show, guest=name)
         except (PathmeshError, CliUsageError):
-            raise lun_error from None
+            if not _PROBLEM_ID.fullmatch(name):
+                raise lun_error from None
+            _show_problem(console, name)
+
+
+def _show_problem(console: Console, problem_id: str) -> None:
+    problem = console.get(f"/v1/problems/{problem_id}")
+    if console.output == "json":
+        console.json(problem)
+    elif console.output == "tsv":
+        console.records(("severity", "code", "message", "hint"), [problem, *problem["symptoms"]])
+    else:
+        console.lines(wrap_lines(console, details_lines(console, problem)))

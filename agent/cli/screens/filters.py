@@ -63,7 +63,6 @@ class StatusFilter(NamedTuple):
     def filter_status(self, document: Mapping[str, Any]) -> dict[str, Any]:
         """Return the status with only the selected LUNs and nodes, and without other nodes' findings. Cluster-wide fields are kept."""
         self.require_known_node(document["nodes"])
-        findings = document.get("findings") or []
         return {
             **document,
             "luns": [self.filter_cells(lun) for lun in document["luns"] if self.matches_lun(lun)],
@@ -72,8 +71,12 @@ class StatusFilter(NamedTuple):
             "nodes": [node for node in document["nodes"] if self.matches_node(node)],
             **({"affects": [item for item in document["affects"] if self.node in (None, item["node"])]} if "affects" in document else {}),
             **({"causes": self._filter_causes(document)} if "causes" in document else {}),
-            "findings": [finding for finding in findings if self.node is None or not finding.get("nodes") or self.node in finding["nodes"]],
+            **({"problems": self._on_node(document["problems"])} if "problems" in document else {}),
+            "findings": self._on_node(document.get("findings") or ()),
         }
+
+    def _on_node(self, problems: Iterable[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+        return [problem for problem in problems if self.node is None or not problem.get("nodes") or self.node in problem["nodes"]]
 
     def _filter_causes(self, document: Mapping[str, Any]) -> "list[OutageJson]":
         return [cause for cause in document["causes"] if self.node in (None, *(item["node"] for item in cause["affects"]))]

@@ -1,16 +1,14 @@
 """The output of `pathmesh status`: the cluster on one screen, with problems first."""
 
-from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from agent.cli.screens.filters import NO_FILTER, StatusFilter, apply_state, is_node_healthy
 from agent.cli.screens.layout import fitted_table, wrap_lines
 from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
-from agent.cli.screens.sort_order import lun_rank
-from agent.cli.screens.status_causes import cause_lines, explained_nodes, is_folded
-from agent.cli.screens.status_groups import fetch_status, once_per_group, path_name
-from agent.cli.screens.status_luns import lun_name, lun_section
+from agent.cli.screens.status_groups import fetch_status
+from agent.cli.screens.status_luns import lun_section
+from agent.cli.screens.status_problems import problem_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
     CELL_SEVERITY,
@@ -25,9 +23,6 @@ from agent.cli.terminal.output import (
     severity_rank,
     short_digest,
 )
-from agent.cli.terminal.problems import group_problems, problem_text
-from agent.cluster.diagnosis.impact.text import describe_impact
-from agent.cluster.diagnosis.path_text import Labeller, labeller_of
 from agent.cluster.diagnosis.silence_text import describe_acceptances, describe_window, name_windows
 from store.codes.cluster import CONFLICTS
 from store.codes.finding import decode_note
@@ -39,12 +34,8 @@ if TYPE_CHECKING:
 
 SCREEN_LINES = 29
 """The height that the screen aims for. Long problems shorten the list of LUNs."""
-FINDINGS_SHOWN = 8
-PATHS_SHOWN = 4
 NODES_SHOWN = 8
-"""How many findings, broken paths and nodes fit on one screen. With --verbose, all are shown."""
-_AFFECTED_SHOWN, _AFFECTED_SHOWN_VERBOSE = 2, 100
-"""How many nodes, guests per node and storages the line about the affected guests names."""
+"""How many nodes fit on one screen. With --verbose, all are shown."""
 _WINDOWS_DESCRIBED = 3
 """More maintenance windows than this are only named, unless the output is verbose."""
 _NODES_BESIDE_PROBLEMS = 3
@@ -178,66 +169,18 @@ def _drift_section(console: Console, drift: "Sequence[FindingJson]") -> Iterator
 
 
 def _problem_section(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the PROBLEMS section: the problems and findings of the cluster diagnosis, then other messages from the nodes."""
-    problems = (document.get("config") or {}).get("problems") or ()
-    messages = {problem.get("message") for problem in problems}
-    findings = [
-        finding for finding in document.get("findings") or () if finding.get("message") not in messages and finding.get("code") != CONFLICTS
-    ]
-    lines: list[str] = []
-    for problem in group_problems(problems, verbose=console.verbose):
-        lines += console.problem_lines(problem, problem_text(problem)[0], indent="  ")
-    unfolded = [finding for finding in findings if not is_folded(finding)]
-    shown = unfolded if console.verbose else _most_varied(unfolded)
-    lines += console.finding_lines((finding for finding in shown if finding.get("severity") == "error"), indent="  ")
-    lines += cause_lines(console, findings)
-    lines += console.finding_lines((finding for finding in shown if finding.get("severity") != "error"), indent="  ")
-    if len(unfolded) > len(shown):
-        lines.append(f"  and {len(unfolded) - len(shown)} more: run `pathmesh status -v` to list all")
-    lines += _node_messages(console, document, {(finding.get("code"), node) for finding in findings for node in finding.get("nodes") or ()})
-    impact = describe_impact(document.get("affects") or (), _AFFECTED_SHOWN_VERBOSE if console.verbose else _AFFECTED_SHOWN)
-    impact_lines = [f"  {printable_line(impact)}"] if impact else []
-    max_paths = max(1, PATHS_SHOWN - len(list(wrap_lines(console, impact_lines))))  # the two share their part of the screen
-    if not console.verbose:
-        lines += _broken_paths(console, document.get("luns") or (), max_paths, explained_nodes(findings), labeller_of(document))
-    lines += impact_lines
+    """Yield the PROBLEMS section: the grouped problems, then the nodes' messages that need no action."""
+    findings = document.get("findings") or ()
+    messages = list(_node_messages(console, document, {(item.get("code"), node) for item in findings for node in item.get("nodes") or ()}))
+    if "problems" in document:
+        problems = [problem for problem in document["problems"] if problem["code"] != CONFLICTS]
+        lines = [*problem_lines(console, problems, document["generated"]), *messages]
+    else:
+        from agent.cli.screens.status_findings import finding_lines
+
+        lines = finding_lines(console, document, messages)
     if lines:
         yield from ("", console.paint("PROBLEMS", "bold"), *lines)
-
-
-def _broken_paths(
-    console: Console, luns: Collection[Mapping[str, Any]], max_paths: int, explained: Mapping[str, set[str]], label: Labeller
-) -> list[str]:
-    """Return a line per failed or lost path, worst LUN first. A path that several LUNs share, as behind one port, is listed once.
-
-    `explained` has, by WWID, the nodes whose paths a cause covers. They are left out.
-    """
-    names_by_path: dict[tuple[str, str, str], list[str]] = {}
-    for lun in sorted((lun for lun in luns if lun.get("state") not in ("healthy", "unused")), key=once_per_group(lun_rank)):
-        cells = lun.get("nodes") or {}
-        for node in sorted(cells.keys() - explained.get(lun.get("wwid", ""), set())):
-            cell = cells[node]
-            for kind, field in (("failed", "failed_paths"), ("lost", "missing_paths")):
-                for path in cell.get(field) or () if cell.get("state") in ("degraded", "failed", "missing") else ():
-                    names_by_path.setdefault((kind, node, label(path_name(lun, path))), []).append(lun_name(lun))
-    lines = []
-    for (kind, node, path), names in list(names_by_path.items())[:max_paths]:
-        affected = names[0] if len(names) == 1 else f"{len(names)} LUNs"
-        lines.append(f"  {console.paint(f'{kind} path', 'failed')} {printable(f'on {node} ({affected}): {path}')}")
-    if len(names_by_path) > max_paths:
-        lines.append(f"  and {len(names_by_path) - max_paths} more: run `pathmesh status -v` to list all paths")
-    return lines
-
-
-def _most_varied(findings: "Sequence[FindingJson]") -> "list[FindingJson]":
-    """Return the findings that fit on the screen, in their order. Every code is shown at least once."""
-    counts: Counter[object] = Counter()
-    repeats = []
-    for finding in findings:
-        repeats.append(counts[finding.get("code")])
-        counts[finding.get("code")] += 1
-    chosen = sorted(range(len(findings)), key=repeats.__getitem__)[: max(FINDINGS_SHOWN, len(counts))]
-    return [findings[index] for index in sorted(chosen)]
 
 
 def _node_messages(console: Console, document: Mapping[str, Any], reported: Collection[tuple[Any, str]]) -> Iterator[str]:

@@ -1,10 +1,10 @@
 """The text of problems in the API's JSON format, and their grouping by kind, so that thousands of one kind cannot hide another kind."""
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from agent.cli.terminal.output import printable_line
+from agent.cluster.diagnosis.grouped.text import with_section
 from store.errors import abbreviate_list
 
 ProblemJson = Mapping[str, Any]
@@ -48,15 +48,5 @@ def _merge(group: Sequence[ProblemJson]) -> ProblemJson:
 def problem_text(problem: ProblemJson) -> tuple[str, str]:
     """Return `: location: message` and the hint of a problem, each as one line. A location that the message names is omitted."""
     message = str(problem.get("message") or problem.get("code") or "")
-    has_location = _mentions_section(message, str(problem.get("key") or ""))
-    location = "" if has_location else " ".join(str(problem[part]) for part in ("key", "option") if problem.get(part))
-    return printable_line(f": {location}: {message}" if location else f": {message}"), printable_line(str(problem.get("hint") or ""))
-
-
-def _mentions_section(message: str, key: str) -> bool:
-    """Return whether a message already names its section: anywhere for a LUN or storage, at the start for any other key."""
-    kind, slash, name = key.partition("/")
-    if slash and kind in ("wwid", "storage"):
-        title = rf"(?:storage |storage/){re.escape(name)}" if kind == "storage" else re.escape(name)
-        return re.search(rf"(?<![\w.-]){title}(?![\w-])", message) is not None
-    return bool(key) and message.startswith(f"{key}:")
+    located = with_section(message, str(problem.get("key") or ""), str(problem.get("option") or ""))
+    return printable_line(f": {located}"), printable_line(str(problem.get("hint") or ""))

@@ -8,6 +8,7 @@ FLAPPING_HINT = (
     "Check this part of the SAN, its cables and its optics. For iSCSI, also check the MTU with `pathmesh audit`. "
     "The warning ends after ten minutes without a failure"
 )
+REMOVED_ON_PURPOSE = "If the paths were removed on purpose, run `pathmesh accept ID --reason TEXT`"
 MAPPING_HINT = "Unless the LUN was removed on purpose, check its state and its mapping on the array"
 
 _MAPPING = "Check on the array that the LUN is online and mapped to the hosts"

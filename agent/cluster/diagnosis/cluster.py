@@ -6,6 +6,7 @@ Each row of the health matrix is diagnosed when it changes, so this step only ag
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
+from typing import TYPE_CHECKING
 
 from agent.cluster.diagnosis.accepted_setups import NO_SETUPS, Setups
 from agent.cluster.diagnosis.direct_use import DirectUses, direct_use_findings, with_direct_use
@@ -25,6 +26,9 @@ from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import Freshness, RollUp, Row, worst
+
+if TYPE_CHECKING:
+    from agent.cluster.diagnosis.grouped.listing import ProblemList
 
 RESOURCE_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
 """The kinds of resource that hold data, and whose states therefore determine the cluster's state."""
@@ -71,6 +75,12 @@ class Evidence:
     """The warnings that an admin can accept. `rows` already lack the accepted ones."""
     label_paths: Callable[[str], str] = str
     """A function that replaces the path identities in a text with their labels."""
+    whole: "ProblemList | None" = None
+    """The grouped problems of the evidence before it was narrowed. They provide the IDs, which must not depend on a filter."""
+
+    def with_problem_ids(self, findings: Iterable[Finding]) -> list[Finding]:
+        """Return the findings for display. A hint that offers `pathmesh accept` gets the ID of the finding's problem."""
+        return list(map(self.whole.with_ids, findings) if self.whole is not None else findings)
 
 
 @dataclass(frozen=True)
@@ -87,22 +97,27 @@ class ClusterDiagnosis:
 
 def diagnose_cluster(evidence: Evidence) -> ClusterDiagnosis:
     """Diagnose the cluster. All interfaces report this one result."""
-    hosts = group_findings(_host_findings(evidence), evidence.name_of, node_count=evidence.node_count)
+    hosts = group_findings(host_findings(evidence), evidence.name_of, node_count=evidence.node_count)
     first = [*evidence.own, *_config_findings(evidence), *_not_yet_reported(hosts, evidence.own)]
     resources = group_findings(resource_findings(evidence), evidence.name_of, evidence.aliases, evidence.node_count)
     active = [*first, *_not_yet_reported(resources, first), *_general_contributions(evidence)]
     active_codes = {item.code for item in active}
     recent = [item for item in evidence.recent if item.code not in active_codes]
-    combined = [*with_path_labels(active, evidence.label_paths), *recent]
+    combined = [*with_path_labels(evidence.with_problem_ids(active), evidence.label_paths), *recent]
     findings = sorted(combined, key=lambda item: (_SEVERITY_RANK[item.severity], worst_first(item.code)))
     return ClusterDiagnosis(_cluster_state(evidence, active), tuple(findings), (*evidence.own, *recent))
 
 
 def all_findings(evidence: Evidence) -> Iterator[Finding]:
     """Yield every finding that is not the local agent's own, before grouping."""
-    yield from _config_findings(evidence)
-    yield from _host_findings(evidence)
+    yield from general_findings(evidence)
+    yield from host_findings(evidence)
     yield from resource_findings(evidence)
+
+
+def general_findings(evidence: Evidence) -> Iterator[Finding]:
+    """Yield the findings of the configuration and of features that are shown as they are."""
+    yield from _config_findings(evidence)
     yield from _general_contributions(evidence)
 
 
@@ -135,7 +150,8 @@ def _general_contributions(evidence: Evidence) -> Iterator[Finding]:
     return (problem for problem in evidence.contributed if not problem.ids)
 
 
-def _host_findings(evidence: Evidence) -> Iterator[Finding]:
+def host_findings(evidence: Evidence) -> Iterator[Finding]:
+    """Yield the ungrouped findings about nodes: whether they are reachable, their applies and their notes."""
     of_applies = (problem for row in _troubled_rows(evidence, MULTIPATH_APPLY) for problem in row.findings)
     findings = chain(_unreachable_findings(evidence.reporters), of_applies, _note_findings(evidence))
     return with_host_commands(findings, evidence.distributions)

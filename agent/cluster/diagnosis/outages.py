@@ -50,6 +50,12 @@ class Outage(NamedTuple):
     """Whether the part fails repeatedly. It is `sick` while it is up."""
     subsystems: frozenset[str] = frozenset()
     """The NVMe subsystems of the namespaces among `luns`."""
+    harmed: Mapping[str, frozenset[str]] = {}
+    """By node, the LUNs and subsystems that this cause harms. Unlike `luns`, it lacks those that have no path for another reason."""
+    own_paths_left: int = 0
+    """Like `paths_left`, but only of the `harmed` LUNs."""
+    direct: frozenset[Location] = frozenset()
+    """The disks that are in use without a map, and have lost their path through this cause."""
 
     @property
     def headline(self) -> str:

@@ -11,7 +11,8 @@ from agent.cluster.diagnosis.rank import paths_rank
 from apply.cells.multipath_map import MapDetail, PathCounts, no_paths
 from apply.cells.situations import split_cell
 from store.codes.entry import Severity
-from store.codes.maps import PATHS_NOT_LEARNED
+from store.codes.maps import PATHS_NOT_LEARNED, RECOVERING
+from store.codes.table import HANGS_IO, STOPS_IO
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import CellState, EffectiveCell, Expectation, Row
 
@@ -31,6 +32,16 @@ def usable_paths(effective: EffectiveCell) -> int | None:
     if effective.cell is not None and effective.state in _HAS_MAP:
         return path_counts(effective)["usable"]
     return 0 if effective.state is CellState.MISSING else None
+
+
+def io_fails(effective: EffectiveCell) -> bool:
+    """Return whether no path serves I/O, and I/O is not queued either."""
+    reasons = effective.reasons
+    if effective.cell is None or STOPS_IO.isdisjoint(reasons):
+        return False
+    if RECOVERING in reasons:  # the cell has its former reasons, but current flags
+        return False
+    return HANGS_IO.isdisjoint(split_cell(effective.cell).situation.detail.flags) and HANGS_IO.isdisjoint(reasons)
 
 
 def rank_affected_nodes(row: Row) -> list[tuple[float, int, str]]:

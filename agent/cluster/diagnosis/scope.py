@@ -13,7 +13,6 @@ from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up
 
 _KEY_PREFIXES = {MULTIPATH_MAP: WWID_PREFIX, STORAGE: STORAGE_PREFIX}
-"""Codes that concern every node that has the LUN, whichever node reports them."""
 
 
 def scope_to_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
@@ -89,6 +88,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         setups=evidence.setups,
         outages=evidence.outages,
         distributions=evidence.distributions,
+        whole=evidence.whole,
     )
 
 

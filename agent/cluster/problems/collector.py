@@ -1,7 +1,8 @@
 """The one collection of the cluster's problems. An interface may filter and group its result, but not add to it or change a hint.
 
 `Problems` returns an `Evidence`. The pure functions of `agent.cluster.diagnosis` list its findings (`all_findings`), narrow it to some
-nodes or LUNs (`agent.cluster.diagnosis.scope`), and group it for display (`diagnose_cluster`).
+nodes or LUNs (`agent.cluster.diagnosis.scope`), and merge equal findings (`diagnose_cluster`). Its `whole` has the problems as a person
+counts them (`agent.cluster.diagnosis.grouped`).
 """
 
 import time
@@ -16,13 +17,15 @@ import msgspec
 from msgspec import UNSET
 
 from agent.cluster.diagnosis.accepted_setups import Setups
-from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.cluster.diagnosis.direct_use import DirectUses, single_path_uses
+from agent.cluster.diagnosis.grouped.listing import with_problem_list
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import with_rank
 from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
+from agent.cluster.problems.starts import ProblemStarts
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.forgotten_maintenance import forgotten_maintenance
@@ -76,7 +79,14 @@ class Problems:
         self.view = view
         self.own = own
         self.sources = list(sources)
+        self.starts = ProblemStarts()
         self._hosts = hosts
+
+    def diagnose(self, whole: Evidence) -> ClusterDiagnosis:
+        """Diagnose the whole evidence, and record when its findings began. The alerts call this after every change."""
+        diagnosis = diagnose_cluster(whole)
+        self.starts.observe(diagnosis.findings, whole.outages.all_causes, whole.reporters, time.monotonic())
+        return diagnosis
 
     async def current(self) -> Evidence:
         """Return all problems. The result is valid until the caller yields to the event loop."""
@@ -90,13 +100,14 @@ class Problems:
             name: Freshness.UNHEARD if freshness is Freshness.FRESH and self.view.cell(name, NODE_FACTS, "node") is None else freshness
             for name, freshness in current.reporters.items()
         }
-        return replace(current, rows={kind: dict(rows) for kind, rows in current.rows.items()}, reporters=reporters)
+        rows = {kind: dict(by_id) for kind, by_id in current.rows.items()}
+        return with_problem_list(replace(current, rows=rows, reporters=reporters, whole=None))
 
     def snapshot(self, *, including: str = "") -> Evidence:
         """Return all problems. The node named by `including` counts even if it is in maintenance."""
         found, config, own = self.rows(including=including), self.view.config, self.own()
         weaknesses = [problem for contribution in found.contributions for problem in contribution.weaknesses()]
-        return replace(
+        whole = replace(
             self._evidence(found),
             notes={name: _notes(self.view, name) for name in _fresh(found.reporters)},
             problems=(
@@ -112,10 +123,11 @@ class Problems:
             recent=own.recent,
             contributed=(*weaknesses, *found.without_row),
         )
+        return with_problem_list(whole)
 
     def of_resources(self) -> Evidence:
         """Return the problems of LUNs, subsystems and storages, for a caller that reads only `resource_findings`."""
-        return self._evidence(self.rows())
+        return with_problem_list(self._evidence(self.rows()))
 
     def rows(self, *, including: str = "") -> RowProblems:
         """Return the problems that belong to rows. This builds no snapshot of a healthy SAN, so it suits a caller that runs often."""

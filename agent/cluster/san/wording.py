@@ -38,6 +38,11 @@ def remaining_paths(fewest: int, most: int, without_path: int, *, of_all: bool) 
     return f"Every {'' if of_all else 'affected '}LUN still has {'at least ' if most > fewest else ''}{amount(fewest, 'path')}."
 
 
+def other_luns_paths(fewest: int, most: int) -> str:
+    """Return the sentence about the paths that are left, if some LUNs have none for a reason of their own."""
+    return f"The LUNs that have no other fault still have {'at least ' if most > fewest else ''}{amount(fewest, 'path')}."
+
+
 def lost_disks(count: int) -> str:
     """Return the sentence about the disks that were in use through one path device, and have lost it."""
     return f"{amount(count, 'disk')} in use without a map {'has' if count == 1 else 'have'} no path left."

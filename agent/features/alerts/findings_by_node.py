@@ -4,13 +4,14 @@ The split ensures that one node's problems do not change when another node becom
 """
 
 import asyncio
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import NamedTuple
 
-from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, diagnose_cluster, row_findings, rowless_findings
+from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, row_findings, rowless_findings
 from agent.cluster.diagnosis.nagios import diagnose_current
 from agent.cluster.diagnosis.outages import Outages
-from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails
 from agent.cluster.diagnosis.rows.nvme import affected_namespaces
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.matrix.cell_json import failed_paths
@@ -24,7 +25,7 @@ from store.codes.finding import Finding, Subject, finding
 from store.codes.hints import placeholders
 from store.codes.host import ALERT_FAILED
 from store.codes.maps import RECOVERING
-from store.codes.table import CONDITIONS, HANGS_IO, STOPS_IO
+from store.codes.table import CONDITIONS
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, EffectiveCell, Freshness, RollUp, Row
 
@@ -63,9 +64,9 @@ class ProblemCollector:
             self._row_problems(evidence, row)
             if count % self._view.matrix.rows_per_batch == 0:
                 await asyncio.sleep(0)
-        evidence = await self._problems.current()
+        evidence = replace(await self._problems.current(), whole=None)  # only an alert that is sent needs the IDs in the hints
         self._row_cache = {(row.kind, row.id): (row, self._row_problems(evidence, row)) for row in self._rows_with_findings(evidence)}
-        diagnosis, epochs = diagnose_cluster(evidence), self._boot_epochs()
+        diagnosis, epochs = self._problems.diagnose(evidence), self._boot_epochs()
         general = [item for item in diagnosis.findings if not (item.ids and item.nodes) and item not in diagnosis.local_findings]
         problems = [AlertProblem(_strip_node_prefix(problem)) for problem in _split_by_node(general)]
         general_keys = {problem.key for problem in problems}
@@ -170,11 +171,5 @@ def _path_summary(effective: EffectiveCell | None) -> PathSummary | None:
     detail = cell.situation.detail
     counts, lost = detail.paths, tuple(map(cell.real_path, detail.missing_paths))
     expected = max(counts["expected"] or 0, counts["visible"])
-    io_fails = _io_fails(effective.reasons, detail.flags)
-    return PathSummary(counts["usable"], expected, (*map(cell.real_path, failed_paths(detail)), *lost), effective.state, lost, io_fails)
-
-
-def _io_fails(reasons: Collection[Code], flags: Collection[Code]) -> bool:
-    if STOPS_IO.isdisjoint(reasons) or RECOVERING in reasons:  # a recovering cell has its former reasons, but current flags
-        return False
-    return HANGS_IO.isdisjoint(flags) and HANGS_IO.isdisjoint(reasons)
+    gone = (*map(cell.real_path, failed_paths(detail)), *lost)
+    return PathSummary(counts["usable"], expected, gone, effective.state, lost, io_fails(effective))

@@ -14,7 +14,7 @@ from agent.cluster.san.faults.sick import SickPart, trace_sick_paths
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.san.paths import DOWN_STATES, Group, PathState, Pattern
-from agent.cluster.san.wording import UNKNOWN_REMAINDER, either, lost_disks, paths_of, paths_through, remaining_paths
+from agent.cluster.san.wording import UNKNOWN_REMAINDER, either, lost_disks, other_luns_paths, paths_of, paths_through, remaining_paths
 from agent.responses.san import SanCauseJson
 from store.errors import amount
 
@@ -39,6 +39,13 @@ _SICK_WORDING = {
     CauseKind.FLAPPING: ("", "are flapping", "They are up at the moment."),
 }
 """The prefix of the ID, the condition of the paths, and the last sentence."""
+
+
+class Harm(NamedTuple):
+    """The affected LUNs by node, and the lowest number of paths that one of them still has."""
+
+    luns: Mapping[str, frozenset[str]]
+    paths_left: int
 
 
 class Cause(NamedTuple):
@@ -71,9 +78,13 @@ class Cause(NamedTuple):
     truncated: bool = False
     """Whether an affected LUN has more paths than its node reports, so that the numbers of paths are not exact."""
     summary: str = ""
-    """The first sentence of `message` without its full stop, if the cause names a part."""
+    """The first sentence of `message` without its full stop."""
     flapping: bool = False
     """Whether the part fails repeatedly. It may be up or down now."""
+    own: Harm | None = None
+    """The harm without the LUNs that have also lost their other paths although no part has failed there. None if there are none."""
+    others_unmapped: bool = False
+    """Whether all LUNs without a path look unmapped, so that they would have none even if the part worked."""
 
     def json(self) -> SanCauseJson:
         """Return the form that the API shows."""
@@ -134,7 +145,7 @@ def _down_causes(san: San, lun_name: Callable[[str], str]) -> list[Cause]:
                     partly_down[link] += len(loss.group.luns)
     failing = {link for link, luns in partly_down.items() if luns > 1}
     good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in partly_down}
-    builder = _PartCauses(san, losses, frozenset(partly_down), lun_name)
+    builder = _PartCauses(san, losses, frozenset(partly_down), lun_name, down, failing)
     causes = [builder.build(explanation) for explanation in explain_links(san.parts, down | failing, good)]
     causes += _lun_causes(unmapped, good, lun_name)
     return sorted((cause for cause in causes if cause.paths > 1), key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
@@ -190,8 +201,18 @@ def _by_node(losses: Iterable[_Loss], direct: Iterable[DirectPath] = ()) -> dict
 class _PartCauses:
     """The builder of the causes that name a part. Its indexes by link keep the cost of a cause independent of the other causes."""
 
-    def __init__(self, san: San, losses: Sequence[_Loss], partly_down: frozenset[Link], lun_name: Callable[[str], str]) -> None:
+    def __init__(
+        self,
+        san: San,
+        losses: Sequence[_Loss],
+        partly_down: frozenset[Link],
+        lun_name: Callable[[str], str],
+        down: Set[Link],
+        failing: Set[Link],
+    ) -> None:
         self._san = san
+        self._down = down
+        self._faulty = frozenset(down | failing)
         self._partly_down = partly_down
         self._lun_name = lun_name
         self._unplugged = unplugged_ports(san)
@@ -233,6 +254,10 @@ class _PartCauses:
             summary = f"{paths_of(paths)} {paths_through(parts[0])} are down ({extent})"
         alternatives = tuple(tuple(self._likely_parts(other)[0] for other in cover) for cover in explanation.alternatives)
         flapping = links <= self._down_again
+        dead_anyway = [loss for loss in losses if not _paths_left(loss.group.pattern) and not self._faulty.issuperset(loss.links)]
+        own = [loss for loss in losses if loss not in dead_anyway]
+        own_left = 0 if direct else min((_paths_left(loss.group.pattern) for loss in own), default=0)
+        remainder = self._remainder(own, direct, others_dead=bool(dead_anyway)) if own else self._remainder(losses, direct)
         sentences = [f"{summary}.", "They are flapping."] if flapping else [f"{summary}."]
         return Cause(
             id=parts[0].id,
@@ -246,11 +271,13 @@ class _PartCauses:
             luns=len(luns),
             nodes=len(affected),
             paths_left=0 if direct else min(_paths_left(loss.group.pattern) for loss in losses),
-            message=" ".join([*sentences, *self._other_suspects(parts, alternatives, luns), *self._remainder(losses, direct)]),
+            message=" ".join([*sentences, *self._other_suspects(parts, alternatives, luns), *remainder]),
             direct=direct,
             truncated=truncated,
             summary=summary,
             flapping=flapping,
+            own=Harm(_by_node(own, direct), own_left) if dead_anyway else None,
+            others_unmapped=own_left > 0 and all(_looks_unmapped(loss, self._down) for loss in dead_anyway),
         )
 
     def _likely_parts(self, suspect: Suspect) -> tuple[Part, ...]:
@@ -282,13 +309,15 @@ class _PartCauses:
         if others:
             yield f"The cause may also be {either(others)}."
 
-    def _remainder(self, losses: Sequence[_Loss], direct: Sequence[DirectPath]) -> Iterator[str]:
-        """Yield the sentences about the paths that are left."""
+    def _remainder(self, losses: Sequence[_Loss], direct: Sequence[DirectPath], *, others_dead: bool = False) -> Iterator[str]:
+        """Yield the sentences about the paths that are left. `others_dead` means that `losses` lack LUNs that have no path anyway."""
         groups = [loss.group for loss in losses]
         left = [_paths_left(group.pattern) for group in groups]
         without_path = frozenset().union(*(group.luns for group in groups if not _paths_left(group.pattern)))
         truncated = any(group.pattern.truncated for group in groups)
-        if without_path or not (direct or truncated):
+        if others_dead and not (without_path or direct or truncated):
+            yield other_luns_paths(min(left), max(left))
+        elif without_path or not (direct or truncated):
             of_all = self._counts_all_luns and self._fewest_paths >= min(left)
             yield remaining_paths(min(left), max(left), len(without_path), of_all=of_all)
         if direct:
@@ -332,5 +361,6 @@ def _lun_cause(cause_id: str, subject: str, paths: Mapping[str, Mapping[str, int
     total = sum(sum(by_node.values()) for by_node in paths.values())
     where = nodes[0] if len(nodes) == 1 else amount(len(nodes), "node")
     verb = "has" if len(paths) == 1 else "have"
-    message = f"{subject} {verb} no path left on {where} ({total} paths down). Other LUNs still work through the same ports."
-    return Cause(cause_id, CauseKind.LUN, (), (), frozenset(), frozenset(), affected, total, len(paths), len(nodes), 0, message)
+    summary = f"{subject} {verb} no path left on {where} ({total} paths down)"
+    message, counts = f"{summary}. Other LUNs still work through the same ports.", (total, len(paths), len(nodes), 0)
+    return Cause(cause_id, CauseKind.LUN, (), (), frozenset(), frozenset(), affected, *counts, message, summary=summary)

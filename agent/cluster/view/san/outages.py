@@ -128,9 +128,8 @@ def _links(cause: Cause) -> frozenset[Link]:
 
 def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
     links, sick = _links(cause), bool(cause.sick_links)
-    subsystems: set[str] = set()
-    for node, luns in cause.affected.items():
-        subsystems.update(nqn for wwid, nqn in san.nodes[node].subsystems.items() if wwid in luns)
+    subsystems = frozenset().union(*(_subsystems(san, node, luns) for node, luns in cause.affected.items()))
+    harmed, paths_left = cause.own or (cause.affected, cause.paths_left)
     return Outage(
         cause.id,
         cause.parts[0].title if cause.parts else "",
@@ -141,9 +140,22 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         tuple(sorted(frozenset().union(*cause.affected.values()))),
         tuple(sorted(cause.affected)),
         links,
-        planned=not sick and cause.paths_left > 0 and links <= blames.planned,
+        planned=not sick and (cause.paths_left > 0 or cause.others_unmapped) and links <= blames.planned,
         sick=sick,
         summary=cause.summary,
         flapping=cause.flapping,
-        subsystems=frozenset(subsystems),
+        subsystems=subsystems,
+        harmed={node: _resources(san, node, luns) for node, luns in harmed.items()},
+        own_paths_left=paths_left,
+        direct=frozenset((path.link.node, lun) for path in cause.direct for lun in path.luns),
     )
+
+
+def _subsystems(san: San, node: str, luns: frozenset[str]) -> frozenset[str]:
+    return frozenset(nqn for wwid, nqn in san.nodes[node].subsystems.items() if wwid in luns)
+
+
+def _resources(san: San, node: str, luns: frozenset[str]) -> frozenset[str]:
+    """Return the IDs of the rows of these LUNs. A namespace belongs to the row of its subsystem."""
+    subsystems = san.nodes[node].subsystems
+    return frozenset(subsystems.get(wwid, wwid) for wwid in luns) if subsystems else luns

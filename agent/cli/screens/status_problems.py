@@ -1,0 +1,77 @@
+"""The problems on the status screen, and one problem in full for `pathmesh status ID`."""
+
+import time
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from agent.cli.terminal.console import Console
+from agent.cli.terminal.output import format_age, printable, printable_line
+from agent.cluster.diagnosis.grouped.text import impact_lines
+from store.errors import amount
+
+if TYPE_CHECKING:
+    from agent.responses.problems import ClusterProblemJson, ProblemDetailsJson
+
+PROBLEMS_SHOWN = 6
+"""How many problems fit on one screen. With --verbose, all are shown."""
+_NAMES_SHOWN, _NAMES_SHOWN_IN_FULL = 2, 100
+_PATHS_SHOWN = 32
+_SEVERITY_WIDTH = len("warning  ")
+_INDENT = " " * (2 + _SEVERITY_WIDTH)
+
+
+def problem_lines(console: Console, problems: "Sequence[ClusterProblemJson]", now: str) -> Iterator[str]:
+    """Yield the problems, which are sorted worst first. `now` is the agent's time. Every kind of error is shown at least once."""
+    shown = problems if console.verbose else _most_varied(problems)
+    for problem in shown:
+        yield from _one_problem(console, problem, _seconds(now), _NAMES_SHOWN_IN_FULL if console.verbose else _NAMES_SHOWN)
+    if len(problems) > len(shown):
+        yield f"  and {len(problems) - len(shown)} more: run `pathmesh status -v` to list all"
+
+
+def details_lines(console: Console, problem: "ProblemDetailsJson") -> Iterator[str]:
+    """Yield one problem with its symptoms and its paths."""
+    yield from _one_problem(console, problem, time.time(), _NAMES_SHOWN_IN_FULL)
+    yield f"{_INDENT}Began {'before ' if problem['since_before'] else 'at '}{printable(problem['since'])}"
+    if problem["symptoms"]:
+        yield from ("", console.paint("SYMPTOMS", "bold"), *console.finding_lines(problem["symptoms"], indent="  "))
+    if paths := problem["paths"]:
+        shown = paths if console.verbose else paths[:_PATHS_SHOWN]
+        rows = [[path["node"], path["state"], path["name"], amount(path["luns"], "LUN")] for path in shown]
+        yield from ("", console.paint("PATHS", "bold"), *console.table_lines(("",) * 4, rows, indent="  "))
+        if len(paths) > len(shown):
+            yield f"  and {len(paths) - len(shown)} more: add -v to list all"
+
+
+def _one_problem(console: Console, problem: "ClusterProblemJson", now: float, max_names: int) -> Iterator[str]:
+    severity = printable(problem["severity"])
+    padding = " " * max(1, _SEVERITY_WIDTH - len(severity))
+    message = printable_line(problem["message"])
+    yield f"  {console.paint(severity, severity)}{padding}{printable(problem['id'])}  {message}{_duration(problem, now)}"
+    yield from (_INDENT + printable_line(line) for line in impact_lines(problem, max_names))
+    if hint := printable_line(problem["hint"]):
+        yield f"{_INDENT}{hint}" if hint.endswith("`") else f"{_INDENT}{hint}."
+
+
+def _duration(problem: "ClusterProblemJson", now: float) -> str:
+    seconds = max(0, round(now - _seconds(problem["since"])))
+    if problem["since_before"] and seconds < 10:
+        return ""
+    return f" ({'at least ' if problem['since_before'] else ''}{format_age(seconds) if seconds >= 10 else f'{seconds} s'})"
+
+
+def _seconds(timestamp: str) -> float:
+    return datetime.fromisoformat(timestamp).timestamp()
+
+
+def _most_varied(problems: "Sequence[ClusterProblemJson]") -> "list[ClusterProblemJson]":
+    """Return the problems that fit on the screen, in their order: the first of each code that is no mere note, and then the worst."""
+    first_of_code: dict[tuple[str, str], int] = {}
+    for index, problem in enumerate(problems):
+        if problem["severity"] != "info":
+            first_of_code.setdefault((problem["code"], problem["severity"]), index)
+    chosen = set(first_of_code.values())
+    others = [index for index in range(len(problems)) if index not in chosen]
+    chosen.update(others[: max(0, PROBLEMS_SHOWN - len(chosen))])
+    return [problems[index] for index in sorted(chosen)]

@@ -1,0 +1,136 @@
+"""The grouped list of problems, and the parts of it that concern some findings. This module does no I/O."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from functools import cached_property
+from operator import attrgetter
+from typing import NamedTuple
+
+from agent.cluster.diagnosis.cluster import Evidence, general_findings, host_findings, resource_findings
+from agent.cluster.diagnosis.grouped.attribution import Group, attribute, on_nodes
+from agent.cluster.diagnosis.grouped.problem import Problem
+from agent.cluster.diagnosis.grouped.unknown import unknown_reasons
+from store.codes.finding import Finding
+from store.codes.hints import needs_problem_id, with_problem_ids
+
+
+class _Member(NamedTuple):
+    finding: Finding
+    group: Group
+    is_lead: bool
+
+
+class ProblemList:
+    """The problems of the whole evidence. Nothing is computed before it is needed.
+
+    An interface that shows a part of the cluster selects from this list, because grouping the part would give other IDs.
+    """
+
+    def __init__(self, evidence: Evidence) -> None:
+        self._evidence = evidence
+
+    @cached_property
+    def problems(self) -> list[Problem]:
+        """All problems, the worst first."""
+        return self._described(self._groups)
+
+    def find(self, problem_id: str) -> Problem | None:
+        """Return the problem with this ID."""
+        return next((Problem(group, self._evidence) for group in self._groups if group.id == problem_id), None)
+
+    def select(self, findings: Iterable[Finding], causes: Iterable[str] = ()) -> list[Problem]:
+        """Return the problems reduced to these ungrouped findings, and the causes with these IDs even if they have none of them.
+
+        Findings that the list lacks, such as the last known ones of an unreachable node, become further problems.
+        """
+        wanted = set(causes)
+        parts = {group: replace(group, leads=[], symptoms=[]) for group in self._groups if group.outage and group.outage.id in wanted}
+        unlisted = []
+        for item in findings:
+            members, missing = self._members(item)
+            for member in members:
+                if member.group not in parts:
+                    parts[member.group] = replace(member.group, leads=[], symptoms=[])
+                (parts[member.group].leads if member.is_lead else parts[member.group].symptoms).append(member.finding)
+            unlisted += missing
+        groups = [replace(part, leads=part.leads or whole.leads) for whole, part in parts.items()]
+        further = attribute([item._replace(cause="") for item in unlisted if item.nodes], [item for item in unlisted if not item.nodes])
+        return self._described([*groups, *further])
+
+    def with_ids(self, item: Finding) -> Finding:
+        """Return a finding, grouped or not, with the IDs of its problems in its hint."""
+        if not needs_problem_id(item.hint):
+            return item
+        ids = dict.fromkeys(member.group.id for member in self._members(item)[0])
+        return item._replace(hint=with_problem_ids(item.hint, list(ids)))
+
+    @cached_property
+    def _groups(self) -> list[Group]:
+        evidence = self._evidence
+        general = [*evidence.own, *general_findings(evidence)]
+        of_agent = {(item.code, node) for item in evidence.own for node in item.nodes}
+        located = [item for item in host_findings(evidence) if any((item.code, node) not in of_agent for node in item.nodes)]
+        located += resource_findings(evidence)
+        active_codes = {item.code for item in (*general, *located)}
+        general += [item for item in evidence.recent if item.code not in active_codes]
+        located += list(unknown_reasons(evidence.rows, evidence.reporters, [*general, *located]))
+        return attribute(located, general, evidence.outages, evidence.storages_on)
+
+    @cached_property
+    def _index(self) -> dict[tuple[str, str], list[_Member]]:
+        """The findings of all groups, by code and resource."""
+        index = defaultdict(list)
+        for group in self._groups:
+            for findings, is_lead in ((group.leads, True), (group.symptoms, False)):
+                for item in findings:
+                    for name in item.ids or ("",):
+                        index[item.code, name].append(_Member(item, group, is_lead))
+        return index
+
+    def _members(self, item: Finding) -> tuple[list[_Member], list[Finding]]:
+        """Return the listed findings that `item` stands for, reduced to its resources and nodes, and its parts that are not listed."""
+        members, missing = [], []
+        for name in item.ids or ("",):
+            ids, found = (name,) if name else (), set()
+            for member in self._candidates(item, name):
+                nodes = [node for node in item.nodes if node in member.finding.nodes]
+                if nodes or not (item.nodes or member.finding.nodes):
+                    members.append(member._replace(finding=on_nodes(member.finding, nodes)._replace(ids=ids)))
+                    found.update(nodes or [""])
+            if not found.issuperset(item.nodes or [""]):
+                missing.append(item._replace(ids=ids, nodes=tuple(node for node in item.nodes if node not in found)))
+        return members, missing
+
+    def _candidates(self, item: Finding, name: str) -> list[_Member]:
+        """Return the members with the finding's code and resource. If several differ only in their message, the message decides."""
+        members = self._index.get((item.code, name), [])
+        if len(members) < 2:
+            return members
+        message, label = item.ungrouped_message or item.message, self._evidence.label_paths
+        same = [member for member in members if label(member.finding.ungrouped_message or member.finding.message) == label(message)]
+        return same or members
+
+    def _described(self, groups: Iterable[Group]) -> list[Problem]:
+        return sorted((Problem(group, self._evidence) for group in groups), key=attrgetter("urgency"))
+
+
+def with_problem_list(evidence: Evidence) -> Evidence:
+    """Return the evidence with its own list as the `whole`."""
+    return replace(evidence, whole=ProblemList(evidence))
+
+
+def problem_list(evidence: Evidence) -> ProblemList:
+    """Return the list of which the evidence is a part."""
+    return evidence.whole or ProblemList(evidence)
+
+
+def problems_in(evidence: Evidence, causes: Iterable[str] = ()) -> list[Problem]:
+    """Return the problems that concern evidence which may have been narrowed, and the causes with these IDs."""
+    return problem_list(evidence).select(_findings(evidence), causes)
+
+
+def _findings(evidence: Evidence) -> Iterator[Finding]:
+    findings = [*evidence.own, *general_findings(evidence), *host_findings(evidence), *resource_findings(evidence)]
+    yield from findings
+    yield from unknown_reasons(evidence.rows, evidence.reporters, findings)

@@ -1,0 +1,235 @@
+"""One problem in words: its severity, its message, its next step and its guests. This module does no I/O."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+
+from agent.cluster.diagnosis.cause_hints import PLANNED_HINT, REMOVED_ON_PURPOSE
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, Group, lead_order
+from agent.cluster.diagnosis.grouped.text import with_section
+from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
+from agent.cluster.diagnosis.impact.collect import impact_on_node
+from agent.cluster.diagnosis.outages import Outage, cause_finding
+from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails, path_counts
+from agent.cluster.diagnosis.rows.layouts import layout_of
+from agent.responses.cells import ImpactJson
+from apply.cells.direct_disks import DirectDisk
+from store.codes.entry import Code, Severity
+from store.codes.finding import Finding, Subject
+from store.codes.hints import first_step, with_problem_ids
+from store.codes.maps import COMMON_CAUSE, PATH_FAILED, PATH_LOST, RECOVERING
+from store.codes.table import FOLLOWS_PATH_LOSS, HANGS_IO, NAMES_PATH_FAULT, RISKS_DATA, STOPS_IO, worst_first
+from store.errors import abbreviate_list, amount, list_nodes
+from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import EffectiveCell
+
+_MAX_LISTED = 3
+_SEVERITIES = list(Severity)
+
+Places = Mapping[str, Sequence[str]]
+"""The IDs of LUNs and subsystems, by node."""
+
+
+class Problem:
+    """A problem as a person counts it: one cause with its symptoms, or a finding that no cause explains.
+
+    It reads the evidence on demand, and is valid as long as the evidence is.
+    """
+
+    def __init__(self, group: Group, evidence: Evidence) -> None:
+        self.group = group
+        self.id = group.id
+        self.outage = group.outage
+        self.findings = group.findings
+        """The ungrouped findings."""
+        self.codes = frozenset(item.code for item in self.findings)
+        self._evidence = evidence
+
+    @property
+    def code(self) -> Code:
+        """The code of the finding that names the problem."""
+        return COMMON_CAUSE if self.outage else self.group.leads[0].code
+
+    @cached_property
+    def severity(self) -> Severity:
+        """The worst severity of the findings. Only a maintenance, which never explains an error, makes a warning informational."""
+        severities = {item.severity for item in self.findings}
+        if self.outage is not None:
+            severities.add(cause_finding(self.outage, self.findings).severity)
+        worst = min(severities, key=_SEVERITIES.index)
+        return Severity.INFO if self.group.planned and worst is Severity.WARNING else worst
+
+    @cached_property
+    def urgency(self) -> tuple[object, ...]:
+        """A sort key that puts the worst problem first."""
+        fewest = min((path_counts(cell)["usable"] for cell in self._cells(self._about_paths)), default=RANK_OK)
+        if self.outage is not None:
+            fewest = min(fewest, self.outage.own_paths_left)
+        risks_data = not RISKS_DATA.isdisjoint(self.codes)
+        return _SEVERITIES.index(self.severity), not risks_data, fewest, self.outage is None, worst_first(self.code), self.id
+
+    @cached_property
+    def nodes(self) -> list[str]:
+        """The affected nodes."""
+        return sorted(set(self.places).union(*{item.nodes for item in self.findings}))
+
+    @cached_property
+    def ids(self) -> list[str]:
+        """The affected LUNs, subsystems and storages."""
+        return sorted({name for item in self.findings for name in item.ids}.union(*set(self._harmed.values())))
+
+    @cached_property
+    def places(self) -> Places:
+        """The LUNs and subsystems that this problem harms on each node. Those without access come first."""
+        by_nodes: dict[tuple[bool, tuple[str, ...]], list[str]] = defaultdict(list)
+        for item in self.findings:
+            if item.about in (Subject.LUN, Subject.SUBSYSTEM):
+                by_nodes[item.code not in NO_ACCESS, item.nodes] += item.ids
+        places: dict[str, dict[str, None]] = defaultdict(dict)
+        for (_, nodes), names in sorted(by_nodes.items()):
+            ordered = dict.fromkeys(sorted(names))
+            for node in nodes:
+                places[node] |= ordered
+        for node, harmed in self._harmed.items():
+            places[node] |= dict.fromkeys(sorted(harmed - places[node].keys()))
+        return {node: list(names) for node, names in places.items() if names}
+
+    @cached_property
+    def symptoms(self) -> list[Finding]:
+        """All findings, grouped for display, the worst first."""
+        return self._grouped(sorted(self.findings, key=lead_order))
+
+    @cached_property
+    def message(self) -> str:
+        """The sentences that describe the fault and its harm."""
+        if self.outage is None:
+            sentences = [self._lead_sentence(), self._paths_sentence(), "This is planned maintenance." if self.group.planned else ""]
+        elif self.outage.parts or not self._without_access:
+            sentences = [self.outage.headline]
+        else:
+            sentences = [self._dead_lun_sentence(self.outage)]
+        return " ".join(filter(None, [*sentences, self._io_sentence()]))
+
+    @cached_property
+    def next_step(self) -> str:
+        """The one thing to do. `symptoms` have the further steps and the dangerous ones."""
+        if self.severity is Severity.INFO and self.group.planned:
+            return PLANNED_HINT
+        if self.outage is None:
+            return first_step(self._lead.instructions())
+        if not self.outage.parts and self._without_access:  # the LUN's own hint may warn against the usual steps
+            return f"Other LUNs work through the same ports. {first_step(self._grouped(self._without_access)[0].instructions())}"
+        step = self.outage.finding().hint
+        may_be_intended = self.severity is Severity.WARNING and PATH_LOST in self.codes and PATH_FAILED not in self.codes
+        return with_problem_ids(f"{step}. {REMOVED_ON_PURPOSE}", [self.id]) if may_be_intended and not self.outage.sick else step
+
+    def affects(self, *, without_access: bool = False) -> list[ImpactJson]:
+        """Return the storages and guests on the problem's LUNs, or only on those that have no path left."""
+        places = _places_of(self._without_access) if without_access else self.places
+        maps = self._evidence.rows[MULTIPATH_MAP]
+        return [
+            impact_on_node(node, [maps[wwid] for wwid in wwids if wwid in maps], self._evidence.storages_on, self._disks(node, wwids))
+            for node, wwids in sorted(places.items())
+        ]
+
+    @property
+    def _harmed(self) -> Mapping[str, frozenset[str]]:
+        """The places of a cause. A cause that names LUNs has only those of its findings, because another problem may have the rest."""
+        return self.outage.harmed if self.outage is not None and (self.outage.parts or not self.findings) else {}
+
+    @cached_property
+    def _without_access(self) -> list[Finding]:
+        return sorted((item for item in self.findings if item.code in NO_ACCESS), key=lead_order)
+
+    @cached_property
+    def _about_paths(self) -> list[Finding]:
+        """The findings that follow from lost paths, unless a cause counts the paths."""
+        if self.outage is not None:
+            return self._without_access
+        return [item for item in self.findings if item.code in FOLLOWS_PATH_LOSS or item.code in NO_ACCESS]
+
+    @cached_property
+    def _lead(self) -> Finding:
+        first, *others = self._grouped(self.group.leads)
+        return first._replace(message=f"{first.message} (and {len(others)} similar)") if others else first
+
+    def _grouped(self, findings: Iterable[Finding]) -> list[Finding]:
+        evidence = self._evidence
+        if self.group.general:
+            return [self._with_id(item._replace(message=with_section(item.message, item.key, item.option))) for item in findings]
+        grouped = group_findings(findings, evidence.name_of, evidence.aliases, evidence.node_count)
+        return [self._with_id(item) for item in with_path_labels(grouped, evidence.label_paths)]
+
+    def _with_id(self, item: Finding) -> Finding:
+        return item._replace(hint=with_problem_ids(item.hint, [self.id]))
+
+    def _lead_sentence(self) -> str:
+        """Return the lead's message. If a LUN has paths with different faults, the message has all of them."""
+        faults = (item.message for item in self.group.symptoms if item.code in NAMES_PATH_FAULT and self.code in NAMES_PATH_FAULT)
+        others = [self._evidence.label_paths(message) for message in list(dict.fromkeys(faults))[:_MAX_LISTED]]
+        return "; ".join([self._lead.message.removesuffix("."), *others]) + "."
+
+    def _dead_lun_sentence(self, outage: Outage) -> str:
+        places, evidence = _places_of(self._without_access), self._evidence
+        names = sorted({evidence.name_of(name) for listed in places.values() for name in listed})
+        nodes = list_nodes(sorted(places), evidence.node_count, _MAX_LISTED)
+        if outage.subsystems:  # the findings name a subsystem, whose other namespaces work
+            return f"{outage.summary}."
+        if len(names) == 1:
+            return f"LUN {names[0]} has no path on {nodes}."
+        is_everywhere = all(len(listed) == len(names) for listed in places.values())
+        return f"LUNs {abbreviate_list(names, _MAX_LISTED)} have no path on {'' if is_everywhere else 'one or more of '}{nodes}."
+
+    def _paths_sentence(self) -> str:
+        """Return the number of paths that are left. A recovering cell has its former problems, but its current paths."""
+        cells = [cell for cell in self._cells(self._about_paths) if RECOVERING not in cell.reasons]
+        if not cells or self.code in NO_ACCESS:
+            return ""
+        counts = {(paths["usable"], max(paths["expected"] or 0, paths["visible"])) for paths in map(path_counts, cells)}
+        usable, total = min(counts)
+        worst = "At worst, " if len(counts) > 1 else ""
+        if any(is_last_path(cell.state, path_counts(cell)["usable"]) for cell in cells) and usable == 1:
+            text = f"{worst}{LAST_PATH_LABEL} (1 of {total})."
+        elif usable == 0:
+            text = f"{worst}no path is left."
+        elif usable < total:
+            text = f"{worst}{usable} of {amount(total, 'path')} are left."
+        else:
+            return ""
+        return text[:1].upper() + text[1:]
+
+    def _io_sentence(self) -> str:
+        waits = not HANGS_IO.isdisjoint(self.codes)
+        fails = any(map(io_fails, self._cells([item for item in self._without_access if item.code in STOPS_IO])))
+        if waits and fails:
+            return "Some I/O is waiting, and some fails."
+        return "I/O is waiting." if waits and self.code not in HANGS_IO else "I/O fails." if fails else ""
+
+    def _cells(self, findings: Iterable[Finding]) -> Iterator[EffectiveCell]:
+        """Yield the cells that these findings are about. Rows with the same layout contribute one cell for each node."""
+        seen = set()
+        for item in findings:
+            for row in (row for kind in KINDS_WITH_PATHS for name in item.ids if (row := self._evidence.rows[kind].get(name))):
+                layout = layout_of(row)
+                if (layout, item.nodes) not in seen:
+                    seen.add((layout, item.nodes))
+                    yield from (layout.cells[node] for node in item.nodes if node in layout.cells)
+
+    def _disks(self, node: str, wwids: Sequence[str]) -> list[DirectDisk]:
+        """Return the devices that are in use without a map, if the problem concerns them."""
+        evidence = self._evidence
+        errors = (error for error in evidence.san_errors if error.node == node and error.template.code in self.codes)
+        disks = [disk for error in errors for disk in error.disks if (disk.wwid or disk.dev) in wwids]
+        if evidence.direct and self.outage is None and FOLLOWS_PATH_LOSS.isdisjoint(self.codes):
+            disks += [disk for wwid in wwids for disk in evidence.direct.get((wwid, node), ())]
+        return disks
+
+
+def _places_of(findings: Iterable[Finding]) -> Places:
+    places: dict[str, dict[str, None]] = defaultdict(dict)
+    for item in findings:
+        for node in item.nodes:
+            places[node] |= dict.fromkeys(item.ids)
+    return {node: sorted(names) for node, names in places.items()}

@@ -1,0 +1,103 @@
+"""The JSON forms of a grouped problem, which the status, alerts and the web page share."""
+
+import time
+from collections import Counter
+from collections.abc import Iterator
+
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.cluster.diagnosis.grouped.problem import Problem
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.problems.collector import Problems
+from agent.cluster.san.ports import path_ends
+from agent.cluster.view.matrix.state_since import StateSince
+from agent.cluster.view.san.path_labels import path_labeller
+from agent.responses.problems import AffectedGuestJson, ClusterProblemJson, ProblemDetailsJson, ProblemPathJson
+from apply.cells.multipath_map import MapDetail
+from apply.health.classify import USABLE
+from store.codes.finding import Subject
+from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, STOPS_IO
+from store.errors import UsageError
+from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import RollUp
+
+MAX_GUESTS = 100
+"""How many guests a problem lists. The others are counted."""
+_ABOUT_PATHS = FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | OVERRULES_PATHS | STOPS_IO
+
+
+def find_problem(evidence: Evidence, problem_id: str) -> Problem:
+    """Return the problem with this ID, or raise `UsageError`."""
+    problem = problem_list(evidence).find(problem_id)
+    if problem is None:
+        hint = "The problem may have ended or changed. Run `pathmesh status` to list the current problems"
+        raise UsageError(f"no problem has the ID {problem_id[:80]!r}", code="not-found", hint=hint)
+    return problem
+
+
+def problem_json(problem: Problem, source: Problems | None = None) -> ClusterProblemJson:
+    """Return a problem with its guests. `source` knows when it began."""
+    affects = problem.affects()
+    guests: dict[tuple[object, ...], AffectedGuestJson] = {}
+    for impact in (*problem.affects(without_access=True), *affects):
+        for guest in impact["guests"]["running"] if impact["guests"] else ():
+            guests.setdefault((impact["node"], *guest.values()), {**guest, "node": impact["node"]})
+    omitted = sum(impact["guests"]["omitted"] for impact in affects if impact["guests"])
+    tracks_guests = any(impact["guests"] for impact in affects)
+    storages = [storage for impact in affects for storage in impact["storages"]]
+    storages += [name for item in problem.group.symptoms if item.about is Subject.STORAGE for name in item.ids]
+    return {
+        "id": problem.id,
+        "severity": problem.severity.value,
+        "code": problem.code,
+        "message": problem.message,
+        "hint": problem.next_step,
+        **(_since(problem, source) if source is not None else StateSince(time.time(), before=True)).json(),
+        "cause": problem.outage.id if problem.outage else None,
+        "ids": problem.ids,
+        "nodes": problem.nodes,
+        "guests": list(guests.values())[:MAX_GUESTS],
+        "more_guests": omitted + max(0, len(guests) - MAX_GUESTS),
+        "guests_unknown": [item["node"] for item in affects if tracks_guests and not (item["guests"] and item["guests"]["complete"])],
+        "storages": list(dict.fromkeys(storages)),
+    }
+
+
+def problem_details_json(problem: Problem, source: Problems) -> ProblemDetailsJson:
+    """Return a problem in full."""
+    return {**problem_json(problem, source), "symptoms": [item.json() for item in problem.symptoms], "paths": _paths_json(problem, source)}
+
+
+def _since(problem: Problem, source: Problems) -> StateSince:
+    """Return the start by the wall clock. The time since which a LUN is down outlasts a restart, so it replaces an inexact start."""
+    now = time.monotonic()
+    start = source.starts.of(problem, now)
+    since = StateSince(time.time() - (now - start.at), start.before)
+    if not start.before:
+        return since
+    matrix = source.view.matrix
+    rows = (matrix.rows(MULTIPATH_MAP).get(item.wwid) for item in problem.findings if item.code in STOPS_IO)
+    down = [matrix.state_since(row.kind, row.id) for row in rows if row is not None and row.state in (RollUp.FAILED, RollUp.PARTIAL)]
+    return min([since, *down])
+
+
+def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
+    """Return the paths that do not work well. A part of the SAN has only those that lead through it."""
+    if problem.outage is None and _ABOUT_PATHS.isdisjoint(problem.codes):
+        return []
+    view, counts = source.view, Counter[tuple[str, str, str]]()
+    own_links = problem.outage.links if problem.outage is not None and problem.outage.parts else None
+    for node, names in problem.places.items():
+        for row in (row for kind in KINDS_WITH_PATHS for name in names if (row := view.matrix.rows(kind).get(name))):
+            cell = row.nodes[node].cell if node in row.nodes else None
+            for path, state in _unwell_paths(cell.read(MapDetail)) if cell is not None else ():
+                if own_links is None or (node, *path_ends(path)) in own_links:
+                    counts[node, path, state] += 1
+    label = path_labeller(view)
+    return [{"node": node, "id": path, "name": label(path), "state": state, "luns": n} for (node, path, state), n in sorted(counts.items())]
+
+
+def _unwell_paths(detail: MapDetail) -> Iterator[tuple[str, str]]:
+    yield from ((path.id, path.cls) for path in detail.path_list if path.cls not in USABLE)
+    listed = {"lost": detail.missing_paths, "slow": detail.slow_paths, "erring": detail.erring_paths, "flapping": detail.flapping_paths}
+    yield from ((path, state) for state, paths in listed.items() for path in paths or ())

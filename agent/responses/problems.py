@@ -1,0 +1,46 @@
+"""Problems as a person counts them: one for each cause, or for each finding that no cause explains."""
+
+from typing import TypedDict
+
+from agent.responses.cells import GuestJson, SinceJson
+from store.codes.finding_json import FindingJson, NoticeJson
+
+
+class AffectedGuestJson(GuestJson):
+    """A running guest, and its node."""
+
+    node: str
+
+
+class ClusterProblemJson(NoticeJson, SinceJson):
+    """A problem of the resources `ids` on `nodes`. Its `id` is the same on all nodes, and its `hint` is the next step.
+
+    `cause` is the ID of its cause in the SAN, if it has one. `guests` lists those without a path first, and `more_guests` counts the
+    omitted ones. The nodes in `guests_unknown` may have further guests on these LUNs.
+    """
+
+    id: str
+    cause: str | None
+    ids: list[str]
+    nodes: list[str]
+    guests: list[AffectedGuestJson]
+    more_guests: int
+    guests_unknown: list[str]
+    storages: list[str]
+
+
+class ProblemPathJson(TypedDict):
+    """A path of one node that is failed, lost, suspect, slow, erring or flapping, and the number of LUNs that use it."""
+
+    node: str
+    id: str
+    name: str
+    state: str
+    luns: int
+
+
+class ProblemDetailsJson(ClusterProblemJson):
+    """A problem with all of its findings, whose hints include further and dangerous steps."""
+
+    symptoms: list[FindingJson]
+    paths: list[ProblemPathJson]
