@@ -10,7 +10,7 @@ from prometheus_client.registry import Collector
 
 from agent import __version__
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.nagios import PluginStatus, check_lun_health, diagnose_current, plugin_status
+from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, lun_status, plugin_status
 from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node
 from agent.cluster.problems.causes import PortCounts, port_counts
 from agent.cluster.problems.collector import stale_view_reason
@@ -150,7 +150,7 @@ def _render(
                 _add_io_samples(scrape, detail, figures, labels)
             if unexplained[row.id] is not row:
                 scrape.add("lun_explained", all(item.severity is Severity.INFO for item in unexplained[row.id].findings), **labels)
-        status = check_lun_health(row, part).status if part.reporters else PluginStatus.OK  # no reporters: this node is in maintenance
+        status = lun_status(row, part) if part.reporters else PluginStatus.OK  # no reporters: this node is in maintenance
         scrape.add_status(f"{kind}_status", status, **labels)
         for name, count in _path_samples(effective, detail).items():
             scrape.add(f"{kind}_paths_{name}", count, **labels)

@@ -8,6 +8,7 @@ import msgspec
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.impact.collect import impact_json
 from agent.cluster.diagnosis.outages import with_cause_findings
+from agent.cluster.diagnosis.redundancy import luns_being_learned
 from agent.cluster.problems.causes import causes_json
 from agent.cluster.problems.collector import storages_on
 from agent.cluster.problems.documents import problem_json
@@ -95,6 +96,8 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
         "subsystems": [subsystem_json(view, row) for row in view.matrix.rows(NVME_SUBSYSTEM).values()],
         "nodes": [node_json(node, name) for name in view.node_names()],
     }
+    if learning := luns_being_learned(rows.values(), evidence.reporters, evidence.learning_nodes):
+        document["paths_not_learned"] = learning
     if trials := trials_json(config):
         document["trials"] = trials
     if windows := maintenance_json(view):

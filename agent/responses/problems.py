@@ -12,21 +12,28 @@ class AffectedGuestJson(GuestJson):
     node: str
 
 
-class ClusterProblemJson(NoticeJson, SinceJson):
+class ProblemImpactJson(TypedDict):
+    """The guests and storages that a problem affects.
+
+    `guests` lists those without a path first, and `more_guests` counts the omitted ones. The nodes in `guests_unknown` may have others.
+    """
+
+    guests: list[AffectedGuestJson]
+    more_guests: int
+    guests_unknown: list[str]
+    storages: list[str]
+
+
+class ClusterProblemJson(NoticeJson, SinceJson, ProblemImpactJson):
     """A problem of the resources `ids` on `nodes`. Its `id` is the same on all nodes, and its `hint` is the next step.
 
-    `cause` is the ID of its cause in the SAN, if it has one. `guests` lists those without a path first, and `more_guests` counts the
-    omitted ones. The nodes in `guests_unknown` may have further guests on these LUNs.
+    `cause` is the ID of its cause in the SAN, if it has one.
     """
 
     id: str
     cause: str | None
     ids: list[str]
     nodes: list[str]
-    guests: list[AffectedGuestJson]
-    more_guests: int
-    guests_unknown: list[str]
-    storages: list[str]
 
 
 class ProblemPathJson(TypedDict):

@@ -190,7 +190,10 @@ class OpenMaintenanceJson(MaintenanceJson):
 
 
 class ClusterStatusJson(TypedDict):
-    """The fields that both forms of the status have. `counts` counts the LUNs by state."""
+    """The fields that both forms of the status have. `counts` counts the LUNs by state.
+
+    `paths_not_learned` has the WWIDs of the LUNs on which a node would not notice a lost path yet.
+    """
 
     schema: int
     generated: str
@@ -201,6 +204,7 @@ class ClusterStatusJson(TypedDict):
     trials: NotRequired[list[TrialJson]]
     maintenance: NotRequired[list[OpenMaintenanceJson]]
     acceptances: NotRequired[dict[str, int]]
+    paths_not_learned: NotRequired[list[str]]
     problems: NotRequired[list[ClusterProblemJson]]
     findings: list[FindingJson]
     causes: NotRequired[list[OutageJson]]

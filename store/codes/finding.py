@@ -9,8 +9,9 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
 from store.codes.entry import Code, Severity
-from store.codes.hints import NODE, fill_placeholders, name_host, placeholders
+from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, placeholders
 from store.codes.table import CODE_TABLE, lookup_condition
+from store.errors import abbreviate_list
 
 if TYPE_CHECKING:
     from store.codes.finding_json import FindingJson, ProblemJson
@@ -68,23 +69,33 @@ class Finding(NamedTuple):
         return self.ids[0] if len(self.ids) == 1 else ""
 
     def instructions(self) -> str:
-        """Return the hint for display. Its commands have the arguments of the first LUN and node, and say where to run them."""
+        """Return the hint for display, with its nodes. Call this once, on a hint that is still a template.
+
+        If the commands differ between the nodes or the LUNs, they have the arguments of the first, and the hint says to repeat them.
+        """
         if not self.nodes:
             return self.hint
-        node = self.nodes[0]
+        first, *others = self.nodes
+        used = placeholders(self.hint) & self._values(first).keys()
+        hosts = ", ".join(self.nodes) if len(self.nodes) <= _MAX_NAMED_HOSTS else "each affected node"
+        if not used:
+            return name_host(self.hint, hosts)
+        commands = commands_in(fill_placeholders(self.hint, self._values(first)))
+        differs = any(commands_in(fill_placeholders(self.hint, self._values(node))) != commands for node in others)
+        where = first if differs else hosts
+        hint = fill_placeholders(name_host(self.hint, where), self._values(first), where)
+        repeats = ["the other LUNs"] if used != {NODE} and len(self.ids) > 1 else []
+        repeats += [abbreviate_list(others, _MAX_NAMED_HOSTS)] if differs else []
+        return f"{hint}. Do the same for {', and for '.join(repeats)}" if repeats else hint
+
+    def _values(self, node: str) -> dict[str, str]:
+        """Return the values for the placeholders on one node."""
         values = {placeholder: value for owner, placeholder, value in self.arguments if owner == node}
         if self.ids and self.about in (Subject.LUN, Subject.SUBSYSTEM):
             # A map's name may mean another LUN on the node that runs the command, so `pathmesh` gets the alias or the WWID.
             # In other findings NODE can stand for a node that the admin must choose, such as the one to retire.
             values |= {"LUN": self.alias or self.ids[0], NODE: node}
-        used = placeholders(self.hint) & values.keys()
-        if not used:
-            return name_host(self.hint, ", ".join(self.nodes) if len(self.nodes) <= _MAX_NAMED_HOSTS else "each affected node")
-        template = name_host(self.hint, node)
-        per_lun, per_node = used != {NODE}, used != {"LUN"} or template != self.hint
-        others = [kind for kind, many in (("LUNs", per_lun and len(self.ids) > 1), ("nodes", per_node and len(self.nodes) > 1)) if many]
-        hint = fill_placeholders(template, values)
-        return f"{hint}. Do the same for the other {' and '.join(others)}" if others else hint
+        return values
 
     def json(self) -> "FindingJson":
         """Return the JSON form that the doctor report uses."""

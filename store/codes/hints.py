@@ -32,8 +32,16 @@ def placeholders(hint: str) -> set[str]:
     return {name for part in _COMMAND_OR_NODE.findall(hint) for name in _PLACEHOLDER.findall(part) if name}
 
 
-def fill_placeholders(hint: str, values: Mapping[str, str]) -> str:
-    """Return the hint with these values in place of their placeholders. Values inside commands are quoted for the shell."""
+def commands_in(hint: str) -> list[str]:
+    """Return the commands of a hint."""
+    return hint.split("`")[1::2]
+
+
+def fill_placeholders(hint: str, values: Mapping[str, str], hosts: str = "") -> str:
+    """Return the hint with these values in place of their placeholders. Values inside commands are quoted for the shell.
+
+    Outside commands, `hosts` takes precedence over the value of NODE.
+    """
 
     def replace_word(word: re.Match[str]) -> str:
         if word[1] not in values:
@@ -45,7 +53,7 @@ def fill_placeholders(hint: str, values: Mapping[str, str]) -> str:
 
     def replace_part(part: re.Match[str]) -> str:
         if part[0] == NODE:
-            return values.get(NODE, NODE)
+            return (hosts or values[NODE]) if NODE in values else NODE
         return _PLACEHOLDER.sub(replace_word, part[0])
 
     return _COMMAND_OR_NODE.sub(replace_part, hint)

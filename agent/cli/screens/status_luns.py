@@ -41,7 +41,7 @@ def lun_section(console: Console, document: _Json, selection: StatusFilter, free
     warning = "; " + console.paint(f"{on_one_path} with {LAST_PATH_LABEL}", "single") if on_one_path else ""
     counts = f"{len(luns)} selected{warning}; the cluster has {counts}" if selection.is_active else counts + warning
     title = f"{console.paint('LUNS', 'bold')}  {counts if luns or any((document.get('counts') or {}).values()) else 'none'}"
-    heading = list(wrap_lines(console, [title, *_learning_note(luns)]))
+    heading = list(wrap_lines(console, [title, *_learning_note(luns, set(document.get("paths_not_learned") or ()))]))
     limit = min(LUNS_SHOWN, max(_MIN_LUNS_SHOWN, free_lines - len(heading) - 1))
     yield from heading
     if console.verbose:
@@ -56,9 +56,10 @@ def lun_name(lun: _Json) -> str:
     return str(lun.get("alias") or lun.get("wwid", ""))
 
 
-def _learning_note(luns: Collection[_Json]) -> Iterator[str]:
-    """Yield a note on the LUNs for which "healthy" does not yet mean that all paths are present."""
-    names = [printable(lun_name(lun)) for lun in filter(once_per_group(_is_learning), luns)]
+def _learning_note(luns: Collection[_Json], listed: Collection[str]) -> Iterator[str]:
+    """Yield a note on the LUNs for which "healthy" does not yet mean that all paths are present. An older agent has `listed` none."""
+    is_learning = once_per_group(_is_learning)
+    names = [printable(lun_name(lun)) for lun in luns if lun.get("wwid") in listed or is_learning(lun)]
     if names:
         yield f"  note: expected paths not learned yet, so a lost path may go unnoticed: {abbreviate_list(names, 3)}"
 

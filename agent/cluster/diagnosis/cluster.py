@@ -3,7 +3,7 @@
 Each row of the health matrix is diagnosed when it changes, so this step only aggregates. It is cheap, however often it runs.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import TYPE_CHECKING
@@ -13,7 +13,7 @@ from agent.cluster.diagnosis.direct_use import DirectUses, direct_use_findings, 
 from agent.cluster.diagnosis.distributions import with_host_commands
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
-from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages
+from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages, Rows
 from agent.cluster.diagnosis.san_errors import SanError
 from store.codes.cluster import CONFLICTS
 from store.codes.distributions import Distribution, with_initramfs_command
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 RESOURCE_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
 """The kinds of resource that hold data, and whose states therefore determine the cluster's state."""
+NO_ROWS: Rows = {kind: {} for kind in (*RESOURCE_KINDS, MULTIPATH_APPLY)}
 _SEVERITY_RANK = {severity: rank for rank, severity in enumerate(Severity)}
 _UNREACHABLE_CODES: Mapping[Freshness, Code] = {
     Freshness.OFFLINE: REPORTER_OFFLINE,
@@ -75,6 +76,8 @@ class Evidence:
     """The warnings that an admin can accept. `rows` already lack the accepted ones."""
     label_paths: Callable[[str], str] = str
     """A function that replaces the path identities in a text with their labels."""
+    learning_nodes: Set[str] = frozenset()
+    """The nodes that learn the paths of every map, which they do in monitor mode. They do not report that they are still learning."""
     whole: "ProblemList | None" = None
     """The grouped problems of the evidence before it was narrowed. They provide the IDs, which must not depend on a filter."""
 

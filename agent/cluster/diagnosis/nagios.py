@@ -1,30 +1,24 @@
 """The diagnosis in the form of a Nagios plugin result: a status, a summary line and performance data. This module does no I/O."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from enum import IntEnum
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, ClusterDiagnosis, Evidence, diagnose_cluster
-from agent.cluster.diagnosis.impact.collect import impact_json
-from agent.cluster.diagnosis.impact.text import describe_impact
+from agent.cluster.diagnosis.grouped.listing import problems_in
+from agent.cluster.diagnosis.grouped.problem import Problem
+from agent.cluster.diagnosis.grouped.text import impact_lines
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, is_last_path
-from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, is_learning, path_counts, rank_affected_nodes, usable_paths
-from apply.cells.multipath_map import MapDetail
-from apply.health.classify import PathClass
-from store.codes.entry import Code, Severity
-from store.codes.maps import FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, luns_being_learned, path_counts, rank_affected_nodes, usable_paths
+from store.codes.entry import Severity
 from store.errors import abbreviate_list, amount, list_nodes
 from store.health.matrix import CellState, Freshness, RollUp, Row
 
 _MAX_LISTED = 3
-_MAX_CONDITIONS = 2
-"""How many different conditions of one LUN the summary describes."""
-_MAX_MESSAGE_CHARS = 200
+_MAX_MESSAGE_CHARS = 260
 _UNKNOWN_STATES = frozenset({RollUp.UNKNOWN, RollUp.PENDING})
-_MAP_CODES = frozenset({*MAP_CODES.entries, *NO_MAP_CODES.entries, *UNKNOWN_STATE_CODES.entries, *FLAG_CODES.entries})
-"""The codes that need no message next to a LUN's paths. With others, such as `io-failing`, the paths may look healthy."""
 
 
 class PluginStatus(IntEnum):
@@ -44,30 +38,6 @@ class PluginResult(NamedTuple):
     values: dict[str, int]
 
 
-class _AffectedLun(NamedTuple):
-    """A LUN with findings. `nodes` has the rank, the usable paths and the name of each affected node, worst first."""
-
-    nodes: list[tuple[float, int, str]]
-    row: Row
-
-    def conditions(self) -> dict["_Condition", list[str]]:
-        """Return the affected nodes, grouped by the LUN's condition on them, worst first."""
-        groups: dict[_Condition, list[str]] = {}
-        for _, usable, node in self.nodes:
-            counts = path_counts(self.row.nodes[node])
-            codes = tuple(finding.code for finding in self.row.findings if node in finding.nodes and finding.severity is not Severity.INFO)
-            groups.setdefault(_Condition(usable, max(counts["expected"] or 0, counts["visible"]), codes), []).append(node)
-        return groups
-
-
-class _Condition(NamedTuple):
-    """The paths and the problems of a LUN on one node."""
-
-    usable: int
-    total: int
-    codes: tuple[Code, ...]
-
-
 def diagnose_current(evidence: Evidence) -> ClusterDiagnosis:
     """Diagnose the cluster without the recent failures and what the maintenance of a part explains. Neither affects the status."""
     if evidence.recent or evidence.outages.maintenance:
@@ -85,37 +55,52 @@ def plugin_status(diagnosis: ClusterDiagnosis) -> PluginStatus:
     return PluginStatus.WARNING if Severity.WARNING in severities or diagnosis.state is RollUp.DEGRADED else PluginStatus.OK
 
 
-def check_cluster(evidence: Evidence, *, fold: bool = True) -> PluginResult:
-    """Check the cluster. The summary lists the LUNs with the fewest usable paths first, then the other findings.
-
-    With `fold`, a cause in the SAN replaces the findings that it explains, and comes first unless there is an error. Otherwise it
-    follows them. LUNs with only one path left are listed whatever the status.
-    """
+def check_cluster(evidence: Evidence) -> PluginResult:
+    """Check the cluster, or a part of it. The summary lists the problems of the status, and the LUNs with only one path left."""
     diagnosis = diagnose_current(evidence)
     rows = _lun_rows(evidence)
     paths = {row.id: _usable_by_node(row, evidence) for row in rows}
     values = _perfdata(evidence, diagnosis, rows, [usable for nodes in paths.values() for usable in nodes.values()])
     status = plugin_status(diagnosis)
-    parts = _summary(evidence, diagnosis, fold=fold)
+    parts = _summary(evidence, diagnosis)
     if last := [
         f"{evidence.name_of(row.id)} on {where}" for row in rows if (where := _last_path_nodes(row, paths[row.id], evidence.node_count))
     ]:
         parts.append(f"{LAST_PATH_LABEL}: {abbreviate_list(last, _MAX_LISTED)}")
-    if impact := describe_impact(impact_json(rows, evidence.storages_on), _MAX_LISTED, evidence.node_count):
-        parts.append(impact)
-    if learning := [evidence.name_of(row.id) for row in rows if any(is_learning(row.nodes[node]) for node in paths[row.id])]:
+    if learning := list(map(evidence.name_of, luns_being_learned(rows, evidence.reporters, evidence.learning_nodes))):
         parts.append(f"expected paths not learned yet: {learning[0] if len(learning) == 1 else f'{len(learning)} LUNs'}")
     if evidence.recent:
         parts.append(f"in the last hour: {abbreviate_list([finding.code for finding in evidence.recent], _MAX_LISTED)}")
     return PluginResult(status, "; ".join(parts), values)
 
 
+def lun_status(row: Row, evidence: Evidence) -> PluginStatus:
+    """Return the status of one LUN. An unused LUN is not OK if no node has a usable path to it."""
+    status = plugin_status(diagnose_current(evidence))
+    return PluginStatus.UNKNOWN if status is PluginStatus.OK and not _is_reachable(row, evidence) else status
+
+
 def check_lun_health(row: Row, evidence: Evidence) -> PluginResult:
-    """Check one LUN. An unused LUN is not OK if no node has a usable path to it."""
-    status, summary, values = check_cluster(evidence, fold=False)
-    if status is PluginStatus.OK and not any(usable_paths(row.nodes[node]) for node in evidence.reporters):
+    """Check one LUN. A cause in the SAN counts the paths of all LUNs, so the summary then begins with this LUN's own."""
+    status, summary, values = check_cluster(evidence)
+    if status is PluginStatus.OK and not _is_reachable(row, evidence):
         status, summary = PluginStatus.UNKNOWN, f"{evidence.name_of(row.id)} is not in use and has no known usable path"
+    elif status is not PluginStatus.OK and evidence.outages.behind(evidence.rows) and (affected := rank_affected_nodes(row)):
+        summary = f"{_describe_paths(row, affected, evidence)}; {summary}"
     return PluginResult(status, summary, {name: value for name, value in values.items() if not name.startswith("luns")})
+
+
+def _is_reachable(row: Row, evidence: Evidence) -> bool:
+    return any(usable_paths(row.nodes[node]) for node in evidence.reporters)
+
+
+def _describe_paths(row: Row, affected: Sequence[tuple[float, int, str]], evidence: Evidence) -> str:
+    """Describe the nodes on which a LUN has the fewest paths. `affected` is the result of `rank_affected_nodes`."""
+    counts = {node: path_counts(row.nodes[node]) for _, _, node in affected}
+    texts = {node: f"{paths['usable']} of {max(paths['expected'] or 0, paths['visible'])} paths" for node, paths in counts.items()}
+    fewest = next(iter(texts.values()))
+    nodes = list_nodes([node for node, text in texts.items() if text == fewest], evidence.node_count, _MAX_LISTED)
+    return f"{evidence.name_of(row.id)} on {nodes}: {fewest}"
 
 
 def _usable_by_node(row: Row, evidence: Evidence) -> dict[str, int]:
@@ -152,31 +137,35 @@ def _paths_matter(row: Row, node: str) -> bool:
     return not optional or any(node in finding.nodes for finding in row.findings)
 
 
-def _summary(evidence: Evidence, diagnosis: ClusterDiagnosis, *, fold: bool) -> list[str]:
+def _summary(evidence: Evidence, diagnosis: ClusterDiagnosis) -> list[str]:
     outages, status = evidence.outages, plugin_status(diagnosis)
-    counted = outages.without_planned(evidence.rows)
-    silenced = counted != evidence.rows
+    silenced = outages.without_planned(evidence.rows) != evidence.rows
     notes = [f"ignored because of maintenance: paths through {abbreviate_list(outages.maintenance, _MAX_LISTED)}"] if silenced else []
-    headlines = _headlines(evidence)
+    problems = [problem for problem in problems_in(evidence) if _is_listed(problem, diagnosis)]
+    parts = [_describe(problem) for problem in problems[:_MAX_LISTED]]
+    if len(problems) > _MAX_LISTED:
+        parts.append(f"and {amount(len(problems) - _MAX_LISTED, 'more problem')} (see pathmesh status)")
     if status is PluginStatus.OK:
-        healthy = ["no problems outside maintenance"] if silenced else _healthy_summary(evidence, _lun_rows(evidence))
-        return [*healthy, *headlines, *notes]
-    if not (fold and headlines):
-        rest = replace(evidence, rows=counted)
-        return [*_problem_summary(rest, diagnosis, _lun_rows(rest)), *headlines, *notes]
-    rest = replace(evidence, rows=outages.without_symptoms(counted))
-    remaining = diagnose_current(rest)
-    others = [] if plugin_status(remaining) is PluginStatus.OK else [*_problem_summary(rest, remaining, _lun_rows(rest))]
-    return [*others, *headlines, *notes] if status is PluginStatus.CRITICAL else [*headlines, *others, *notes]
+        parts[:0] = ["no problems outside maintenance"] if silenced else _healthy_summary(evidence, _lun_rows(evidence))
+    elif not problems:
+        rows = [row for kind in RESOURCE_KINDS for row in evidence.rows[kind].values() if row.state is diagnosis.state]
+        names = abbreviate_list([evidence.name_of(row.id) for row in rows], _MAX_LISTED)
+        parts.append(f"{'down on some nodes' if diagnosis.state is RollUp.PARTIAL else diagnosis.state}: {names}")
+    return [*parts, *notes]
 
 
-def _headlines(evidence: Evidence) -> list[str]:
-    ids = {name for kind in RESOURCE_KINDS for name in evidence.rows[kind]}.union(*(error.ids for error in evidence.san_errors))
-    causes = list(evidence.outages.affecting(ids, evidence.reporters.keys()))
-    headlines = [outage.message.removesuffix(".") for outage in causes[:_MAX_LISTED]]
-    if len(causes) > _MAX_LISTED:
-        headlines.append(f"and {len(causes) - _MAX_LISTED} more causes")
-    return headlines
+def _is_listed(problem: Problem, diagnosis: ClusterDiagnosis) -> bool:
+    """Return whether the summary has a problem. Mere information is there only if it names a cause or explains an unknown state."""
+    if problem.severity is not Severity.INFO:
+        return True
+    return not problem.group.planned and (problem.outage is not None or diagnosis.state in _UNKNOWN_STATES)
+
+
+def _describe(problem: Problem) -> str:
+    """Return the message, the codes, the ID and the guests of a problem."""
+    codes = f" ({', '.join(problem.notable_codes)})" if problem.notable_codes else ""
+    text = f"{problem.message.removesuffix('.')[:_MAX_MESSAGE_CHARS]}{codes} [{problem.id}]"
+    return ". ".join([text, *impact_lines(problem.impact(), _MAX_LISTED)])
 
 
 def _lun_rows(evidence: Evidence) -> list[Row]:
@@ -191,48 +180,3 @@ def _healthy_summary(evidence: Evidence, rows: Sequence[Row]) -> list[str]:
     nodes = [node for node in evidence.reporters if any(node in row.nodes and usable_paths(row.nodes[node]) for row in used)]
     where = nodes[0] if len(nodes) == 1 else f"{len(nodes)} nodes"
     return [f"{subject} healthy on {where}"]
-
-
-def _problem_summary(evidence: Evidence, diagnosis: ClusterDiagnosis, rows: Sequence[Row]) -> Iterator[str]:
-    affected = sorted(filter(None, map(_affected_lun, rows)), key=lambda lun: (*lun.nodes[0][:2], lun.row.id))
-    yield from (evidence.label_paths(_describe_lun(lun, evidence)) for lun in affected[:_MAX_LISTED])
-    if len(affected) > _MAX_LISTED:
-        yield f"and {len(affected) - _MAX_LISTED} more"
-    covered = {code for lun in affected[:_MAX_LISTED] for condition in [*lun.conditions()][:_MAX_CONDITIONS] for code in condition.codes}
-    covered &= _MAP_CODES
-    rest = [item for item in diagnosis.findings if item.severity is not Severity.INFO and item.code not in covered]
-    yield from (f"{item.message[:_MAX_MESSAGE_CHARS]} ({item.code})" for item in rest[:_MAX_LISTED])
-    if len(rest) > _MAX_LISTED:
-        yield f"and {len(rest) - _MAX_LISTED} more problems (see pathmesh status)"
-    if suspect := [name for name, freshness in evidence.reporters.items() if freshness is Freshness.SUSPECT]:
-        yield f"no response from {abbreviate_list(suspect, _MAX_LISTED)}"
-    elif not affected and not rest:
-        names = [
-            evidence.name_of(row.id) for kind in RESOURCE_KINDS for row in evidence.rows[kind].values() if row.state is diagnosis.state
-        ]
-        yield f"{'down on some nodes' if diagnosis.state is RollUp.PARTIAL else diagnosis.state}: {abbreviate_list(names, _MAX_LISTED)}"
-
-
-def _affected_lun(row: Row) -> _AffectedLun | None:
-    nodes = rank_affected_nodes(row)
-    return _AffectedLun(nodes, row) if nodes else None
-
-
-def _describe_lun(lun: _AffectedLun, evidence: Evidence) -> str:
-    """Describe a LUN's worst conditions. Nodes are named together only if the same is true of each of them."""
-    groups = list(lun.conditions().items())
-    parts = [_describe_condition(lun.row, condition, nodes, evidence.node_count) for condition, nodes in groups[:_MAX_CONDITIONS]]
-    if others := sum(len(nodes) for _, nodes in groups[_MAX_CONDITIONS:]):
-        parts.append(f"other problems on {amount(others, 'more node')}")
-    return f"{evidence.name_of(lun.row.id)} {', and '.join(parts)}"
-
-
-def _describe_condition(row: Row, condition: _Condition, nodes: Sequence[str], node_count: int) -> str:
-    cell = row.nodes[nodes[0]].cell
-    detail = cell.read(MapDetail) if cell is not None else MapDetail()
-    paths = f"{condition.usable} of {condition.total} paths" if condition.total else "no path"
-    text = f"on {list_nodes(nodes, node_count, 1)}: {paths} ({', '.join(condition.codes)})"
-    where = "" if len(nodes) == 1 else f" on {nodes[0]}"
-    labelled = (("failed", detail.path_ids(PathClass.FAILED)), ("lost", detail.missing_paths), ("flapping", detail.flapping_paths or ()))
-    sick = (("slow", detail.slow_paths or ()), ("erring", detail.erring_paths or ()))
-    return text + "".join(f", {label}{where}: {abbreviate_list(ids, 1)}" for label, ids in (*labelled, *sick) if ids)

@@ -162,6 +162,7 @@ class Problems:
             contributed=found.without_row,
             san_errors=san_errors(view, _fresh(found.reporters)),
             distributions=other_distributions(view),
+            learning_nodes=_learning_nodes(view),
         )
 
 
@@ -198,6 +199,12 @@ def other_distributions(view: ClusterView) -> dict[str, Distribution]:
     """Return the distribution of each node that reports another one than Debian."""
     reported = {name: view.node_facts(name).distribution for name in view.node_names()}
     return {name: reported_distribution(family) for name, family in reported.items() if family and family != Distribution.DEBIAN}
+
+
+def _learning_nodes(view: ClusterView) -> frozenset[str]:
+    if view.config.model.settings.expected_paths == "none":
+        return frozenset()
+    return frozenset(name for name in view.node_names() if view.node_facts(name).monitor_only)
 
 
 def _notes(view: ClusterView, name: str) -> list[str]:

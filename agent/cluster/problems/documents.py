@@ -12,17 +12,14 @@ from agent.cluster.problems.collector import Problems
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.state_since import StateSince
 from agent.cluster.view.san.path_labels import path_labeller
-from agent.responses.problems import AffectedGuestJson, ClusterProblemJson, ProblemDetailsJson, ProblemPathJson
+from agent.responses.problems import ClusterProblemJson, ProblemDetailsJson, ProblemPathJson
 from apply.cells.multipath_map import MapDetail
 from apply.health.classify import USABLE
-from store.codes.finding import Subject
 from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, STOPS_IO
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import RollUp
 
-MAX_GUESTS = 100
-"""How many guests a problem lists. The others are counted."""
 _ABOUT_PATHS = FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | OVERRULES_PATHS | STOPS_IO
 
 
@@ -37,15 +34,6 @@ def find_problem(evidence: Evidence, problem_id: str) -> Problem:
 
 def problem_json(problem: Problem, source: Problems | None = None) -> ClusterProblemJson:
     """Return a problem with its guests. `source` knows when it began."""
-    affects = problem.affects()
-    guests: dict[tuple[object, ...], AffectedGuestJson] = {}
-    for impact in (*problem.affects(without_access=True), *affects):
-        for guest in impact["guests"]["running"] if impact["guests"] else ():
-            guests.setdefault((impact["node"], *guest.values()), {**guest, "node": impact["node"]})
-    omitted = sum(impact["guests"]["omitted"] for impact in affects if impact["guests"])
-    tracks_guests = any(impact["guests"] for impact in affects)
-    storages = [storage for impact in affects for storage in impact["storages"]]
-    storages += [name for item in problem.group.symptoms if item.about is Subject.STORAGE for name in item.ids]
     return {
         "id": problem.id,
         "severity": problem.severity.value,
@@ -56,10 +44,7 @@ def problem_json(problem: Problem, source: Problems | None = None) -> ClusterPro
         "cause": problem.outage.id if problem.outage else None,
         "ids": problem.ids,
         "nodes": problem.nodes,
-        "guests": list(guests.values())[:MAX_GUESTS],
-        "more_guests": omitted + max(0, len(guests) - MAX_GUESTS),
-        "guests_unknown": [item["node"] for item in affects if tracks_guests and not (item["guests"] and item["guests"]["complete"])],
-        "storages": list(dict.fromkeys(storages)),
+        **problem.impact(),
     }
 
 

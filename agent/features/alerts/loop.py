@@ -12,11 +12,12 @@ import structlog
 from agent.base.debounce import Debouncer
 from agent.base.settings.schema import AlertsSettings
 from agent.base.statedir.node_identity import NodeIdentity
+from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.impact.collect import impact_on_node
 from agent.cluster.problems.causes import affected_by
 from agent.cluster.problems.collector import Problems, storages_on
+from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.queries.display_names import display_names
-from agent.cluster.view.san.path_labels import path_labeller
 from agent.features.alerts.delivery_state import AGENT_CELL, DESTINATION_KIND, AgentFindings, DeliveryReport, SentAlert, decode_sent
 from agent.features.alerts.destinations import DeliveryError, Destination, Shortened, configured_destinations
 from agent.features.alerts.findings_by_node import ProblemCollector
@@ -189,20 +190,10 @@ class Alerts:
             channel.schedule.merge_sent(sent, time.time() + self._clock_offsets().get(sent.by, 0.0) - sent.at, time.monotonic())
 
     async def _send(self, channel: _Channel, due: DueAlert, *, large: bool = False) -> DeliveryError | Shortened | None:
-        identity, view, label = self._identity, self._view, channel.destination.label
-        in_maintenance = sorted(view.maintenance())
-        cut_off = [name for name in self._unreachable() if name not in in_maintenance]
-        names = display_names(view)
-        origin = Origin(identity.cluster_name, identity.name, cut_off, in_maintenance, names.full, names.short, view.config.command_aliases)
-        origin = origin._replace(
-            node_count=len(view.node_names()),
-            impact_of=self._impact_of,
-            outages=view.outages(),
-            affected_by=partial(affected_by, view),
-            label_paths=path_labeller(view),
-        )
+        label = channel.destination.label
         outcome: DeliveryError | Shortened | None
         async with channel.sending:
+            origin = self._origin(await self._problems.current())
             message = compose_large_test(origin.cluster, origin.node, time.time()) if large else compose(due, origin, time.time())
             try:
                 outcome = await channel.destination.send(message)
@@ -217,6 +208,26 @@ class Alerts:
         self._debouncer.trigger()
         await self._save()
         return outcome
+
+    def _origin(self, evidence: Evidence) -> Origin:
+        identity, view = self._identity, self._view
+        in_maintenance, names = sorted(view.maintenance()), display_names(view)
+        return Origin(
+            identity.cluster_name,
+            identity.name,
+            cut_off_from=[name for name in self._unreachable() if name not in in_maintenance],
+            maintenance=in_maintenance,
+            name_of=names.full,
+            short_name_of=names.short,
+            aliases=evidence.aliases,
+            impact_of=self._impact_of,
+            node_count=evidence.node_count,
+            outages=evidence.outages,
+            affected_by=partial(affected_by, view),
+            label_paths=evidence.label_paths,
+            problems=evidence.whole,
+            problem_json=partial(problem_json, source=self._problems),
+        )
 
     def _impact_of(self, wwid: str, node: str) -> ImpactJson:
         view = self._view

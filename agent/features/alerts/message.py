@@ -1,18 +1,23 @@
-"""Formatting of an alert as text and as JSON. The LUNs with the fewest usable paths come first, and each problem has a hint."""
+"""Formatting of an alert as text and as JSON. It has the problems of the status, in their order and with their words and IDs."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence
+from agent.cluster.diagnosis.grouped.listing import ProblemList
+from agent.cluster.diagnosis.grouped.problem import Problem
+from agent.cluster.diagnosis.grouped.text import impact_lines
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
-from agent.cluster.diagnosis.impact.text import describe_impact
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path, paths_rank
+from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from agent.features.alerts.remarks import remarks
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.subject import plain_subject, problem_subject
 from agent.responses.cells import ImpactJson
+from agent.responses.problems import ClusterProblemJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.codes.finding import finding as make_finding
@@ -23,6 +28,7 @@ from store.errors import abbreviate_list
 from store.limits import limit
 
 ALERT_SCHEMA_VERSION = 1
+GENERAL_HINT = "Run `pathmesh doctor` for details"
 _MAX_LISTED_NAMES = 8
 _EXAMPLE_LUNS = 24
 _OPENINGS = {
@@ -58,12 +64,16 @@ class Origin(NamedTuple):
     affected_by: Callable[[str], list[ImpactJson]] = lambda _cause: []
     """The storages and guests on the LUNs of the outage with this ID, for each node."""
     label_paths: Callable[[str], str] = str
+    problems: ProblemList | None = None
+    """The current problems. Without them, the alert's findings are grouped on their own."""
+    problem_json: Callable[[Problem], ClusterProblemJson] = problem_json
 
 
 def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
     """Build the document for an alert that is due. `wall` is the wall-clock time of sending."""
     max_lines = limit("alert_lines")
     luns, findings = _luns(due.problems, origin), _findings(due.problems, origin)
+    problems = _problems(due.problems, origin)
     severities = {problem.finding.severity for problem in due.problems}
     message = {
         "schema": ALERT_SCHEMA_VERSION,
@@ -75,6 +85,8 @@ def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
         "cut_off_from": list(origin.cut_off_from),
         "maintenance": list(origin.maintenance),
         "parts_in_maintenance": list(origin.outages.maintenance),
+        "problems": [{**origin.problem_json(problem), "codes": problem.notable_codes} for problem in problems[:max_lines]],
+        "more_problems": len(problems[max_lines:]),
         "causes": [_cause_json(outage, origin) for outage in _outages(due.problems, origin)[:max_lines]],
         "luns": [lun | origin.impact_of(lun["wwid"], lun["node"]) for lun in luns[:max_lines]],
         "more_luns": len(luns[max_lines:]),
@@ -119,6 +131,13 @@ def _outages(problems: Sequence[AlertProblem], origin: Origin) -> list[Outage]:
     return [outage for outage in origin.outages.all_causes if not outage.planned or outage.id in explaining]
 
 
+def _problems(problems: Sequence[AlertProblem], origin: Origin) -> list[Problem]:
+    """Return the problems of the status, as far as the alert has their findings."""
+    listed = origin.problems or ProblemList(Evidence(NO_ROWS, {}, name_of=origin.short_name_of, aliases=origin.aliases or {}))
+    selected = listed.select((problem.finding for problem in problems), _outages(problems, origin))
+    return [problem for problem in selected if problem.findings or problem.severity is not Severity.INFO]
+
+
 def _cause_json(outage: Outage, origin: Origin) -> dict[str, Any]:
     counts = {"paths": outage.paths, "luns": len(outage.luns), "nodes": len(outage.nodes), "paths_left": outage.paths_left}
     text = {"message": outage.headline, "hint": outage.finding().hint}
@@ -145,7 +164,9 @@ def _grouped(problems: Iterable[AlertProblem], origin: Origin) -> list[Finding]:
 
 
 def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[FindingJson]:
-    return [finding._replace(hint=finding.hint or "Run `pathmesh doctor` for details").json() for finding in _grouped(problems, origin)]
+    grouped = _grouped(problems, origin)
+    findings = map(origin.problems.with_ids, grouped) if origin.problems else grouped
+    return [finding._replace(hint=finding.hint or GENERAL_HINT).json() for finding in findings]
 
 
 def _path_summaries(problems: Iterable[AlertProblem]) -> dict[tuple[str, str], PathSummary]:
@@ -178,33 +199,22 @@ def _subject(message: AlertMessage, due: DueAlert, origin: Origin) -> str:
         return plain_subject(origin.cluster, "no problems outside maintenance" if in_maintenance else "all problems resolved")
     still = "improved, but still " if due.improved else "still " if due.kind is AlertKind.REMINDER else ""
     status = still + message["severity"].upper()
+    more = max(0, len(message["problems"]) + message["more_problems"] - 1)
     if message["severity"] != Severity.ERROR and _explaining_outages(due.problems, origin):
-        return _cause_subject(status, due.problems, origin)
+        return _cause_subject(status, due.problems, origin, more)
     first, description = _headline(due.problems, message["severity"], origin)
-    named = {(name, node) for name in first.ids or [""] for node in first.nodes or [""]}
-    rest = [
-        problem
-        for problem in due.problems
-        if problem.finding.code != first.code or (next(iter(problem.finding.ids), ""), problem.node) not in named
-    ]
     names = [origin.short_name_of(name) if first.about is Subject.LUN else name for name in first.ids]
     if names and first.about is Subject.STORAGE:
         names[0] = f"storage {names[0]}"
-    return problem_subject(origin.cluster, status, description, names, first.nodes, _count_problems(rest, origin), origin.node_count)
+    return problem_subject(origin.cluster, status, description, names, first.nodes, more, origin.node_count)
 
 
-def _count_problems(problems: Sequence[AlertProblem], origin: Origin) -> int:
-    """Count each outage once, and each group of findings that no outage explains."""
-    causes = {cause for problem in problems for cause in problem.causes.values()}
-    return len(causes) + len(_grouped((problem for problem in problems if not problem.causes), origin))
-
-
-def _cause_subject(status: str, problems: Sequence[AlertProblem], origin: Origin) -> str:
+def _cause_subject(status: str, problems: Sequence[AlertProblem], origin: Origin, more: int) -> str:
     outage = min(_explaining_outages(problems, origin), key=lambda item: (item.planned, item.paths_left))
     last = any(problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable) for problem in problems)
     text = outage.summary
     text = f"{LAST_PATH_LABEL}, {text[:1].lower()}{text[1:]}" if last else text
-    return problem_subject(origin.cluster, status, text, (), (), max(0, _count_problems(problems, origin) - 1))
+    return problem_subject(origin.cluster, status, text, (), (), more)
 
 
 def _headline(problems: Sequence[AlertProblem], severity: str, origin: Origin) -> tuple[Finding, str]:
@@ -240,28 +250,24 @@ def _opening(message: AlertMessage, due: DueAlert) -> str:
     return "The status has improved. Remaining problems:" if due.improved else _OPENINGS[due.kind]
 
 
-def _cause_lines(message: AlertMessage) -> Iterator[str]:
-    for cause in message["causes"]:
-        yield from ("", cause["message"])
-        if impact := describe_impact(cause["affects"], _MAX_LISTED_NAMES):
-            yield f"  {impact}"
-        yield f"  What to do: {cause['hint']}"
+def _problem_lines(message: AlertMessage) -> Iterator[str]:
+    for problem in message["problems"]:
+        codes = f" ({', '.join(problem['codes'])})" if problem["codes"] else ""
+        yield from ("", f"{problem['severity']} {problem['id']}: {problem['message'].removesuffix('.')}{codes}")
+        yield from (f"  {line}" for line in impact_lines(problem, _MAX_LISTED_NAMES))
+        yield f"  What to do: {problem['hint'] or GENERAL_HINT}"
+    if message["more_problems"]:
+        yield from ("", f"and {message['more_problems']} more")
 
 
-def _problem_lines(problems: Sequence[AlertProblem], origin: Origin) -> Iterator[str]:
-    max_lines, summaries, findings = limit("alert_lines"), list(_path_summaries(problems).items()), _findings(problems, origin)
+def _path_lines(problems: Sequence[AlertProblem], origin: Origin) -> Iterator[str]:
+    max_lines, summaries = limit("alert_lines"), list(_path_summaries(problems).items())
     if summaries:
         yield from ("", "Usable paths:")
     for (wwid, node), paths in summaries[:max_lines]:
         yield f"  {origin.name_of(wwid)} on {node}: {origin.label_paths(_describe_paths(paths))}"
-        if impact := describe_impact([{"node": node} | origin.impact_of(wwid, node)], _MAX_LISTED_NAMES):
-            yield f"    {impact}"
     if len(summaries) > max_lines:
         yield f"  and {len(summaries) - max_lines} more"
-    for finding in findings[:max_lines]:
-        yield from ("", f"{finding['severity']}: {finding['message']} ({finding['code']})", f"  What to do: {finding['hint']}")
-    if len(findings) > max_lines:
-        yield from ("", f"and {len(findings) - max_lines} more")
 
 
 def _lines(message: AlertMessage, due: DueAlert, origin: Origin) -> Iterator[str]:
@@ -273,8 +279,8 @@ def _lines(message: AlertMessage, due: DueAlert, origin: Origin) -> Iterator[str
         yield ""
         yield f"{message['node']} cannot reach {unreachable}, so the status of the LUNs there is unknown."
         yield "If the network is partitioned, the other side may send a separate alert."
-    others, causes = _problem_lines([problem for problem in due.problems if not problem.causes], origin), _cause_lines(message)
-    yield from (*others, *causes) if message["severity"] == Severity.ERROR else (*causes, *others)
+    yield from _problem_lines(message)
+    yield from _path_lines([problem for problem in due.problems if not problem.causes], origin)
     if message["passed"]:
         yield from ("", "Problems that occurred and cleared since the last message (see `pathmesh events` for the times):")
         yield from (f"  {finding['message']}" for finding in message["passed"])
@@ -283,7 +289,8 @@ def _lines(message: AlertMessage, due: DueAlert, origin: Origin) -> Iterator[str
     if parts := abbreviate_list(message["parts_in_maintenance"], _MAX_LISTED_NAMES):
         yield from ("", f"Problems that only the maintenance of {parts} explains are not included.")
     yield from ("", f"Sent by {message['node']} of cluster {message['cluster']} at {message['time']}.")
-    yield "Run `pathmesh status` for the current status."
+    details = ", and `pathmesh status ID` for the details of a problem" if message["problems"] else ""
+    yield f"Run `pathmesh status` for the current status{details}."
 
 
 def _printable(line: str) -> str:

@@ -7,9 +7,10 @@ that can start a mention or markup are replaced by similar ones that no service 
 import re
 from collections.abc import Iterator
 
-from agent.cluster.diagnosis.impact.text import describe_impact
-from agent.features.alerts.message import AlertMessage
+from agent.cluster.diagnosis.grouped.text import impact_lines
+from agent.features.alerts.message import GENERAL_HINT, AlertMessage
 from agent.features.alerts.remarks import remarks
+from store.codes.hints import commands_in
 from store.errors import abbreviate_list, amount
 
 MAX_BODY_BYTES = 880
@@ -18,7 +19,6 @@ _MAX_PARAGRAPH_BYTES = 260
 _MAX_LISTED_NAMES = 3
 _SEPARATOR = "\n\n"
 """Markdown renderers ignore a single line break."""
-_GENERAL_HINT = "Run `pathmesh doctor` for details"
 _LOOKALIKES = str.maketrans("@#<*~|\\`", '＠＃‹∗∼¦∖"')
 _IN_CONTEXT = (
     (re.compile(r"(?<![^\W_])_|_(?![^\W_])"), "＿"),  # a single underscore inside a word is not emphasis
@@ -49,7 +49,7 @@ def short_body(message: AlertMessage) -> str:
     paragraphs = [_paragraph(text) for text in _introduction(message)]
     footer = _paragraph(f"Sent by {message['node']}. Run `pathmesh status` for details.")
     problems = _problems(message)
-    total = len(problems) + message["more_findings"]
+    total = len(problems) + message["more_problems"]
 
     def body(listed: list[str], count: int) -> str:
         omitted = [f"Not shown: {amount(total - count, 'problem')}."] if count < total else []
@@ -74,8 +74,8 @@ def short_document(message: AlertMessage) -> AlertMessage:
     """Return the JSON document with the short text and without the details. The text comes first, for receivers that show raw JSON."""
     texts = {"subject": short_title(message), "text": short_body(message) + "\n", "short": True}
     names = {key: message[key][:_MAX_LISTED_NAMES] for key in ("cut_off_from", "maintenance", "parts_in_maintenance")}
-    counts = {f"more_{key}": message[f"more_{key}"] + len(message[key]) for key in ("luns", "findings")}
-    return texts | message | texts | names | counts | {key: [] for key in ("causes", "luns", "findings", "passed")}
+    counts = {f"more_{key}": message[f"more_{key}"] + len(message[key]) for key in ("problems", "luns", "findings")}
+    return texts | message | texts | names | counts | {key: [] for key in ("problems", "causes", "luns", "findings", "passed")}
 
 
 def _introduction(message: AlertMessage) -> Iterator[str]:
@@ -87,21 +87,13 @@ def _introduction(message: AlertMessage) -> Iterator[str]:
 
 def _problems(message: AlertMessage) -> list[list[str]]:
     """Return the paragraphs of each problem, most urgent problem first. All but the first paragraph of a problem are optional."""
-    findings = [item for item in message["findings"] if not item.get("cause") or item["severity"] == "error"]
-    findings.sort(key=lambda item: item["severity"] != "error")
-    others = [[f"{item['severity'].capitalize()}: {item['message']}", _hint(item["hint"])] for item in findings]
-    causes = [
-        [cause["message"], _fewest_paths(message) if index == 0 else "", _impact(cause), _hint(cause["hint"])]
-        for index, cause in enumerate(message["causes"])
-    ]
-    passed = [[f"Occurred and cleared: {item['message']}"] for item in message["passed"]]
-    problems = [*others, *causes, *passed] if message["severity"] == "error" else [*causes, *others, *passed]
+    problems = []
+    for index, problem in enumerate(message["problems"]):
+        fewest = _fewest_paths(message) if index == 0 and problem["cause"] else ""
+        description = f"{problem['severity'].capitalize()} {problem['id']}: {problem['message']}"
+        problems.append([description, fewest, ". ".join(impact_lines(problem, _MAX_LISTED_NAMES)), _hint(problem)])
+    problems += [[f"Occurred and cleared: {item['message']}"] for item in message["passed"]]
     return [[_paragraph(text) for text in problem if text] for problem in problems]
-
-
-def _impact(cause: AlertMessage) -> str:
-    text = describe_impact(cause["affects"], _MAX_LISTED_NAMES)
-    return text[:1].upper() + text[1:]
 
 
 def _fewest_paths(message: AlertMessage) -> str:
@@ -116,11 +108,13 @@ def _fewest_paths(message: AlertMessage) -> str:
     return f"LUNs with {amount(fewest, 'usable path')}: {listed}"
 
 
-def _hint(hint: str) -> str:
-    """Return the hint, or the general one if a command in it would be altered or cut and so would not work when pasted."""
-    text = f"What to do: {hint}"
-    intact = all(f'"{command}"' in _paragraph(text) for command in hint.split("`")[1::2])
-    return text if intact else f"What to do: {_GENERAL_HINT}"
+def _hint(problem: AlertMessage) -> str:
+    """Return the next step, or a pointer to it if it would be cut, or if a command in it would be altered and so not work when pasted."""
+    text = f"What to do: {problem['hint'] or GENERAL_HINT}"
+    is_whole = _paragraph(text) == neutralize(text)
+    if is_whole and all(f'"{command}"' in _paragraph(text) for command in commands_in(text)):
+        return text
+    return f"What to do: Run `pathmesh status {problem['id']}`"
 
 
 def _paragraph(text: str) -> str:

@@ -114,7 +114,7 @@ class San:
                 self._schedule.record_success(due, self._now, self._now)
                 view = self.n1.view
                 origin = Origin("san", "n1", outages=view.outages(), label_paths=path_labeller(view), impact_of=self._impact_of)
-                sent.append(compose(due, origin, 0))
+                sent.append(compose(due, origin._replace(problems=self.n1.shown().problems.snapshot().whole), 0))
         return sent
 
     def _impact_of(self, wwid: str, node: str) -> Any:
@@ -173,8 +173,8 @@ async def test_the_doctor_lists_the_causes_that_affect_its_node(san: San, tmp_pa
 async def test_a_lun_without_paths_comes_first_and_another_fault_is_not_folded(san: San) -> None:
     await san.report(lambda node, wwid, port: port == A0 or (node, wwid) == ("n2", LUNS[0]) or (node, wwid, port) == ("n3", LUNS[1], B1))
     screen, check, [alert] = san.screen(), await san.check(), await san.alerts(10)
-    assert screen.index("all paths have failed") < screen.index("All 36 paths") < screen.index(f"{LUNS[1]} on n3: a path has failed")
-    assert check.status == "CRITICAL" and check.summary.startswith(f"{LUNS[0]} on n2: 0 of 4") and "All 36 paths" in check.summary
+    assert screen.index("has no path on n2") < screen.index("All 36 paths") < screen.index(f"{LUNS[1]} on n3: a path has failed")
+    assert check.status == "CRITICAL" and check.summary.startswith(f"LUN {LUNS[0]} has no path on n2") and "All 36 paths" in check.summary
     assert "all paths have failed" in alert["subject"]
     assert alert["text"].index("all-paths-failed") < alert["text"].index("All 36 paths") and LUNS[5] not in alert["text"]
 
@@ -391,8 +391,10 @@ async def test_a_cause_that_explains_no_warning_is_shown_too(
     await san.report(is_down)
     causes, [alert] = san.n1.status()["causes"], await san.alerts(100)
     assert [cause["kind"] for cause in causes] == kinds
+    problems = san.n1.status()["problems"]
+    assert [problem["cause"] for problem in problems] == [cause["id"] for cause in causes]
     for text in (" ".join(san.screen().split()), (await san.check()).summary, alert["text"]):
-        assert all(cause["message"].removesuffix(".") in text for cause in causes) and "Check the fabric" not in text
+        assert all(problem["message"].removesuffix(".") in text for problem in problems) and "Check the fabric" not in text
 
 
 async def test_the_hint_for_a_failed_path_depends_on_the_other_luns_of_its_link(san: San) -> None:

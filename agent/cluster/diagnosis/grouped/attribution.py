@@ -5,7 +5,7 @@ The findings about the paths of one LUN on one node stay together. They belong t
 1. the causes in the SAN that explain them, or the maintenance that does;
 2. a finding that overrules the usual advice about paths, such as `wrong-disk`;
 3. the cause that names this LUN;
-4. the failed parts that have taken all of its paths;
+4. the failed parts that have taken all of its paths, or the part through which its paths are sick;
 5. the finding among them that names the fault best.
 
 A storage that only repeats the state of its LUNs joins their problem. Every other finding is a problem of its own, so a risk to data or
@@ -22,10 +22,11 @@ from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
-from store.codes.maps import DIRECT_PATH_DOWN
+from store.codes.maps import DIRECT_PATH_DOWN, FLAPPING
 from store.codes.table import (
     FOLLOWS_LUN,
     FOLLOWS_PATH_LOSS,
+    FOLLOWS_SICK_PATH,
     HIDES_STATE,
     LACKS_DEVICE,
     NAMES_PATH_FAULT,
@@ -176,13 +177,20 @@ class _Attribution:
     def _causes_of(self, worst: Finding, node: str) -> list[Group]:
         """Apply rules 3 and 4 to the worst finding about the paths of a LUN."""
         outages, ids = self._outages, set(worst.ids)
+
+        def harming(candidates: Iterable[Outage]) -> list[Outage]:
+            return [outage for outage in candidates if not ids.isdisjoint(outage.harmed.get(node, ()))]
+
+        # The nodes notice a dead LUN one after the other, and a node with a failed port may be unable to tell.
+        dead_elsewhere = [outage for outage in outages.lun_causes if not all(map(ids.isdisjoint, outage.harmed.values()))]
         if worst.code == DIRECT_PATH_DOWN:
             found = [outage for outage in outages.causes if any((node, name) in outage.direct for name in ids)]
-        elif worst.code not in NO_ACCESS:  # the nodes notice a dead LUN one after the other
-            found = [outage for outage in outages.lun_causes if any(ids & names for names in outage.harmed.values())]
+        elif worst.code == FLAPPING or worst.code in FOLLOWS_SICK_PATH:  # rule 1 applies to these only if no other path is down
+            found = harming(outage for outage in outages.causes if outage.sick and outage.flapping == (worst.code == FLAPPING))
+        elif worst.code in NO_ACCESS:
+            found = harming(outages.lun_causes) or harming(outage for outage in outages.causes if not outage.sick) or dead_elsewhere
         else:
-            found = [outage for outage in outages.lun_causes if ids & outage.harmed.get(node, frozenset())]
-            found = found or [outage for outage in outages.causes if not outage.sick and ids & outage.harmed.get(node, frozenset())]
+            found = dead_elsewhere
         return [self._of_cause[outage.id] for outage in found]
 
     def _owners_by_storage(self) -> dict[tuple[str, str], list[tuple[Finding, Group | _Bundle]]]:
@@ -195,7 +203,8 @@ class _Attribution:
 
     def _place_storage(self, item: Finding, users: dict[tuple[str, str], list[tuple[Finding, Group | _Bundle]]]) -> None:
         """Add a storage's finding to the problems of its LUNs. Only a LUN without access explains an error, and only a cause a login."""
-        alone, joined = [], {}
+        alone: list[str] = []
+        joined: dict[int, tuple[Group | _Bundle, list[str]]] = {}
         for node in item.nodes:
             found = users.get((item.ids[0], node), [])
             lost = [owner for lun, owner in found if lun.code in NO_ACCESS]

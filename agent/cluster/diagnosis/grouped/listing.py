@@ -1,16 +1,17 @@
 """The grouped list of problems, and the parts of it that concern some findings. This module does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import cached_property
 from operator import attrgetter
 from typing import NamedTuple
 
-from agent.cluster.diagnosis.cluster import Evidence, general_findings, host_findings, resource_findings
+from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, general_findings, host_findings, resource_findings
 from agent.cluster.diagnosis.grouped.attribution import Group, attribute, on_nodes
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.unknown import unknown_reasons
+from agent.cluster.diagnosis.outages import Outage
 from store.codes.finding import Finding
 from store.codes.hints import needs_problem_id, with_problem_ids
 
@@ -39,13 +40,15 @@ class ProblemList:
         """Return the problem with this ID."""
         return next((Problem(group, self._evidence) for group in self._groups if group.id == problem_id), None)
 
-    def select(self, findings: Iterable[Finding], causes: Iterable[str] = ()) -> list[Problem]:
-        """Return the problems reduced to these ungrouped findings, and the causes with these IDs even if they have none of them.
+    def select(self, findings: Iterable[Finding], causes: Iterable[Outage] = ()) -> list[Problem]:
+        """Return the problems reduced to these findings, and to these causes, which need not have any of the findings.
 
         Findings that the list lacks, such as the last known ones of an unreachable node, become further problems.
         """
-        wanted = set(causes)
-        parts = {group: replace(group, leads=[], symptoms=[]) for group in self._groups if group.outage and group.outage.id in wanted}
+        wanted, parts = {cause.id: cause for cause in causes}, {}
+        for group in self._groups if wanted else ():
+            if group.outage is not None and group.outage.id in wanted:
+                parts[group] = replace(group, outage=wanted[group.outage.id], symptoms=[])
         unlisted = []
         for item in findings:
             members, missing = self._members(item)
@@ -80,7 +83,7 @@ class ProblemList:
     @cached_property
     def _index(self) -> dict[tuple[str, str], list[_Member]]:
         """The findings of all groups, by code and resource."""
-        index = defaultdict(list)
+        index: dict[tuple[str, str], list[_Member]] = defaultdict(list)
         for group in self._groups:
             for findings, is_lead in ((group.leads, True), (group.symptoms, False)):
                 for item in findings:
@@ -125,12 +128,13 @@ def problem_list(evidence: Evidence) -> ProblemList:
     return evidence.whole or ProblemList(evidence)
 
 
-def problems_in(evidence: Evidence, causes: Iterable[str] = ()) -> list[Problem]:
-    """Return the problems that concern evidence which may have been narrowed, and the causes with these IDs."""
-    return problem_list(evidence).select(_findings(evidence), causes)
-
-
-def _findings(evidence: Evidence) -> Iterator[Finding]:
-    findings = [*evidence.own, *general_findings(evidence), *host_findings(evidence), *resource_findings(evidence)]
-    yield from findings
-    yield from unknown_reasons(evidence.rows, evidence.reporters, findings)
+def problems_in(part: Evidence) -> list[Problem]:
+    """Return the problems of evidence that may have been narrowed. A cause has only the harm within that part."""
+    findings = [*part.own, *general_findings(part), *host_findings(part), *resource_findings(part)]
+    findings += list(unknown_reasons(part.rows, part.reporters, findings))
+    ids = {name for kind in RESOURCE_KINDS for name in part.rows[kind]}.union(*(error.ids for error in part.san_errors))
+    causes = [
+        cause._replace(harmed={node: names & ids for node, names in cause.harmed.items() if node in part.reporters})
+        for cause in part.outages.affecting(ids, part.reporters.keys())
+    ]
+    return problem_list(part).select(findings, causes)

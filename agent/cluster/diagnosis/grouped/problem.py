@@ -15,7 +15,10 @@ from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails, path_counts
 from agent.cluster.diagnosis.rows.layouts import layout_of
 from agent.responses.cells import ImpactJson
+from agent.responses.problems import AffectedGuestJson, ProblemImpactJson
 from apply.cells.direct_disks import DirectDisk
+from apply.cells.multipath_map import MapDetail
+from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
 from store.codes.hints import first_step, with_problem_ids
@@ -25,6 +28,8 @@ from store.errors import abbreviate_list, amount, list_nodes
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import EffectiveCell
 
+MAX_GUESTS = 100
+"""How many guests a problem lists. The others are counted."""
 _MAX_LISTED = 3
 _SEVERITIES = list(Severity)
 
@@ -52,6 +57,12 @@ class Problem:
         """The code of the finding that names the problem."""
         return COMMON_CAUSE if self.outage else self.group.leads[0].code
 
+    @property
+    def notable_codes(self) -> list[Code]:
+        """The codes of the findings, without the warnings that a failed part explains."""
+        is_explained = self.outage is not None and bool(self.outage.parts)
+        return list(dict.fromkeys(item.code for item in self.findings if not is_explained or item.severity is Severity.ERROR))
+
     @cached_property
     def severity(self) -> Severity:
         """The worst severity of the findings. Only a maintenance, which never explains an error, makes a warning informational."""
@@ -68,7 +79,8 @@ class Problem:
         if self.outage is not None:
             fewest = min(fewest, self.outage.own_paths_left)
         risks_data = not RISKS_DATA.isdisjoint(self.codes)
-        return _SEVERITIES.index(self.severity), not risks_data, fewest, self.outage is None, worst_first(self.code), self.id
+        is_failed_part = self.outage is not None and not self.outage.sick
+        return _SEVERITIES.index(self.severity), not risks_data, fewest, not is_failed_part, worst_first(self.code), self.id
 
     @cached_property
     def nodes(self) -> list[str]:
@@ -105,7 +117,8 @@ class Problem:
     def message(self) -> str:
         """The sentences that describe the fault and its harm."""
         if self.outage is None:
-            sentences = [self._lead_sentence(), self._paths_sentence(), "This is planned maintenance." if self.group.planned else ""]
+            sentences = [self._lead_sentence(), self._paths_sentence(), *self._named_paths()]
+            sentences += ["This is planned maintenance."] if self.group.planned else []
         elif self.outage.parts or not self._without_access:
             sentences = [self.outage.headline]
         else:
@@ -125,9 +138,25 @@ class Problem:
         may_be_intended = self.severity is Severity.WARNING and PATH_LOST in self.codes and PATH_FAILED not in self.codes
         return with_problem_ids(f"{step}. {REMOVED_ON_PURPOSE}", [self.id]) if may_be_intended and not self.outage.sick else step
 
-    def affects(self, *, without_access: bool = False) -> list[ImpactJson]:
-        """Return the storages and guests on the problem's LUNs, or only on those that have no path left."""
-        places = _places_of(self._without_access) if without_access else self.places
+    def impact(self) -> ProblemImpactJson:
+        """Return the guests and the storages on the problem's LUNs."""
+        affects = self._affects(self.places)
+        guests: dict[tuple[object, ...], AffectedGuestJson] = {}
+        for impact in (*self._affects(_places_of(self._without_access)), *affects):
+            for guest in impact["guests"]["running"] if impact["guests"] else ():
+                guests.setdefault((impact["node"], *guest.values()), {**guest, "node": impact["node"]})
+        reports = {impact["node"]: impact["guests"] for impact in affects}
+        storages = [storage for impact in affects for storage in impact["storages"]]
+        storages += [name for item in self.group.symptoms if item.about is Subject.STORAGE for name in item.ids]
+        incomplete = [node for node, report in reports.items() if report is None or not report["complete"]]
+        return {
+            "guests": list(guests.values())[:MAX_GUESTS],
+            "more_guests": sum(report["omitted"] for report in reports.values() if report) + max(0, len(guests) - MAX_GUESTS),
+            "guests_unknown": incomplete,
+            "storages": list(dict.fromkeys(storages)),
+        }
+
+    def _affects(self, places: Places) -> list[ImpactJson]:
         maps = self._evidence.rows[MULTIPATH_MAP]
         return [
             impact_on_node(node, [maps[wwid] for wwid in wwids if wwid in maps], self._evidence.storages_on, self._disks(node, wwids))
@@ -192,13 +221,26 @@ class Problem:
         worst = "At worst, " if len(counts) > 1 else ""
         if any(is_last_path(cell.state, path_counts(cell)["usable"]) for cell in cells) and usable == 1:
             text = f"{worst}{LAST_PATH_LABEL} (1 of {total})."
-        elif usable == 0:
+        elif usable == 0 and self._without_access:
             text = f"{worst}no path is left."
-        elif usable < total:
+        elif 0 < usable < total:
             text = f"{worst}{usable} of {amount(total, 'path')} are left."
         else:
             return ""
         return text[:1].upper() + text[1:]
+
+    def _named_paths(self) -> Iterator[str]:
+        """Yield the failed and the lost paths of a problem that concerns one working LUN on one node."""
+        places = {(name, node) for item in self._about_paths for name in item.ids for node in item.nodes} if len(self.nodes) == 1 else ()
+        if len(places) != 1 or self._without_access:
+            return
+        [(name, node)] = places
+        for row in filter(None, (self._evidence.rows[kind].get(name) for kind in KINDS_WITH_PATHS)):
+            cell = row.nodes[node].cell if node in row.nodes else None
+            detail = cell.read(MapDetail) if cell is not None else MapDetail()
+            for title, paths in (("Failed", detail.path_ids(PathClass.FAILED)), ("Lost", detail.missing_paths)):
+                if paths:
+                    yield f"{title}: {self._evidence.label_paths(abbreviate_list(paths, 2))}."
 
     def _io_sentence(self) -> str:
         waits = not HANGS_IO.isdisjoint(self.codes)

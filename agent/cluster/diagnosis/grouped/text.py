@@ -7,16 +7,16 @@ from agent.cluster.diagnosis.impact.text import guest_label
 from store.errors import abbreviate_list
 
 if TYPE_CHECKING:
-    from agent.responses.problems import ClusterProblemJson
+    from agent.responses.problems import ProblemImpactJson
 
 
-def impact_lines(problem: "ClusterProblemJson", max_listed: int) -> list[str]:
+def impact_lines(problem: "ProblemImpactJson", max_listed: int) -> list[str]:
     """Return lines such as `Guests: VM 101 (web1) on n1 and 9 more` and `Storage: vmdata`. There is none for something unaffected."""
     guests, unknown = problem["guests"], problem["guests_unknown"]
     total = len(guests) + problem["more_guests"]
     names = [f"{guest_label(guest)} on {guest['node']}" for guest in guests[:max_listed]]
     parts = [", ".join(names) + (f" and {total - len(names)} more" if total > len(names) else "")] if total else []
-    if unknown:
+    if unknown and (total or problem["storages"]):  # otherwise nothing suggests that guests use these LUNs
         parts.append(f"{'others may be affected' if total else 'unknown'} on {abbreviate_list(unknown, max_listed)}")
     lines = [f"{'Guest' if total == 1 else 'Guests'}: {'; '.join(parts)}"] if parts else []
     if storages := problem["storages"]:

@@ -146,9 +146,24 @@ def _down_causes(san: San, lun_name: Callable[[str], str]) -> list[Cause]:
     failing = {link for link, luns in partly_down.items() if luns > 1}
     good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in partly_down}
     builder = _PartCauses(san, losses, frozenset(partly_down), lun_name, down, failing)
-    causes = [builder.build(explanation) for explanation in explain_links(san.parts, down | failing, good)]
+    parts = [_without_links_of_other_fabrics(san, part, good) if part.kind is PartKind.FABRIC else part for part in san.parts]
+    causes = [builder.build(explanation) for explanation in explain_links(parts, down | failing, good)]
     causes += _lun_causes(unmapped, good, lun_name)
     return sorted((cause for cause in causes if cause.paths > 1), key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
+
+
+def _without_links_of_other_fabrics(san: San, fabric: Part, good: Set[Link]) -> Part:
+    """Return a fabric without the good links whose labels name only other fabrics.
+
+    A fabric contains every link that may pass through it, which behind a group address is every link. Those do not show that it works.
+    """
+
+    def is_elsewhere(link: Link) -> bool:
+        names = {san.labels[port].fabric for port in (link.host_port, link.array_port) if port in san.labels} - {""}
+        return bool(names) and fabric.name not in names
+
+    elsewhere = set(filter(is_elsewhere, fabric.links & good))
+    return fabric._replace(links=fabric.links - elsewhere) if elsewhere else fabric
 
 
 def fully_explained(san: San, links: Set[Link]) -> dict[str, frozenset[str]]:

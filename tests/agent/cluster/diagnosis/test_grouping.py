@@ -43,8 +43,14 @@ def test_a_command_uses_the_name_that_the_map_has_on_its_node(diagnose_row):
     )
     [both] = group_findings(row.findings, str)
     task = f"Run `pathmesh lun resize {both.ids[0]}`. By hand: "
-    assert both.instructions() == task + "run `multipathd resize map mpath-n1` on n1. Do the same for the other nodes"
+    assert both.instructions() == task + "run `multipathd resize map mpath-n1` on n1. Do the same for n2"
     assert both._replace(nodes=("n2",)).instructions() == task + "run `multipathd resize map mpath-n2` on n2"
+
+
+def test_a_command_that_is_the_same_on_all_nodes_names_them_once(diagnose_row):
+    row = diagnose_row({name: lun_cell("degraded", "map-not-resized", alias="pool") for name in ("n1", "n2")}, expected=("n1", "n2"))
+    [both] = group_findings(row.findings, str)
+    assert both.instructions().endswith("run `multipathd resize map pool` on n1, n2")
 
 
 def test_hints_keep_their_arguments_while_a_map_recovers(diagnose_row):

@@ -56,15 +56,13 @@ def test_a_node_has_its_own_faults_and_those_that_risk_its_data(name: str, statu
     assert [check_cluster(scope_to_node(evidence(SITUATIONS[name]), node)).status for node in ("n1", "n2")] == statuses
 
 
-def test_the_fewest_paths_come_first_and_hide_no_error() -> None:
+def test_errors_come_first_and_then_the_fewest_paths() -> None:
     output = check_cluster(
         evidence(degraded_lun("a", 7, 7, reason="lun-shrunk"), degraded_lun("b", 3, 5), degraded_lun("c", 6, 1), degraded_lun("d", 2, 2))
     )
-    *parts, last = output.summary.split("; ")
-    assert last == "one path left: c on n2"
-    assert parts[0] == "c on n2: 1 of 8 paths (path-failed), and on n1: 6 of 8 paths (path-failed)"
-    assert parts[1] == "d on n1 and 1 more: 2 of 8 paths (path-failed)"
-    assert [part.split()[0] for part in parts] == ["c", "d", "b", "and", "a"] and "lun-shrunk" in parts[-1]
+    error, warning, last = output.summary.split("; ")
+    assert error.startswith("a on n1, n2: data at risk") and last == "one path left: c on n2"
+    assert warning.startswith("c, d, b on n1, n2: a path has failed. At worst, one path left (1 of 8) (path-failed)")
     assert (output.status, output.values["paths_min"]) == (PluginStatus.CRITICAL, 1)
 
 
@@ -109,7 +107,7 @@ def test_a_finding_names_the_luns_with_the_fewest_paths_first() -> None:
 def test_the_check_of_one_node_sorts_by_its_own_paths(node: str, order: str) -> None:
     part = scope_to_node(evidence(degraded_lun("a", 7, 7), degraded_lun("b", 3, 5), degraded_lun("c", 2, 2), degraded_lun("d", 6, 1)), node)
     assert diagnose_current(part).findings[0].ids == tuple(order)
-    assert [output[0] for output in check_cluster(part).summary.split("; ")[:3]] == list(order[:3])
+    assert check_cluster(part).summary.startswith(f"{', '.join(order[:3])} and 1 more on {node}:")
 
 
 def test_a_failed_lun_is_listed_before_a_lun_on_its_last_path() -> None:
@@ -119,14 +117,14 @@ def test_a_failed_lun_is_listed_before_a_lun_on_its_last_path() -> None:
 
 def test_a_flapping_path_is_named_for_the_node_that_has_it() -> None:
     cells = (lun_cell("degraded", "flapping", flapping_paths=[path]) for path in ("fc:1>9", "fc:2>9"))
-    assert "(flapping), flapping on n1: fc:1>9" in check_cluster(evidence(Situation("", *cells))).summary
+    assert "on n1: path fc:1>9 is flapping" in check_cluster(evidence(Situation("", *cells))).summary
 
 
 def test_failed_and_lost_paths_are_told_apart() -> None:
     cell = lun_cell("degraded", "path-failed", path_list=[{"id": "fc:a>b", "class": "failed"}], missing_paths=["fc:a>c"])
-    assert ", failed: fc:a>b, lost: fc:a>c" in check_cluster(evidence(Situation("", cell, lun_cell()))).summary
+    assert "Failed: fc:a>b. Lost: fc:a>c" in check_cluster(evidence(Situation("", cell, lun_cell()))).summary
 
 
 def test_a_condition_of_every_node_says_so() -> None:
     summary = check_cluster(replace(evidence(degraded_lun("a", 1, 1)), node_count=2)).summary
-    assert summary == "a on all 2 nodes: 1 of 8 paths (path-failed); one path left: a on all 2 nodes"
+    assert summary.startswith("a on n1, n2: a path has failed. One path left (1 of 8)") and summary.endswith("left: a on all 2 nodes")

@@ -25,7 +25,7 @@ def alert(*problems: AlertProblem) -> AlertMessage:
 def test_the_subject_has_the_problem_first_and_the_alias_without_the_wwid() -> None:
     message = alert(failed(PathSummary(3, 4, ("a",))))
     assert message["subject"] == "[pathmesh demo] WARNING: a path has failed: vm-01 on n3"
-    assert "warning: vm-01 on n3: a path has failed (path-failed)\n" in message["text"]
+    assert f"warning {message['problems'][0]['id']}: vm-01 on n3: a path has failed (path-failed)\n" in message["text"]
 
 
 def test_the_subject_reports_the_last_path_and_counts_the_other_problems() -> None:

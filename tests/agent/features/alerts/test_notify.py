@@ -29,7 +29,7 @@ from agent.reports.own_node.doctor import doctor_findings
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, wait_for
 from store.codes.finding import Subject, finding
-from store.codes.maps import ALL_PATHS_FAILED, PATH_FAILED
+from store.codes.maps import ALL_PATHS_FAILED, MAP_DIFFERS, PATH_FAILED
 from tests.agent.conftest import make_settings
 from tests.agent.features.alerts.receivers import MENTIONS, URLS, Services, mock_services, ntfy_server, redirected_worker
 
@@ -298,14 +298,17 @@ def test_a_webhook_gets_the_short_form_only_after_400_or_413(hook: Any) -> None:
 
 
 def test_errors_come_first_and_omitted_problems_are_counted() -> None:
-    warnings = [problem(f"warning number {number}") for number in range(40)]
+    warnings = [problem(f"warning number {number}", code=MAP_DIFFERS) for number in range(40)]
     body = short_body(alert(*warnings, problem("no path is left", code=ALL_PATHS_FAILED)))
-    assert body.startswith("Error: vm-01 on n2: no path is left") and f"Not shown: {40 - body.count('Warning:')} problems." in body
+    assert re.match(r"Error \w{8}: vm-01 on n2: no path is left", body)
+    assert f"Not shown: {40 - body.count('Warning ')} problems." in body
 
 
 def test_a_command_that_would_be_altered_is_not_shown() -> None:
     assert 'Run "pathmesh lun show vm_01"' in short_body(alert(problem(hint="Run `pathmesh lun show vm_01`")))
-    assert 'What to do: Run "pathmesh doctor"' in short_body(alert(problem(hint="Run `pathmesh lun show _vm`")))
+    for hint in ("Run `pathmesh lun show _vm`", f"Rescan the paths{', and then' * 30} only if the mapping is correct"):
+        message = alert(problem(hint=hint))
+        assert f'What to do: Run "pathmesh status {message["problems"][0]["id"]}"' in short_body(message)
 
 
 TEXTS = st.text() | st.lists(st.sampled_from([*MARKUP.split(), *"_[]():/>& \n", "😀" * 70])).map("".join)
