@@ -9,7 +9,7 @@ import json
 import subprocess
 import tempfile
 import time
-from collections.abc import Coroutine, Iterator
+from collections.abc import Coroutine, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -37,17 +37,22 @@ POLL_SECONDS = 10
 
 
 class VirtualCluster:
-    """Two nodes. Commands and requests go to n1. Time passes only while a method of this class waits."""
+    """The nodes n1, n2 and so on. Commands and requests go to n1 by default. Time passes only while a method of this class waits.
 
-    def __init__(self, directory: Path) -> None:
+    `settings` has the tables that differ from the defaults, for all nodes.
+    """
+
+    def __init__(self, directory: Path, count: int = len(NODES), settings: Mapping[str, Mapping[str, Any]] | None = None) -> None:
         self.directory = directory
+        self._tables = dict(settings or {})
         self.plain_node = ""
         """The node that publishes one cell per map, as older versions do, instead of the grouped format."""
         self._settings = {"n1": self._prepare("n1")}
         self._tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
         self._loop: asyncio.AbstractEventLoop
         init_cluster(self._settings["n1"], "n1", "san")
-        asyncio.run(self._join("n2"))
+        for number in range(2, count + 1):
+            asyncio.run(self._join(f"n{number}"))
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
@@ -68,10 +73,9 @@ class VirtualCluster:
 
             with patch("agent.main.ZeroMQTransport", open_transport), patch.object(_ResponseReader, "_receive", serve_and_receive):
                 try:
-                    for name, settings in self._settings.items():
-                        host, luns = settings.multipath, self.directory / name / "luns.toml"
-                        self._start(name, "host", serve_simulated_host(host.socket, host.etc_dir, luns, host.program))
-                        self._start(name, "agent", self._run_agent(settings))
+                    for name in self._settings:
+                        self.start(name, "host")
+                        self.start(name, "agent")
                     yield
                 finally:
                     for name, process in reversed(list(self._tasks)):
@@ -82,6 +86,15 @@ class VirtualCluster:
         """Let virtual time pass."""
         self._loop.run_until_complete(asyncio.sleep(seconds))
 
+    def start(self, node: str, process: str) -> None:
+        """Start a node's `agent` or `host`."""
+        settings = self._settings[node]
+        if process == "agent":
+            self._start(node, process, self._run_agent(settings))
+        else:
+            host, luns = settings.multipath, self.directory / node / "luns.toml"
+            self._start(node, process, serve_simulated_host(host.socket, host.etc_dir, luns, host.program))
+
     def stop(self, node: str, process: str) -> None:
         """Stop a node's `agent` or `host`. Raises the exception with which it has crashed, if any."""
         task = self._tasks.pop((node, process))
@@ -89,20 +102,22 @@ class VirtualCluster:
         with contextlib.suppress(asyncio.CancelledError):
             self._loop.run_until_complete(task)
 
-    def get(self, path: str) -> Any:
+    def get(self, path: str, *, on: str = "n1") -> Any:
         """Send a GET request and return its JSON body."""
-        return json.loads(AgentClient(str(self._settings["n1"].api.socket), 60).request("GET", path).body)
+        return json.loads(AgentClient(str(self._settings[on].api.socket), 60).request("GET", path).body)
 
-    def run(self, *arguments: str, check: bool = True, stdin: str | None = None) -> "subprocess.CompletedProcess[str]":
+    def run(self, *arguments: str, check: bool = True, stdin: str | None = None, on: str = "n1") -> "subprocess.CompletedProcess[str]":
         """Run a pathmesh command, as `scripts.cluster.nodes.Node.run` does."""
-        result = runner().invoke(root, ["--socket", str(self._settings["n1"].api.socket), *arguments], stdin, catch_exceptions=False)
+        result = runner().invoke(root, ["--socket", str(self._settings[on].api.socket), *arguments], stdin, catch_exceptions=False)
         assert not (check and result.exit_code), f"pathmesh {' '.join(arguments)}: {result.output}"
         return subprocess.CompletedProcess(arguments, result.exit_code, result.stdout, result.stderr)
 
     def _prepare(self, name: str, **gossip: str) -> Settings:
         directory = self.directory / name
         (directory / "etc" / "conf.d").mkdir(parents=True)
-        return make_settings(directory, node={"name": name}, gossip=gossip, multipath={"poll_interval_ms": 1000 * POLL_SECONDS})
+        multipath = {"poll_interval_ms": 1000 * POLL_SECONDS, **self._tables.get("multipath", {})}
+        own = {"node": {"name": name}, "gossip": gossip, "proxmox": {"storage_cfg": directory / "pve" / "storage.cfg"}}
+        return make_settings(directory, **self._tables | own | {"multipath": multipath})
 
     async def _join(self, name: str) -> None:
         """Give a node the state that `pathmesh join` leaves."""
@@ -129,8 +144,9 @@ class VirtualCluster:
             serving = asyncio.create_task(agent.server.serve(sockets=[agent.local_socket]))
             try:
                 async with asyncio.TaskGroup() as group:
-                    for component in (node.runner, node.host, node.event_producer):
-                        group.create_task(component.run())
+                    for component in (node.runner, node.host, node.event_producer, node.alerts):
+                        if component is not None:
+                            group.create_task(component.run())
             finally:
                 agent.server.finish()
                 await serving
