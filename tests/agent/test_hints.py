@@ -1,7 +1,8 @@
 """Every command in the hint of a LUN's or a storage's problem works when it is pasted.
 
-The admin is on n1 and the problem is on n2. Commands of `pathmesh` run against a real agent, and those of multipathd against the
-simulated daemon of n2. Other programs would change this machine, so only their arguments and the named host are checked.
+The admin is on n1 and the problem is on n2. Commands of `pathmesh` run against a complete agent in virtual time, and those of
+multipathd against the simulated daemon of n2. Other programs would change this machine, so only their arguments and the named host are
+checked.
 """
 
 import pytest
@@ -11,13 +12,13 @@ from agent.cli.root import root
 from agent.cluster.diagnosis.grouping import group_findings
 from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from apply.cells.storage import PROXMOX_PREFIX
-from scripts.cluster.nodes import Cluster, running, wait_for
 from store.codes.host import DAEMON_CODES
 from store.codes.maps import FLAG_CODES, MAP_CODES, NO_MAP_CODES, PATH_USED_DIRECTLY, SINGLE_POINT_OF_FAILURE, UNKNOWN_STATE_CODES
 from store.codes.storages import COPIED_LUN, PROXMOX_CODES, SESSION_MISSING, STORAGE_CODES
 from store.codes.table import needs_action
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell, pack
 from store.health.matrix import Expectation, Freshness, RowInputs
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.pasting import commands_in, parse
 
 pytestmark = pytest.mark.slow
@@ -50,17 +51,22 @@ REAL_FAULTS = {
 
 
 def run(node, *words):
-    result = CliRunner().invoke(root, ["--socket", str(node.socket), *words], prog_name="pathmesh")
+    result = CliRunner().invoke(root, ["--socket", node.client.path, *words], prog_name="pathmesh")
     assert result.exception is None or isinstance(result.exception, SystemExit), result.exception
     return result
 
 
 @pytest.fixture(scope="module")
-def nodes(tmp_path_factory):
-    cluster = Cluster(tmp_path_factory.mktemp("hints"), 2, settings={"multipath": {"poll_interval_ms": 200, "debounce_ms": 0}})
+def cluster():
+    with virtual_nodes(2) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def nodes(cluster):
     for node in cluster.nodes:
         node.luns.write_text(LUN_FILE)
-    with running(cluster):
+    with cluster.running():
         first = cluster.nodes[0]
         for command in (
             f"lun add {WWID} --alias pool",
@@ -72,12 +78,12 @@ def nodes(tmp_path_factory):
         def states():
             return [cell["state"] for cell in first.get(f"/v1/luns/{WWID}")["nodes"].values()]
 
-        wait_for("the LUN is healthy on both nodes", lambda: states() == ["healthy", "healthy"])
+        cluster.wait_for("the LUN is healthy on both nodes", lambda: states() == ["healthy", "healthy"])
         yield {node.name: node for node in cluster.nodes}
 
 
 @pytest.fixture
-def real_fault(nodes, code):
+def real_fault(cluster, nodes, code):
     """Give the LUN the problem for the duration of the test, if its commands require that."""
     if code not in REAL_FAULTS:
         yield
@@ -87,10 +93,10 @@ def real_fault(nodes, code):
         return code in [found["code"] for found in nodes["n1"].get(f"/v1/luns/{WWID}")["findings"]]
 
     nodes["n2"].luns.write_text(REAL_FAULTS[code])
-    wait_for("the problem is reported", is_reported)
+    cluster.wait_for("the problem is reported", is_reported)
     yield
     nodes["n2"].luns.write_text(LUN_FILE)
-    wait_for("the problem is over", lambda: not is_reported())
+    cluster.wait_for("the problem is over", lambda: not is_reported())
 
 
 def hint_for(kind, name, code):

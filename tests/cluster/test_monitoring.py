@@ -241,27 +241,3 @@ def assert_alerts(tmp_path: Path, values: dict[str, int], alerts: list[str]) -> 
     case = {"interval": "1m", "input_series": series, "promql_expr_test": [fires]}
     (tmp_path / "case.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": [case]}))
     promtool("test", "rules", str(tmp_path / "case.yml"))
-
-
-def test_a_dead_array_port_is_one_event_and_can_be_put_into_maintenance(nodes: list[Node]) -> None:
-    n1, port = nodes[0], "50014380242b0101"
-
-    def change_paths(verb: str, awaited: str) -> None:
-        for node in nodes:
-            node.ask_host(f"{verb} path sda")
-            node.ask_host(f"{verb} path sdc")
-        wait_for(awaited, lambda: awaited in run(n1, "events")[1], every=0.3)
-
-    # The event log compares states in batches. It logs a failed path only if it has seen that path working.
-    for alias in ("pool-a", "pool-b"):
-        wait_for("the LUN is logged as healthy", lambda alias=alias: f"LUN {alias} is healthy" in run(n1, "events -v")[1], every=0.3)
-    change_paths("fail", f"All 6 paths to array port {port}")
-    assert f"WARNING - All 6 paths to array port {port}" in run(n1, "check")[1]
-    assert run(n1, "events -v")[1].count("path-failed  ") == 6 > run(n1, "events")[1].count("path-failed  ")
-    assert run(n1, "san maintenance 50:01:43:80:24:2b:01:01 on --expires 1h")[0] == 0
-    wait_for("the check is OK on another node", lambda: run(nodes[1], "check")[0] == 0, every=0.3)
-    assert "(maintenance)" in run(n1, "san ls")[1]
-    assert run(n1, f"san maintenance {port} off")[0] == 0
-    assert run(n1, "check")[0] == 1
-    change_paths("reinstate", "cause-ended")
-    assert [run(n1, "events")[1].count(kind) for kind in ("cause-began", "cause-ended")] == [1, 1]

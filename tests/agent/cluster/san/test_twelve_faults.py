@@ -1,4 +1,4 @@
-"""Twelve faults and weaknesses of a SAN, as three real agents report them.
+"""Twelve faults and weaknesses of a SAN, as three complete agents in virtual time report them.
 
 Each node has the host ports hba0 (fabric A) and hba1 (fabric B). Each of the controllers CT0 and CT1 has the ports FC0 (fabric A) and
 FC1 (fabric B). The tests share one cluster, but each gets a new array with 20 LUNs, so that no path has a history of failures.
@@ -6,28 +6,25 @@ FC1 (fabric B). The tests share one cluster, but each gets a new array with 20 L
 
 import itertools
 import json
-import tempfile
 from collections.abc import Callable, Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.san import SimulatedSan
+from tests.agent.cluster.san.setups.nodes import VirtualNode, VirtualNodes, virtual_nodes
 
 pytestmark = pytest.mark.slow
 
 LUNS = 20
-SECONDS = 60
 FAILING_OR_VANISHING = pytest.mark.parametrize("vanish", [False, True], ids=["fail", "vanish"])
 
 
 class Site:
     """The cluster and its current array."""
 
-    def __init__(self, cluster: Cluster, san: SimulatedSan) -> None:
-        self.nodes, self.san = cluster.nodes, san
+    def __init__(self, cluster: VirtualNodes, san: SimulatedSan) -> None:
+        self.cluster, self.nodes, self.san = cluster, cluster.nodes, san
         self.n1 = cluster.nodes[0]
 
     def connect(self) -> None:
@@ -35,8 +32,7 @@ class Site:
         self.san.write()
         luns = "".join(f"wwid: {wwid}\n\talias {name}-{self.san.serial}\n\n" for name, wwid in self.san.wwids.items())
         config = f"defaults: global\n\tlearn-window 0\n\nmultipath: san\n\n{luns}"
-        answer = self.n1.ask("PUT", "/v1/config", config, if_match=self.n1.ask("GET", "/v1/config").digest)
-        assert answer.status == 200, answer
+        self.n1.client.request("PUT", "/v1/config", body=config, if_match=self.n1.client.request("GET", "/v1/config").digest())
         expected = sorted(
             (node, self.port(link.host.name), self.port(link.array.name), "up", LUNS)
             for node in self.san.node_names
@@ -75,22 +71,22 @@ class Site:
         self.san.restore(*parts)
         self.san.write()
 
-    def expect(self, read: Callable[[Node], Any], expected: Any) -> None:
+    def expect(self, read: Callable[[VirtualNode], Any], expected: Any) -> None:
         """Wait until `read` returns the expected value on every node that runs."""
 
-        def check(node: Node) -> bool:
+        def check(node: VirtualNode) -> bool:
             if (actual := read(node)) != expected:
                 raise KeyError(actual)  # `wait_for` shows it if the time runs out
             return True
 
         for node in self.nodes:
-            if node.agent is not None:
-                wait_for(f"{node.name} reports {expected}", lambda node=node: check(node), SECONDS, every=0.1)
+            if node.is_running:
+                self.cluster.wait_for(f"{node.name} reports {expected}", lambda node=node: check(node))
 
     def causes(self, *paths: int) -> list[Any]:
         """Wait until all nodes report the same causes with these numbers of paths, and return the causes in that order."""
 
-        def read(node: Node) -> list[Any]:
+        def read(node: VirtualNode) -> list[Any]:
             return sorted(node.get("/v1/san")["causes"], key=lambda cause: (cause["paths"], cause["id"]))
 
         self.expect(lambda node: [cause["paths"] for cause in read(node)], list(paths))
@@ -110,16 +106,15 @@ class Site:
 def new_array() -> Iterator[Callable[..., Site]]:
     """Return a function that connects the shared cluster to a new array. Its arguments are those of `SimulatedSan`."""
     serials = itertools.count(1)
-    with tempfile.TemporaryDirectory() as directory:
-        cluster = Cluster(Path(directory), 3, settings={"multipath": {"poll_interval_ms": 300, "debounce_ms": 0}})
+    with virtual_nodes(3) as cluster:
 
         def connect(**options: Any) -> Site:
-            site = Site(cluster, SimulatedSan(Path(directory), luns=LUNS, serial=next(serials), **options))
+            site = Site(cluster, SimulatedSan(cluster.directory, luns=LUNS, serial=next(serials), **options))
             site.connect()
             return site
 
-        SimulatedSan(Path(directory), luns=0).write()
-        with running(cluster):
+        SimulatedSan(cluster.directory, luns=0).write()
+        with cluster.running():
             yield connect
 
 
@@ -234,7 +229,7 @@ def test_a_node_whose_paths_do_not_return_after_a_controller_restart(new_array: 
     site.restore()
     site.ok_to_stop(second, "yes")
     assert site.n1.get(f"/v1/san/ok-to-stop?parts={second}&settle=3600")["answer"] == "unknown"
-    site.n1.run("san", "ok-to-stop", second, "--wait", "--settle", "2")
+    site.n1.run("san", "ok-to-stop", second, "--wait", "--settle", "2", "--max-wait", "60")
 
 
 def test_a_silent_node_is_no_witness(new_array: Callable[..., Site]) -> None:
