@@ -10,6 +10,7 @@ from agent.features.audit.check import Check
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.results import FoldedWarning, Outcome
 from agent.responses.audit import AuditCheckJson, AuditPlaceJson, AuditReportJson, AuditWarningJson, CheckStatus
+from store.codes.audit.files import HOST_PROBLEM
 from store.codes.finding import Subject, finding
 from store.errors import abbreviate_list, list_nodes
 from store.shell import shell_command
@@ -71,7 +72,7 @@ def _warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) ->
         "evidence": evidence.label_ports(item.warning.evidence),
         **_place_json(item.places, evidence),
         "consequence": item.warning.consequence or check.consequence,
-        "cure": advice.instructions(),
+        "cure": item.warning.cure if check.code == HOST_PROBLEM else advice.instructions(),  # the list has completed its own hints
         "accept_command": shell_command("pathmesh", "audit", "accept", item.id, "--reason", "TEXT"),
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
     }
