@@ -78,6 +78,7 @@ nav:
       - reference/codes.md
       - reference/situations.md
       - reference/apply.md
+      - reference/problems.md
       - reference/luns.md
       - reference/tasks.md
       - reference/storages.md
