@@ -15,7 +15,7 @@ from functools import cached_property, partial
 from pathlib import Path
 
 from agent.base.settings.schema import Settings
-from agent.host.health.hba_ports import host_ports
+from agent.host.hba_ports import host_ports
 from apply.files.host_paths import HostPaths
 from apply.host.io_counters import KernelIoCounters
 from apply.host.run_command import HostProgramRunner

@@ -1,4 +1,4 @@
-"""The facade that wires and runs this host's loops: apply, tasks, health polling and storage polling. It also previews an apply.
+"""The facade that wires and runs this host's loops: apply, tasks, the polls and the slow readers. It also previews an apply.
 
 The apply loop waits for the first health poll, because rendering depends on the installed tools. Every apply is followed
 immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.
@@ -7,7 +7,7 @@ immediately by a poll. The poll loop wakes the apply loop when multipathd starts
 import asyncio
 import os
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -24,33 +24,35 @@ from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX
 from agent.cluster.view.queries.trials import canary_token
 from agent.host.access import HostAccess
 from agent.host.apply_loop import ApplyLoop
+from agent.host.hba_ports import port_sysfs
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
-from agent.host.health.hba_ports import port_sysfs
+from agent.host.health.periodic_checks import Check, PeriodicChecks, clock_check
 from agent.host.health.poll import PollLoop
 from agent.host.monitor_loop import MonitorLoop
-from agent.host.readers.loop import AuditLoop
+from agent.host.readers.runner import Job, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost, Source
+from agent.host.readers.subjects import SubjectReader
 from agent.host.records_cache import CachedRecords
 from agent.host.removal_gate import RemovalGate
 from agent.host.shared_state import HostState
 from agent.host.storage.actions import StorageActions
 from agent.host.storage.allowed_portals import AllowedPortals
-from agent.host.storage.direct_disks import DirectDiskLoop
+from agent.host.storage.direct_disks import DirectDiskReader
 from agent.host.storage.guests.names import GuestNames
 from agent.host.storage.poll import StorageLoop
-from agent.host.storage.proxmox import ProxmoxLoop
+from agent.host.storage.proxmox import ProxmoxMonitor
 from agent.host.storage.proxmox_members import members_cell
 from agent.host.storage.proxmox_polling import StorageCfgWatcher
 from agent.host.tasks.journal import TaskStore
 from agent.host.tasks.loop import TaskLoop
 from agent.responses.host import ApplyEffectsJson, OwnRenderJson
 from apply.cells.direct_disks import DirectDiskReport
+from apply.cells.node_maps import NO_MAPS
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.config.model import Model
 from apply.files.dropins import DropIns
 from apply.files.find_multipaths import choose_find_multipaths
-from apply.files.host_paths import HostPaths
 from apply.files.initramfs import Initramfs
 from apply.files.other_managers import other_manager_notes
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, keeping_overrides, render_diff, render_drop_ins
@@ -136,17 +138,17 @@ class Host:
         )
         self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
         self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
-        self._proxmox: ProxmoxLoop | None = None
+        self._proxmox: ProxmoxMonitor | None = None
         if settings.storage_cfg is not None:
             watcher = StorageCfgWatcher(
                 settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set, is_proxmox_host=access.is_proxmox_host
             )
-            self._proxmox = ProxmoxLoop(name, watcher, self._storage_loop, view, records, root=access.guarded_root)
+            self._proxmox = ProxmoxMonitor(name, watcher, self._storage_loop, view, records, root=access.guarded_root)
         self.storages = StorageActions(
             name, view, self._storage_loop, self._write_guard, removal_gate, access.guarded_root, read_only=self.monitor_only
         )
         """The operations that an admin can request on this host's storages."""
-        self._direct_disks: DirectDiskLoop | None = None
+        self._direct_disks: DirectDiskReader | None = None
         self._has_no_devices = False
         if (root := access.polled_root) is not None:
             scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path))
@@ -155,20 +157,14 @@ class Host:
                 if settings.proxmox_dir
                 else None
             )
-            self._direct_disks = DirectDiskLoop(scan, multipath.poll_interval_ms / 1000, self._state.poll.set, names=names)
-        self._audit = AuditLoop(
-            readers,
-            AuditHost(
-                name,
-                settings,
-                access,
-                view,
-                records,
-                SharedSnapshot(partial(access.daemon_control, reply_cache)),
-                trial=lambda: canary_token(view.config, name),
-            ),
-            self._state.poll.set,
-        )
+            self._direct_disks = DirectDiskReader(scan, multipath.poll_interval_ms / 1000, self._state.poll.set, names=names)
+        snapshot = SharedSnapshot(partial(access.daemon_control, reply_cache))
+        audit_host = AuditHost(name, settings, access, view, records, snapshot, trial=lambda: canary_token(view.config, name))
+        self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in readers]
+        initiators = DuplicateIqnCheck(name, view) if access.has_tools else None
+        self._checks = PeriodicChecks(_periodic_checks(access, initiators, clock_skew), self._state.poll.set)
+        self._readers = ReaderRunner(self._reader_jobs())
+        self._own_maps = NO_MAPS
         self._poll_loop = PollLoop(
             self._state,
             client=client,
@@ -183,10 +179,9 @@ class Host:
             notes=access.notes,
             ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
             monitored=self._proxmox.requested.monitored if self._proxmox is not None else None,
-            checks=_periodic_checks(self._paths, real=access.has_tools),
-            initiators=DuplicateIqnCheck(name, view) if access.has_tools else None,
+            check_notes=self._checks.notes,
+            initiators=initiators,
             has_no_devices=lambda: self._has_no_devices,
-            clock_offsets=clock_skew.offsets,
             reply_cache=reply_cache,
         )
         self.tasks = TaskLoop(
@@ -215,9 +210,18 @@ class Host:
             report_outcome=self._poll_loop.report_outcome,
         )
 
+    def _reader_jobs(self) -> list[Job]:
+        """Return the jobs of all slow readers of this host."""
+        jobs = [*self._checks.jobs, *(subject.job for subject in self._subjects)]
+        if self._direct_disks is not None:
+            jobs.append(self._direct_disks.job)
+        if self._proxmox is not None:
+            jobs += self._proxmox.jobs
+        return jobs
+
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information."""
-        cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells(), *self._audit.cells()]
+        cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells(), *(subject.cell for subject in self._subjects)]
         if self._proxmox is not None:
             return [*self._proxmox.cells(cells), self._proxmox.members_cell(cells)]
         return [*cells, members_cell(Members(), error="the setting proxmox.storage_cfg is empty" if self._access.is_proxmox_host else "")]
@@ -281,7 +285,9 @@ class Host:
         self.apply_loop.on_change(change)
         self.tasks.on_change(change)
         if self._state.name in change.health:
-            self._audit.on_report()
+            before, self._own_maps = self._own_maps, self._view.maps(self._state.name)
+            if before is not self._own_maps:
+                self._readers.on_maps_changed()
         if not change.keys and not change.settled:
             return
         self.portals.on_change(change)
@@ -299,22 +305,19 @@ class Host:
             if self._proxmox is not None:
                 await self._proxmox.load()
             await self.tasks.load()
-            scans = [loop.refresh_users for loop in (self._storage_loop, self._direct_disks, self._proxmox) if loop is not None]
-            scans.append(self._audit.refresh)
+            scans = (self._storage_loop.refresh_users, self._readers.refresh)
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._audit.run(self._state.polled), name="audit")
+                group.create_task(self._readers.run(self._state.polled), name="readers")
                 group.create_task(self._poll_loop.link_ages.serve_requests(scans, self._state.poll.set), name="poll-requests")
                 group.create_task(self.portals.run(), name="portals")
                 group.create_task(self._poll_loop.run(), name="health")
                 group.create_task(self.apply_loop.run(), name="apply")
                 group.create_task(self.tasks.run(), name="tasks")
                 group.create_task(self._storage_loop.run(), name="storages")
-                if self._direct_disks is not None:
-                    group.create_task(self._direct_disks.run(), name="direct-disks")
-                if self._proxmox is not None:
-                    group.create_task(self._proxmox.run(), name="proxmox")
         finally:
             self.apply_loop.on_stop()
+            if self._direct_disks is not None:
+                await self._direct_disks.stop()
 
     @property
     def connectivity(self) -> Connectivity:
@@ -362,10 +365,15 @@ def _busy_timeout(model: Model) -> float:
     return int(model.defaults.get("uxsock_timeout", "0")) / 1000
 
 
-def _periodic_checks(paths: HostPaths, *, real: bool) -> list[Callable[[], Sequence[str]]]:
+def _periodic_checks(access: HostAccess, initiators: DuplicateIqnCheck | None, clock_skew: ClockSkew) -> dict[str, Check]:
     """Return the periodic host checks. The initramfs belongs to the real machine, so it is not checked for a simulated multipathd."""
-    initramfs = Initramfs(paths)
-    return [partial(other_manager_notes, paths), *([initramfs.notes] if real else [])]
+    checks: dict[str, Check] = {"other-managers": partial(run_in_thread, other_manager_notes, access.paths)}
+    if access.has_tools:
+        checks["initramfs"] = partial(run_in_thread, Initramfs(access.paths).notes)
+    if initiators is not None:
+        checks["initiators"] = initiators.notes
+    checks["clock"] = clock_check(clock_skew.offsets)
+    return checks
 
 
 def _preview_json(preview: ApplyPreview) -> ApplyEffectsJson:

@@ -10,6 +10,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from apply.host.iscsi.sessions import initiator_names
 from store.codes.finding import encode_note
 from store.codes.host import SAME_INITIATOR
+from store.threads import run_in_thread
 
 
 class DuplicateIqnCheck:
@@ -21,13 +22,9 @@ class DuplicateIqnCheck:
         self._view = view
         self._root = root
 
-    def refresh(self) -> Sequence[str]:
-        """Read the local initiator names. This alone never produces a note."""
-        self.names = initiator_names(self._root)
-        return ()
-
-    def notes(self) -> Sequence[str]:
-        """Return a note for each name that a peer also uses. All affected nodes produce the same text."""
+    async def notes(self) -> Sequence[str]:
+        """Read the local names, and return a note for each that a peer also uses. All affected nodes produce the same text."""
+        self.names = await run_in_thread(initiator_names, self._root)
         peers = [node for node in self._view.fresh_nodes() if node != self._name]
         peer_names = {name for node in peers if self.names for name in self._view.node_facts(node).initiators or ()}
         return [

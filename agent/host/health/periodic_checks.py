@@ -3,61 +3,49 @@
 Each check produces notes for admins. A note starts with its code.
 """
 
-import asyncio
-from collections.abc import Callable, Mapping, Sequence
-
-import structlog
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 
 from agent.host.health.clock_check import ClockCheck
-from store.threads import run_in_thread
+from agent.host.readers.runner import Job
 
 HOST_CHECK_SECONDS = 60.0
 
-log = structlog.get_logger("host")
+Check = Callable[[], Awaitable[Sequence[str]]]
 
 
 class PeriodicChecks:
-    """Runner for the blocking `checks`, which return notes, and for the wall clock check.
+    """The latest notes of the named `checks`, in their order. A check that fails produces no notes."""
 
-    `clock_offsets()` returns the peers' clock offsets in seconds. `peer_notes()` returns notes that are derived from the peers' reports.
-    `on_notes_changed()` is called when the notes change.
-    """
-
-    def __init__(
-        self,
-        checks: Sequence[Callable[[], Sequence[str]]],
-        clock_offsets: Callable[[], Mapping[str, float]],
-        on_notes_changed: Callable[[], None],
-        *,
-        peer_notes: Callable[[], Sequence[str]] = tuple,
-        interval: float = HOST_CHECK_SECONDS,
-        clock: ClockCheck | None = None,
-    ) -> None:
-        self.notes: tuple[str, ...] = ()
-        self._checks = checks
-        self._clock_offsets = clock_offsets
+    def __init__(self, checks: Mapping[str, Check], on_notes_changed: Callable[[], None]) -> None:
+        self._notes: dict[str, tuple[str, ...]] = dict.fromkeys(checks, ())
         self._on_notes_changed = on_notes_changed
-        self._peer_notes = peer_notes
-        self._interval = interval
-        self._clock = clock or ClockCheck()
+        self.jobs = [Job(name, partial(self._run, name, check), HOST_CHECK_SECONDS) for name, check in checks.items()]
 
-    async def run(self) -> None:
-        """Run the checks periodically until cancelled."""
-        while True:
-            await self.run_once()
-            await asyncio.sleep(self._interval)
+    def notes(self) -> list[str]:
+        """Return the notes of all checks."""
+        return [note for notes in self._notes.values() for note in notes]
 
-    async def run_once(self) -> None:
-        """Run all checks once. A check that fails produces no notes."""
-        notes: list[str] = []
-        for check in self._checks:
-            try:
-                notes += await run_in_thread(check)
-            except Exception as error:  # the host's files can contain anything
-                log.error("failed to check the host", why=str(error), exc_info=True)
-        notes += self._peer_notes()
-        clock_note = self._clock.note(self._clock_offsets())
-        all_notes = tuple([*notes, clock_note] if clock_note else notes)
-        changed, self.notes = all_notes != self.notes, all_notes
-        if changed:
+    async def _run(self, name: str, check: Check, requested: bool) -> None:
+        try:
+            notes = tuple(await check())
+        except Exception:
+            self._store(name, ())
+            raise
+        self._store(name, notes)
+
+    def _store(self, name: str, notes: tuple[str, ...]) -> None:
+        if notes != self._notes[name]:
+            self._notes[name] = notes
             self._on_notes_changed()
+
+
+def clock_check(offsets: Callable[[], Mapping[str, float]]) -> Check:
+    """Return the check of the wall clock. `offsets()` returns the peers' clock offsets in seconds."""
+    clock = ClockCheck()
+
+    async def check() -> Sequence[str]:
+        note = clock.note(offsets())
+        return [note] if note else []
+
+    return check

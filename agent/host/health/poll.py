@@ -25,7 +25,6 @@ from agent.host.health.map_format import MapFormat
 from agent.host.health.needed_luns import needed_luns
 from agent.host.health.path_questions import PathQuestions
 from agent.host.health.peer_path_counts import PeerPathCounts
-from agent.host.health.periodic_checks import PeriodicChecks
 from agent.host.health.uevents import UeventWatcher
 from agent.host.shared_state import HostState
 from agent.host.storage.proxmox_luns import Monitored
@@ -111,10 +110,9 @@ class PollLoop:
         io_counters: IoCounters | None = None,
         ports: PortCollector | None = None,
         notes: Callable[[], tuple[str, ...]] = tuple,
-        checks: Sequence[Callable[[], Sequence[str]]] = (),
+        check_notes: Callable[[], Sequence[str]] = tuple,
         initiators: DuplicateIqnCheck | None = None,
         monitored: Callable[[], Monitored] | None = None,
-        clock_offsets: Callable[[], Mapping[str, float]] = dict,
         reply_cache: ReplyCache | None = None,
         has_no_devices: Callable[[], bool] = lambda: False,
         uptime: Callable[[], float] = lambda: boottime_ms() / 1000,
@@ -123,8 +121,8 @@ class PollLoop:
 
         `monitored()` returns the LUNs to check. The default is those of the configuration.
 
-        `checks` run periodically (see `PeriodicChecks`), as does the `initiators` check on a real host. `clock_offsets()` returns
-        the peers' clock offsets, and `uptime()` the seconds since boot. Without `usage`, the usage of all maps is unknown.
+        `check_notes()` returns the notes of the periodic checks, of which `initiators` is one on a real host. `uptime()` returns the
+        seconds since boot. Without `usage`, the usage of all maps is unknown.
         `has_no_devices()` returns whether the host is simulated without block devices. `scsi_devices()` is called only to ask a
         suspect path for its WWID.
         """
@@ -178,9 +176,7 @@ class PollLoop:
         self._complete_maps: set[str] = set()
         """The maps that apply is waiting for and that had all their paths at the last poll."""
         self._initiators = initiators
-        if initiators is not None:
-            checks = [*checks, initiators.refresh]
-        self._checks = PeriodicChecks(checks, clock_offsets, state.poll.set, peer_notes=initiators.notes if initiators else tuple)
+        self._check_notes = check_notes
         self._uevents: UeventWatcher | None = None
         if state.settings.udev == "auto":
             self._uevents = UeventWatcher(state.poll.set, lambda: self._last_duration, on_device=self._wrong_disks.expire)
@@ -226,7 +222,6 @@ class PollLoop:
         """Poll until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._poll_forever(), name="polls")
-            group.create_task(self._checks.run(), name="host-checks")
             group.create_task(self._questions.run(), name="path-questions")
             if self._uevents is not None:
                 group.create_task(self._uevents.run(), name="kernel-events")
@@ -399,7 +394,7 @@ class PollLoop:
     def _with_agent_facts(self, facts: Cell) -> Cell:
         """Return the facts cell extended with the agent's own data: notes, feature level, version, initiators and baseline request."""
         uevent_notes = [self._uevents.note] if self._uevents is not None and self._uevents.note else []
-        notes = [*self._checks.notes, *uevent_notes, *self._state.extra_notes]
+        notes = [*self._check_notes(), *uevent_notes, *self._state.extra_notes]
         initiators = self._initiators.names if self._initiators is not None else ()
         backports = self.backports.keywords
         inputs = (

@@ -1,16 +1,14 @@
-"""The loop that finds the SAN disks that this host uses through a path device instead of a map."""
+"""The reader that finds the SAN disks that this host uses through a path device instead of a map."""
 
-import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
-import structlog
 from msgspec.structs import replace
 
+from agent.host.readers.runner import Job
 from agent.host.storage.guests.names import GuestNames, named_guests
 from apply.cells.direct_disks import GUESTS_PER_DISK, DirectDisk, DirectDiskReport, PathlessStorage, direct_disk_cells
 from apply.volumes.direct.scan import confirm_uses
-from store.errors import PathmeshError
 from store.health.cells import Cell
 
 POLLS_PER_SCAN = 5
@@ -18,11 +16,12 @@ POLLS_PER_SCAN = 5
 STALE_SECONDS = 90.0
 """How long the result of a scan is valid, but at least three times the time between scans."""
 
-log = structlog.get_logger("host")
 
+class DirectDiskReader:
+    """The last result of `scan(full)`, which a failure leaves in place. A simulated host without devices returns None.
 
-class DirectDiskLoop:
-    """Loop that calls `scan(full)`, and then `on_change()` if the result has changed. A simulated host without devices returns None."""
+    `on_change()` is called when the result changes. A requested scan is a full one, which uses no cached users.
+    """
 
     def __init__(
         self,
@@ -37,11 +36,11 @@ class DirectDiskLoop:
         self._on_change = on_change
         self._monotonic = monotonic
         self._names = names
-        self._lock = asyncio.Lock()
         self._report: DirectDiskReport | None = None
         self._published: tuple[object, list[Cell]] = (None, [])
         """The last cells, and the inputs that they were built from."""
         self._scanned_at = monotonic()
+        self.job = Job("direct-disks", self._read, self._interval, on_request=True)
 
     def cells(self, pathless: Sequence[PathlessStorage] = (), unread: Sequence[str] = ()) -> list[Cell]:
         """Return the cells to publish: none before the first scan, and the last result marked as unknown while scans fail or hang.
@@ -61,30 +60,13 @@ class DirectDiskLoop:
             )
         return self._published[1]
 
-    async def run(self) -> None:
-        """Scan until cancelled."""
-        try:
-            while True:
-                await self.run_once()
-                await asyncio.sleep(self._interval)
-        finally:
-            if self._names is not None:
-                await self._names.stop()
+    async def stop(self) -> None:
+        """Cancel the reading of the guests' names, which runs in the background."""
+        if self._names is not None:
+            await self._names.stop()
 
-    async def run_once(self) -> None:
-        """Scan once. A failure leaves the last result in place."""
-        try:
-            await self._update(full=False)
-        except Exception as error:  # the loop must survive whatever the host's files contain
-            log.error("failed to scan for disks without a map", why=str(error), exc_info=not isinstance(error, PathmeshError | OSError))
-
-    async def refresh_users(self) -> None:
-        """Scan all users now. A failure is raised."""
-        await self._update(full=True)
-
-    async def _update(self, *, full: bool) -> None:
-        async with self._lock:
-            report = await self._scan(full)
+    async def _read(self, requested: bool) -> None:
+        report = await self._scan(requested)
         if report is not None:
             report = report._replace(disks=confirm_uses(report.disks, self._report.disks if self._report is not None else ()))
             if self._names is not None:

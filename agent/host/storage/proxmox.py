@@ -1,6 +1,5 @@
 """Read-only monitoring of the Proxmox VE storages that are backed by LUNs on this node."""
 
-import asyncio
 import socket
 import time
 from collections.abc import Collection, Mapping
@@ -11,11 +10,12 @@ import msgspec
 import structlog
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.host.readers.runner import Job
 from agent.host.storage.poll import StorageLoop
 from agent.host.storage.proxmox_absent import LoginGrace, absent_luns
 from agent.host.storage.proxmox_luns import RequestedOnHost
 from agent.host.storage.proxmox_members import members_cell, shared_storages
-from agent.host.storage.proxmox_polling import ProxmoxRecord, StorageCfgWatcher, poll_periodically
+from agent.host.storage.proxmox_polling import PROXMOX_POLL_SECONDS, ProxmoxRecord, StorageCfgWatcher
 from apply.cells.direct_disks import PathlessStorage
 from apply.cells.node_facts import NodeFacts
 from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages
@@ -46,13 +46,13 @@ _RESERVED_BYTES = 4096
 log = structlog.get_logger("host")
 
 
-class ProxmoxLoop:
-    """Loop that adds the health of Proxmox VE's storages to the cells of a poll."""
+class ProxmoxMonitor:
+    """The health of Proxmox VE's storages, which is added to the cells of a poll. Call `load` before the `jobs` run."""
 
     def __init__(
         self, name: str, cfg: StorageCfgWatcher, storages: StorageLoop, view: ClusterView, records: Records, *, root: Path = Path("/")
     ) -> None:
-        """Create the loop. `name` is the node's Pathmesh name. Proxmox VE uses the host name, which may differ."""
+        """Create the monitor. `name` is the node's Pathmesh name. Proxmox VE uses the host name, which may differ."""
         self._names = frozenset({name, socket.gethostname().partition(".")[0]})
         self._name = name
         self.requested = RequestedOnHost(name, self._names, cfg, view)
@@ -70,12 +70,10 @@ class ProxmoxLoop:
         """The same for the shared storages that `members_cell` reports, by storage ID."""
         self._omitted = 0
         self._grace = LoginGrace()
-
-    async def run(self) -> None:
-        """Poll until cancelled. Call `load` first."""
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self._cfg.run(), name="storage-cfg")
-            group.create_task(poll_periodically(self.poll), name="proxmox-storages")
+        self.jobs = [
+            Job("storage-cfg", lambda _: cfg.poll(), PROXMOX_POLL_SECONDS, on_request=True),
+            Job("proxmox-storages", lambda _: self.poll(), PROXMOX_POLL_SECONDS),
+        ]
 
     async def load(self) -> None:
         """Load what an earlier run of the agent saved. The first health poll needs it to notice a LUN that was lost meanwhile."""
@@ -89,10 +87,6 @@ class ProxmoxLoop:
             self._pools = await run_in_thread(pools_on, self._storages.usage.wwids_by_device_number(), self._root)
             self._imported = await run_in_thread(imported_pools, self._root)
         await self._record.save(dict(self._luns))
-
-    async def refresh_users(self) -> None:
-        """Read storage.cfg now."""
-        await self._cfg.poll()
 
     def pathless(self) -> tuple[list[PathlessStorage], tuple[str, ...]]:
         """Return this node's storages without host paths, and the sources that could not be read."""

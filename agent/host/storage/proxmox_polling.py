@@ -1,4 +1,4 @@
-"""Polling of Proxmox VE: the read-only watcher of its files, and the poll timer and saved records that `ProxmoxLoop` shares.
+"""Polling of Proxmox VE: the read-only watcher of its files, and the saved records that `ProxmoxMonitor` shares.
 
 storage.cfg, multipath.cfg and .members are on pmxcfs, a FUSE file system. While pmxcfs hangs, any process that touches a file hangs
 too. The files are therefore read by a subprocess, one at a time. The agent does not block on it, and has no stuck thread that could
@@ -10,9 +10,8 @@ It could also miss a change, because pmxcfs timestamps have a resolution of one 
 Only the fields that the parsers extract are kept. The text is discarded immediately.
 """
 
-import asyncio
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Generic, TypeVar
@@ -63,7 +62,6 @@ class StorageCfgWatcher:
         self._is_proxmox_host = is_proxmox_host
         self._read_error = "not read yet"
         self._truncated = False
-        self._lock = asyncio.Lock()
         self.luns: tuple[ProxmoxLun, ...] = ()
         """The entries of multipath.cfg."""
         self._luns_record = ProxmoxRecord[tuple[ProxmoxLun, ...]](records, MULTIPATH_CFG, ())
@@ -89,21 +87,13 @@ class StorageCfgWatcher:
         reason = self._read_error or ("too large" if self._truncated else "")
         return (f"{self._file} ({reason})",) if reason else ()
 
-    async def run(self) -> None:
-        """Read until cancelled. Call `load` first."""
-        await poll_periodically(self.poll)
-
     async def load(self) -> None:
         """Load the storages and LUNs that an earlier run of the agent saved."""
         self.storages = await self._record.load(tuple[ProxmoxStorage, ...])
         self.luns = await self._luns_record.load(tuple[ProxmoxLun, ...])
 
     async def poll(self) -> None:
-        """Read each file once. If that fails, keep its previous content."""
-        async with self._lock:
-            await self._poll()
-
-    async def _poll(self) -> None:
+        """Read each file once. If that fails, keep its previous content. Calls must not overlap."""
         was_old = self.is_stale
         expects_file = self._is_proxmox_host or bool(self.storages or self.luns or self.pathless)
         if not expects_file and not self._directory_exists():
@@ -198,19 +188,6 @@ class StorageCfgWatcher:
         if (storages, pathless) != (self.storages, self.pathless):
             self.storages, self.pathless = storages, pathless
             self._on_update()
-
-
-async def poll_periodically(poll: Callable[[], Awaitable[object]]) -> None:
-    """Call `poll` every `PROXMOX_POLL_SECONDS` until cancelled. An exception ends only that call.
-
-    Only the type of the exception is logged, because its message or a variable in its traceback may contain a password.
-    """
-    while True:
-        try:
-            await poll()
-        except Exception as error:  # the host's files can contain anything
-            log.error("failed to poll Proxmox VE", why=type(error).__name__)
-        await asyncio.sleep(PROXMOX_POLL_SECONDS)
 
 
 class ProxmoxRecord(Generic[RecordValue]):

@@ -10,8 +10,11 @@ import msgspec
 import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
+from agent.host import loops
 from gossip.engine import Engine
 from scripts.cluster.nodes import wait_for
+from store.codes.finding import encode_note
+from store.codes.host import DUPLICATE_MULTIPATH_OWNER
 from store.health.cells import GOSSIP_REACH, NODE_FACTS
 from store.replica.auth.members import Member, MemberState, Role
 from store.replica.feature_level import MAX_LEVEL
@@ -167,3 +170,14 @@ def test_a_restored_database_that_has_forgotten_its_peers_removes_nothing(node: 
         engine._replication.divergence.diverged.clear()
         engine._replication.divergence._agreed.clear()
         engine._state.identity = identity
+
+
+def test_the_note_of_a_periodic_check_is_published(
+    tmp_path: Path, settings_in: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    note = encode_note(DUPLICATE_MULTIPATH_OWNER, "another tool writes the same settings")
+    monkeypatch.setattr(loops, "other_manager_notes", lambda _: (note,))
+    settings = settings_in(tmp_path)
+    init_cluster(settings, "n1", "san")
+    with live_node(settings, luns=(WWID,)) as node:
+        wait_for("the note is published", lambda: note in node.call(lambda: node.node.view.node_facts("n1").notes))

@@ -12,10 +12,9 @@ from agent.cluster.diagnosis.direct_use import single_path_uses
 from agent.cluster.diagnosis.nagios import check_cluster
 from agent.cluster.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
 from agent.cluster.diagnosis.scope import scope_to_node
-from agent.host.storage.direct_disks import STALE_SECONDS, DirectDiskLoop
 from agent.reports.drift import drift_findings, map_differences
 from agent.reports.status import status_body
-from apply.cells.direct_disks import DirectDisk, DirectDiskReport, DirectDisks, direct_disk_cells
+from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.multipath_map import no_paths
 from store.codes.entry import Code
 from store.codes.maps import NAMES_DIFFER
@@ -73,23 +72,6 @@ def test_the_missing_map_of_a_configured_lun_is_explained_and_not_reported_twice
         "create-failed"
     ]
     assert diagnose_cluster(evidence(DISK, row_of(n2=lun("pending", "apply-in-progress")))).findings == ()
-
-
-async def test_the_last_result_becomes_unknown_while_scans_fail() -> None:
-    now, results = [0.0], [[DISK], [DISK]]
-
-    async def scan(full: bool) -> DirectDiskReport:
-        if not results:
-            raise OSError("sysfs is unreadable")
-        return DirectDiskReport(results.pop(), True)
-
-    loop = DirectDiskLoop(scan, 2.0, lambda: None, lambda: now[0])
-    assert loop.cells() == []
-    for _ in range(3):
-        await loop.run_once()
-    assert [cell.state for cell in loop.cells()] == ["healthy"]
-    now[0] = STALE_SECONDS + 1
-    assert [(cell.state, cell.read(DirectDisks).disks) for cell in loop.cells()] == [("unknown", [DISK])]
 
 
 def drift(row: Row, changing: Sequence[str] = (), excluded: Sequence[str] = (), shown: Sequence[tuple[str, Code]] = ()) -> list[str]:

@@ -11,7 +11,7 @@ import pytest
 from agent.cluster.san.nvme_sources import nvme_sources, with_sources
 from agent.cluster.san.paths import InUse, PathState, Pattern, SanPath
 from agent.cluster.san.ports import path_ends
-from agent.host.health.hba_ports import port_sysfs
+from agent.host.hba_ports import port_sysfs
 from apply.cells.ports import AMBIGUOUS, MAX_ARRAY_PORTS, MAX_LOCAL_LUNS, ArrayPort, HostPort, LocalLun, PortFacts
 from apply.health.baseline import Baseline
 from apply.health.classify import PathClass

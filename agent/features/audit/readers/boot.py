@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Sequence
 from msgspec.structs import replace
 
 from agent.features.audit.readers.shared_groups import SharedGroupReader
-from agent.host.health.hba_ports import port_sysfs
+from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
 from apply.files.allow_list_file import WwidsError

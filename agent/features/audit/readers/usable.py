@@ -1,7 +1,6 @@
 """The reader for the checks that LUNs with working paths are usable."""
 
 import asyncio
-import threading
 import time
 from collections import defaultdict
 from collections.abc import Collection, Mapping
@@ -48,18 +47,15 @@ class _Monitors:
         self._file_systems = FileSystemMonitor(memory.mounts)
         self._maps = NO_MAPS
         self._devices: dict[str, MapDevices] = {}
-        self._lock = threading.Lock()
-        """The thread of a cancelled reading may still be running."""
 
     def scan(self, maps: NodeMaps, complete: bool, has_nvme: bool, full: bool) -> tuple[UsableFacts, Memory]:
         """Scan the host, and return the facts and the state to store. This call blocks."""
-        with self._lock:
-            if maps is not self._maps:
-                self._maps, self._devices = maps, _map_devices(maps)
-            inventory, now = Inventory(self._root), time.monotonic()
-            self._file_systems.scan(inventory, now, time.time(), full=full)
-            self._io.scan(inventory, self._devices, now, complete=complete, full=full)
-            return self._facts(now, has_nvme), Memory(self._boot_id, self._io.confirmed(), self._file_systems.mounts)
+        if maps is not self._maps:
+            self._maps, self._devices = maps, _map_devices(maps)
+        inventory, now = Inventory(self._root), time.monotonic()
+        self._file_systems.scan(inventory, now, time.time(), full=full)
+        self._io.scan(inventory, self._devices, now, complete=complete, full=full)
+        return self._facts(now, has_nvme), Memory(self._boot_id, self._io.confirmed(), self._file_systems.mounts)
 
     def _facts(self, now: float, has_nvme: bool) -> UsableFacts:
         failing, gaps = self._io.results(now)

@@ -19,10 +19,11 @@ from agent.features.audit.report.document import report_json
 from agent.features.audit.results import run_check
 from agent.features.audit.table import CHECKS
 from agent.host.access import HostAccess
-from agent.host.health.hba_ports import port_sysfs
-from agent.host.readers.loop import READ_TIMEOUT_SECONDS, AuditLoop
+from agent.host.hba_ports import port_sysfs
+from agent.host.readers.runner import READ_TIMEOUT_SECONDS, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost
+from agent.host.readers.subjects import SubjectReader
 from agent.responses.audit import AuditReportJson
 from apply.cells.direct_disks import DirectDiskReport, direct_disk_cells
 from apply.config.model import Model
@@ -64,11 +65,11 @@ async def local_report_json(settings: Settings) -> AuditReportJson:
     polled = await collector.poll()
     direct = await _scan_direct_disks(access, collector)
     host = AuditHost(name, settings, access, GivenCells({name: polled}), records, SharedSnapshot(access.daemon_control), is_local=True)
-    readers = AuditLoop(SOURCES, host, lambda: None)
-    await readers.refresh(READ_TIMEOUT_SECONDS)
+    subjects = [SubjectReader(source, host, lambda: None) for source in SOURCES]
+    await ReaderRunner([subject.job for subject in subjects]).refresh(READ_TIMEOUT_SECONDS)
 
     disks = direct_disk_cells(direct.disks, time.time(), unread=direct.unread) if direct is not None else []
-    cells = GivenCells({name: [*polled, *disks, *readers.cells()]})
+    cells = GivenCells({name: [*polled, *disks, *(subject.cell for subject in subjects)]})
     aliases = {wwid: cell.inventory.alias for wwid, cell in cells.maps(name).cells.items()}
     evidence = AuditEvidence(cells, [name], name_of=lambda wwid: aliases.get(wwid) or wwid, problems=list(_problems(cells, name, direct)))
     outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]

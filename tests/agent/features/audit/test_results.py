@@ -1,10 +1,8 @@
 """Folding, acceptances, and the rule that missing facts never pass."""
 
-import asyncio
 import json
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -15,8 +13,6 @@ from agent.features.audit.report.cluster import _add_san_findings
 from agent.features.audit.report.document import report_json, status_of
 from agent.features.audit.results import run_check
 from agent.features.audit.table import CHECKS
-from agent.host.readers.loop import SubjectLoop
-from agent.host.readers.source import Source
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.files import FileFacts
 from scripts.golden.host.audit import FILE_FACTS, WARNING
@@ -96,17 +92,6 @@ def test_no_check_passes_with_an_unreachable_or_a_silent_node():
 
 def test_a_check_that_raises_is_not_checked():
     assert status_of(run_check(CHECK._replace(run=lambda _: 1 / 0), evidence_of(n1=[FileFacts()]), Acceptances({}))) == "not-checked"
-
-
-@pytest.mark.anyio
-async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_hangs():
-    answers, sent = asyncio.Queue(), []
-    loop = SubjectLoop(Source(FileFacts, lambda _: SimpleNamespace(read=lambda _: answers.get())), None, lambda: sent.append(loop.cell))
-    for _ in range(2):
-        answers.put_nowait(FILE_FACTS)
-        await loop.read(10, requested=False)
-    await loop.read(0, requested=True)
-    assert [read_facts(cell, FileFacts) for cell in sent] == [(FILE_FACTS, ""), (FILE_FACTS, "reading the facts takes too long")]
 
 
 def test_the_golden_files_are_read():

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
-from agent.host.health.periodic_checks import PeriodicChecks
 from apply.cells.node_facts import NodeFacts
 
 pytestmark = pytest.mark.anyio
@@ -27,15 +26,10 @@ async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Pa
     received = [*facts]
     view: Any = SimpleNamespace(node_facts=facts.__getitem__, fresh_nodes=lambda: received)
     found = DuplicateIqnCheck("n1", view, tmp_path)
-    checks = PeriodicChecks([found.refresh], dict, lambda: None, peer_notes=found.notes)
-    await checks.run_once()
-    assert (found.names, checks.notes) == ((), ()), "it has no session"
+    assert (await found.notes(), found.names) == ([], ()), "it has no session"
     sessions(tmp_path, OWN, OWN)
-    await checks.run_once()
-    assert (found.names, checks.notes) == ((OWN,), ())
+    assert (await found.notes(), found.names) == ([], (OWN,))
     sessions(tmp_path, OWN, MASTER.upper())
-    await checks.run_once()
-    assert checks.notes == (f"same-initiator: several hosts have the iSCSI initiator name {MASTER}",)
+    assert await found.notes() == [f"same-initiator: several hosts have the iSCSI initiator name {MASTER}"]
     received.remove("n2")
-    await checks.run_once()
-    assert checks.notes == ()
+    assert await found.notes() == []

@@ -11,7 +11,8 @@ import msgspec
 import pytest
 
 from agent.cluster.view.reported_cells import GivenCells
-from agent.host.storage.proxmox import ProxmoxLoop
+from agent.host.readers.runner import ReaderRunner
+from agent.host.storage.proxmox import ProxmoxMonitor
 from agent.host.storage.proxmox_absent import LoginGrace
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.proxmox import ProxmoxFacts
@@ -53,9 +54,9 @@ class Rig:
         self.records, self.root = MemoryRecords(), root
         self.loop = self.new_loop()
 
-    def new_loop(self) -> ProxmoxLoop:
+    def new_loop(self) -> ProxmoxMonitor:
         given: Any = (self.cfg, self.host, self.view)
-        return ProxmoxLoop("n1", *given, self.records, root=self.root)
+        return ProxmoxMonitor("n1", *given, self.records, root=self.root)
 
     def cells_by_kind(self) -> Mapping[str, Cell]:
         return {cell.kind: cell for cell in self.loop.cells([MAP, FACTS])}
@@ -66,6 +67,16 @@ class Rig:
 
 async def test_a_host_without_proxmox_storages_reports_its_cells_unchanged() -> None:
     assert Rig().loop.cells([MAP, FACTS]) == [MAP, FACTS]
+
+
+async def test_a_request_reads_storage_cfg_and_fails_with_it() -> None:
+    async def poll() -> None:
+        raise ValueError("odd file")
+
+    rig = Rig()
+    rig.cfg.poll = poll
+    with pytest.raises(ValueError, match="odd file"):
+        await ReaderRunner(rig.loop.jobs).refresh()
 
 
 async def test_a_storage_that_was_present_is_missed_even_after_a_restart() -> None:

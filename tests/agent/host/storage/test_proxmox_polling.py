@@ -1,6 +1,5 @@
 """Watching Proxmox VE's storage.cfg. The last reading is retained while the file is missing or reads hang."""
 
-import asyncio
 import os
 import threading
 from collections.abc import Callable
@@ -120,23 +119,6 @@ async def test_a_full_disk_does_not_prevent_reading_and_the_save_is_retried(rig:
     restarted = rig.new_watcher()
     await restarted.load()
     assert restarted.storages == rig.cfg.storages
-
-
-async def test_a_failed_read_is_retried_and_does_not_log_the_file_content(monkeypatch: pytest.MonkeyPatch, capfd: Any) -> None:
-    monkeypatch.setattr(proxmox_polling, "PROXMOX_POLL_SECONDS", 0)
-    looks = 0
-
-    async def look() -> None:
-        nonlocal looks
-        looks += 1
-        if looks > 2:
-            raise asyncio.CancelledError
-        raise ValueError("hunter2")
-
-    with pytest.raises(asyncio.CancelledError):
-        await proxmox_polling.poll_periodically(look)
-    output = "".join(capfd.readouterr())
-    assert looks == 3 and "ValueError" in output and "hunter2" not in output
 
 
 async def test_multipath_cfg_survives_an_unmounted_pmxcfs_and_a_restart_but_not_its_removal(rig: Rig) -> None:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.host.health.hba_ports import host_ports
+from agent.host.hba_ports import host_ports
 from store.errors import UsageError
 
 

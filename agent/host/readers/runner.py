@@ -1,0 +1,139 @@
+"""The runner of the readings that are too slow, or change too rarely, to be part of each health poll.
+
+Each job has its own task, so a job that hangs delays no other. A job has at most one reading in progress. A timeout ends only the wait
+for that reading: cancelling it would leave its thread running, and each retry would occupy another thread of the shared pool.
+
+Exceptions are logged with their type and place, but without their text, which may quote a password from storage.cfg.
+"""
+
+import asyncio
+import math
+import time
+import traceback
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import structlog
+
+from agent.base.debounce import Debouncer
+from store.errors import PathmeshError
+
+ANSWER_SECONDS = 7.0
+"""How long a request waits for a job with `on_failure`. The poll that answers must follow within the 10 s that the asking node waits."""
+READ_TIMEOUT_SECONDS = 60.0
+CHANGE_DELAY_SECONDS = 2.0
+"""The delay between a change of the maps and the reading, so that the poll and the alerts come first."""
+MAX_PAUSE_SECONDS = 30.0
+_LOGGED_FRAMES = 4
+
+log = structlog.get_logger("host")
+
+
+class Job(NamedTuple):
+    """A slow reading of this host, and its schedule. The job's owner keeps the result and publishes it."""
+
+    name: str
+    read: Callable[[bool], Awaitable[None]]
+    """Reads once, and is never called concurrently. The argument is true if an admin has requested the reading."""
+    interval: float
+    """The seconds between the end of a reading and the start of the next."""
+    on_request: bool = False
+    """Whether a requested poll, such as that of `ok-to-stop`, needs a reading that begins after the request."""
+    on_failure: Callable[[Exception], None] | None = None
+    """Publishes an exception or a TimeoutError. Without it, a request waits for the reading, and gets no answer if that fails."""
+    after_first_poll: bool = False
+    follows_maps: bool = False
+    """Whether to read again soon after this node's maps have changed."""
+    retry_seconds: float = math.inf
+    """The interval after a failure, if it is shorter than `interval`."""
+    pause_factor: float = 0.0
+    """An extra pause after an unrequested reading, as a multiple of its duration. It bounds the cost while maps keep changing."""
+
+
+class ReaderRunner:
+    """The loops of all jobs."""
+
+    def __init__(self, jobs: Sequence[Job]) -> None:
+        self._loops = [_JobLoop(job) for job in jobs]
+
+    async def run(self, polled: asyncio.Event) -> None:
+        """Run the jobs until cancelled. `polled` is set after the first health poll."""
+        async with asyncio.TaskGroup() as group:
+            for loop in self._loops:
+                group.create_task(loop.run(polled), name=loop.job.name)
+
+    def on_maps_changed(self) -> None:
+        """Schedule the jobs that follow this node's maps."""
+        for loop in self._loops:
+            if loop.job.follows_maps:
+                loop.due.trigger()
+
+    async def refresh(self, seconds: float = ANSWER_SECONDS) -> None:
+        """Run the jobs that a request needs. When all have ended, raise the first failure that no job has published."""
+        loops = [loop for loop in self._loops if loop.job.on_request]
+        errors = await asyncio.gather(*(loop.read(seconds, requested=True) for loop in loops))
+        for loop, error in zip(loops, errors, strict=True):
+            if error is not None and loop.job.on_failure is None:
+                raise error
+
+
+class _JobLoop:
+    """The readings of one job."""
+
+    def __init__(self, job: Job) -> None:
+        self.job = job
+        self.due = Debouncer(CHANGE_DELAY_SECONDS)
+        self._lock = asyncio.Lock()
+        """Held until the reading has ended, even if no caller waits for it any longer."""
+        self._reading: asyncio.Task[Exception | None] | None = None
+
+    async def run(self, polled: asyncio.Event) -> None:
+        """Read periodically until cancelled."""
+        job = self.job
+        try:
+            if job.after_first_poll:
+                await polled.wait()
+            while True:
+                started = time.monotonic()
+                error = await self.read(READ_TIMEOUT_SECONDS, requested=False)
+                self.due.pause(min(job.pause_factor * (time.monotonic() - started), MAX_PAUSE_SECONDS, job.interval))
+                await self.due.wait(job.interval if error is None else min(job.interval, job.retry_seconds))
+        finally:
+            if self._reading is not None:
+                self._reading.cancel()
+                await asyncio.wait([self._reading])
+
+    async def read(self, seconds: float, *, requested: bool) -> Exception | None:
+        """Start a reading after the one in progress, and return its failure. `seconds` applies only if the job can publish a timeout."""
+        on_failure = self.job.on_failure
+        try:
+            async with asyncio.timeout(seconds if on_failure is not None else None):
+                await self._lock.acquire()
+                self._reading = asyncio.create_task(self._attempt(requested), name=f"{self.job.name}-reading")
+                self._reading.add_done_callback(lambda _: self._lock.release())
+                return await asyncio.shield(self._reading)
+        except TimeoutError as error:
+            assert on_failure is not None
+            on_failure(error)
+            self.due.trigger()
+            return error
+
+    async def _attempt(self, requested: bool) -> Exception | None:
+        job = self.job
+        try:
+            await job.read(requested)
+        except Exception as error:  # the loop must survive whatever the host's files contain
+            is_bug = not isinstance(error, PathmeshError | OSError)
+            if is_bug or job.on_failure is None:
+                log.error("failed to read the host", reader=job.name, why=type(error).__name__, at=_place_of(error))
+            if job.on_failure is not None:
+                job.on_failure(error)
+            return error
+        return None
+
+
+def _place_of(error: Exception) -> str:
+    """Return the files and lines of the innermost calls that led to an exception."""
+    frames = traceback.extract_tb(error.__traceback__, -_LOGGED_FRAMES)
+    return " > ".join(f"{Path(frame.filename).name}:{frame.lineno}" for frame in frames)

@@ -1,0 +1,58 @@
+"""The cells of the audit's facts. A subject's cell changes only when its facts do, so an idle node sends nothing."""
+
+import time
+from collections.abc import Callable
+
+from agent.host.readers.runner import Job
+from agent.host.readers.source import AuditHost, Source
+from apply.cells.audit.facts import Facts, Reading, facts_cell
+from store.errors import PathmeshError
+
+PAUSE_FACTOR = 20
+RETRY_SECONDS = 30.0
+_MAX_ERROR_CHARS = 300
+
+
+class SubjectReader:
+    """The readings of one source. After an error the last facts remain, so that a known problem does not seem to be solved."""
+
+    def __init__(self, source: Source, host: AuditHost, on_change: Callable[[], None]) -> None:
+        self._name = source.facts.SUBJECT
+        self._reader = source.reader(host)
+        self._on_change = on_change
+        self._reading: Reading[Facts] = Reading(None, "the agent has just started")
+        self.cell = facts_cell(self._name, *self._reading, time.time())
+        self.job = Job(
+            f"audit-{self._name}",
+            self._read,
+            source.interval,
+            on_request=True,
+            on_failure=self._fail,
+            after_first_poll=True,
+            follows_maps=source.follows_maps,
+            retry_seconds=RETRY_SECONDS,
+            pause_factor=PAUSE_FACTOR,
+        )
+
+    async def _read(self, requested: bool) -> None:
+        self._publish(Reading(await self._reader.read(requested)))
+
+    def _fail(self, error: Exception) -> None:
+        self._publish(Reading(self._reading.facts, _reason(error)[:_MAX_ERROR_CHARS]))
+
+    def _publish(self, reading: Reading[Facts]) -> None:
+        if reading != self._reading:
+            self._reading = reading
+            self.cell = facts_cell(self._name, *reading, time.time())
+            self._on_change()
+
+
+def _reason(error: Exception) -> str:
+    """Return the text with which a cell reports a failed reading."""
+    if isinstance(error, TimeoutError):
+        return "reading the facts takes too long"
+    if isinstance(error, PathmeshError):
+        return error.message
+    if isinstance(error, OSError):
+        return f"cannot read {error.filename or 'the facts'}: {error.strerror}"
+    return f"internal error: {type(error).__name__}"

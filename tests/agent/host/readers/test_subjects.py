@@ -1,0 +1,50 @@
+"""The cells of the audit's facts."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from agent.host.readers.runner import ReaderRunner
+from agent.host.readers.source import Source
+from agent.host.readers.subjects import SubjectReader
+from apply.cells.audit.facts import read_facts
+from apply.cells.audit.files import FileFacts
+from scripts.golden.host.audit import FILE_FACTS
+from store.errors import UnavailableError
+
+pytestmark = pytest.mark.anyio
+
+
+def subject_of(read, on_change=lambda: None):
+    return SubjectReader(Source(FileFacts, lambda _: SimpleNamespace(read=read)), None, on_change)
+
+
+async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_hangs(eventually):
+    answers, sent = asyncio.Queue(), []
+    subject = subject_of(lambda _: answers.get(), lambda: sent.append(read_facts(subject.cell, FileFacts)))
+    readers = ReaderRunner([subject.job])
+    for _ in range(2):
+        answers.put_nowait(FILE_FACTS)
+        await readers.refresh(10)
+    await readers.refresh(0)
+    assert sent == [(FILE_FACTS, ""), (FILE_FACTS, "reading the facts takes too long")]
+    answers.put_nowait(FILE_FACTS)
+    await eventually("the late result is sent", lambda: sent[2:] == [(FILE_FACTS, "")])
+
+
+@pytest.mark.parametrize(
+    ("error", "reason"),
+    [
+        (PermissionError(13, "Permission denied", "/etc/fstab"), "cannot read /etc/fstab: Permission denied"),
+        (UnavailableError("multipathd is down", code="multipathd-down"), "multipathd is down"),
+        (ValueError("hunter2"), "internal error: ValueError"),
+    ],
+)
+async def test_a_failure_is_reported_in_the_cell(error, reason):
+    async def read(requested):
+        raise error
+
+    subject = subject_of(read)
+    await ReaderRunner([subject.job]).refresh()
+    assert read_facts(subject.cell, FileFacts) == (None, reason)
