@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote
 
-from scripts.benchmarks.support.baseline import DEFAULT_REVISION, FABRIC_REVISION, Baseline
+from scripts.benchmarks.support.baseline import DEFAULT_REVISION, FABRIC_REVISION, RECENT_REVISION, Baseline
 from scripts.benchmarks.support.harness import log_progress
 from scripts.benchmarks.support.table import ResultRow, rows_json, table
 from scripts.revisions import CHECKOUT, compile_packages
@@ -46,16 +46,17 @@ BENCHMARKS = {
     "edit": Benchmark("edit", Comparison.AGENTS),
     "follow": Benchmark("follower_cpu"),
     "health": Benchmark("health"),
-    "idle": Benchmark("idle"),
+    "idle": Benchmark("idle", Comparison.AGENTS, RECENT_REVISION),
     "offline": Benchmark("offline"),
     "catchup": Benchmark("catchup"),
     "matrix": Benchmark("interfaces.matrix"),
-    "cli": Benchmark("interfaces.cli"),
+    "cli": Benchmark("interfaces.cli", Comparison.AGENTS, RECENT_REVISION),
     "incidents": Benchmark("interfaces.incidents", Comparison.NONE),
     "fault": Benchmark("fault"),
     "fabric": Benchmark("load.fabric", Comparison.AGENTS, FABRIC_REVISION),
     "fabric-16": Benchmark("load.fabric", Comparison.AGENTS, FABRIC_REVISION, "measure_16"),
     "fabric-64": Benchmark("load.fabric", Comparison.NONE, function="measure_64"),
+    "replay": Benchmark("load.replay", Comparison.AGENTS, RECENT_REVISION),
     "spread": Benchmark("spread", Comparison.ON_REQUEST),
     "memory": Benchmark("memory", Comparison.ON_REQUEST),
     "growth": Benchmark("load.growth", Comparison.NONE),
@@ -67,7 +68,7 @@ BENCHMARKS = {
 OPT_IN = ("lab",)
 """Benchmarks that need extra setup and run only on request."""
 NAMES = tuple(name for name in BENCHMARKS if name not in OPT_IN)
-SMOKE_TESTED = ("edit", "matrix", "fabric", "growth")
+SMOKE_TESTED = ("edit", "matrix", "fabric", "replay", "growth")
 """Benchmarks that `--try` runs."""
 
 
@@ -81,9 +82,7 @@ def main() -> int:
         action="store_true",
         help=f"{', '.join(SMOKE_TESTED)} at their smallest: whether they run, not how fast",
     )
-    parser.add_argument(
-        "--against", metavar="REV", help=f"compare with this git revision (default: {DEFAULT_REVISION}, or {FABRIC_REVISION} for fabric)"
-    )
+    parser.add_argument("--against", metavar="REV", help="compare with this git revision (default: each benchmark's own baseline)")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the figures there too")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"which: {', '.join(NAMES)} (default: all); {', '.join(OPT_IN)} if named")
     arguments = parser.parse_args()

@@ -56,10 +56,10 @@ def healthy_cluster(scenario: Scenario) -> Iterator[list[Node]]:
             stage_luns(scenario, node, host, step=0).replace(node.luns)
         stack.enter_context(running(cluster))
         first = cluster.nodes[0]
-        _configure(first, scenario.luns)
+        configure_luns(first, scenario.luns)
         _wait_until_healthy(cluster.nodes, len(cluster.nodes), scenario.luns)
         if scenario.replayed:
-            own_prefix, *prefixes = map(_wwpn_prefix, range(scenario.nodes))
+            own_prefix, *prefixes = map(wwpn_prefix, range(scenario.nodes))
             stack.enter_context(replayed_peers(first, own_prefix, prefixes))
             _wait_until_healthy(cluster.nodes, scenario.nodes, scenario.luns)
         TraceReader(cluster.nodes).wait_quiet(min(QUIET_MS, scenario.poll_ms))
@@ -67,7 +67,8 @@ def healthy_cluster(scenario: Scenario) -> Iterator[list[Node]]:
         yield cluster.nodes
 
 
-def _configure(node: Node, luns: int) -> None:
+def configure_luns(node: Node, luns: int) -> None:
+    """Add the LUNs to the configuration, with no learning window."""
     sections = [{"type": "wwid", "id": wwid(number), "options": {"alias": f"lun-{number:04}"}} for number in range(luns)]
     sections.append({"type": "multipath", "id": "san", "options": {}})
     node.run("defaults", "set", "learn-window=0")
@@ -78,13 +79,15 @@ def _configure(node: Node, luns: int) -> None:
 
 
 def _wait_until_healthy(agents: list[Node], nodes: int, luns: int) -> None:
-    def is_healthy(agent: Node) -> bool:
-        if not agent.alive() or agent.get("/v1/apply")["apply"]["state"] != "in-sync":
-            return False
-        return [peer["cells"].get("healthy") for peer in agent.get("/v1/nodes")["nodes"]] == [luns] * nodes
-
     for agent in agents:
-        wait_for(f"all LUNs are healthy on {agent.name}", partial(is_healthy, agent), SETTLE_SECONDS, every=1.0)
+        wait_for(f"all LUNs are healthy on {agent.name}", partial(is_healthy, agent, nodes, luns), SETTLE_SECONDS, every=1.0)
+
+
+def is_healthy(agent: Node, nodes: int, luns: int) -> bool:
+    """Return whether the agent has applied the configuration, and shows this many healthy LUNs on this many nodes."""
+    if not agent.alive() or agent.get("/v1/apply")["apply"]["state"] != "in-sync":
+        return False
+    return [peer["cells"].get("healthy") for peer in agent.get("/v1/nodes")["nodes"]] == [luns] * nodes
 
 
 def stage_luns(scenario: Scenario, node: Node, host: int, step: int) -> Path:
@@ -109,7 +112,7 @@ def stage_luns(scenario: Scenario, node: Node, host: int, step: int) -> Path:
 def _fc_path(host: int, lun: int, fabric: int, controller: int) -> list[str]:
     return [
         f'hcil = "{fabric}:0:{controller}:{lun}"',
-        f'host_wwpn = "0x{_wwpn_prefix(host)}{fabric:02x}"',
+        f'host_wwpn = "0x{wwpn_prefix(host)}{fabric:02x}"',
         f'target_wwpn = "0x524a937a1b2c3d{controller}{fabric}"',
     ]
 
@@ -124,5 +127,6 @@ def _iscsi_path(host: int, lun: int, fabric: int, controller: int) -> list[str]:
     ]
 
 
-def _wwpn_prefix(host: int) -> str:
+def wwpn_prefix(host: int) -> str:
+    """Return the digits that the port names of one host share."""
     return f"2100000e1e00{host:02x}"

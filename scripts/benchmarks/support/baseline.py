@@ -20,6 +20,8 @@ from scripts.revisions import extract_revision
 DEFAULT_REVISION = "119270d"
 FABRIC_REVISION = "79bceb6"
 """The baseline of the fabric failures. `DEFAULT_REVISION` does not find causes in the SAN."""
+RECENT_REVISION = "f55e4791"
+"""The baseline of the replay, the command line and the idle agent. It already has incidents and the audit."""
 
 
 class Baseline:

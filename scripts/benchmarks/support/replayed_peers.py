@@ -11,11 +11,13 @@ import asyncio
 import contextlib
 import multiprocessing
 from collections.abc import Iterator, Sequence
+from multiprocessing.connection import Connection
 
 import msgspec
 
 from gossip.join.tokens import JoinToken
 from gossip.runner import boottime_ms
+from scripts.benchmarks.support.harness import WAIT_SECONDS
 from scripts.benchmarks.support.many_engines import EngineMember, join_member
 from scripts.cluster.nodes import Node
 from scripts.cluster.ports import free_ports
@@ -25,27 +27,51 @@ from store.health.streams import ABSENT_STATE, HealthStream
 CHECK_SECONDS = 0.05
 ALIVE_SECONDS = 0.5
 
+Positions = dict[str, tuple[int, ...]]
+"""The epoch and the sequence number of each node's latest report."""
+
+
+class ReplayedPeers:
+    """The control of the peers. At first, all of them repeat each report immediately."""
+
+    def __init__(self, pipe: Connection) -> None:
+        self._pipe = pipe
+
+    def hold(self) -> None:
+        """Let no peer repeat further reports."""
+        self.release(0, (0, 0))
+
+    def release(self, count: int, position: tuple[int, ...]) -> Positions:
+        """Let the first `count` peers repeat the agent's reports. Return their positions once they have repeated the one at `position`."""
+        self._pipe.send((count, position))
+        if not self._pipe.poll(WAIT_SECONDS):
+            raise AssertionError("the peers have not received the agent's report")
+        positions: Positions = self._pipe.recv()
+        return positions
+
 
 @contextlib.contextmanager
-def replayed_peers(node: Node, own_prefix: str, prefixes: Sequence[str]) -> Iterator[None]:
+def replayed_peers(node: Node, own_prefix: str, prefixes: Sequence[str]) -> Iterator[ReplayedPeers]:
     """Start one peer per prefix, without waiting for them. Each replaces `own_prefix` in the node's port names with its own."""
     token = node.ask("POST", "/v1/members/tokens", {"uses": len(prefixes)}).json["token"]
     ports = dict(zip(prefixes, free_ports(len(prefixes)), strict=True))
-    process = multiprocessing.get_context("spawn").Process(target=_run, args=(token, node.name, own_prefix, ports), daemon=True)
+    spawn = multiprocessing.get_context("spawn")
+    parent_end, child_end = spawn.Pipe()
+    process = spawn.Process(target=_run, args=(token, node.name, own_prefix, ports, child_end), daemon=True)
     process.start()
     try:
-        yield
+        yield ReplayedPeers(parent_end)
     finally:
         process.terminate()
         process.join(10)
 
 
-def _run(token: str, agent: str, own_prefix: str, ports: dict[str, int]) -> None:
+def _run(token: str, agent: str, own_prefix: str, ports: dict[str, int], pipe: Connection) -> None:
     with contextlib.suppress(KeyboardInterrupt):
-        asyncio.run(_run_peers(JoinToken.parse(token), agent, own_prefix, ports))
+        asyncio.run(_run_peers(JoinToken.parse(token), agent, own_prefix, ports, pipe))
 
 
-async def _run_peers(token: JoinToken, agent: str, own_prefix: str, ports: dict[str, int]) -> None:
+async def _run_peers(token: JoinToken, agent: str, own_prefix: str, ports: dict[str, int], pipe: Connection) -> None:
     # Every node sends one digest per second to a random peer, so the agent receives one per second in total.
     pull_ms = 1_000 * len(ports)
     peers = {}
@@ -55,7 +81,7 @@ async def _run_peers(token: JoinToken, agent: str, own_prefix: str, ports: dict[
         for peer in peers.values():
             group.create_task(peer.runner.run())
         group.create_task(_share_state(list(peers.values())))
-        await _replay(agent, own_prefix, peers)
+        await _replay(agent, own_prefix, peers, pipe)
 
 
 async def _share_state(peers: Sequence[EngineMember]) -> None:
@@ -72,23 +98,33 @@ async def _share_state(peers: Sequence[EngineMember]) -> None:
         await asyncio.sleep(ALIVE_SECONDS)
 
 
-async def _replay(agent: str, own_prefix: str, peers: dict[str, EngineMember]) -> None:
-    """Repeat each new report of the agent on all peers."""
+async def _replay(agent: str, own_prefix: str, peers: dict[str, EngineMember], pipe: Connection) -> None:
+    """Repeat each new report of the agent on the released peers, and answer the requests of `ReplayedPeers.release`."""
     streams = next(iter(peers.values())).runner.engine.health.streams
     copies: dict[str, dict[bytes, Cell]] = {prefix: {} for prefix in peers}
-    replayed = None
+    replayed: dict[str, tuple[int, int]] = {}
+    released, awaited = list(peers), None
     while True:
         await asyncio.sleep(CHECK_SECONDS)
-        stream = streams.get(agent)
-        if stream is None or stream.head.content == replayed:
+        if pipe.poll():
+            count, awaited = pipe.recv()
+            released = list(peers)[:count]
+        if (stream := streams.get(agent)) is None:
             continue
-        replayed, cells = stream.head.content, _cells_by_json(stream)
-        for prefix, peer in peers.items():
+        position = stream.head.content
+        behind = [prefix for prefix in released if replayed.get(prefix) != position]
+        cells = _cells_by_json(stream) if behind else {}
+        for prefix in behind:
             # The engine skips the cells that are the same objects as in its last report.
             before = copies[prefix]
             copies[prefix] = {encoded: before.get(encoded) or _copy(cell, encoded, own_prefix, prefix) for encoded, cell in cells.items()}
-            peer.runner.observe(list(copies[prefix].values()))
+            peers[prefix].runner.observe(list(copies[prefix].values()))
+            replayed[prefix] = position
             await asyncio.sleep(0)
+        if awaited is not None and position >= awaited:
+            engines = [peers[prefix].runner.engine for prefix in released]
+            pipe.send({engine.identity.name: engine.health.own.stream.head.content for engine in engines})
+            awaited = None
 
 
 def _cells_by_json(stream: HealthStream) -> dict[bytes, Cell]:

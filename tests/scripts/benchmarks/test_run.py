@@ -27,5 +27,6 @@ def test_the_smallest_run_reports_every_measurement_with_its_limit(tmp_path: Pat
     for scenario in ("2 x 4", "2 x 4, over 4 polls", "2 x 4, a target per LUN", "4 x 4, replayed"):
         assert rows[f"fabric {scenario}: CPU of an agent for the failure"]["median"] > 0
     assert rows["fabric 2 x 4: pathmesh status"]["ratio"] > 0
+    assert rows["replay 4 x 4: CPU of the agent for the failure"]["median"] > 0
     assert "growth: per change, in the last third" in rows
     assert all(name in done.stdout for name in rows)
