@@ -98,11 +98,12 @@ class ClusterDiagnosis:
     local_findings: tuple[Finding, ...] = ()
 
 
-def diagnose_cluster(evidence: Evidence) -> ClusterDiagnosis:
-    """Diagnose the cluster. All interfaces report this one result."""
+def diagnose_cluster(evidence: Evidence, of_resources: Iterable[Finding] | None = None) -> ClusterDiagnosis:
+    """Diagnose the cluster. All interfaces report this one result. Pass the result of `resource_findings` if it is known."""
+    of_resources = resource_findings(evidence) if of_resources is None else of_resources
     hosts = group_findings(host_findings(evidence), evidence.name_of, node_count=evidence.node_count)
     first = [*evidence.own, *_config_findings(evidence), *_not_yet_reported(hosts, evidence.own)]
-    resources = group_findings(resource_findings(evidence), evidence.name_of, evidence.aliases, evidence.node_count)
+    resources = group_findings(of_resources, evidence.name_of, evidence.aliases, evidence.node_count)
     active = [*first, *_not_yet_reported(resources, first), *_general_contributions(evidence)]
     active_codes = {item.code for item in active}
     recent = [item for item in evidence.recent if item.code not in active_codes]

@@ -19,7 +19,7 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.accepted_setups import Setups
 from agent.cluster.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.cluster.diagnosis.direct_use import DirectUses, single_path_uses
-from agent.cluster.diagnosis.grouped.listing import with_problem_list
+from agent.cluster.diagnosis.grouped.listing import problem_list, with_problem_list
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import with_rank
@@ -84,7 +84,7 @@ class Problems:
 
     def diagnose(self, whole: Evidence) -> ClusterDiagnosis:
         """Diagnose the whole evidence, and record when its findings began. The alerts call this after every change."""
-        diagnosis = diagnose_cluster(whole)
+        diagnosis = diagnose_cluster(whole, problem_list(whole).resources)
         self.starts.observe(diagnosis.findings, whole.outages.all_causes, whole.reporters, time.monotonic())
         return diagnosis
 

@@ -36,6 +36,11 @@ class ProblemList:
         """All problems, the worst first."""
         return self._described(self._groups)
 
+    @cached_property
+    def resources(self) -> list[Finding]:
+        """The result of `resource_findings`. In a large outage, computing it twice would add a quarter to the cost of the status."""
+        return list(resource_findings(self._evidence))
+
     def find(self, problem_id: str) -> Problem | None:
         """Return the problem with this ID."""
         return next((Problem(group, self._evidence) for group in self._groups if group.id == problem_id), None)
@@ -74,7 +79,7 @@ class ProblemList:
         general = [*evidence.own, *general_findings(evidence)]
         of_agent = {(item.code, node) for item in evidence.own for node in item.nodes}
         located = [item for item in host_findings(evidence) if any((item.code, node) not in of_agent for node in item.nodes)]
-        located += resource_findings(evidence)
+        located += self.resources
         active_codes = {item.code for item in (*general, *located)}
         general += [item for item in evidence.recent if item.code not in active_codes]
         located += list(unknown_reasons(evidence.rows, evidence.reporters, [*general, *located]))
