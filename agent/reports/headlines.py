@@ -1,28 +1,70 @@
-"""The errors and causes of the status without its LUNs and nodes, so that the web page can reload them after every change."""
+"""The problems of the status without its LUNs and nodes, so that the web page can reload them after every change."""
 
-from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
+import time
+from collections import Counter
+
+from agent.cluster.diagnosis.cause_hints import FLAPPING_HINT, MAPPING_HINT, ON_WORKING_LINKS, PLANNED_HINT, SICK_HINT
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.impact.collect import impact_on_node
 from agent.cluster.problems.causes import causes_json
+from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
-from agent.responses.headlines import HeadlineJson, HeadlinesJson
+from agent.responses.headlines import HeadlineJson, HeadlineProblemJson, HeadlinesJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
+from store.codes.hints import first_step
+from store.codes.maps import ALL_PATHS_FAILED, COMMON_CAUSE
+from store.codes.table import HANGS_IO, hint_for
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import RollUp
 
 MAX_ERRORS = 20
+MAX_PROBLEMS = 50
+"""How many problems are listed. The others are counted."""
 MAX_NAMES = 4
+_STANDARD_STEPS = {
+    hint_for(COMMON_CAUSE): "down",
+    SICK_HINT: "sick",
+    FLAPPING_HINT: "flapping",
+    MAPPING_HINT: "lun",
+    f"Other LUNs work through the same ports. {first_step(ON_WORKING_LINKS[ALL_PATHS_FAILED])}": "lun",
+    PLANNED_HINT: "planned",
+}
+"""The next steps that the web page translates. It shows any other step in English, so that it never gives different advice."""
 
 
 async def headlines_json(node: Node) -> HeadlinesJson:
-    """Return the errors and causes that the status has now."""
+    """Return the problems, errors and causes that the status has now."""
     view = node.view
     evidence = await node.problems.current()
-    errors = [finding for finding in diagnose_cluster(evidence).findings if finding.severity is Severity.ERROR]
+    errors = [finding for finding in node.problems.diagnose(evidence).findings if finding.severity is Severity.ERROR]
     listed = [_headline(view, evidence, error) for error in errors[:MAX_ERRORS]]
-    return {"errors": listed, "omitted": len(errors) - len(listed), "causes": causes_json(view)}
+    problems = problem_list(evidence).problems
+    return {
+        "generated": format_timestamp(time.time()),
+        "problems": [_problem(node, evidence, problem) for problem in problems[:MAX_PROBLEMS]],
+        "omitted_problems": dict(Counter(problem.severity.value for problem in problems[MAX_PROBLEMS:])),
+        "errors": listed,
+        "omitted": len(errors) - len(listed),
+        "causes": causes_json(view),
+    }
+
+
+def _problem(node: Node, evidence: Evidence, problem: Problem) -> HeadlineProblemJson:
+    outage = problem.outage
+    resources = outage.luns if outage else sorted({resource for lead in problem.group.leads for resource in lead.ids})
+    return {
+        **problem_json(problem, node.problems),
+        "names": [evidence.name_of(resource) for resource in resources[:MAX_NAMES]],
+        "count": len(resources),
+        "paths_left": outage.own_paths_left if outage else None,
+        "io_waits": not HANGS_IO.isdisjoint(problem.codes),
+        "standard_step": _STANDARD_STEPS.get(problem.next_step),
+    }
 
 
 def _headline(view: ClusterView, evidence: Evidence, error: Finding) -> HeadlineJson:

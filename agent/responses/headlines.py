@@ -1,8 +1,9 @@
 """The part of the status that the web page shows on every panel."""
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from agent.responses.cells import ImpactJson
+from agent.responses.problems import ClusterProblemJson
 from agent.responses.status import OutageJson
 from store.codes.finding_json import MessageJson
 
@@ -17,9 +18,29 @@ class HeadlineJson(MessageJson):
     affects: list[ImpactJson]
 
 
-class HeadlinesJson(TypedDict):
-    """The errors, worst first, the number of `omitted` ones, and the causes."""
+class HeadlineProblemJson(ClusterProblemJson):
+    """A problem of the status, with the facts from which the web page translates it.
 
+    It is about `count` resources, with the first `names`. `paths_left` is the fewest paths of a LUN that its cause harms.
+    `standard_step` is down, sick, flapping, lun or planned if the `hint` is the usual one for that kind of cause.
+    """
+
+    names: list[str]
+    count: int
+    paths_left: int | None
+    io_waits: bool
+    standard_step: str | None
+
+
+class HeadlinesJson(TypedDict):
+    """The worst `problems`, and the numbers of `omitted_problems` by severity.
+
+    `errors` are the findings that are errors, worst first, and `omitted` counts the further ones.
+    """
+
+    generated: NotRequired[str]
+    problems: NotRequired[list[HeadlineProblemJson]]
+    omitted_problems: NotRequired[dict[str, int]]
     errors: list[HeadlineJson]
     omitted: int
     causes: list[OutageJson]

@@ -213,12 +213,11 @@ def test_why_a_node_does_not_apply(job: Job) -> None:
     file.write_text("# by hand\n")
     try:
         edit(n1, named(6, "mail"))
-        problem = job.page.locator(".problems li", has_text="foreign-or-edited-file")
-        job.sees(problem.locator(".problem-title"), "n2: the configuration is not applied")
-        job.sees(problem.locator(".problem-what"), f"{file.name}: modified outside Pathmesh")
-        job.sees(problem.locator(".problem-hint"), "What to do: Move the file away")
+        problem = job.page.locator(".banner", has_text=f"{file.name}: modified outside Pathmesh")
+        job.sees(problem.locator(".banner-title"), "n2")
+        job.sees(problem.locator(".banner-step"), "What to do: Move the file away")
         expect(problem).to_be_in_viewport(ratio=1)
-        assert job.page.locator(".problems").evaluate("(list) => list.scrollHeight <= list.clientHeight"), "it scrolls within itself"
+        assert job.page.locator(".banners").evaluate("(list) => list.scrollHeight <= list.clientHeight"), "it scrolls within itself"
         problem.hover()
         job.page.mouse.wheel(0, 1000)
         expect(job.page.locator(".grid")).to_be_in_viewport(ratio=0.99)

@@ -147,14 +147,12 @@ def test_a_node_whose_apply_fails_has_a_banner_with_a_hint(cluster: Any, visit: 
     page = visit(n1).page
     n3.stop("host", signal.SIGTERM)
     try:
-        problem = page.locator(".problems li", has_text="n3").filter(has_text="not-installed")
-        problem.wait_for(timeout=15_000)
-        problem.locator(".problem-hint:has-text('What to do')").wait_for(timeout=15_000)
-        assert "not-installed" in problem.inner_text() and "multipath-tools" in problem.inner_text()
+        problem = page.locator(".banner:visible", has_text="n3").filter(has_text="multipath-tools")
+        problem.locator(".banner-step:has-text('What to do')").wait_for(timeout=15_000)
         accessible(page)
     finally:
         n3.start_host()
-    page.locator(".problems li", has_text="n3").first.wait_for(state="detached", timeout=20_000)
+    page.locator(".banner[data-state=failed]", has_text="n3").first.wait_for(state="detached", timeout=20_000)
 
 
 @pytest.fixture
@@ -162,26 +160,6 @@ def relays() -> Iterator[Relays]:
     made = Relays()
     yield made
     made.stop()
-
-
-def test_last_paths_through_a_part_in_maintenance_have_a_banner(cluster: Any, visit: Any) -> None:
-    error = {"code": "last-path-in-maintenance", "message": "vm-01 on n2 (guests: VM 104)", "hint": "Do not stop these parts"}
-    body = cluster.nodes[0].get("/v1/nodes") | {"san_errors": [error]}
-    page = visit(cluster.nodes[0], loses=True).page
-    page.route("**/v1/nodes", lambda route: route.fulfill(json=body))
-    page.reload()
-    assert "VM 104" in page.locator(".problems li[data-state=failed]", has_text="Access at risk").inner_text()
-
-
-def test_the_same_problem_on_many_nodes_has_one_banner(cluster: Any, visit: Any) -> None:
-    body = cluster.nodes[0].get("/v1/nodes")
-    for node, message in zip(body["nodes"], ("this", "that", "this"), strict=True):
-        node["apply"]["errors"] = [{"code": "not-installed", "message": message, "hint": ""}]
-    page = visit(cluster.nodes[0], loses=True).page
-    page.route("**/v1/nodes", lambda route: route.fulfill(json=body))
-    page.reload()
-    page.wait_for_selector(".problems li")
-    assert [title.partition(":")[0] for title in page.locator(".problem-title").all_inner_texts()] == ["n1, n3", "n2"]
 
 
 def test_a_lost_connection_is_reported_and_resumed_from_the_last_event(
@@ -246,7 +224,7 @@ def test_an_offline_node_is_shown_as_unknown_and_reported(cluster: Any, visit: A
     page = visit(n1).page
     n2.stop("agent", signal.SIGKILL)
     try:
-        page.wait_for_selector(".problems li:has-text('n2')", timeout=30_000)
+        page.wait_for_selector(".banner:has-text('n2'):has-text('offline')", timeout=30_000)
         shows(page, LUN_A, "n2", "unknown")
         assert cell(page, LUN_A, "n2").inner_text().split() == ["?", "(healthy)"]
         assert "last known: healthy" in str(cell(page, LUN_A, "n2").get_attribute("aria-label"))
@@ -256,7 +234,7 @@ def test_an_offline_node_is_shown_as_unknown_and_reported(cluster: Any, visit: A
         n2.start_agent()
     cluster.wait_online()
     shows(page, LUN_A, "n2", "healthy")
-    page.wait_for_selector(".problems li:has-text('n2')", state="detached")
+    page.wait_for_selector(".banner:has-text('n2'):has-text('offline')", state="detached")
 
 
 # -- filters and order ------------------------------------------------------------------------------------------------

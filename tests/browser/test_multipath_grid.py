@@ -305,6 +305,8 @@ def test_a_failing_row_moves_up_unless_the_mouse_is_aiming(cluster: Any, visit: 
     expect(row(page, LUN_B).locator(".lun-where")).to_have_text("n2: 0 of 2 paths")
     assert page.evaluate("() => document.getAnimations().length") == 0, "a flash is no work for every frame"
     if mouse != "resting":
+        expect(page.locator("#errors")).to_be_visible()
+        assert page.locator(".banner[data-state=failed]").count() == 0, "a new banner would move the rows"
         assert names.all_inner_texts() == ["vmpool-a", "vmpool-b"]
         page.evaluate("() => clearInterval(window.moves)")
     if mouse == "pressed":
@@ -313,6 +315,7 @@ def test_a_failing_row_moves_up_unless_the_mouse_is_aiming(cluster: Any, visit: 
         page.mouse.up()
         expect(row(page, LUN_A).locator("button.lun")).to_have_attribute("aria-expanded", "true")
     expect(names).to_have_text(["vmpool-b", "vmpool-a"])
+    expect(page.locator(".banner[data-state=failed]").first).to_be_visible()
 
 
 def test_the_tab_counts_problems_on_any_panel_and_while_hidden(cluster: Any, visit: Any) -> None:

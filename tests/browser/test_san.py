@@ -32,15 +32,15 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
     page = visit(n1, loses=True, viewport={"width": 1280, "height": 720}).page
     skip_settling(page)
     expect(page.locator(".grid-row").first).to_be_visible()
-    expect(page.locator(".banners")).to_be_hidden()
+    expect(page.locator(".banner:visible")).to_have_count(0)
 
     # One banner names the cause, and leads to the part.
     san.fail("CT0.FC0")
     san.write()
-    banner = page.locator(".banner.cause:visible")
+    banner = page.locator(".banner:visible")
     expect(banner).to_contain_text(["All 36 paths to array port CT0.FC0 are down (12 LUNs, 3 nodes)"], timeout=SLOW_MS)
     expect(banner).to_have_count(1)
-    expect(banner).to_contain_text(re.compile(r"Since .* · Affects VM 101 \(web1\), .*8 more.*What to do: Check"), timeout=SLOW_MS)
+    expect(banner).to_contain_text(re.compile(r"Since .*Guests: VM 101 \(web1\) on n1, .*8 more.*What to do: Check"), timeout=SLOW_MS)
     expect(page.locator("#errors")).to_be_hidden()
     page.locator("button.lun").first.click()
     expect(page.locator(".port h4").first).to_contain_text("n1-hba0")
@@ -58,7 +58,7 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
     page.get_by_label("Reason").fill("firmware")
     page.get_by_role("button", name="Start", exact=True).click()
     expect(page.locator(".san-facts")).to_contain_text("firmware", timeout=SLOW_MS)
-    expect(banner).to_contain_text("This outage is planned")
+    expect(banner).to_contain_text("This is planned maintenance")
     page.get_by_role("button", name="End maintenance").click()
     go(page, "History")
     expect(page.locator(".entry .what")).to_contain_text(["Maintenance of CT0 ended", "Maintenance of CT0 started", "Labels of port CT"])
@@ -106,8 +106,8 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
 
     german = visit(n1, "#/san", loses=True, locale="de-DE", viewport={"width": 360, "height": 740}).page
     skip_settling(german)
-    expect(german.locator(".banner.cause:visible")).to_contain_text("Controller CT0")
-    expect(german.locator(".banner.cause:visible")).to_contain_text("72 Pfade")
+    expect(german.locator(".banner-title:visible")).to_contain_text("Controller CT0")
+    expect(german.locator(".banner-title:visible")).to_contain_text("72 Pfade")
     expect(german.locator(".san-diagram")).to_be_hidden()
     german.get_by_role("button", name="Controller CT0", exact=True).click()
     expect(german.locator(".san-verdict")).to_contain_text("Ja.")
@@ -116,17 +116,20 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
 
     san.fail("vm-03")
     san.write()
-    hanging = page.locator(".multipath .banner").first
-    expect(hanging).to_contain_text("I/O hangs on 1 LUN:", timeout=SLOW_MS)
-    expect(hanging).to_contain_text("vm-03 on n1, n2, n3", timeout=SLOW_MS)
-    expect(hanging.get_by_role("alert")).to_contain_text(re.compile(r"Since .* · Affects VM 103 \(mail1\)What to do"))
+    hanging = page.locator(".banner[data-state=failed]")
+    expect(hanging).to_contain_text(["LUN vm-03 has no path on n1, n2, n3. I/O is waiting."], timeout=SLOW_MS)
+    expect(hanging).to_have_count(1)
+    expect(hanging).to_contain_text(re.compile(r"Since .*Guest: VM 103 \(mail1\) on n3.*What to do"))
+    shown = [problem["id"] for problem in n1.get("/v1/status")["problems"]]
+    expect(page.locator(".banner code")).to_have_text(shown)
+    assert len(shown) == 2, "the controller and the LUN"
     axe(page, "banners")
     for tab in page.locator("#nav a").all():
         tab.click()
         panel = page.locator(f"[data-panel={tab.get_attribute('href').removeprefix('#/')}]")
-        expect(panel.locator(".banner.errors")).to_contain_text("I/O hangs on 1 LUN:", use_inner_text=True)
-        expect(page.locator("#errors")).to_be_visible()
-    expect(german.locator(".banner.errors:visible")).to_contain_text("I/O hängt auf 1 LUN")
+        expect(panel.locator(".banner:visible").first).to_contain_text("LUN vm-03 has no path")
+        expect(page.locator("#errors")).to_have_text("1 error")
+    expect(german.locator(".banner:visible")).to_contain_text(re.compile("LUN vm-03 hat .* I/O hängt.*Prüfen Sie auf dem Array"))
     for tab in german.locator("#nav a, #errors").all():
         expect(tab).to_be_in_viewport(ratio=0.99)
     accessible(german)

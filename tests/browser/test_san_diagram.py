@@ -6,6 +6,7 @@ from playwright.sync_api import Page, Route, expect
 
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import device
+from tests.browser.problems import problem, show_problems
 
 LUNS = 40
 DEAD_PORT = "fc:524a937c5a1e0012"
@@ -132,8 +133,9 @@ def test_causes_whose_ports_are_up_are_drawn_and_the_graphs_follow_the_selection
     page = visit(cluster.nodes[0], locale="de-DE").page
     page.route("**/v1/san/ok-to-stop?*", lambda route: route.fulfill(json=YES))
     page.route("**/v1/san/traffic", lambda route: route.fulfill(json={"node": "pve01", "seconds": 3600, "links": links, "omitted": 0}))
+    show_problems(page, [problem(number, cause=cause["id"], paths_left=4) for number, cause in enumerate(causes)], causes=causes)
     open_large_san(page, causes=causes)
-    expect(page.locator(".banner.cause:visible")).to_contain_text(["sind langsam", "fallen wiederholt aus", "sind langsam", "keinen Pfad"])
+    expect(page.locator(".banner-title")).to_contain_text(["sind langsam", "fallen wiederholt aus", "sind langsam", "keinen Pfad"])
     expect(page.locator(f".san-part[data-part='{flapping}']")).to_contain_text("instabil")
     expect(page.locator(".san-canvas .wire[data-state=degraded]")).to_have_count(2 + 1 + 1 + 2)
     expect(page.locator(".san-luns")).to_contain_text("40 LUNs: kein Pfad")

@@ -1,35 +1,41 @@
-// The cluster's current errors and causes, which the header and the banners of all panels show.
+// The cluster's current problems, which the header and the banners of all panels show.
 
 import { get } from "./api.js";
 import { Emitter } from "./live.js";
 import { createLoader, throttle } from "./loaders.js";
 
 const THROTTLE_MS = 1000;
-/** Some errors begin or end by time alone, without an event. */
+/** Some problems begin or end by time alone, without an event. */
 const POLL_MS = 10_000;
+/** The agent attributes failing paths to a cause only after a delay, which no event announces. */
+const TROUBLED_POLL_MS = 5000;
 
-/** The fields of `/v1/status/headlines`, and the open `incidents`. Emits `changed`. */
+/** The data of `/v1/status/headlines`. Emits `changed`. */
 export class Headlines extends Emitter {
-  errors = [];
-  omitted = 0;
+  problems = [];
+  /** The numbers of further problems, by severity. */
+  omitted = {};
   causes = [];
-  incidents = [];
+  generated = null;
 
   constructor(live, showError) {
     super();
     const reload = throttle(createLoader(() => this.#load(), showError), THROTTLE_MS);
     for (const kind of ["matrix", "event", "gap", "resumed"]) live.on(kind, reload);
-    setInterval(() => live.connected && !document.hidden && reload(), POLL_MS);
+    const poll = () => {
+      if (live.connected && !document.hidden) reload();
+      setTimeout(poll, this.count("error") + this.count("warning") > 0 ? TROUBLED_POLL_MS : POLL_MS);
+    };
+    setTimeout(poll, POLL_MS);
+  }
+
+  /** Return the number of problems of a severity, including the omitted ones. */
+  count(severity) {
+    return this.problems.filter((problem) => problem.severity === severity).length + (this.omitted[severity] ?? 0);
   }
 
   async #load() {
-    ({ errors: this.errors, omitted: this.omitted, causes: this.causes } = await get("/v1/status/headlines"));
-    const isQuiet = this.errors.length + this.causes.length === 0;
-    if (isQuiet) this.incidents = [];
-    this.emit("changed");
-    if (isQuiet) return;
-    const { incidents } = await get(`/v1/incidents?since=${new Date().toISOString()}`);
-    this.incidents = incidents.filter(({ end }) => end === null);
+    ({ problems: this.problems, omitted_problems: this.omitted, causes: this.causes, generated: this.generated } = await get("/v1/status/headlines"));
     this.emit("changed");
   }
 }

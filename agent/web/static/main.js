@@ -7,9 +7,9 @@ import { Headlines } from "./headlines.js";
 import { LiveConnection, LiveResource } from "./live.js";
 import { loaders } from "./loaders.js";
 import { DEFAULT_PANEL, detailModule, panelModule, PANELS, preload } from "./panels.js";
+import { ProblemBanners } from "./problems/banners.js";
 import { formatTime, localize, t } from "./strings.js";
 import { setTabTitle, startTabCounter } from "./tab_counter.js";
-import { ErrorBanner } from "./widgets/error_banner.js";
 import { dismissErrors, formatError, notice } from "./widgets/notices.js";
 
 /** The panel that displays each API resource, by the first path segment after `/v1/`. */
@@ -36,8 +36,10 @@ const app = {
   conflicts: new LiveResource(live, "/v1/conflicts", ["conflict-opened", "conflict-resolved", "edit", "late-edit", "snapshot-taken"]),
   /** `/v1/trials`, reloaded after each edit. */
   trials: new LiveResource(live, "/v1/trials", ["edit", "late-edit", "snapshot-taken"]),
-  /** The cluster's current errors and causes. */
+  /** The cluster's current problems. */
   headlines: new Headlines(live, (error) => app.showError(error)),
+  /** The banners of these problems. */
+  banners: null,
   /** Set the badge on a panel's navigation link, with a description for screen readers. "" removes the badge. */
   badge,
   /** Return the URL parameters of the current panel. */
@@ -64,6 +66,7 @@ const app = {
     else if (error.status !== 401) notice(formatError(error), { error });
   },
 };
+app.banners = new ProblemBanners(app);
 
 function address(panel, parameters = {}) {
   const query = new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== "" && value !== null && value !== undefined));
@@ -81,8 +84,6 @@ const main = document.getElementById("main");
 const links = new Map();
 const mounted = new Map();
 let currentPanel = null;
-/** The errors, for the current panel unless it has `banners` of its own. */
-const errorBanner = new ErrorBanner();
 
 function buildNavigation() {
   const list = h("ul");
@@ -163,18 +164,17 @@ async function route() {
     panel.section.hidden = true;
     return;
   }
-  if (!panel.view?.banners && !panel.section.contains(errorBanner.element)) panel.section.querySelector(".panel-head").after(errorBanner.element);
+  app.banners.moveTo(panel.section, panel.view);
   panel.view?.show?.(app.parameters());
   if (switched || needsMount) panel.view?.shown?.();
 }
 
-function showErrors() {
-  const n = app.headlines.errors.length + app.headlines.omitted;
+function showErrorCount() {
+  const n = app.headlines.count("error");
   const count = document.getElementById("errors");
   count.hidden = n === 0;
   attr(count, "href", address(DEFAULT_PANEL));
-  text(count, t("banner.errors", { n }));
-  errorBanner.update(app.headlines);
+  text(count, t("banner.count.error", { n }));
 }
 
 // -- connection status and session -------------------------------------------------------------------------------------
@@ -241,7 +241,7 @@ showConnection();
 live.on("state", showConnection);
 loaders.recovered = (error) => dismissErrors((shownError) => formatError(shownError) === formatError(error));
 app.self.on("changed", showSelf);
-app.headlines.on("changed", showErrors);
+app.headlines.on("changed", showErrorCount);
 addEventListener("hashchange", route);
 // Ask before the user leaves the page with unsaved input.
 let leaving = false;

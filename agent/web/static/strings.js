@@ -49,8 +49,11 @@ export function tOr(key, fallback) {
 /** Return the description of a problem code, or the code itself if it is unknown. */
 export const codeText = (code) => (Object.hasOwn(codes, code) ? codes[code][language] : code);
 
+/** Return the severity of a problem code, or null if the code is unknown. */
+export const codeSeverity = (code) => (Object.hasOwn(codes, code) ? codes[code].severity : null);
+
 /** Return whether a problem code has the severity "error", which requires an admin to act. */
-export const isCritical = (code) => Object.hasOwn(codes, code) && codes[code].severity === "error";
+export const isCritical = (code) => codeSeverity(code) === "error";
 
 /** Return whether a number can be shown without a locale formatter. */
 const isPlain = (value) => Number.isInteger(value) && Math.abs(value) < 1000;

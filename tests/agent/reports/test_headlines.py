@@ -1,9 +1,13 @@
-"""The errors and causes that the web page shows on every panel."""
+"""The problems that the web page shows on every panel."""
 
+import math
 from typing import Any
 
 import pytest
 
+from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.cluster.problems.sources import Contribution
+from agent.reports import headlines as report
 from agent.reports.headlines import headlines_json
 from tests.agent.reports.test_causes import A0, LUNS, San, ports
 
@@ -22,3 +26,47 @@ async def test_an_error_has_only_its_own_guests_and_a_warning_is_no_error(memory
     guests = {"running": [{"type": "vm", "id": 102, "name": "db"}], "omitted": 0, "complete": True}
     assert error["affects"] == [{"node": "n2", "storages": [], "guests": guests}]
     assert error["since"] is not None and f"retire {LUNS[3]} --dead" in error["hint"]
+
+
+async def port_and_lun_down(memory_cluster: Any, eventually: Any) -> San:
+    san = San(memory_cluster("n1", "n2", "n3"), eventually)
+    await san.report(lambda _node, wwid, port: port == A0 or wwid == LUNS[3])
+    return san
+
+
+async def test_the_problems_are_those_of_the_status(memory_cluster: Any, eventually: Any) -> None:
+    san = await port_and_lun_down(memory_cluster, eventually)
+    headlines, expected = await headlines_json(san.n1.shown()), san.n1.status()["problems"]
+    fields = expected[0].keys() - {"since"}
+    assert [{name: problem[name] for name in fields} for problem in headlines["problems"]] == [
+        {name: problem[name] for name in fields} for problem in expected
+    ]
+    assert headlines["omitted_problems"] == {}
+    lun, port = headlines["problems"]
+    assert (lun["severity"], lun["names"], lun["paths_left"], lun["standard_step"]) == ("error", [LUNS[3]], 0, "lun")
+    assert (port["severity"], port["paths_left"], port["standard_step"]) == ("warning", 3, "down")
+
+
+async def test_a_problem_keeps_its_start(memory_cluster: Any, eventually: Any) -> None:
+    san = San(memory_cluster("n1", "n2", "n3"), eventually)
+    await san.report(ports(A0))
+    node = san.n1.shown()
+    await headlines_json(node)
+    [problem] = problem_list(node.problems.snapshot()).problems
+    assert node.problems.starts.of(problem, math.inf).at < math.inf
+
+
+async def test_problems_beyond_the_limit_are_counted(memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(report, "MAX_PROBLEMS", 1)
+    san = await port_and_lun_down(memory_cluster, eventually)
+    headlines = await headlines_json(san.n1.shown())
+    assert [problem["severity"] for problem in headlines["problems"]] == ["error"]
+    assert headlines["omitted_problems"] == {"warning": 1}
+
+
+async def test_a_step_that_advises_otherwise_is_not_standard(memory_cluster: Any, eventually: Any) -> None:
+    san = await port_and_lun_down(memory_cluster, eventually)
+    node = san.n1.shown()
+    node.problems.sources.append(lambda _scope: Contribution(hints={LUNS[3]: "Do not restore the paths"}))
+    lun, _ = (await headlines_json(node))["problems"]
+    assert lun["hint"].endswith("Do not restore the paths") and lun["standard_step"] is None

@@ -3,7 +3,8 @@
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
 import { stateLabel } from "../multipath/cells.js";
 import { CELL_STATES } from "../multipath/query.js";
-import { codeText, formatAge, formatNumber, formatTime, t, tOr } from "../strings.js";
+import { SEVERITY_STATES } from "../problems/text.js";
+import { codeSeverity, codeText, formatAge, formatNumber, formatTime, t, tOr } from "../strings.js";
 import { MaintenanceSwitch, maintenanceText } from "./maintenance.js";
 import { NodeMaps } from "./maps.js";
 
@@ -98,9 +99,9 @@ export class NodeCard {
     if (node === null) return;
     this.maintenance.update(member);
     const problems = [
-      ...node.apply.errors.map((problem) => ({ ...problem, state: problem.severity === "info" ? "pending" : "failed" })),
-      ...node.apply.notes.map((problem) => ({ ...problem, state: problem.code === "find-multipaths-host" ? "healthy" : "degraded" })),
-      ...node.notes.map((code) => ({ code, message: codeText(code), hint: "", since: "", count: 1, state: "degraded" })),
+      ...node.apply.errors.map((problem) => ({ ...problem, state: applyErrorState(problem) })),
+      ...node.apply.notes.map((problem) => ({ ...problem, state: problem.code === "find-multipaths-host" ? "healthy" : noteState(problem.code) })),
+      ...node.notes.map((code) => ({ code, message: codeText(code), hint: "", since: "", count: 1, state: noteState(code.split(": ")[0]) })),
     ];
     this.errors.hidden = problems.length === 0;
     syncChildren(this.errors, problems, ({ state, code, message }) => `${state} ${code} ${message}`,
@@ -178,4 +179,14 @@ function paintState(box, state, label) {
 
 function labelled(label, content) {
   return h("span", { class: "labelled" }, h("span", { class: "label" }, label), content);
+}
+
+/** Return the state of an apply error, with the severity that it has in the status. There, a postponed apply is only a warning. */
+function applyErrorState({ code, severity }) {
+  if (severity === "info") return "pending";
+  return code === "map-at-risk" ? "degraded" : "failed";
+}
+
+function noteState(code) {
+  return SEVERITY_STATES[codeSeverity(code) ?? "warning"];
 }

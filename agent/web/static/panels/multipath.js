@@ -1,8 +1,7 @@
-// The Multipath panel: LUN counts by state, node problems, and the grid of all LUNs on all nodes.
+// The Multipath panel: LUN counts by state, and the grid of all LUNs on all nodes.
 
-import { attr, button, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
-import { Banners } from "../multipath/banners.js";
-import { hasProblem, isDown, LAST_PATH, stateLabel } from "../multipath/cells.js";
+import { attr, button, h, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
+import { isDown, LAST_PATH, stateLabel } from "../multipath/cells.js";
 import { CellCounts, nodeColumns } from "../multipath/columns.js";
 import { Grid } from "../multipath/grid.js";
 import { Matrix } from "../multipath/matrix.js";
@@ -10,14 +9,11 @@ import { nodePager } from "../multipath/node_pager.js";
 import { PartFilter } from "../multipath/part_filter.js";
 import { countStates, formatQuery, hasFilters, nameRanks, parseQuery, rowComparator, rowFilter, stableOrder, STATES } from "../multipath/query.js";
 import { sanSource } from "../san/source.js";
-import { compare, formatNumber, formatTime, t } from "../strings.js";
+import { compare, formatNumber, t } from "../strings.js";
 import { LunSearch } from "../widgets/lun_search.js";
 
 const DEBOUNCE_MS = 150;
 const CHIPS = STATES.flatMap((state) => (state === "degraded" ? [LAST_PATH, state] : state));
-/** How many LUNs in use without a map are listed above the grid. */
-const MAX_DIRECT_USES = 4;
-const MAX_SAN_ERRORS = 4;
 const WWID = "wwid/";
 
 export function mount(root, app) {
@@ -25,6 +21,7 @@ export function mount(root, app) {
 }
 
 class Multipath {
+  showsWarnings = true;
   #app;
   #matrix;
   #grid;
@@ -47,8 +44,7 @@ class Multipath {
       onSort: (column) => this.#sort(column),
       onSettled: () => {
         this.#arrange();
-        this.#paintProblems();
-        this.#paintSan();
+        app.banners.paint();
       },
     });
     this.#build(root);
@@ -57,16 +53,17 @@ class Multipath {
       this.#paintHead();
       this.#grid.render();
     });
-    app.nodes.on("changed", () => {
-      this.#paintHead();
-      this.#paintProblems();
-    });
-    for (const source of [this.#san, app.headlines, app.nodes]) source.on("changed", () => this.#paintSan());
+    app.nodes.on("changed", () => this.#paintHead());
+    this.#san.on("changed", () => this.#paintPartFilter());
     app.conflicts.on("changed", () => this.#linkConflicts());
     if (app.conflicts.value) this.#linkConflicts();
-    this.#paintProblems();
     if (this.#matrix.loaded) requestAnimationFrame(() => this.#onRowsChanged(null)); // the tab counter has already loaded the matrix
     this.#matrix.load();
+  }
+
+  /** Whether the banners must not change, because they would move the grid under the pointer. */
+  get holdsLayout() {
+    return this.#grid.pointerActive;
   }
 
   show(parameters) {
@@ -109,21 +106,19 @@ class Multipath {
     this.reset = button(t("multipath.reset"), () => this.#setQuery({ states: new Set(), storage: "", array: "", part: "", text: "" }), { class: "quiet", hidden: true });
     this.resort = button(t("multipath.resort"), () => this.#arrange({ resort: true }), { class: "small", title: t("multipath.resort-why"), hidden: true });
     this.partFilter = new PartFilter(this.#app, () => this.#arrange({ resort: true }));
-    this.banners = new Banners(this.#app, { linked: true });
-    this.problems = h("ul", { class: "problems", "aria-label": t("multipath.problems"), hidden: true });
     this.empty = h("p", { class: "empty muted", hidden: true }, h("span"), " ", h("a", { href: this.#app.address("configuration", { part: "luns" }) }, t("multipath.none-add")));
     root.append(
       h("div", { class: "panel-head" }, h("h1", {}, t("multipath.title")), this.summary),
-      this.banners.element, this.chips,
+      this.chips,
       h("div", { class: "row-of-controls", role: "search", "aria-label": t("multipath.filters") }, this.search, this.storage, this.array, this.partFilter.element, this.reset, this.resort),
-      this.lunSearch.element, this.problems, this.empty, nodePager(this.#grid), this.#grid.element);
+      this.lunSearch.element, this.empty, nodePager(this.#grid), this.#grid.element);
   }
 
   #syncControls() {
     for (const chip of this.chips.children) attr(chip, "aria-pressed", this.#query.states.has(chip.dataset.state) ? "true" : "false");
     if (document.activeElement !== this.search) this.search.value = this.#query.text;
     this.lunSearch.follow();
-    this.#paintSan();
+    this.#paintPartFilter();
     this.#updateFilterChoices();
     this.reset.hidden = !hasFilters(this.#query);
   }
@@ -164,7 +159,6 @@ class Multipath {
     const metadataChanged = keys === null || [...keys].some((key) => this.#matrix.get(key)?.fingerprint !== this.#fingerprints.get(key));
     if (metadataChanged) this.#ranks = null;
     this.#paintHead();
-    this.#paintSan();
     this.#arrange();
     this.#grid.update(keys);
     if (metadataChanged) this.#updateFilterChoices();
@@ -231,55 +225,11 @@ class Multipath {
     this.#grid.setConflicts(new Map(keys.map((key) => [`multipath.map ${key.slice(WWID.length)}`, this.#app.address("conflicts", { key })])));
   }
 
-  /** Update the banners and the filter by part. The SAN is loaded only if that filter is set or some path may be impaired. */
-  #paintSan() {
+  /** Update the filter by part. It needs the SAN only while it is set. */
+  #paintPartFilter() {
     if (!this.#visible) return;
-    const rows = [...this.#matrix.values()];
-    this.#san.setNeeded(this, this.#query.part !== "" || this.#app.headlines.causes.length > 0 || rows.some((row) => hasProblem(row) || row.fewest < Infinity || row.flags.length > 0));
+    this.#san.setNeeded(this, this.#query.part !== "");
     this.partFilter.follow(this.#query.part, this.#san.value);
-    if (this.#grid.pointerActive) return; // the banners are above the grid and would move it
-    const { nodes = [], san_errors: endangered = [], direct_use: direct = [] } = this.#app.nodes.value ?? {};
-    const listed = [...nodes.flatMap(({ apply }) => apply.errors), ...endangered, ...direct];
-    this.banners.update(rows, this.#san.value, new Set(listed.map(({ code }) => code)));
-  }
-
-  #paintProblems() {
-    if (this.#grid.pointerActive) return; // the list is above the grid and would move it
-    const nodes = this.#app.nodes.value?.nodes ?? [];
-    const problems = [];
-    for (const state of ["offline", "suspect"]) {
-      const names = nodes.filter((node) => node.state === state).map(({ node }) => node);
-      if (names.length) problems.push({ key: state, state, title: t("multipath.nodes-away", { n: names.length, state: t(`node.${state}`) }), message: names.join(", ") });
-    }
-    // List an error that many nodes share only once. Otherwise, the list would push the grid off the screen.
-    const errors = nodes.filter(({ state }) => !["offline", "suspect"].includes(state)).flatMap(({ node, apply }) => apply.errors.map((error) => ({ ...error, node })));
-    for (const group of Map.groupBy(errors, ({ code, message, hint }) => JSON.stringify([code, message, hint])).values()) {
-      const [error] = group;
-      const more = group.length === 1 && error.since ? t("multipath.times", { n: error.count, since: formatTime(error.since) }) : "";
-      const title = t("multipath.apply-failed", { node: group.map(({ node }) => node).join(", ") });
-      problems.push({ key: `${error.node} ${error.code} ${error.message}`, state: "failed", title, message: `${error.message} (${error.code})`, hint: error.hint, more });
-    }
-    const endangered = this.#app.nodes.value?.san_errors ?? [];
-    problems.unshift(...endangered.slice(0, MAX_SAN_ERRORS).map(({ code, message, hint }, index) => {
-      const more = index === MAX_SAN_ERRORS - 1 && endangered.length > MAX_SAN_ERRORS ? t("multipath.direct-use-more", { n: endangered.length - MAX_SAN_ERRORS }) : "";
-      return { key: `${code} ${message}`, state: "failed", title: t("multipath.san-error"), message: `${message} (${code})`, hint, more };
-    }));
-    const direct = this.#app.nodes.value?.direct_use ?? [];
-    for (const [index, { code, severity, message, hint }] of direct.slice(0, MAX_DIRECT_USES).entries()) {
-      const state = severity === "error" ? "failed" : "degraded";
-      const more = index === MAX_DIRECT_USES - 1 && direct.length > MAX_DIRECT_USES ? t("multipath.direct-use-more", { n: direct.length - MAX_DIRECT_USES }) : "";
-      problems.push({ key: `${state} ${message}`, state, title: t("multipath.direct-use"), message: `${message} (${code})`, hint, more });
-    }
-    this.problems.hidden = problems.length === 0;
-    syncChildren(this.problems, problems, ({ key }) => key,
-      ({ state }) => h("li", { "data-state": state }, stateIcon(state), h("div", {}, isolated("", { class: "problem-title" }), isolated("", { class: "problem-what" }), isolated("", { class: "problem-hint" })), h("span", { class: "muted" })),
-      (element, { title, message, hint = "", more = "" }) => {
-        const [, words, when] = element.children;
-        text(words.children[0], title);
-        text(words.children[1], message);
-        text(words.children[2], hint ? t("multipath.hint", { hint }) : "");
-        text(when, more);
-      });
   }
 
   /** Record performance marks: when an update became visible, and how long its frame took. */

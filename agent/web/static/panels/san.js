@@ -1,7 +1,6 @@
 // The SAN panel: hosts, fabrics and controllers as a diagram and a table, and whether the selected part can be taken down.
 
 import { h, text } from "../dom.js";
-import { Banners } from "../multipath/banners.js";
 import { Diagram } from "../san/diagram.js";
 import { SanModel } from "../san/model.js";
 import { Selection } from "../san/selection.js";
@@ -15,6 +14,7 @@ export function mount(root, app) {
 }
 
 class SanPanel {
+  showsWarnings = true;
   #app;
   #source;
   #selected = "";
@@ -26,7 +26,6 @@ class SanPanel {
     root.classList.add("san");
     const toggle = (id) => this.#select(id === this.#selected ? "" : id);
     this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
-    this.banners = new Banners(app);
     this.diagram = new Diagram(toggle, (wwid) => app.matrix?.get(`multipath.map ${wwid}`)?.name ?? wwid);
     this.traffic = new Traffic(app);
     this.table = new PartTable(toggle);
@@ -34,10 +33,8 @@ class SanPanel {
     this.empty = h("p", { class: "empty muted", hidden: true }, t("san.none"));
     this.layout = h("div", { class: "san-layout", hidden: true }, this.diagram.element, this.selection.element, this.traffic.element, this.table.element);
     this.layout.addEventListener("keydown", ({ key }) => key === "Escape" && this.#select(""));
-    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nav.san")), this.summary), this.banners.element, this.empty, this.layout);
+    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nav.san")), this.summary), this.empty, this.layout);
     this.#source.on("changed", () => this.#paint());
-    app.matrix?.on("changed", () => this.#paintBanners());
-    app.headlines.on("changed", () => this.#paintBanners());
     app.live.on("me", () => this.#paint());
   }
 
@@ -62,14 +59,8 @@ class SanPanel {
     this.#paint();
   }
 
-  #paintBanners() {
-    if (this.#visible) this.banners.update([...(this.#app.matrix?.values() ?? [])], this.#source.value);
-  }
-
   #paint() {
-    if (!this.#visible) return;
-    this.#paintBanners();
-    if (this.#source.value === null) return;
+    if (!this.#visible || this.#source.value === null) return;
     const model = new SanModel(this.#source.value);
     this.empty.hidden = model.parts.length > 0;
     this.layout.hidden = model.parts.length === 0;

@@ -1,17 +1,18 @@
-// The text of a cause. In English it is the agent's headline, as in alerts. In other languages it is built from the cause's fields.
+// The translation of a cause, which is built from the cause's fields.
 
-import { language, t } from "../strings.js";
+import { t } from "../strings.js";
 import { partTitle } from "./model.js";
 
-/** Return `{words, localized}`. The agent's headline is also used for a cause of an unknown kind or with inexact counts. `lunName` looks up a WWID. */
-export function describeCause(cause, parts, lunName) {
-  const words = language === "en" || cause.truncated ? null : translate(cause, new Map(parts.map((part) => [part.id, part])), lunName);
-  return { words: words ?? cause.message, localized: words !== null };
-}
+/** Return whether `/v1/san` lists a part. A node, a link, and a node's links to a controller occur only in causes. */
+export const isListedPart = (id) => !/^(host|link|node-controller):/.test(id);
 
-function translate({ id, kind, parts: ids, alternatives = [], paths, luns, nodes, paths_left: left }, parts, lunName) {
+/** Return the sentences for the cause of a problem, or null if its kind is unknown or its counts are inexact. */
+export function translateCause(cause, sanParts, problem) {
+  if (cause.truncated) return null;
+  const { id, kind, parts: ids, alternatives = [], paths, luns, nodes } = cause;
+  const parts = new Map(sanParts.map((part) => [part.id, part]));
   const counts = { luns: t("san.count.lun", { n: luns }), nodes: t("san.count.node", { n: nodes }) };
-  if (kind === "lun") return t("san.cause.lun", { n: luns, paths, ...counts, luns: id.startsWith("lun:") ? `LUN ${lunName(id.slice(4))}` : counts.luns });
+  if (kind === "lun") return t("san.cause.lun", { n: luns, paths, ...counts, luns: id.startsWith("lun:") ? `LUN ${problem.names[0]}` : counts.luns });
   if (!["down", "failing", "sick", "flapping"].includes(kind)) return null;
   const isDown = kind === "down" || kind === "failing";
   const [part, ...others] = [...ids.filter((partId, index) => index === 0 || !/^(link|node-controller):/.test(partId)).map((partId) => [partId]), ...alternatives]
@@ -20,11 +21,17 @@ function translate({ id, kind, parts: ids, alternatives = [], paths, luns, nodes
   return [
     t(`san.cause.${kind}`, { paths, part, ...counts }),
     others.length > 0 && t("san.cause.or", { parts: others.join(", ") }),
-    isDown && (left > 0 ? t("san.cause.left", { n: left }) : t("san.cause.none-left")),
+    isDown && remainder(cause, problem),
   ].filter(Boolean).join(" ");
 }
 
-/** Return the title of a part. A node, a link, and a node's links to a controller occur only in causes, so their IDs are parsed. */
+/** Return the sentence about the paths that are left. A LUN that has none for a reason of its own is another problem. */
+function remainder(cause, { paths_left: left }) {
+  if (left === 0) return t("san.cause.none-left");
+  return t(cause.paths_left === 0 ? "san.cause.others-left" : "san.cause.left", { n: left });
+}
+
+/** Return the title of a part. The ID of a part that is not listed is parsed. */
 function titleOf(id, parts) {
   if (parts.has(id)) return partTitle(parts.get(id));
   const [, kind, near, far] = /^(host|link|node-controller):([^>]*)>?(.*)$/s.exec(id) ?? [];

@@ -1,0 +1,65 @@
+// The words of a problem. In English, the message and the next step are the agent's. In other languages they are built from its fields.
+
+import { guestLabel } from "../multipath/guests.js";
+import { translateCause } from "../san/causes.js";
+import { codeText, formatAge, formatTime, language, t, tOr } from "../strings.js";
+
+/** The state whose icon and colour each severity uses, the worst first. */
+export const SEVERITY_STATES = { error: "failed", warning: "degraded", info: "pending" };
+const MAX_NAMES = 4;
+/** A problem that may have begun earlier has no duration until it has been observed for this long. */
+const MIN_INEXACT_SECONDS = 10;
+
+/**
+ * Return the title as `{words, localized, original}`. `parts` are those of the SAN, if they have been loaded.
+ *
+ * `original` is the agent's message if the translation omits details. Only a cause that has left some paths is translated in full.
+ */
+export function describeProblem(problem, cause, parts) {
+  const title = language === "en" ? null : translate(problem, cause, parts);
+  if (title === null) return { words: problem.message, localized: false, original: "" };
+  const isComplete = cause !== undefined && problem.severity !== "error";
+  return { words: title, localized: true, original: isComplete ? "" : problem.message };
+}
+
+function translate(problem, cause, parts) {
+  const title = cause ? parts && translateCause(cause, parts, problem) : codeTitle(problem);
+  if (!title) return null;
+  return [title, cause?.maintenance && t("banner.planned"), problem.io_waits && t("banner.hanging")].filter(Boolean).join(" ");
+}
+
+function codeTitle({ code, names, count, nodes }) {
+  const where = [abbreviate(names, count), nodes.length > 0 && t("search.on", { nodes: abbreviate(nodes) })].filter(Boolean).join(" ");
+  return where ? `${codeText(code)}: ${where}.` : `${codeText(code)}.`;
+}
+
+/** Return the next step as `{words, localized}`. Only a standard step has a translation, because another one may advise against it. */
+export function nextStep({ hint, standard_step: step }) {
+  const translation = language === "en" || step === null ? null : tOr(`banner.next.${step}`, null);
+  return { words: translation ?? hint, localized: translation !== null };
+}
+
+/** Return the start and the duration. `now` is the agent's time, because the browser's clock may differ. */
+export function durationText({ since, since_before: mayBeOlder }, now) {
+  const seconds = Math.max(0, (Date.parse(now) - Date.parse(since)) / 1000);
+  if (mayBeOlder && seconds < MIN_INEXACT_SECONDS) return "";
+  return t(mayBeOlder ? "banner.since-before" : "banner.since", { since: formatTime(since), duration: formatAge(seconds) });
+}
+
+/** Return the affected guests and storages, or "" if there are none. */
+export function impactText({ guests, more_guests: moreGuests, guests_unknown: unknown, storages }) {
+  const total = guests.length + moreGuests;
+  const ofGuests = [];
+  if (total) ofGuests.push(abbreviate(guests.map((guest) => `${guestLabel(guest)} ${t("search.on", { nodes: guest.node })}`), total));
+  // Without a guest or a storage, nothing suggests that guests use these LUNs.
+  if (unknown.length && (total || storages.length)) ofGuests.push(t(total ? "banner.guests-others" : "banner.guests-unknown", { nodes: abbreviate(unknown) }));
+  return [
+    ofGuests.length > 0 && t("banner.guests", { n: total, guests: ofGuests.join("; ") }),
+    storages.length > 0 && t("banner.storages", { n: storages.length, storages: abbreviate(storages) }),
+  ].filter(Boolean).join(" · ");
+}
+
+function abbreviate(names, total = names.length) {
+  const shown = names.slice(0, MAX_NAMES);
+  return shown.join(", ") + (total > shown.length ? t("events.text.and-more", { n: total - shown.length }) : "");
+}

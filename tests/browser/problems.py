@@ -1,0 +1,37 @@
+"""Invented problems for the page's banners."""
+
+from typing import Any
+
+from playwright.sync_api import Page
+
+
+def problem(number: int, severity: str = "warning", **fields: Any) -> dict[str, Any]:
+    """Return a problem of `/v1/status/headlines` that began four minutes before the response."""
+    return {
+        "id": f"{number:08x}",
+        "severity": severity,
+        "code": "path-failed",
+        "message": f"Problem {number}.",
+        "hint": f"Step {number}",
+        "since": "2026-01-05T10:00:00Z",
+        "since_before": False,
+        "cause": None,
+        "ids": ["3600a01"],
+        "nodes": ["n2"],
+        "guests": [],
+        "more_guests": 0,
+        "guests_unknown": [],
+        "storages": [],
+        "names": ["vm-01"],
+        "count": 1,
+        "paths_left": None,
+        "io_waits": False,
+        "standard_step": None,
+    } | fields
+
+
+def show_problems(page: Page, problems: list[dict[str, Any]], **fields: Any) -> None:
+    """Reload the page with these problems in place of the agent's."""
+    body = {"generated": "2026-01-05T10:04:00Z", "problems": problems, "omitted_problems": {}, "causes": []} | fields
+    page.route("**/v1/status/headlines", lambda route: route.fulfill(json=body))
+    page.reload()

@@ -1,0 +1,84 @@
+"""The banners of problems: their content, their number on each panel and screen, and their translation."""
+
+import re
+from typing import Any
+
+from playwright.sync_api import expect
+
+from scripts.cluster.nodes import Cluster
+from tests.browser.problems import problem, show_problems
+
+MARKUP = "<img src=x onerror=alert(1)>"
+
+
+def test_a_banner_has_the_words_of_the_status_as_text(cluster: Cluster, visit: Any, axe: Any) -> None:
+    guests = [{"type": "vm", "id": 104, "name": MARKUP, "node": "n2"}]
+    impact = {"guests": guests, "more_guests": 2, "guests_unknown": ["n3"], "storages": ["vmdata"]}
+    page = visit(cluster.nodes[0], loses=True).page
+    without_guests = problem(2, since_before=True, guests_unknown=["n3"])
+    show_problems(page, [problem(1, "error", message=MARKUP, hint=MARKUP, **impact), without_guests, problem(3, "info")])
+    error, warning = page.locator(".banner:visible").first, page.locator(".banner:visible").last
+    expect(error.locator(".banner-title")).to_have_text(MARKUP)
+    expect(error.locator(".banner-step")).to_have_text(f"What to do: {MARKUP}")
+    expect(error).to_contain_text(re.compile(r"Error 00000001Since .* \(4 mins?\)"))
+    expect(error).to_contain_text(f"Guests: VM 104 ({MARKUP}) on n2 and 2 more; others may be affected on n3 · Storage: vmdata")
+    expect(warning).to_contain_text(re.compile(r"Warning 00000002Since .* \(at least 4 min"))
+    expect(warning).not_to_contain_text("Guests")
+    page.get_by_text("More: 1 note").click()
+    expect(page.locator(".banner:visible")).to_have_count(3)
+    axe(page, "problems")
+
+
+def test_many_problems_leave_room_for_the_panel(cluster: Cluster, visit: Any, accessible: Any) -> None:
+    page = visit(cluster.nodes[0], loses=True).page
+    problems = [problem(number, "error" if number < 2 else "warning") for number in range(50)]
+    show_problems(page, problems, omitted_problems={"warning": 7, "info": 1})
+    shown, summary = page.locator(".banner:visible code"), page.locator(".banners summary")
+    expect(shown).to_have_text(["00000000", "00000001", "00000002"])
+    expect(summary).to_have_text("More: 54 warnings, 1 note")
+    expect(page.locator("#errors")).to_have_text("2 errors")
+
+    page.set_viewport_size({"width": 360, "height": 740})
+    expect(summary).to_have_text("More: 1 error, 55 warnings, 1 note")
+    expect(page.locator(".grid-row").first).to_be_in_viewport()
+    summary.click()
+    expect(shown).to_have_text([item["id"] for item in problems])
+    expect(page.locator(".banners")).to_contain_text("And 8 more")
+    accessible(page)
+
+
+def test_other_panels_show_problems_only_while_there_is_an_error(cluster: Cluster, visit: Any) -> None:
+    page = visit(cluster.nodes[0], loses=True).page
+    show_problems(page, [problem(1)])
+    expect(page.locator(".banner:visible")).to_have_count(1)
+    page.locator("#nav").get_by_role("link", name="Nodes").click()
+    expect(page.locator("[data-panel=nodes] .banners")).to_have_attribute("hidden", "")
+    show_problems(page, [problem(0, "error"), problem(1)])
+    expect(page.locator("[data-panel=nodes] .banner:visible code")).to_have_text(["00000000"])
+
+
+def test_german_banners_keep_what_only_the_agent_can_say(cluster: Cluster, visit: Any) -> None:
+    page = visit(cluster.nodes[0], loses=True, locale="de-DE").page
+    cause = {"id": "host:n2", "kind": "down", "parts": ["host:n2"], "paths": 8, "luns": 4, "nodes": 1, "paths_left": 0}
+    of_cause = problem(2, cause="host:n2", paths_left=3, standard_step="down")
+    show_problems(page, [problem(1, "error", code="no-paths", io_waits=True), of_cause], causes=[cause])
+    error, warning = page.locator(".banner").first, page.locator(".banner").last
+    expect(error.locator(".banner-title")).to_have_text("die Map hat keine Pfade: vm-01 auf n2. I/O hängt.")
+    expect(error.locator("[lang=en]")).to_have_text(["Problem 1.", "Step 1"])
+    expect(warning).to_contain_text("Die LUNs ohne weiteren Fehler haben noch mindestens 3 Pfade.")
+    expect(warning).to_contain_text("Prüfen Sie diese Komponente")
+    expect(warning).not_to_contain_text("Problem 2.")
+
+
+def test_the_messages_of_a_node_have_the_severities_of_the_status(cluster: Cluster, visit: Any) -> None:
+    body = cluster.nodes[0].get("/v1/nodes")
+    errors = [{"code": code, "message": code, "severity": "error"} for code in ("write-failed", "map-at-risk")]
+    body["nodes"][0]["apply"] |= {"errors": errors, "notes": [{"code": "prune-deferred", "message": "in use"}]}
+    body["nodes"][0]["notes"] = ["boot-name: the alias is missing", "initramfs-stale"]
+    page = visit(cluster.nodes[0], "#/nodes", loses=True).page
+    page.route("**/v1/nodes", lambda route: route.fulfill(json=body))
+    page.reload()
+    page.locator(".node .opener").first.click()
+    messages = page.locator(".node .opened > .problems li")
+    expect(messages).to_have_count(5)
+    assert [item.get_attribute("data-state") for item in messages.all()] == ["failed", "degraded", "pending", "failed", "degraded"]
