@@ -103,8 +103,9 @@ With `brief=true`, each row contains only the data for a table view:
 _FINDINGS = """
 ## Problems
 
-In `GET /v1/status`, `/v1/doctor` and `/v1/luns/{wwid}`, `findings` lists the problems that need action, most severe first. `cluster_state`
-is derived from the same problems. See [Situations](situations.md) for examples. Each problem has these fields:
+In `GET /v1/status`, `/v1/doctor` and `/v1/luns/{wwid}`, `findings` has one entry for each code that needs action, most severe first.
+The status also has them [grouped by cause](problems.md#json). `cluster_state` is derived from the same findings. See
+[Situations](situations.md) for examples. Each finding has these fields:
 
 | field | meaning |
 |--|--|

@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
 from store.codes.entry import Code, Severity
-from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, placeholders
+from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, placeholders, without_pointers
 from store.codes.table import CODE_TABLE, lookup_condition
 from store.errors import abbreviate_list
 
@@ -80,8 +80,9 @@ class Finding(NamedTuple):
         hosts = ", ".join(self.nodes) if len(self.nodes) <= _MAX_NAMED_HOSTS else "each affected node"
         if not used:
             return name_host(self.hint, hosts)
-        commands = commands_in(fill_placeholders(self.hint, self._values(first)))
-        differs = any(commands_in(fill_placeholders(self.hint, self._values(node))) != commands for node in others)
+        steps = without_pointers(self.hint)
+        commands = commands_in(fill_placeholders(steps, self._values(first)))
+        differs = any(commands_in(fill_placeholders(steps, self._values(node))) != commands for node in others)
         where = first if differs else hosts
         hint = fill_placeholders(name_host(self.hint, where), self._values(first), where)
         repeats = ["the other LUNs"] if used != {NODE} and len(self.ids) > 1 else []

@@ -37,6 +37,11 @@ def commands_in(hint: str) -> list[str]:
     return hint.split("`")[1::2]
 
 
+def without_pointers(hint: str) -> str:
+    """Return a hint without the commands that it only mentions for details. They are no step to repeat on each node."""
+    return hint.replace("`pathmesh node maps NODE` shows", "")
+
+
 def fill_placeholders(hint: str, values: Mapping[str, str], hosts: str = "") -> str:
     """Return the hint with these values in place of their placeholders. Values inside commands are quoted for the shell.
 
