@@ -18,6 +18,7 @@ from starlette.types import Receive, Scope, Send
 from agent.api.errors import handle_http_error, handle_pathmesh_error, handle_unexpected_error
 from agent.api.openapi import openapi_document
 from agent.api.operations import (
+    acceptances,
     alerts,
     audit,
     cluster,
@@ -65,6 +66,7 @@ OPERATIONS: tuple[Operation, ...] = (
     *dump.OPERATIONS,
     *matrix.OPERATIONS,
     *audit.OPERATIONS,
+    *acceptances.OPERATIONS,
     *monitoring.OPERATIONS,
     *luns.OPERATIONS,
     *guests.OPERATIONS,

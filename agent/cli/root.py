@@ -8,6 +8,7 @@ COMMAND_SECTIONS = {
     "Status and monitoring": {
         "status": "agent.cli.commands.status:status",
         "audit": "agent.cli.commands.audit.group:audit",
+        "accept": "agent.cli.commands.accept:accept",
         "explain": "agent.cli.commands.explain:explain",
         "check": "agent.cli.commands.check:check",
         "metrics": "agent.cli.commands.metrics:metrics",
@@ -58,7 +59,7 @@ COMMAND_SECTIONS = {
 }
 
 EVERYDAY_COMMANDS = frozenset(
-    {"status", "check", "audit", "explain", "guest", "matrix", "node", "san", "incidents"}
+    {"status", "check", "audit", "accept", "explain", "guest", "matrix", "node", "san", "incidents"}
     | {"lun", "defaults", "storage", "config"}
     | {"doctor", "backup", "web-login"}
     | {"init", "join", "token", "demo"}

@@ -11,7 +11,7 @@ are made together, on the same state and in one transaction.
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -218,13 +218,20 @@ class EditWriter:
         Raises `ConflictOpen` or the engine's error, also in a dry run. With `over_conflict`, conflicting values are replaced.
         Without that option, a member could prevent its own retirement by creating a conflict.
         """
+        dots = await self.record_parts([changes], reason=reason, dry_run=dry_run, over_conflict=over_conflict)
+        return dots[0] if dots else None
+
+    async def record_parts(
+        self, parts: Sequence[Changes], *, reason: str = "", dry_run: bool = False, over_conflict: bool = False
+    ) -> tuple[Dot, ...]:
+        """Like `record`, but make one edit of each part, and commit them in one transaction."""
         async with self._lock:
-            self.check_level(changes)
-            for key in changes:
+            keys = [key for changes in parts for key in changes]
+            self.check_level(keys)
+            for key in keys:
                 if self._engine.replica.registers.in_conflict(key) and not over_conflict:
                     raise ConflictOpen(key)
-            dots = await self._runner.submit_parts([_local_edit(changes, reason)], dry_run=dry_run)
-            return dots[0] if dots else None
+            return await self._runner.submit_parts([_local_edit(changes, reason) for changes in parts], dry_run=dry_run)
 
     # -- called with the lock held ------------------------------------------------------------------------------------
 

@@ -65,6 +65,8 @@ EDIT_ERRORS = described_codes(
         "cell-unknown": "the current paths or host adapters of a node are unknown",
         "nothing-usable": "the LUN has no usable path to accept",
         "nothing-to-accept": "the LUN does not have the problem that this command accepts",
+        "cannot-accept": "`pathmesh accept` must not silence this problem, or not in this way",
+        "cannot-revoke": "this kind of acceptance cannot be undone",
         "port-in-use": "a node still has a working path to the array port",
         "bad-label": "the label is invalid or is already in use",
         "sizes-disagree": "the paths of the LUN report different sizes",

@@ -62,9 +62,16 @@ async def accept_namespaces(
     """Write the edit that makes each node stop expecting its `losses`. Return None for a dry run, or if there are no losses."""
     if not losses:
         return None
-    expiry = expiry_fields(expires_seconds)
-    changes = {
-        f"ack/{name}/{ACCEPTANCE_PREFIX}{nqn}": {"paths": "\n".join(lost.entries), "reason": reason, "by": by, **expiry}
+    changes = dict(
+        namespace_acceptance(name, nqn, lost.entries, by=by, reason=reason, expires_seconds=expires_seconds)
         for name, lost in losses.items()
-    }
+    )
     return await writer.record(changes, reason=reason or f"accepted the lost namespaces of {nqn}", dry_run=dry_run)
+
+
+def namespace_acceptance(
+    node: str, nqn: str, entries: Sequence[str], *, by: str, reason: str, expires_seconds: int | None
+) -> tuple[str, dict[str, str]]:
+    """Return the key and the value that make a node stop expecting these namespaces and namespace paths."""
+    value = {"paths": "\n".join(entries), "reason": reason, "by": by, **expiry_fields(expires_seconds)}
+    return f"ack/{node}/{ACCEPTANCE_PREFIX}{nqn}", value

@@ -19,7 +19,7 @@ from store.replica.clocks import Dot
 from store.shell import shell_command
 
 _USABLE = frozenset({"active", "standby", "marginal"})
-_ENDED_BY_ACCEPTING = frozenset({NO_OPTIMIZED, FEWER_THAN_PEERS, MORE_THAN_PEERS, UNLIKE_PEER, MAP_VANISHED})
+ENDED_BY_ACCEPTING = frozenset({NO_OPTIMIZED, FEWER_THAN_PEERS, MORE_THAN_PEERS, UNLIKE_PEER, MAP_VANISHED})
 """Warnings that a new acceptance ends, even if it names the same paths as the previous one."""
 _HIDES_FAILURE_HINT = "Repair the paths or disable the LUN. Accepting these paths would hide a failure"
 
@@ -92,6 +92,30 @@ async def accept_paths(
     Raises UsageError `not-found` or `cell-unknown` if there is nothing to accept, and `nothing-usable` if a node sees paths but
     cannot use any. Raises ConflictError `accept-changed` if the paths differ from `shown`.
     """
+    plan = plan_paths(view, wwid, nodes)
+    accepted, lun = plan.paths, display_names(view).short(wwid)
+    cells = {name: cell_with_paths(view, name, wwid) for name in accepted}
+    problems = {name: {*cell.reasons, *cell.read(MapDetail).flags} for name, cell in cells.items()}
+    _require_as_shown(lun, {name: paths.kept for name, paths in accepted.items()}, shown)
+    expiry = expiry_fields(expires_seconds)
+    changes = {
+        f"ack/{name}/{wwid}": {"paths": "\n".join(paths.kept), "reason": reason, "by": by, **expiry} for name, paths in accepted.items()
+    }
+    acks = view.config.acks
+    for name in accepted:
+        key = f"ack/{name}/{wwid}"
+        if NO_OPTIMIZED in problems[name] or (key in acks and NON_OPTIMIZED in acks[key][1]):  # accepting again must not undo it
+            changes[key][NON_OPTIMIZED] = "yes"
+    unchanged = all(key in acks and acks[key][1] == value for key, value in changes.items())
+    unchanged = unchanged and all(map(ENDED_BY_ACCEPTING.isdisjoint, problems.values()))
+    if unchanged and not any(paths.given_up for paths in accepted.values()):  # paths may have been learned and lost since
+        return plan
+    edit = await writer.record(changes, reason=reason or f"accepted the paths of {wwid}", dry_run=dry_run)
+    return plan._replace(edit=edit)
+
+
+def plan_paths(view: ClusterView, wwid: str, nodes: Sequence[str] | None) -> AcceptedPaths:
+    """Return what `accept_paths` would accept, or raise its errors. Nothing is written."""
     kind = NVME_SUBSYSTEM if wwid in view.matrix.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
     row = view.matrix.rows(kind).get(wwid)
     if row is None:
@@ -101,7 +125,6 @@ async def accept_paths(
     lun, freshness = display_names(view).short(wwid), view.freshness_by_node()
     accepted: dict[str, NodePaths] = {}
     left_out: dict[str, str] = {}
-    problems: dict[str, set[str]] = {}
     for name in sorted(row.nodes) if nodes is None else nodes:
         if name not in row.nodes:
             raise UsageError(f"{name} does not report LUN {lun}", code="not-found")
@@ -116,7 +139,6 @@ async def accept_paths(
         node_paths = paths_to_accept(name, lun, cell)
         if node_paths.kept or nodes is not None or MAP_VANISHED in cell.reasons:
             accepted[name] = node_paths
-            problems[name] = {*cell.reasons, *cell.read(MapDetail).flags}
         else:
             left_out[name] = "no-paths"
     if not accepted:
@@ -125,22 +147,37 @@ async def accept_paths(
     still_expected = frozenset(
         name for name, paths in accepted.items() if not paths.kept and expected is not None and name in expected.nodes
     )
-    _require_as_shown(lun, {name: paths.kept for name, paths in accepted.items()}, shown)
-    expiry = expiry_fields(expires_seconds)
-    changes = {
-        f"ack/{name}/{wwid}": {"paths": "\n".join(paths.kept), "reason": reason, "by": by, **expiry} for name, paths in accepted.items()
-    }
-    acks = view.config.acks
-    for name in accepted:
-        key = f"ack/{name}/{wwid}"
-        if NO_OPTIMIZED in problems[name] or (key in acks and NON_OPTIMIZED in acks[key][1]):  # accepting again must not undo it
-            changes[key][NON_OPTIMIZED] = "yes"
-    unchanged = all(key in acks and acks[key][1] == value for key, value in changes.items())
-    unchanged = unchanged and all(map(_ENDED_BY_ACCEPTING.isdisjoint, problems.values()))
-    if unchanged and not any(paths.given_up for paths in accepted.values()):  # paths may have been learned and lost since
-        return AcceptedPaths(accepted, left_out, None, still_expected)
-    edit = await writer.record(changes, reason=reason or f"accepted the paths of {wwid}", dry_run=dry_run)
-    return AcceptedPaths(accepted, left_out, edit, still_expected)
+    return AcceptedPaths(accepted, left_out, None, still_expected)
+
+
+def cell_with_paths(view: ClusterView, node: str, name: str) -> CellView:
+    """Return a node's report of a LUN or an NVMe subsystem. Raises UsageError `cell-unknown` if it has none."""
+    cell = view.cell(node, NVME_SUBSYSTEM, name) or view.cell(node, MULTIPATH_MAP, name)
+    if cell is None:
+        raise UsageError(f"{node} no longer reports {name}", code="cell-unknown", hint="Repeat the command")
+    return cell
+
+
+def path_acceptance(
+    view: ClusterView,
+    node: str,
+    name: str,
+    kept: Sequence[str],
+    reason: str,
+    expires_seconds: int | None = None,
+    *,
+    non_optimized: bool = False,
+) -> tuple[str, dict[str, str]]:
+    """Return the key and the value that make a node expect exactly the `kept` paths of a LUN or a subsystem.
+
+    An earlier permanent acceptance of non-optimized paths stays in effect.
+    """
+    key = f"ack/{node}/{name}"
+    value = {"paths": "\n".join(kept), "reason": reason, "by": view.own_name, **expiry_fields(expires_seconds)}
+    earlier = view.config.acks[key][1] if key in view.config.acks else {}
+    if non_optimized or (NON_OPTIMIZED in earlier and not earlier.get("expires")):
+        value[NON_OPTIMIZED] = "yes"
+    return key, value
 
 
 def expiry_fields(seconds: int | None) -> dict[str, str]:

@@ -14,12 +14,11 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.adapter import acceptance_batches
-from agent.edits.accept.paths import NodePaths
+from agent.edits.accept.paths import NodePaths, path_acceptance
 from agent.edits.writer import EditWriter
 from apply.cells.multipath_map import MapDetail
 from apply.health.adapter_replacement import Replacement, block_if_hiding_problems
 from apply.health.classify import USABLE
-from apply.health.collect import NON_OPTIMIZED
 from store.errors import ConflictError, UsageError, abbreviate_list
 from store.health.cells import NODE_FACTS, CellView
 from store.health.matrix import CellState, Freshness
@@ -78,12 +77,7 @@ async def forget_ports(
         hint = "Repeat the command and check the paths"
         raise ConflictError("the paths have changed since they were shown", code="accept-changed", hint=hint)
     reason = reason or f"retired {abbreviate_list(sorted(ports), 4)}"
-    changes, acks = {}, view.config.acks
-    for lun in accepted:
-        key = f"ack/{lun.node}/{lun.wwid}"
-        changes[key] = {"paths": "\n".join(lun.paths.kept), "reason": reason, "by": view.own_name, "expires": ""}
-        if key in acks and NON_OPTIMIZED in acks[key][1] and not acks[key][1].get("expires"):
-            changes[key][NON_OPTIMIZED] = "yes"
+    changes = dict(path_acceptance(view, lun.node, lun.wwid, lun.paths.kept, reason) for lun in accepted)
     edits = [await writer.record(part, reason=reason, dry_run=dry_run) for part in acceptance_batches(changes)]
     return ForgottenPorts(luns, sorted(reported.keys() - known.keys()), digest, [dot for dot in edits if dot is not None])
 

@@ -14,6 +14,7 @@ WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 BODIES: dict[str, Any] = {
     "AllowBody": {"portals": ["127.0.0.1"]},
     "AcceptBody": {},
+    "AcceptProblemsBody": {"ids": ["0123abcd"], "reason": "by design"},
     "AcceptSizeBody": {},
     "ActivateBody": {},
     "AdapterBody": {},
@@ -41,6 +42,7 @@ BODIES: dict[str, Any] = {
     "ResolveBody": {"dots": [], "take": 1},
     "RetireLunBody": {"lun": "no-such-lun"},
     "RevertBody": {},
+    "RevokeAcceptancesBody": {"ids": ["0123abcd"]},
     "StorageBody": {"id": "new", "type": "multipath"},
 }
 """For each operation with flags that takes a JSON body, a body that would change something."""

@@ -8,13 +8,11 @@ from collections.abc import Iterator, Sequence
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.adapter import acceptance_batches
-from agent.edits.accept.paths import paths_to_accept
+from agent.edits.accept.paths import cell_with_paths, path_acceptance, paths_to_accept
 from agent.edits.writer import EditWriter
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness
-from apply.health.collect import NON_OPTIMIZED
 from store.errors import UsageError, quote_for_message
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.replica.clocks import Dot
 
 
@@ -55,11 +53,4 @@ async def accept_weaknesses(
 def _path_acceptances(view: ClusterView, weakness: Weakness, reason: str) -> Iterator[tuple[str, dict[str, str]]]:
     [node] = weakness.nodes
     for wwid in sorted(weakness.luns):
-        cell = view.cell(node, MULTIPATH_MAP, wwid) or view.cell(node, NVME_SUBSYSTEM, wwid)
-        assert cell is not None  # the audit was made from this cell
-        key = f"ack/{node}/{wwid}"
-        value = {"paths": "\n".join(paths_to_accept(node, wwid, cell).kept), "reason": reason, "by": view.own_name, "expires": ""}
-        earlier = view.config.acks[key][1] if key in view.config.acks else {}
-        if NON_OPTIMIZED in earlier and not earlier.get("expires"):
-            value[NON_OPTIMIZED] = "yes"
-        yield key, value
+        yield path_acceptance(view, node, wwid, paths_to_accept(node, wwid, cell_with_paths(view, node, wwid)).kept, reason)

@@ -1,0 +1,138 @@
+"""The warnings that remain after an acceptance, and those that it uncovers.
+
+A lost path counts as redundancy as long as it is expected. The SAN is therefore audited again without the paths that are given up. The
+weaknesses in that snapshot have the IDs that they will have when the nodes have applied the acceptance.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.cluster.diagnosis.removed_paths import is_on_links
+from agent.cluster.san.graph import San
+from agent.cluster.san.parts import Link
+from agent.cluster.san.paths import Group, PathState, SanNode
+from agent.cluster.view.cluster_view import ClusterView
+from agent.edits.accept.paths import cell_with_paths
+from agent.features.audit.accept.paths import PathChange
+from agent.features.audit.accept.targets import Targets
+from agent.features.audit.san.setups import cabling_weaknesses
+from agent.features.audit.san.weaknesses import Weakness, audit
+from agent.features.audit.san_report import current_audit
+from agent.responses.acceptances import RemainingJson
+from apply.cells.multipath_map import MapDetail
+from apply.health.baseline import PeerComparison, compare_path_counts
+from store.codes.audit.files import HOST_PROBLEM
+from store.codes.entry import Code, Severity
+from store.codes.maps import (
+    ANA_INACCESSIBLE,
+    MORE_THAN_PEERS,
+    PATH_USED_DIRECTLY,
+    SESSION_WITHOUT_PATH,
+    SINGLE_FAILURE_DOMAIN,
+    SINGLE_POINT_OF_FAILURE,
+)
+from store.codes.storages import SESSION_MISSING
+from store.codes.table import FOLLOWS_LUN
+from store.errors import abbreviate_list
+
+_ENDED_WITH_PATHS = FOLLOWS_LUN | {SINGLE_FAILURE_DOMAIN, SESSION_WITHOUT_PATH, ANA_INACCESSIBLE}
+"""The symptoms that need no mention: they end with the acceptance, or are listed as a weakness."""
+
+
+def remaining_warnings(view: ClusterView, evidence: Evidence, targets: Targets, changes: Sequence[PathChange]) -> list[RemainingJson]:
+    """Return the warnings on the accepted LUNs and nodes that will be reported afterwards."""
+    remaining: list[RemainingJson] = []
+    known = {weakness.id for weakness in current_audit(view).weaknesses if weakness.is_warning} | set(evidence.setups.ids.values())
+    for weakness in _weaknesses_after(view, evidence, changes) if changes else ():
+        is_accepted = weakness.id in targets.weaknesses or weakness.accepted_reason(view.config.san) is not None
+        if weakness.is_warning and not is_accepted and not weakness.remedy:
+            remaining.append({"id": weakness.id, "message": weakness.message, "hint": "", "uncovered": weakness.id not in known})
+    texts = dict.fromkeys([*_path_warnings(view, evidence, changes), *_other_problems(evidence, targets, changes)])
+    return [*remaining, *(_without_id(message, hint) for message, hint in texts)]
+
+
+def _without_id(message: str, hint: str) -> RemainingJson:
+    return {"id": None, "message": message, "hint": hint, "uncovered": False}
+
+
+def _weaknesses_after(view: ClusterView, evidence: Evidence, changes: Sequence[PathChange]) -> Iterator[Weakness]:
+    """Yield the weaknesses of the changed LUNs in the SAN as it will be."""
+    san, given_up = view.san(), {(change.node, change.name): change.paths.given_up for change in changes}
+    after = San([_without_paths(node, given_up) for node in san.nodes.values()], san.labels, confirmed=san.confirmed)
+    for weakness in audit(after).weaknesses:
+        if any((node, san.nodes[node].subsystems.get(lun, lun)) in given_up for node in weakness.nodes for lun in weakness.luns):
+            yield weakness
+    warned: dict[tuple[Code, str], set[str]] = defaultdict(set)
+    for change in changes:
+        if SINGLE_FAILURE_DOMAIN in cell_with_paths(view, change.node, change.name).read(MapDetail).flags:
+            warned[SINGLE_FAILURE_DOMAIN, change.node].add(change.name)
+    for node, wwid in _outnumbering_peers(view, evidence, changes):
+        warned[MORE_THAN_PEERS, node].add(wwid)
+    yield from cabling_weaknesses(after, warned)
+
+
+def _without_paths(node: SanNode, given_up: Mapping[tuple[str, str], Sequence[str]]) -> SanNode:
+    groups = []
+    for pattern, luns in node.groups:
+        by_lost: dict[frozenset[tuple[str, str]], set[str]] = defaultdict(set)
+        lost_links = [Link(node.name, *path[:2]) for path in pattern.paths if path.state is PathState.LOST]
+        for lun in luns:
+            paths = given_up.get((node.name, node.subsystems.get(lun, lun)), ())
+            by_lost[frozenset(link[1:] for link in lost_links if any(is_on_links([link], node.name, path) for path in paths))].add(lun)
+        for lost, members in by_lost.items():
+            kept = tuple(path for path in pattern.paths if path.state is not PathState.LOST or path[:2] not in lost)
+            groups.append(Group(pattern._replace(paths=kept), frozenset(members)))
+    return replace(node, groups=tuple(groups))
+
+
+def _outnumbering_peers(view: ClusterView, evidence: Evidence, changes: Sequence[PathChange]) -> Iterator[tuple[str, str]]:
+    """Yield each other node that will expect more paths to a LUN than most nodes, with the LUN."""
+    accepted: dict[str, dict[str, int]] = defaultdict(dict)
+    for change in changes:
+        accepted[change.name][change.node] = len(change.paths.kept)
+    fresh = set(view.fresh_nodes()) & evidence.reporters.keys()
+    for wwid in accepted.keys() & view.config.expected.keys():
+        cells = {node: view.maps(node).cells.get(wwid) for node in fresh & view.config.expected[wwid].nodes}
+        details = {node: cell.situation.detail for node, cell in cells.items() if cell is not None and cell.situation.detail.baseline}
+        counts = {node: len(detail.baseline) for node, detail in details.items()} | accepted[wwid]
+        for node in details.keys() - accepted[wwid].keys():
+            peers = [count for peer, count in counts.items() if peer != node]
+            is_learned = details[node].paths["expected_source"] == "learned"
+            if is_learned and compare_path_counts(counts[node], counts[node], peers) is PeerComparison.MORE:
+                yield node, wwid
+
+
+def _path_warnings(view: ClusterView, evidence: Evidence, changes: Sequence[PathChange]) -> Iterator[tuple[str, str]]:
+    """Yield what `pathmesh lun accept` warns of: a last path, and numbers of paths that an acceptance does not override."""
+    places: dict[str, list[str]] = defaultdict(list)
+    for change in changes:
+        paths = change.paths._replace(failing=(), kept=tuple(path for path in change.paths.kept if path not in change.paths.failing))
+        if len(paths.kept) == 1 or paths.configured or paths.from_proxmox:
+            places[paths.warning(view.config.command_name(change.name))].append(f"{evidence.name_of(change.name)} on {change.node}")
+    yield from ((f"{abbreviate_list(names, 3)}: {text}", "") for text, names in places.items() if text)
+
+
+def _other_problems(evidence: Evidence, targets: Targets, changes: Sequence[PathChange]) -> Iterator[tuple[str, str]]:
+    """Yield the symptoms that no acceptance ends, and the other problems of the same LUNs and of their nodes' iSCSI sessions."""
+    accepted = {problem.id for problem in targets.problems}
+    codes = {code for change in changes for code in change.codes}
+    places = {(change.node, change.name) for change in changes}
+    nodes = {change.node for change in changes}
+    ended = _ENDED_WITH_PATHS.union(codes, (code for code, _ in targets.warnings.values()), (SINGLE_POINT_OF_FAILURE, PATH_USED_DIRECTLY))
+    for problem in targets.problems:
+        others = [item for item in problem.symptoms if item.code not in ended]
+        yield from ((item.message, item.instructions()) for item in others if item.severity is not Severity.INFO)
+    for problem in problem_list(evidence).problems if places else ():
+        is_ended = problem.outage is None and problem.code in codes | {SINGLE_FAILURE_DOMAIN}
+        if problem.id in accepted or problem.severity is Severity.INFO or is_ended:
+            continue
+        lacks_session = SESSION_MISSING in problem.codes and not nodes.isdisjoint(problem.nodes)
+        if lacks_session or any((node, name) in places for node, names in problem.places.items() for name in names):
+            yield f"problem {problem.id}: {problem.message}", problem.next_step
+    for code, item in targets.warnings.values():
+        if code == HOST_PROBLEM:
+            yield f"only the audit is silenced, so the status and alerts still report: {item.warning.evidence}", item.warning.cure

@@ -1,0 +1,134 @@
+"""The one reader of the stored acceptances of all kinds, and their revocation."""
+
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from agent.cluster.san.labels import CONFIRMED_PREFIX
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.time_format import format_timestamp
+from agent.features.audit.acceptances import CHECK_OPTION
+from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness, identify
+from agent.responses.acceptances import StoredAcceptanceJson
+from apply.health.collect import parse_acceptance
+from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
+from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
+from store.errors import UsageError, abbreviate_list, list_nodes, quote_for_message
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
+from store.replica.audit_user import audit_user_of
+from store.replica.replica import Replica
+
+_FORGOTTEN = "the nodes have already stopped expecting these {0}. Restore the {0}, and the nodes learn them again"
+_IRREVOCABLE = {
+    "paths": _FORGOTTEN.format("paths"),
+    "namespaces": _FORGOTTEN.format("namespaces"),
+    "size": "the nodes have already replaced the size that they remember. Grow the LUN, and they learn the larger size",
+}
+_SUBJECTS = {
+    "paths": "the paths of {}",
+    "namespaces": "the lost namespaces of {}",
+    "disk": "{} is one disk",
+    "size": "the smaller size of {}",
+}
+
+
+class StoredAcceptance(NamedTuple):
+    """One acceptance, which may consist of the `keys` of many LUNs and nodes. `ids` are LUNs or subsystems. `expires` is 0 for never."""
+
+    id: str
+    kind: str
+    keys: Sequence[str]
+    ids: Sequence[str] = ()
+    nodes: Sequence[str] = ()
+    expires: float = 0.0
+
+
+def stored_acceptances(view: ClusterView) -> list[StoredAcceptance]:
+    """Return the acceptances that have not expired. Those of LUNs and nodes that no longer exist are left out."""
+    config, luns = view.config, view.matrix.rows(MULTIPATH_MAP)
+    acceptances = list(_accepted_paths(view))
+    for key in config.acks:
+        for kind, prefix in (("disk", DISK_PREFIX), ("size", SIZE_PREFIX)):
+            if key.startswith(prefix) and key.removeprefix(prefix) in luns:
+                acceptances.append(StoredAcceptance(identify(key, ()), kind, [key], [key.removeprefix(prefix)]))
+    for key, options in config.san.items():
+        if key.startswith(ACCEPTED_PREFIX):
+            acceptances.append(StoredAcceptance(key.removeprefix(ACCEPTED_PREFIX), "audit" if CHECK_OPTION in options else "san", [key]))
+        elif key.startswith(CONFIRMED_PREFIX):
+            acceptances.append(StoredAcceptance(key.removeprefix(CONFIRMED_PREFIX), "confirmation", [key]))
+    return acceptances
+
+
+def _accepted_paths(view: ClusterView) -> Iterator[StoredAcceptance]:
+    """Yield one acceptance for the keys `ack/<node>/<name>` that one edit has written."""
+    config, now = view.config, time.time()
+    luns, subsystems = view.matrix.rows(MULTIPATH_MAP), view.matrix.rows(NVME_SUBSYSTEM)
+    by_edit = defaultdict(list)
+    written_expiry: dict[str, float] = {}  # an edit may have thousands of keys, which all expire together
+    for key, (edit, options) in config.acks.items():
+        node, _, name = key.removeprefix("ack/").partition("/")
+        kind = "namespaces" if name.startswith(ACCEPTANCE_PREFIX) else "paths"
+        name = name.removeprefix(ACCEPTANCE_PREFIX)
+        if node not in config.members or not (name in luns or name in subsystems):
+            continue
+        if (written := options.get("expires", "")) not in written_expiry:
+            written_expiry[written] = parse_acceptance(options, edit).expires
+        # A node has timers only for its own acceptances. Those of other nodes count as their author wrote them.
+        period = view.expiry_timers.local_period(key, options) if node == view.own_name else None
+        expires = written_expiry[written] if period is None else period.expires
+        if not expires or now < expires:
+            by_edit[kind, edit].append((key, name, node, expires or 0.0))
+    for (kind, edit), entries in by_edit.items():
+        keys, names, nodes, expiries = zip(*entries, strict=True)
+        yield StoredAcceptance(identify(kind, [edit]), kind, keys, sorted(set(names)), sorted(set(nodes)), max(expiries))
+
+
+def acceptance_json(view: ClusterView, replica: Replica, acceptance: StoredAcceptance) -> StoredAcceptanceJson:
+    """Return an acceptance with the author and the time of its edit."""
+    winner = replica.registers.winner(acceptance.keys[0])
+    assert winner is not None  # the view was made from these registers
+    options, nodes = winner.value or {}, list(acceptance.nodes)
+    message = options.get("message", "")
+    if acceptance.kind in _SUBJECTS:
+        names = abbreviate_list(sorted(map(display_names(view).short, acceptance.ids)), 3)
+        message = _SUBJECTS[acceptance.kind].format(names)
+    elif acceptance.kind == "audit":
+        lines = options.get("covers", "").split(";")
+        nodes = sorted({node for line in lines for node in line.partition(" ")[0].split(",") if node})
+        message = f"{message} ({options[CHECK_OPTION]})"
+    return {
+        "id": acceptance.id,
+        "kind": acceptance.kind,
+        "message": f"{message} on {list_nodes(nodes, len(view.node_names()), 3)}" if nodes else message,
+        "nodes": nodes,
+        "ids": list(acceptance.ids),
+        "by": winner.author,
+        "person": audit_user_of(replica.signed(winner.dot)),
+        "reason": options.get("reason") or winner.reason,
+        "since": format_timestamp(winner.wall),
+        "expires": format_timestamp(acceptance.expires) if acceptance.expires else None,
+        "irrevocable": _IRREVOCABLE.get(acceptance.kind),
+    }
+
+
+def find_revocable(view: ClusterView, weaknesses: Sequence[Weakness], ids: Sequence[str]) -> list[StoredAcceptance]:
+    """Return the acceptances with these IDs. Raises UsageError `not-found` or `cannot-revoke`.
+
+    An earlier version may have stored a weakness under another ID than the audit shows now. Either ID revokes both.
+    """
+    stored, found = stored_acceptances(view), {}
+    for name in ids:
+        keys = {key for weakness in weaknesses if ACCEPTED_PREFIX + name in weakness.keys for key in weakness.keys}
+        matches = [item for item in stored if item.id == name or item.keys[0] in keys]
+        if not matches:
+            hint = "Run `pathmesh accept --list` to list the IDs"
+            raise UsageError(f"no acceptance has the ID {quote_for_message(name)}", code="not-found", hint=hint)
+        for item in matches:
+            if item.kind in _IRREVOCABLE:
+                why, _, hint = _IRREVOCABLE[item.kind].partition(". ")
+                expiry = f". The acceptance expires at {format_timestamp(item.expires)}" if item.expires else ""
+                raise UsageError(f"acceptance {item.id} cannot be revoked, because {why}", code="cannot-revoke", hint=hint + expiry)
+            found[item.keys[0]] = item
+    return list(found.values())

@@ -1,0 +1,79 @@
+"""Acceptances of all kinds: what `pathmesh accept` silences, and those that are stored."""
+
+from typing import TypedDict
+
+
+class SilencedJson(TypedDict):
+    """A warning that an acceptance ends for the LUNs or subsystems `ids` on `nodes`.
+
+    `kind` is `paths`, `namespaces`, `san` or `audit`. `paths` are no longer expected. `ends` says what would end the acceptance.
+    """
+
+    kind: str
+    codes: list[str]
+    message: str
+    where: str
+    nodes: list[str]
+    ids: list[str]
+    paths: list[str]
+    ends: str
+    revocable: bool
+
+
+class RemainingJson(TypedDict):
+    """A warning that remains after an acceptance, or that it has `uncovered`. `id` is null unless `pathmesh accept` can end it."""
+
+    id: str | None
+    message: str
+    hint: str
+    uncovered: bool
+
+
+class AcceptancePlanJson(TypedDict):
+    """The effect of accepting the problems `ids`. Send `shown` back with the write, which is refused if the effect has changed.
+
+    `next_command` accepts the `remaining` warnings that have an ID.
+    """
+
+    ids: list[str]
+    silenced: list[SilencedJson]
+    remaining: list[RemainingJson]
+    next_command: str | None
+    expires_seconds: int | None
+    shown: str
+    edit: str | None
+    dry_run: bool
+
+
+class StoredAcceptanceJson(TypedDict):
+    """One acceptance. `kind` is `paths`, `namespaces`, `disk`, `size`, `san`, `audit` or `confirmation`.
+
+    `by` is the node on which `person` made it. `expires` is null if it is permanent. `irrevocable` is the reason why it cannot be revoked,
+    or null if it can.
+    """
+
+    id: str
+    kind: str
+    message: str
+    nodes: list[str]
+    ids: list[str]
+    by: str
+    person: str | None
+    reason: str
+    since: str
+    expires: str | None
+    irrevocable: str | None
+
+
+class StoredAcceptancesJson(TypedDict):
+    """All acceptances that are in effect."""
+
+    acceptances: list[StoredAcceptanceJson]
+
+
+class RevokedAcceptancesJson(TypedDict):
+    """The acceptances that were revoked."""
+
+    revoked: list[StoredAcceptanceJson]
+    edit: str | None
+    dry_run: bool
