@@ -53,6 +53,7 @@ nav:
       - how-to/find-out-what-happened.md
       - how-to/reboot-a-host.md
       - how-to/audit.md
+      - how-to/accept.md
       - how-to/san-maintenance.md
       - how-to/replace-an-adapter.md
       - how-to/nodes.md

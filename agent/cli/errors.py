@@ -105,7 +105,7 @@ def default_hint(error: PathmeshError) -> str:
     if error.code == "conflict-open":
         return "Run `pathmesh conflicts` to compare the versions, then resolve the conflict"
     if error.code == "forbidden":  # the agent always adds its own hint if the user lacks write permission
-        return "Run the command on a node that has the required role. `pathmesh member ls` shows the roles"
+        return "Run the command on a node that has the required role. `pathmesh node ls` shows the roles"
     if isinstance(error, ApiError) and error.status == 500:
         return "This is a bug in the agent. Run `journalctl -u pathmesh` for details"
     return ""

@@ -105,7 +105,7 @@ def _setup_hints(san: SimulatedSan) -> str:
     """Return commands to try, and the wiring that an admin would look up on the array."""
     wiring = san.wiring
     lines = [
-        "  pathmesh --demo san audit",
+        "  pathmesh --demo audit",
         f"  {shell_command('pathmesh', '--demo', 'san', 'ok-to-stop', san.array_ports[0].address)}    # paths count after a minute",
         f"  {shell_command('pathmesh', 'demo', 'fail', wiring.controllers[0])}",
         "  pathmesh --demo status",

@@ -29,7 +29,7 @@ _HINTS: dict[str, str] = {
     JoinCode.NAME_TAKEN: (
         "If this host was reinstalled, run `pathmesh node retire NODE` on an admin node and join again. Otherwise use --name"
     ),
-    JoinCode.CLUSTER_FULL: "Run `pathmesh member ls` on an admin node, and retire the nodes that no longer exist",
+    JoinCode.CLUSTER_FULL: "Run `pathmesh node ls` on an admin node, and retire the nodes that no longer exist",
     JoinCode.VERSION_MISMATCH: "Install the same version of Pathmesh on both nodes",
 }
 

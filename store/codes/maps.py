@@ -16,7 +16,7 @@ PATH_LOST = MAP_CODES.warning(
     "path-lost",
     "an expected path is lost",
     "ein erwarteter Pfad ist verloren",
-    "Restore the path. If it was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
+    "Restore the path. If it was removed on purpose, run `pathmesh accept ID --reason TEXT`",
     follows_path_loss=True,
     names_path_fault=True,
 )
@@ -159,7 +159,7 @@ FEWER_THAN_PEERS = MAP_CODES.warning(
     "fewer-than-peers",
     "fewer paths than on most other nodes",
     "weniger Pfade als auf den meisten anderen Knoten",
-    "Check the zoning and the LUN masking of NODE. If they are correct, run `pathmesh lun accept LUN --node NODE`",
+    "Check the zoning and the LUN masking of this node. If they are correct, run `pathmesh accept ID --reason TEXT`",
 )
 PATHS_NOT_LEARNED = MAP_CODES.info(
     "paths-not-learned",
@@ -175,7 +175,7 @@ NO_OPTIMIZED = MAP_CODES.warning(
     "no-optimized",
     "only non-optimized paths are usable",
     "nur nicht optimierte Pfade sind nutzbar",
-    "Restore the paths to the controller that owns the LUN. If the current paths are correct, run `pathmesh lun accept LUN --node NODE`",
+    "Restore the paths to the controller that owns the LUN. If the current paths are correct, run `pathmesh accept ID --reason TEXT`",
     follows_path_loss=True,
 )
 NON_OPTIMIZED_GROUP = MAP_CODES.warning(
@@ -231,7 +231,7 @@ CONTROLLER_LOST = MAP_CODES.warning(
     "the connection to an NVMe controller is lost",
     "die Verbindung zu einem NVMe-Controller ist verloren",
     "Check the network and the array's ports, then run `nvme connect-all`. With `ctrl_loss_tmo -1` the kernel keeps reconnecting. "
-    "If the connection is no longer needed, disconnect its controller and then run `pathmesh lun accept LUN --node NODE`",
+    "If the connection is no longer needed, disconnect its controller and then run `pathmesh accept ID --reason TEXT`",
     follows_path_loss=True,
     names_path_fault=True,
 )
@@ -440,14 +440,14 @@ MORE_THAN_PEERS = FLAG_CODES.warning(
     "more-than-peers",
     "more paths than on most other nodes",
     "mehr Pfade als auf den meisten anderen Knoten",
-    "Check the zoning and the LUN masking of NODE. If they are correct, run `pathmesh lun accept LUN --node NODE`",
+    "Check the zoning and the LUN masking of this node. If they are correct, run `pathmesh accept ID --reason TEXT`",
     harmless_in_trial=True,
 )
 UNLIKE_PEER = FLAG_CODES.warning(
     "unlike-peer",
     "the number of paths differs between nodes",
     "die Zahl der Pfade unterscheidet sich zwischen den Knoten",
-    "Compare the zoning and the LUN masking of the nodes. If those of NODE are correct, run `pathmesh lun accept LUN --node NODE`",
+    "Compare the zoning and the LUN masking of the nodes. If they are correct, run `pathmesh accept ID --reason TEXT`",
     harmless_in_trial=True,
 )
 SINGLE_FAILURE_DOMAIN = FLAG_CODES.warning(
@@ -461,7 +461,7 @@ SINGLE_POINT_OF_FAILURE = FLAG_CODES.warning(
     "single-point-of-failure",
     "a node depends on one controller or fabric, unlike other nodes",
     "ein Knoten hängt anders als andere Knoten von einem einzigen Controller oder einer einzigen Fabric ab",
-    "Compare the node's cabling and zoning with those of the other nodes. If they are intended, run `pathmesh san accept ID --reason TEXT`",
+    "Compare the node's cabling and zoning with those of the other nodes. If they are intended, run `pathmesh accept ID --reason TEXT`",
     harmless_in_trial=True,
 )
 PATHS_UNVERIFIED = FLAG_CODES.info(

@@ -54,7 +54,7 @@ def test_a_map_that_leads_to_another_disk_is_an_error(guests):
         assert wait_for_error(node, DROPPED)["message"].endswith(f"through {kept} on n1")
         assert "path-reassigned" in problems(node, DROPPED)
         status = node.run("status", check=False).out
-        assert "lun accept" not in status + node.run("lun", "show", DROPPED, check=False).out, status
+        assert " accept " not in status + node.run("lun", "show", DROPPED, check=False).out, status
 
         for number, wwid in ((1, RESCANNED), (2, DROPPED)):
             array.unmap(number)

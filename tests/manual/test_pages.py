@@ -16,8 +16,8 @@ from scripts.manual.site import Site
 from scripts.manual.terminal import Terminals
 from scripts.manual.tour import TOUR, toured_demo
 
-ON_THE_SAN_DEMO = ("README.md", "docs/how-to/san-maintenance.md", "docs/how-to/find-out-what-happened.md")
-"""The first page starts the demo."""
+ON_THE_SAN_DEMO = ("README.md", "docs/how-to/san-maintenance.md", "docs/how-to/find-out-what-happened.md", "docs/how-to/accept.md")
+"""The first page starts the demo. The last one removes paths permanently."""
 FIRST_DAY = ("docs/getting-started/set-up-a-cluster.md", "docs/getting-started/take-over.md")
 MONITORING_FIRST = ("docs/getting-started/quick-start.md", "docs/getting-started/monitor.md")
 SHARING_A_CLUSTER = (

@@ -100,7 +100,7 @@ async def put_address(node: Node, request: Request) -> JsonResponse[AddressJson]
     """Try a member at a new address. No edit is made: once the member answers there with its key, it registers the address itself."""
     body, name = await body_as(request, AddressBody), request.path_params["name"]
     if name not in node.runner.engine.mesh.other_members:
-        raise UsageError(f"no other node named {name[:80]!r}", code="not-found", hint="Run `pathmesh member ls` to list the nodes")
+        raise UsageError(f"no other node named {name[:80]!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
     parse_endpoint(body.endpoint)
     if node.runner.withdrawn:
         node.runner.require_writable()

@@ -42,8 +42,7 @@ MAX_REACH_COLUMNS = 12
 def member() -> None:
     """Manage cluster membership.
 
-    All of these commands except `ls` are also available under `pathmesh node`. `member ls` shows membership details, while `node ls` shows
-    the state of multipathd and of the configuration.
+    All of these commands are also available under `pathmesh node`, where `ls` is called `members`.
     """
 
 
@@ -99,7 +98,7 @@ def retire(console: Console, name: str, write: WriteOptions) -> None:
         listing: MembersJson = client.get("/v1/members")
         target = next((entry for entry in listing["members"] if entry["name"] == name), None)
         if target is None:
-            raise PathmeshError(f"no node named {name!r}", code="not-found", hint="Run `pathmesh member ls` to list the nodes")
+            raise PathmeshError(f"no node named {name!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
         if console.output == "json":
             console.json({"retired": name, "evicted": False, "dry_run": True})
         console.info(f"dry run: {name} ({target.get('role')}, {target.get('state')}) would be removed, nothing was written")

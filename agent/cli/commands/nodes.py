@@ -20,19 +20,22 @@ if TYPE_CHECKING:
 
 
 class _NodeGroup(CommandGroup):
-    """The `node` group, which also offers the `member` commands. Its own commands take precedence and do not import the others."""
+    """The `node` group, which also offers the `member` commands. Its own commands take precedence and do not import the others.
+
+    `member ls` is `node members` here, because `node ls` is another list.
+    """
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         from agent.cli.commands.membership import member
 
-        return sorted({*super().list_commands(ctx), *member.list_commands(ctx)})
+        return sorted({*super().list_commands(ctx), *member.list_commands(ctx), "members"})
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if (command := super().get_command(ctx, cmd_name)) is not None:
             return command
         from agent.cli.commands.membership import member
 
-        return member.get_command(ctx, cmd_name)
+        return member.get_command(ctx, "ls" if cmd_name == "members" else cmd_name)
 
 
 @click.group(cls=_NodeGroup)
@@ -51,7 +54,7 @@ def list_nodes(console: Console, state: str | None, node: str | None, watch: boo
     """List the nodes and their state.
 
     The output shows the state of each node's agent and multipathd, and whether the node has applied the configuration. For addresses and
-    membership details, use `pathmesh member ls`.
+    membership details, use `pathmesh node members`.
 
     \b
     Example:

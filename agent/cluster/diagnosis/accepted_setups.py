@@ -1,4 +1,4 @@
-"""The effect of `pathmesh san accept` on the warnings of LUNs. This module does no I/O."""
+"""The effect of accepted weaknesses on the warnings of LUNs. This module does no I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping, Set
 from typing import NamedTuple
@@ -11,7 +11,7 @@ from store.codes.entry import Code
 from store.codes.finding import Finding
 from store.health.matrix import Row
 
-_ACCEPT_HINT = "If this setup is intended, run `pathmesh san accept ID --reason TEXT`"
+_ACCEPT_HINT = "If this setup is intended, run `pathmesh accept ID --reason TEXT`"
 
 
 class Setups(NamedTuple):
@@ -40,8 +40,7 @@ class Setups(NamedTuple):
             if faulty := tuple(node for node in ids if not ids[node]):
                 yield problem._replace(nodes=faulty)
             if acceptable := tuple(node for node in ids if ids[node] and ids[node] not in self.accepted):
-                arguments = (*problem.arguments, *((node, "ID", ids[node]) for node in acceptable))
-                yield problem._replace(nodes=acceptable, hint=f"{problem.hint}. {_ACCEPT_HINT}", arguments=arguments)
+                yield problem._replace(nodes=acceptable, hint=f"{problem.hint}. {_ACCEPT_HINT}")
 
     def rows(self, rows: Mapping[str, Row]) -> Mapping[str, Row]:
         """Return the rows with `findings` applied. These warnings have no effect on the state of a row."""

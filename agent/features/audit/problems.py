@@ -41,7 +41,7 @@ class AuditProblems:
 
 
 def san_problems(scope: Scope) -> Contribution:
-    """Return the weaknesses of the SAN that belong in the status, and the warnings of rows that `pathmesh san accept` can end."""
+    """Return the weaknesses of the SAN that belong in the status, and the warnings of rows that `pathmesh accept` can end."""
     accepted = current_setups(scope.view, scope.rows, scope.direct)
     return Contribution(accepted=accepted, weaknesses=partial(audit_findings, scope.view, scope.nodes))
 

@@ -18,7 +18,6 @@ from apply.cells.multipath_map import MapDetail
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, finding
 from store.codes.maps import BELOW_EXPECTED, RECOVERING, SINGLE_FAILURE_DOMAIN, SINGLE_POINT_OF_FAILURE
-from store.codes.table import hint_for
 from store.health.matrix import EffectiveCell
 from store.shell import shell_command
 
@@ -41,7 +40,7 @@ def audit_findings(view: ClusterView, nodes: Collection[str]) -> Iterator[Findin
     for weakness in current_audit(view).weaknesses:
         affected = [name for name in weakness.unlike_peers if name in nodes]
         if affected and weakness.accepted_reason(view.config.san) is None:
-            yield finding(SINGLE_POINT_OF_FAILURE, weakness.message, hint_for(SINGLE_POINT_OF_FAILURE, ID=weakness.id), nodes=affected)
+            yield finding(SINGLE_POINT_OF_FAILURE, weakness.message, nodes=affected)
 
 
 def current_setups(view: ClusterView, rows: Rows, uses: DirectUses) -> Setups:
@@ -119,4 +118,4 @@ def _hint(weakness: Weakness) -> str:
     if weakness.remedy:
         return weakness.remedy
     repair = f"See `{shell_command('pathmesh', 'explain', weakness.code)}`" if weakness.code else "Add paths that avoid it"
-    return f"{repair}. If this is intended, run `{shell_command('pathmesh', 'san', 'accept', weakness.id, '--reason', 'TEXT')}`"
+    return f"{repair}. If this is intended, run `{shell_command('pathmesh', 'accept', weakness.id, '--reason', 'TEXT')}`"

@@ -269,7 +269,7 @@ class KeyRotation:
         old = replica.registry.by_name.get(name)
         if old is None or name == self._identity.name:
             raise UsageError(
-                f"there is no other node named {name[:80]!r}", code="not-found", hint="Run `pathmesh member ls` to list the nodes"
+                f"there is no other node named {name[:80]!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes"
             )
         if replica.was_admitted(actor) or curve_key in replica.registry.by_key:
             raise UsageError(f"these keys of {name} are already registered", code="exists")
@@ -285,7 +285,7 @@ class KeyRotation:
         """Return this node's encoded vote for promoting a member to admin."""
         members, candidate = self._electors(), self._engine.replica.registry.by_name.get(name)
         if candidate is None or not candidate.active:
-            raise UsageError(f"there is no node named {name[:80]!r}", code="not-found", hint="Run `pathmesh member ls` to list the nodes")
+            raise UsageError(f"there is no node named {name[:80]!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
         return encode_offline_request(
             VOTE_PREFIX, self._identity.cluster_id, self._identity.actor + self._keys.sign(ballot(candidate.actor, members))
         )

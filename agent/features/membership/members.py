@@ -221,9 +221,9 @@ class MemberAdmin:
         """Start, change or end a member's maintenance. Returns the edit, or None if nothing was written."""
         member = self._engine.replica.registry.by_name.get(name)
         if member is not None and member.state is MemberState.LEFT:
-            raise UsageError(f"{name} has left the cluster", code="not-found", hint="Run `pathmesh member ls` to list the nodes")
+            raise UsageError(f"{name} has left the cluster", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
         if member is None or not member.active:
-            raise UsageError(f"there is no node named {name[:80]!r}", code="not-found", hint="Run `pathmesh member ls` to list the nodes")
+            raise UsageError(f"there is no node named {name[:80]!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
         current = self._view.config.maintenance.get(name)
         if not on and current is None:
             return None

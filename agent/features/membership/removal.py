@@ -38,7 +38,7 @@ class MemberRemoval:
             next(admitted, None) if name not in replica.registry.by_name else replica.registry.by_name[name]
         )  # an admin can hide its own member record
         if member is None:
-            raise UsageError(f"there is no node named {name!r}", code="not-found", hint="Run `pathmesh member ls` to list the nodes")
+            raise UsageError(f"there is no node named {name!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
         revokes = evict and replica.registers.level >= feature_level.TRUST_LEVEL
         if member.state is MemberState.RETIRED and (not revokes or _is_evicted(replica, member)):
             raise UsageError(f"{name} is already retired", code="exists")

@@ -1,7 +1,7 @@
 """Handling of a node that was restored from a backup while its original was running: detection, and replacing the original.
 
 Such a copy is read-only and makes no connections. If it stayed connected, its peers would follow it to its address during the next
-reboot of the original. A marker file keeps the copy in this state until an admin runs `pathmesh member take-over`.
+reboot of the original. A marker file keeps the copy in this state until an admin runs `pathmesh node take-over`.
 """
 
 from agent.base.settings.schema import Settings

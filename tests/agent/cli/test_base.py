@@ -96,6 +96,7 @@ def test_member_commands_are_also_under_node_except_for_ls() -> None:
     commands = dict(all_commands())
     names = {path.split()[-1] for path in commands if path.startswith("pathmesh member ")}
     assert {name for name in names if commands[f"pathmesh node {name}"] is not commands[f"pathmesh member {name}"]} == {"ls"}
+    assert commands["pathmesh node members"] is commands["pathmesh member ls"]
 
 
 @pytest.mark.parametrize(

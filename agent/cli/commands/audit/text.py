@@ -59,7 +59,7 @@ def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     if not report["refreshed"]:
         yield "Some facts can be several minutes old. To read them again, run `pathmesh audit --refresh`."
     if has_agent and report["summary"]["warning"]:
-        yield "If a warning describes an intended setup, run `pathmesh audit accept ID --reason TEXT`."
+        yield "If a warning describes an intended setup, run `pathmesh accept ID --reason TEXT`."
 
 
 def records(report: AuditReportJson) -> Iterator[list[str]]:

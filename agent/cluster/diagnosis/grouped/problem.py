@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
-from agent.cluster.diagnosis.cause_hints import PLANNED_HINT, REMOVED_ON_PURPOSE
+from agent.cluster.diagnosis.cause_hints import PLANNED_HINT
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, Group, lead_order
 from agent.cluster.diagnosis.grouped.text import with_section
@@ -13,6 +13,7 @@ from agent.cluster.diagnosis.impact.collect import impact_on_node
 from agent.cluster.diagnosis.outages import Outage, cause_finding
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails, path_counts
+from agent.cluster.diagnosis.removed_paths import removal_hint
 from agent.cluster.diagnosis.rows.layouts import layout_of
 from agent.responses.cells import ImpactJson
 from agent.responses.problems import AffectedGuestJson, ProblemImpactJson
@@ -22,7 +23,7 @@ from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
 from store.codes.hints import first_step, with_problem_ids
-from store.codes.maps import COMMON_CAUSE, PATH_FAILED, PATH_LOST, RECOVERING
+from store.codes.maps import COMMON_CAUSE, CONTROLLER_LOST, PATH_LOST, RECOVERING
 from store.codes.table import FOLLOWS_PATH_LOSS, HANGS_IO, NAMES_PATH_FAULT, RISKS_DATA, STOPS_IO, worst_first
 from store.errors import abbreviate_list, amount, list_nodes
 from store.health.cells import MULTIPATH_MAP
@@ -135,8 +136,10 @@ class Problem:
         if not self.outage.parts and self._without_access:  # the LUN's own hint may warn against the usual steps
             return f"Other LUNs work through the same ports. {first_step(self._grouped(self._without_access)[0].instructions())}"
         step = self.outage.finding().hint
-        may_be_intended = self.severity is Severity.WARNING and PATH_LOST in self.codes and PATH_FAILED not in self.codes
-        return with_problem_ids(f"{step}. {REMOVED_ON_PURPOSE}", [self.id]) if may_be_intended and not self.outage.sick else step
+        may_be_intended = self.severity is Severity.WARNING and not (self.outage.sick or self.outage.flapping)
+        has_lost_paths = PATH_LOST in self.codes or CONTROLLER_LOST in self.codes
+        removal = removal_hint(self.outage, self.places, self._evidence.rows) if may_be_intended and has_lost_paths else ""
+        return with_problem_ids(f"{step}. {removal}", [self.id]) if removal else step
 
     def impact(self) -> ProblemImpactJson:
         """Return the guests and the storages on the problem's LUNs."""

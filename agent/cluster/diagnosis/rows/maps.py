@@ -20,6 +20,7 @@ from apply.cells.situations import Situation
 from apply.health.disk_identity import is_generic_wwid
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
+from store.codes.hints import needs_problem_id
 from store.codes.maps import (
     ALL_PATHS_FAILED,
     BELOW_MIN_PATHS,
@@ -27,33 +28,38 @@ from store.codes.maps import (
     FLAPPING,
     IO_HANGS,
     LUN_SHRUNK,
+    LUN_UNMAPPED,
     MAP_NOT_RESIZED,
     MAP_READ_ONLY,
     MERGED_LUNS,
     PATH_ERRORS,
     PATH_FAILED,
     PATH_MARGINAL,
+    PATH_PHANTOM,
     PATH_SIZES_DIFFER,
     PATH_SLOW,
+    PATH_SUSPECT,
     PRODUCT_DIFFERS,
     REPORTER_LEFT,
     SINGLE_PATH,
     SIZES_DIFFER,
     WRONG_DISK,
 )
-from store.codes.table import RISKS_DATA
+from store.codes.table import FOLLOWS_PATH_LOSS, RISKS_DATA
 from store.errors import abbreviate_list, format_precise_size
 from store.health.matrix import CellState, EffectiveCell, Expectation, RollUp, RowDiagnosis, read_state
 
 _LOCAL_SIZE_CODES = frozenset({PATH_SIZES_DIFFER, MAP_NOT_RESIZED})
+_FAILED_PATH_CODES = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_PHANTOM, LUN_UNMAPPED})
 _VISIBLE_STATES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
 _SHRUNK_AND_NOT_ENABLED = (
     "Restore the LUN's former size on the array before any data is written. "
     "Only if the LUN was shrunk on purpose, rescan its paths on NODE and run `multipathd resize map MAP`"
 )
 """Nodes remember the sizes of enabled LUNs only, so no other LUN has a size to accept."""
-_FEW_PATHS_AND_NOT_CONFIGURED = "Restore the other paths. If they were removed on purpose, run `pathmesh lun accept LUN --node NODE`"
+_FEW_PATHS_AND_NOT_CONFIGURED = "Restore the other paths. If they were removed on purpose, run `pathmesh accept ID --reason TEXT`"
 """The usual hint sets `min-paths`, which only a configured LUN has."""
+_RESTORE_PATHS = "Restore the failed or lost paths"
 _HANGS_AND_NOT_WANTED = (
     "Restore a path. If the array has removed the LUN, run `pathmesh lun retire LUN --dead` (the queued I/O is lost). By hand: "
     "run `multipathd disablequeueing map MAP` on NODE, stop the processes that use the map, then run `multipath -f MAP`"
@@ -141,7 +147,7 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
     without_paths = findings[ALL_PATHS_FAILED].nodes if ALL_PATHS_FAILED in findings else ()
     if PATH_FAILED in findings and set(findings[PATH_FAILED].nodes) <= set(without_paths):
         del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
-    problems = list(_with_path_names(with_monitor_hints(findings.values(), cells), details))
+    problems = list(_with_path_names(with_monitor_hints(_without_futile_acceptance(findings.values(), cells), cells), details))
     return RowDiagnosis(cells, tuple(with_wrong_disk_advice(problems, reports)), RollUp.FAILED if unsafe else min_state)
 
 
@@ -176,6 +182,22 @@ def _not_resized(finding: Finding, reports: Mapping[str, DiskReport]) -> Finding
     message = f"data at risk: the map is larger than the LUN's accepted size of {size}"
     hint = "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`"
     return finding._replace(message=message, hint=hint)
+
+
+def _without_futile_acceptance(findings: Iterable[Finding], cells: Mapping[str, EffectiveCell]) -> Iterator[Finding]:
+    """Yield the findings. A hint does not offer `pathmesh accept` on nodes where the LUN is down or has a failed path."""
+    for problem in findings:
+        refused = [node for node in problem.nodes if _has_failure(cells[node])] if needs_problem_id(problem.hint) else []
+        if problem.code not in FOLLOWS_PATH_LOSS or not refused:
+            yield problem
+            continue
+        if others := tuple(node for node in problem.nodes if node not in refused):
+            yield problem._replace(nodes=others)
+        yield problem._replace(nodes=tuple(refused), hint=_RESTORE_PATHS)
+
+
+def _has_failure(cell: EffectiveCell) -> bool:
+    return cell.state not in (CellState.DEGRADED, CellState.HEALTHY) or not _FAILED_PATH_CODES.isdisjoint(cell.reasons)
 
 
 def _is_up_but_flapping(cell: EffectiveCell) -> bool:

@@ -14,6 +14,8 @@ from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagno
 _LOST = frozenset({PathClass.FAILED, PathClass.SUSPECT})
 _MAX_LISTED = 4
 _RECONNECT = "Check the network and the array's ports, then run `nvme connect-all`"
+_SUBSYSTEM_LOST = f"{_RECONNECT}. If the subsystem was disconnected on purpose, run `pathmesh lun accept LUN --node NODE`"
+"""The loss of all controllers is an error, which `pathmesh accept` refuses."""
 _CHECK_ARRAY = "Check on the array that the namespace is online and attached to all controllers of this host"
 _WAITING = ". The I/O continues when a path returns, and fails if `fast_io_fail_tmo` or `ctrl_loss_tmo` expires first"
 
@@ -61,14 +63,17 @@ def _lost_controllers(detail: SubsystemDetail, message: str) -> _Text:
 
 
 def _controller_hint(detail: SubsystemDetail) -> str:
-    """Recommend `lun accept` only where it helps: it stops expecting lost controllers, and is refused if all remaining ones fail."""
-    acceptable = detail.missing_paths and (detail.paths["usable"] or not detail.path_list)
-    return hint_for(CONTROLLER_LOST) if acceptable else _RECONNECT
+    """Recommend an acceptance only where it helps: it stops expecting lost controllers, and is refused if all remaining ones fail."""
+    if not detail.missing_paths:
+        return _RECONNECT
+    if not detail.path_list:
+        return _SUBSYSTEM_LOST
+    return hint_for(CONTROLLER_LOST) if detail.paths["usable"] else _RECONNECT
 
 
 def _lost_namespaces(detail: SubsystemDetail, message: str) -> _Text:
     names = [f"{namespace.nsid} ({namespace.wwid})" for namespace in detail.lost_namespaces or ()]
-    hint = hint_for(NAMESPACE_LOST) if detail.paths["usable"] else hint_for(CONTROLLER_LOST) if not detail.path_list else _RECONNECT
+    hint = hint_for(NAMESPACE_LOST) if detail.paths["usable"] else _SUBSYSTEM_LOST if not detail.path_list else _RECONNECT
     return _with_names(message, names, detail.lost_namespace_count or 0), hint
 
 
@@ -85,7 +90,7 @@ def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
 def _inaccessible(detail: SubsystemDetail, message: str) -> _Text:
     namespaces = _inaccessible_namespaces(detail)
     detached = any(namespace.missing_paths for namespace in namespaces)
-    accept = ". If it was detached on purpose, run `pathmesh lun accept LUN --node NODE`" if detached else ""
+    accept = ". If it was detached on purpose, run `pathmesh accept ID --reason TEXT`" if detached else ""
     return _with_names(message, [f"{namespace.nsid} ({namespace.wwid})" for namespace in namespaces]), _CHECK_ARRAY + accept
 
 

@@ -32,8 +32,8 @@ DOCTOR_CHECK = Check(
 )
 SAN_CHECK = Check(
     SINGLE_POINT_OF_FAILURE,
-    "`pathmesh san audit` has no warning about single points of failure",
-    "`pathmesh san audit` warnt vor keinem Single Point of Failure",
+    "No single point of failure needs attention",
+    "Kein Single Point of Failure erfordert Aufmerksamkeit",
     "One failure can cut these nodes off from the LUNs",
     lambda _: (),  # its findings have their own IDs and acceptances, so `agent.features.audit.report.cluster` adds them
     needs_maps=True,

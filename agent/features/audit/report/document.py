@@ -73,7 +73,7 @@ def _warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) ->
         **_place_json(item.places, evidence),
         "consequence": item.warning.consequence or check.consequence,
         "cure": item.warning.cure if check.code == HOST_PROBLEM else advice.instructions(),  # the list has completed its own hints
-        "accept_command": shell_command("pathmesh", "audit", "accept", item.id, "--reason", "TEXT"),
+        "accept_command": shell_command("pathmesh", "accept", item.id, "--reason", "TEXT"),
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
     }
 

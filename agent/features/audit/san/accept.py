@@ -31,7 +31,7 @@ async def accept_weaknesses(
         key, weakness = ACCEPTED_PREFIX + name, by_id.get(name)
         if weakness is None and not (revoke and key in stored):
             message = f"no entry of the audit has the ID {quote_for_message(name)}"
-            raise UsageError(message, code="not-found", hint="Run `pathmesh san audit` to list the IDs")
+            raise UsageError(message, code="not-found", hint="Run `pathmesh audit` to list the IDs")
         if weakness is None or revoke:
             keys = stored.keys() & (weakness.keys if weakness else [key])
             if not keys:

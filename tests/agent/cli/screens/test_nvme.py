@@ -135,3 +135,17 @@ def test_the_status_says_when_all_nodes_miss_a_namespace(shelf, node_count, expe
     namespace = status["subsystems"][0]["namespaces"][0]
     namespace["nodes"] = dict.fromkeys(names[:4], namespace["nodes"]["n1"] | {"state": "missing"})
     assert expected in " ".join(" ".join(status_screen(Console(), NO_FILTER, status)).split())
+
+
+def test_a_detached_path_of_a_namespace_is_accepted_with_the_hint_but_an_inaccessible_one_is_not(shelf: Shelf, run: Any) -> None:
+    def problems() -> list[Any]:
+        return list(shelf.node.get("/v1/status")["problems"])
+
+    shelf.write({"nvme1/nvme0c1n1/ana_state": "inaccessible"})
+    [problem] = wait_for("the problem is reported", problems, 30)
+    result = run("--socket", str(shelf.node.settings.api.socket), "accept", problem["id"], "--reason", "x")
+    assert result.exit_code == 1 and "still exists" in result.stderr
+    shutil.rmtree(shelf.directory / "nvme1/nvme0c1n1")
+    assert f"no longer expected: {FIRST} through" in shelf.paste_hint("ana-inaccessible")
+    wait_for("the problem has ended", lambda: not problems(), 30)
+    assert [item["kind"] for item in shelf.json("accept --list")["acceptances"]] == ["namespaces"]

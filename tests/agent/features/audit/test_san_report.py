@@ -62,7 +62,7 @@ async def warnings(node: Any) -> set[str]:
 @pytest.mark.parametrize("paths", [(P11, P21), (P11, P12)], ids=["group address", "bond"])
 async def test_a_shared_port_is_accepted_for_these_links_only(node: Any, paths: tuple[str, str]) -> None:
     ids = await report(node, lun(*paths))
-    assert f"pathmesh san accept {ids[0]} " in node.status()["findings"][0]["hint"]
+    assert f"pathmesh accept {node.status()['problems'][0]['id']} " in node.status()["findings"][0]["hint"]
     await accept(node, ids)
     assert await warnings(node) == set() and node.status()["affects"] == []
     assert await report(node, lun(*paths, lost=[P22])) == [] and await warnings(node) == {PATH_LOST, SINGLE_FAILURE_DOMAIN}

@@ -69,7 +69,7 @@ def test_a_used_map_reports_its_lost_paths_until_they_are_accepted() -> None:
     host = attached()
     assert "path-failed" in host.poll(THREE_FAILED)
     assert host.poll(PATHS[:1]) == {"path-lost", "single-path"}
-    assert all("pathmesh lun accept" in finding.hint for finding in host.rows[0].findings)
+    assert all("pathmesh accept" in finding.hint for finding in host.rows[0].findings)
     detail = host.cells[0].detail
     assert (detail["alias"], detail["paths"]["usable"], detail["paths"]["expected"]) == ("mpatha", 1, 4)
     assert detail["missing_paths"] == ["fc:0xb>0xbbbb", "fc:0xc>0xcccc", "fc:0xd>0xdddd"]

@@ -18,7 +18,7 @@ def test_a_reassigned_path_is_neither_accepted_nor_rescanned_but_an_ordinary_los
     on_n1 = hints(row, "n1")
     assert "Do not rescan" in on_n1.pop("path-reassigned")
     assert on_n1 == dict.fromkeys(("path-lost", "single-path", "session-without-path"), CHECK_MAPPING_FIRST)
-    assert "lun accept" in hints(row, "n2")["path-lost"]
+    assert "pathmesh accept" in hints(row, "n2")["path-lost"]
 
 
 def test_the_error_names_the_devices_and_overrules_all_other_advice(diagnose_row: Any) -> None:

@@ -128,11 +128,14 @@ class Admin:
                     self._node.run("san", "confirm", "independent", fabric, first.address, "--reason", "checked")
 
     def accept_warnings(self) -> None:
-        """Run the acceptances that `status` and `san audit` propose."""
-        texts = [json.dumps(self._node.get("/v1/status")["findings"]), self._node.run("san", "audit").stdout]
-        for words in _commands(texts):
-            if words[1:2] == ("accept",) and "ID" not in words:
-                self._node.run(*words)
+        """Run the acceptances that `status` and `audit` propose."""
+        [check] = [check for check in self._node.get("/v1/audit?refresh=0")["checks"] if check["code"] == "single-point-of-failure"]
+        ids = [warning["id"] for warning in check["warnings"] if not warning["accepted"]]
+        commands = _commands([json.dumps(self._node.get("/v1/status")["findings"])])
+        # One command takes all IDs, because the status and the audit have different ones for the same warning.
+        ids += [name for words in commands if words[0] == "accept" for name in words[1:-2]]
+        if ids:
+            self._node.run("accept", *ids, "--reason", "by design")
 
     def obtain_yes(self, target: Target) -> None:
         """Follow the printed commands until the answer is yes. Raises AssertionError if they do not lead there."""
