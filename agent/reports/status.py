@@ -7,8 +7,8 @@ import msgspec
 
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.impact.collect import impact_json
+from agent.cluster.diagnosis.learning import luns_being_learned
 from agent.cluster.diagnosis.outages import with_cause_findings
-from agent.cluster.diagnosis.redundancy import luns_being_learned
 from agent.cluster.problems.causes import causes_json
 from agent.cluster.problems.collector import storages_on
 from agent.cluster.problems.documents import problem_json

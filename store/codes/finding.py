@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, NamedTuple
 from store.codes.entry import Code, Severity
 from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, placeholders, without_pointers
 from store.codes.table import CODE_TABLE, lookup_condition
-from store.errors import abbreviate_list
 
 if TYPE_CHECKING:
     from store.codes.finding_json import FindingJson, ProblemJson
@@ -86,7 +85,8 @@ class Finding(NamedTuple):
         where = first if differs else hosts
         hint = fill_placeholders(name_host(self.hint, where), self._values(first), where)
         repeats = ["the other LUNs"] if used != {NODE} and len(self.ids) > 1 else []
-        repeats += [abbreviate_list(others, _MAX_NAMED_HOSTS)] if differs else []
+        if differs:
+            repeats.append(", ".join(others) if len(others) <= _MAX_NAMED_HOSTS else "the other nodes")
         return f"{hint}. Do the same for {', and for '.join(repeats)}" if repeats else hint
 
     def _values(self, node: str) -> dict[str, str]:

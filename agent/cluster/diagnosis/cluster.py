@@ -6,7 +6,7 @@ Each row of the health matrix is diagnosed when it changes, so this step only ag
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from itertools import chain
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from agent.cluster.diagnosis.accepted_setups import NO_SETUPS, Setups
 from agent.cluster.diagnosis.direct_use import DirectUses, direct_use_findings, with_direct_use
@@ -27,9 +27,6 @@ from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import Freshness, RollUp, Row, worst
 
-if TYPE_CHECKING:
-    from agent.cluster.diagnosis.grouped.listing import ProblemList
-
 RESOURCE_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
 """The kinds of resource that hold data, and whose states therefore determine the cluster's state."""
 NO_ROWS: Rows = {kind: {} for kind in (*RESOURCE_KINDS, MULTIPATH_APPLY)}
@@ -39,6 +36,12 @@ _UNREACHABLE_CODES: Mapping[Freshness, Code] = {
     Freshness.STALE: REPORTER_STALE,
     Freshness.UNHEARD: REPORTER_UNHEARD,
 }
+
+
+class ProblemIds(Protocol):
+    """The part of `agent.cluster.diagnosis.grouped.listing.ProblemList` that the display of findings needs."""
+
+    def with_ids(self, item: Finding) -> Finding: ...
 
 
 @dataclass(frozen=True)
@@ -78,7 +81,7 @@ class Evidence:
     """A function that replaces the path identities in a text with their labels."""
     learning_nodes: Set[str] = frozenset()
     """The nodes that learn the paths of every map, which they do in monitor mode. They do not report that they are still learning."""
-    whole: "ProblemList | None" = None
+    whole: ProblemIds | None = None
     """The grouped problems of the evidence before it was narrowed. They provide the IDs, which must not depend on a filter."""
 
     def with_problem_ids(self, findings: Iterable[Finding]) -> list[Finding]:

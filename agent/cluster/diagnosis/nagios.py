@@ -10,8 +10,9 @@ from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, ClusterDiagnosis, Ev
 from agent.cluster.diagnosis.grouped.listing import problems_in
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.text import impact_lines
+from agent.cluster.diagnosis.learning import luns_being_learned
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, is_last_path
-from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, luns_being_learned, path_counts, rank_affected_nodes, usable_paths
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, path_counts, rank_affected_nodes, usable_paths
 from store.codes.entry import Severity
 from store.errors import abbreviate_list, amount, list_nodes
 from store.health.matrix import CellState, Freshness, RollUp, Row

@@ -3,13 +3,11 @@
 This module does no I/O.
 """
 
-from collections.abc import Collection, Iterable, Mapping
-from functools import cache
+from collections.abc import Collection, Mapping
 
 import msgspec
 
 from agent.cluster.diagnosis.rank import paths_rank
-from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from apply.cells.multipath_map import MapDetail, PathCounts, no_paths
 from apply.cells.situations import split_cell
 from store.codes.entry import Severity
@@ -62,24 +60,6 @@ def with_rank(row: Row) -> Row:
 def is_learning(cell: EffectiveCell) -> bool:
     """Return whether a node reports a LUN as healthy without having learned its paths."""
     return cell.state is CellState.HEALTHY and PATHS_NOT_LEARNED in cell.reasons
-
-
-def luns_being_learned(rows: Iterable[Row], nodes: Collection[str], learning_nodes: Collection[str]) -> list[str]:
-    """Return the LUNs on which one of these nodes would not notice a lost path yet. `learning_nodes` also learn unconfigured maps."""
-
-    def is_unlearned(node: str, effective: EffectiveCell) -> bool:
-        if is_learning(effective):
-            return True
-        if node not in learning_nodes or effective.cell is None or effective.state is not CellState.HEALTHY:
-            return False
-        detail = split_cell(effective.cell).situation.detail
-        return not detail.allowed and detail.paths["expected"] is None
-
-    @cache
-    def has_unlearned(layout: Layout) -> bool:
-        return any(is_unlearned(node, effective) for node, effective in layout.cells.items() if node in nodes)
-
-    return [row.id for row in rows if has_unlearned(layout_of(row))]
 
 
 def learned_paths(detail: MapDetail) -> int | None:

@@ -1,4 +1,4 @@
-"""The JSON forms of a grouped problem, which the status, alerts and the web page share."""
+"""The parts of a grouped problem's JSON that need the view: its start and its paths."""
 
 import time
 from collections import Counter
@@ -32,20 +32,9 @@ def find_problem(evidence: Evidence, problem_id: str) -> Problem:
     return problem
 
 
-def problem_json(problem: Problem, source: Problems | None = None) -> ClusterProblemJson:
-    """Return a problem with its guests. `source` knows when it began."""
-    return {
-        "id": problem.id,
-        "severity": problem.severity.value,
-        "code": problem.code,
-        "message": problem.message,
-        "hint": problem.next_step,
-        **(_since(problem, source) if source is not None else StateSince(time.time(), before=True)).json(),
-        "cause": problem.outage.id if problem.outage else None,
-        "ids": problem.ids,
-        "nodes": problem.nodes,
-        **problem.impact(),
-    }
+def problem_json(problem: Problem, source: Problems) -> ClusterProblemJson:
+    """Return a problem with its start, which `source` knows."""
+    return problem.json(problem_since(problem, source).json())
 
 
 def problem_details_json(problem: Problem, source: Problems) -> ProblemDetailsJson:
@@ -53,7 +42,7 @@ def problem_details_json(problem: Problem, source: Problems) -> ProblemDetailsJs
     return {**problem_json(problem, source), "symptoms": [item.json() for item in problem.symptoms], "paths": _paths_json(problem, source)}
 
 
-def _since(problem: Problem, source: Problems) -> StateSince:
+def problem_since(problem: Problem, source: Problems) -> StateSince:
     """Return the start by the wall clock. The time since which a LUN is down outlasts a restart, so it replaces an inexact start."""
     now = time.monotonic()
     start = source.starts.of(problem, now)

@@ -13,10 +13,11 @@ from agent.base.debounce import Debouncer
 from agent.base.settings.schema import AlertsSettings
 from agent.base.statedir.node_identity import NodeIdentity
 from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.impact.collect import impact_on_node
 from agent.cluster.problems.causes import affected_by
 from agent.cluster.problems.collector import Problems, storages_on
-from agent.cluster.problems.documents import problem_json
+from agent.cluster.problems.documents import problem_since
 from agent.cluster.view.queries.display_names import display_names
 from agent.features.alerts.delivery_state import AGENT_CELL, DESTINATION_KIND, AgentFindings, DeliveryReport, SentAlert, decode_sent
 from agent.features.alerts.destinations import DeliveryError, Destination, Shortened, configured_destinations
@@ -225,8 +226,8 @@ class Alerts:
             outages=evidence.outages,
             affected_by=partial(affected_by, view),
             label_paths=evidence.label_paths,
-            problems=evidence.whole,
-            problem_json=partial(problem_json, source=self._problems),
+            problems=problem_list(evidence),
+            since_of=lambda problem: problem_since(problem, self._problems).json(),
         )
 
     def _impact_of(self, wwid: str, node: str) -> ImpactJson:

@@ -10,14 +10,12 @@ from agent.cluster.diagnosis.grouped.text import impact_lines
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path, paths_rank
-from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from agent.features.alerts.remarks import remarks
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.subject import plain_subject, problem_subject
-from agent.responses.cells import ImpactJson
-from agent.responses.problems import ClusterProblemJson
+from agent.responses.cells import ImpactJson, SinceJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.codes.finding import finding as make_finding
@@ -66,7 +64,7 @@ class Origin(NamedTuple):
     label_paths: Callable[[str], str] = str
     problems: ProblemList | None = None
     """The current problems. Without them, the alert's findings are grouped on their own."""
-    problem_json: Callable[[Problem], ClusterProblemJson] = problem_json
+    since_of: Callable[[Problem], SinceJson | None] = lambda _problem: None
 
 
 def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
@@ -85,7 +83,7 @@ def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
         "cut_off_from": list(origin.cut_off_from),
         "maintenance": list(origin.maintenance),
         "parts_in_maintenance": list(origin.outages.maintenance),
-        "problems": [{**origin.problem_json(problem), "codes": problem.notable_codes} for problem in problems[:max_lines]],
+        "problems": [_problem_json(problem, origin, wall) for problem in problems[:max_lines]],
         "more_problems": len(problems[max_lines:]),
         "causes": [_cause_json(outage, origin) for outage in _outages(due.problems, origin)[:max_lines]],
         "luns": [lun | origin.impact_of(lun["wwid"], lun["node"]) for lun in luns[:max_lines]],
@@ -136,6 +134,11 @@ def _problems(problems: Sequence[AlertProblem], origin: Origin) -> list[Problem]
     listed = origin.problems or ProblemList(Evidence(NO_ROWS, {}, name_of=origin.short_name_of, aliases=origin.aliases or {}))
     selected = listed.select((problem.finding for problem in problems), _outages(problems, origin))
     return [problem for problem in selected if problem.findings or problem.severity is not Severity.INFO]
+
+
+def _problem_json(problem: Problem, origin: Origin, wall: float) -> dict[str, Any]:
+    since = origin.since_of(problem) or {"since": format_timestamp(wall), "since_before": True}
+    return {**problem.json(since), "codes": problem.notable_codes}
 
 
 def _cause_json(outage: Outage, origin: Origin) -> dict[str, Any]:

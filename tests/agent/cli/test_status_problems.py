@@ -1,7 +1,8 @@
-"""The notes and the problems on the status screen."""
+"""The PROBLEMS section for an older agent, whose status has no grouped problems."""
 
 from agent.cli.screens.filters import NO_FILTER
-from agent.cli.screens.status import FINDINGS_SHOWN, status_screen
+from agent.cli.screens.status import status_screen
+from agent.cli.screens.status_findings import FINDINGS_SHOWN
 from agent.cli.terminal.console import Console
 
 

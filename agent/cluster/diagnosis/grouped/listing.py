@@ -130,7 +130,7 @@ def with_problem_list(evidence: Evidence) -> Evidence:
 
 def problem_list(evidence: Evidence) -> ProblemList:
     """Return the list of which the evidence is a part."""
-    return evidence.whole or ProblemList(evidence)
+    return evidence.whole if isinstance(evidence.whole, ProblemList) else ProblemList(evidence)
 
 
 def problems_in(part: Evidence) -> list[Problem]:

@@ -15,8 +15,8 @@ from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails, path_counts
 from agent.cluster.diagnosis.removed_paths import removal_hint
 from agent.cluster.diagnosis.rows.layouts import layout_of
-from agent.responses.cells import ImpactJson
-from agent.responses.problems import AffectedGuestJson, ProblemImpactJson
+from agent.responses.cells import ImpactJson, SinceJson
+from agent.responses.problems import AffectedGuestJson, ClusterProblemJson, ProblemImpactJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import MapDetail
 from apply.health.classify import PathClass
@@ -140,6 +140,21 @@ class Problem:
         has_lost_paths = PATH_LOST in self.codes or CONTROLLER_LOST in self.codes
         removal = removal_hint(self.outage, self.places, self._evidence.rows) if may_be_intended and has_lost_paths else ""
         return with_problem_ids(f"{step}. {removal}", [self.id]) if removal else step
+
+    def json(self, since: SinceJson) -> ClusterProblemJson:
+        """Return the form that the status, alerts and the web page share."""
+        return {
+            "id": self.id,
+            "severity": self.severity.value,
+            "code": self.code,
+            "message": self.message,
+            "hint": self.next_step,
+            **since,
+            "cause": self.outage.id if self.outage else None,
+            "ids": self.ids,
+            "nodes": self.nodes,
+            **self.impact(),
+        }
 
     def impact(self) -> ProblemImpactJson:
         """Return the guests and the storages on the problem's LUNs."""
