@@ -6,6 +6,9 @@ import shlex
 import sys
 
 from scripts.hostlab import image, qemu
+from scripts.hostlab.booting import commands as booting_commands
+from scripts.hostlab.booting import disk
+from scripts.hostlab.booting.lab import BootingLab
 from scripts.hostlab.checks.acceptance import run_lab_scenario
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import MAX_GUESTS, Lab, common_directory, found
@@ -24,18 +27,23 @@ def main() -> int:
     only = build.add_mutually_exclusive_group()
     only.add_argument("--release", choices=image.RELEASES, help="only the one with the tools of this release of Debian")
     only.add_argument("--nvme", action="store_true", help="build the QEMU image for the NVMe test instead")
+    build.add_argument("--booting", action="store_true", help="also build the guests that boot like real hosts")
     build.set_defaults(do=_build)
     up = commands.add_parser("up", help="boot guests 1 to N")
     up.add_argument("guests", type=int, metavar="N")
     up.add_argument("--luns", type=int, default=2, metavar="L", help="LUNs with two ALUA paths each in every guest (default 2)")
     up.add_argument("--release", choices=image.RELEASES, default="", help="whose tools they have (default: this machine's)")
+    up.add_argument("--booting", action="store_true", help="boot like real hosts; the LUNs are on an iSCSI target outside the guests")
     up.set_defaults(do=_up)
     run = commands.add_parser("run", help="run a command in guest N; its output and exit status are passed on")
     run.add_argument("--timeout", type=float, default=120.0, metavar="SECONDS")
     run.add_argument("guest", type=int, metavar="N")
     run.add_argument("words", nargs=argparse.REMAINDER, metavar="COMMAND …", help="several words, or one word with a line of shell")
     run.set_defaults(do=_run)
-    commands.add_parser("cluster", help="start the agent in every guest and join them into one cluster").set_defaults(do=_cluster)
+    cluster = commands.add_parser("cluster", help="start the agent in every guest and join them into one cluster")
+    cluster.add_argument("--mode", choices=("manage", "monitor"), default="manage", help="the mode of all nodes (default: manage)")
+    cluster.set_defaults(do=_cluster)
+    booting_commands.add_commands(commands)
     commands.add_parser("status", help="which guests run").set_defaults(do=_status)
     commands.add_parser("down", help="end the guests and remove their networks and disks").set_defaults(do=_down)
     commands.add_parser("scenario", help="the acceptance scenario on three guests of its own").set_defaults(do=_scenario)
@@ -52,10 +60,13 @@ def main() -> int:
 
 def _build(args: argparse.Namespace) -> int:
     say = functools.partial(print, flush=True)
+    releases = [args.release] if args.release else image.RELEASES
     if args.nvme:
         qemu.build(say)
-    else:
-        image.build([args.release] if args.release else image.RELEASES, say)
+    if args.booting:
+        disk.build(releases, say)
+    elif not args.nvme:
+        image.build(releases, say)
     return 0
 
 
@@ -64,9 +75,11 @@ def _up(args: argparse.Namespace) -> int:
         raise LabError(f"{args.guests} guests: from 1 to {MAX_GUESTS}")
     if found(common_directory()) is not None:
         raise LabError("the lab is up already", "./scripts/lab down")
-    lab = Lab(common_directory(), NAMESPACE, args.release)
+    lab = (BootingLab if args.booting else Lab)(common_directory(), NAMESPACE, args.release)
     lab.up([f"n{number}" for number in range(1, args.guests + 1)])
-    if args.luns:
+    if isinstance(lab, BootingLab):
+        booting_commands.print_target(lab.array.add_target("lab", args.luns), args.luns)
+    elif args.luns:
         each([Node(guest) for guest in lab.guests], lambda node: node.san.up(args.luns))
     print(f"{len(lab.guests)} guests run; try: ./scripts/lab run 1 multipathd show paths")
     return 0
@@ -85,9 +98,10 @@ def _run(args: argparse.Namespace) -> int:
     return result.code if result.code >= 0 else 128 - result.code
 
 
-def _cluster(_args: argparse.Namespace) -> int:
-    make_cluster([Node(guest) for guest in _running_lab().guests])
-    print(_running_lab().guests[0].run(["pathmesh", "status"]).out, end="")
+def _cluster(args: argparse.Namespace) -> int:
+    lab = _running_lab()
+    make_cluster([*lab.hosts] if isinstance(lab, BootingLab) else [Node(guest) for guest in lab.guests], mode=args.mode)
+    print(lab.guests[0].run(["pathmesh", "status"]).out, end="")
     return 0
 
 
@@ -103,9 +117,9 @@ def _status(_args: argparse.Namespace) -> int:
 
 
 def _down(_args: argparse.Namespace) -> int:
-    lab = found(common_directory())
+    lab = found(common_directory(), _kind())
     if lab is None:
-        lab = Lab(common_directory(), NAMESPACE)
+        lab = _kind()(common_directory(), NAMESPACE)
     lab.down()
     return 0
 
@@ -114,8 +128,12 @@ def _scenario(_args: argparse.Namespace) -> int:
     return 0 if run_lab_scenario(lambda line: print(line, flush=True)) else 1
 
 
+def _kind() -> type[Lab]:
+    return BootingLab if BootingLab.is_in(common_directory()) else Lab
+
+
 def _running_lab() -> Lab:
-    lab = found(common_directory())
+    lab = found(common_directory(), _kind())
     if lab is None:
         raise LabError("the lab is down", "./scripts/lab up 3")
     return lab

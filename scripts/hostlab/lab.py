@@ -26,13 +26,18 @@ def common_directory() -> Path:
     return cache_dir() / "up"
 
 
+def copy_guest_scripts(share: Path) -> None:
+    """Replace the directory `share` with one that contains the scripts that the guests run."""
+    shutil.rmtree(share, ignore_errors=True)
+    shutil.copytree(TREE / "scripts" / "hostlab" / "guest", share / "guest", ignore=shutil.ignore_patterns("__pycache__"))
+
+
 def populate_share(share: Path) -> None:
     """Copy the code into the directory `share`, so that running guests never see a partly edited source tree.
 
     Compiling is much faster here than in a guest. A guest with another version of Python adds its own bytecode.
     """
-    shutil.rmtree(share, ignore_errors=True)
-    shutil.copytree(TREE / "scripts" / "hostlab" / "guest", share / "guest", ignore=shutil.ignore_patterns("__pycache__"))
+    copy_guest_scripts(share)
     shutil.copy(TREE / "packaging" / "pathmesh.service", share)
     for package in _PACKAGES:
         shutil.copytree(TREE / package, share / "code" / package, ignore=shutil.ignore_patterns("__pycache__"))
@@ -45,6 +50,8 @@ class Lab:
     `share` is a directory that `populate_share` has filled. Labs that use the same one compile the code only once. By default, a lab
     makes its own.
     """
+
+    guest_class = Guest
 
     def __init__(self, directory: Path, namespace: str, release: str = "", share: Path | None = None) -> None:
         self.directory = directory
@@ -63,15 +70,14 @@ class Lab:
         if self.guests:
             raise LabError("the lab is up already", "./scripts/lab down")
         self.directory.mkdir(parents=True, exist_ok=True)
-        if self._owns_share:
-            populate_share(self.share)
         self.network.open()
         try:
+            self._prepare()
             for number, name in enumerate(names, 1):
-                guest = Guest(number, name, self.network, self.directory / name, self.share, systemd=systemd)
+                guest = self.guest_class(number, name, self.network, self.directory / name, self.share, systemd=systemd)
                 self.guests.append(guest)
                 self._boot(guest, multipathd=multipathd)
-            self._save_state()
+            self.save_state()
             for guest in self.guests:
                 guest.wait()
         except BaseException:
@@ -97,25 +103,31 @@ class Lab:
     def _why_not(self) -> str:
         return why_not(self._release)
 
+    def _prepare(self) -> None:
+        """Provide what the guests need before they boot. The networks exist already."""
+        if self._owns_share:
+            populate_share(self.share)
+
     def _boot(self, guest: Guest, *, multipathd: bool) -> None:
         guest.boot(image(self._release), multipathd=multipathd)
 
-    def _save_state(self) -> None:
+    def save_state(self) -> None:
+        """Record the guests' processes for `found`. Call it again after a guest has been restarted."""
         guests = [{"number": g.number, "name": g.name, "pid": g.pid, "started": g.started} for g in self.guests]
-        (self.directory / _STATE_FILE).write_text(json.dumps({"namespace": self.network.name, "guests": guests}, indent=1))
+        state = {"namespace": self.network.name, "release": self._release, "guests": guests}
+        (self.directory / _STATE_FILE).write_text(json.dumps(state, indent=1))
 
 
-def found(directory: Path) -> Lab | None:
+def found(directory: Path, kind: type[Lab] = Lab) -> Lab | None:
     """Return the lab that another process started in `directory`, or None."""
     try:
         state = json.loads((directory / _STATE_FILE).read_text())
     except FileNotFoundError:
         return None
-    lab = Lab(directory, state["namespace"])
+    lab = kind(directory, state["namespace"], state.get("release", ""))
     for saved in state["guests"]:
-        lab.guests.append(
-            Guest(saved["number"], saved["name"], lab.network, directory / saved["name"], lab.share, saved["pid"], saved["started"])
-        )
+        name = saved["name"]
+        lab.guests.append(lab.guest_class(saved["number"], name, lab.network, directory / name, lab.share, saved["pid"], saved["started"]))
     return lab
 
 

@@ -93,7 +93,7 @@ class Guest:
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True, env={**os.environ, **env}
             )
-        self.pid, self.started = self.process.pid, _start_time(self.process.pid)
+        self.pid, self.started = self.process.pid, start_time(self.process.pid)
 
     def boot_from_lun(self, image: Image, root: str) -> None:
         """Reboot the guest with its disk as a two-path LUN and `root` as the kernel's root device.
@@ -127,7 +127,7 @@ class Guest:
         """Return whether the guest's process is running."""
         if self.process is not None:
             self.process.poll()  # Reap the process if it has exited.
-        return self.pid > 0 and _start_time(self.pid) == self.started != 0
+        return self.pid > 0 and start_time(self.pid) == self.started != 0
 
     def console(self) -> str:
         """Return the output of the guest's kernel and init process."""
@@ -279,7 +279,7 @@ def _recv_exactly(connection: socket.socket, size: int) -> bytes:
     return b"".join(parts)
 
 
-def _start_time(pid: int) -> int:
+def start_time(pid: int) -> int:
     """Return the start time of a process, or 0 if it does not exist or is a zombie."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()

@@ -19,6 +19,8 @@ from scripts.hostlab.errors import LabError
 
 _CLONE_NEWNET = 0x40000000
 _CONNECT_SECONDS = 10.0
+BRIDGE = 254
+"""The last byte of each bridge's own address."""
 
 
 class Net(IntEnum):
@@ -48,7 +50,7 @@ class Network:
         self._ip("link", "set", "lo", "up")
         for net in Net:
             self._ip("link", "add", _bridge(net), "type", "bridge")
-            self._ip("address", "add", f"{net.address(254)}/24", "dev", _bridge(net))
+            self._ip("address", "add", f"{net.address(BRIDGE)}/24", "dev", _bridge(net))
             self._ip("link", "set", _bridge(net), "up")
 
     def close(self) -> None:
@@ -80,6 +82,11 @@ class Network:
     def mend(self, guest: int, net: Net) -> None:
         """Reconnect a guest to a network after `cut`."""
         self._ip("link", "set", _tap(guest, net), "master", _bridge(net))
+
+    def is_cut(self, guest: int, net: Net) -> bool:
+        """Return whether a guest is disconnected from a network by `cut`."""
+        link = Path("/sys/class/net") / _tap(guest, net)
+        return bool(run(*self.inside, "sh", "-c", f"if [ -e {link} ] && [ ! -e {link}/master ]; then echo cut; fi"))
 
     def connect(self, address: str, port: int, seconds: float = _CONNECT_SECONDS) -> socket.socket:
         """Open a TCP connection from inside the namespace. Raises OSError."""

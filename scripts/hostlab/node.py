@@ -29,6 +29,9 @@ _SERVICE_ENVIRONMENT = "/run/pathmesh.env"
 class Node:
     """A guest that acts as a cluster node."""
 
+    polling: Mapping[str, int] = {"poll_interval_ms": 1000, "debounce_ms": 200}
+    """The `[multipath]` settings that make the agent faster than the defaults do."""
+
     def __init__(self, guest: Guest) -> None:
         self.guest = guest
         self.name = guest.name
@@ -43,7 +46,7 @@ class Node:
             "node": {"name": self.name},
             "gossip": {"advertise": f"tcp://{address}:7946", "join_advertise": f"tcp://{address}:7947"},
             "api": {"group": "root", "admin_group": "root"},
-            "multipath": {"poll_interval_ms": 1000, "debounce_ms": 200, **multipath},
+            "multipath": {**self.polling, **multipath},
         }
         lines = [line for name, table in tables.items() for line in (f"[{name}]", *(f"{k} = {json.dumps(v)}" for k, v in table.items()))]
         self.guest.write(SETTINGS, "\n".join(lines) + "\n")

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 from collections.abc import Collection
 from pathlib import Path
 
@@ -54,9 +55,9 @@ def sources_of(name: str, directory: Path) -> list[Path]:
 
 
 class Archive:
-    """The package archive, accessed through private package lists in `directory`."""
+    """The package archive of the release `of` (or the machine's), accessed through private package lists in `directory`."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, of: str = "") -> None:
         require_tools(["apt-get", "apt-config", "dpkg-deb"], "fetching packages")
         self._directory = directory
         for name in ("lists/partial", "cache/archives/partial", "debs"):
@@ -64,7 +65,18 @@ class Archive:
         self._apt_options = [f"-oDir::State::Lists={directory}/lists", f"-oDir::Cache={directory}/cache", "-oAPT::Sandbox::User=root"]
         if RETRY in network_options():
             self._apt_options.append(f"-oAcquire::Retries={RETRIES}")
+        if of:
+            (directory / "sources").mkdir()
+            for path in sources_of(of, directory):
+                shutil.copy(path, directory / "sources")
+            self._apt_options += ["-oDir::Etc::SourceList=/dev/null", f"-oDir::Etc::SourceParts={directory}/sources"]
         self._apt("update", "-qq")
+
+    def download_for(self, root: Path, relations: Collection[str]) -> list[Path]:
+        """Download the packages that the root file system `root` lacks to satisfy these dpkg relations, and return their files."""
+        state = f"-oDir::State::Status={root}/var/lib/dpkg/status"
+        self._apt(state, "satisfy", "-qq", "--download-only", "--no-install-recommends", *relations)
+        return sorted((self._directory / "cache/archives").glob("*.deb"))
 
     def unpack(self, names: Collection[str], target: Path, *, with_libraries: bool = False) -> None:
         """Unpack packages into `target` without running their scripts. `with_libraries` adds the libraries that they depend on."""

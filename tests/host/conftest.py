@@ -2,13 +2,15 @@
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
 import pytest
 
-from scripts.hostlab.image import why_not
+from scripts.hostlab.booting import disk
+from scripts.hostlab.booting.lab import BootingLab
+from scripts.hostlab.image import usual, why_not
 from scripts.hostlab.lab import populate_share, running
 from scripts.hostlab.node import Node
 
@@ -47,7 +49,10 @@ def release() -> str:
 @pytest.fixture(autouse=True)
 def real_host(release: str) -> None:
     """Skip the test without a lab, or fail if `PATHMESH_REQUIRE_LAB` is set."""
-    reason = why_not(release)
+    _skip_or_fail(why_not(release))
+
+
+def _skip_or_fail(reason: str) -> None:
     if reason and os.environ.get("PATHMESH_REQUIRE_LAB"):
         pytest.fail(reason)
     if reason:
@@ -89,15 +94,38 @@ def guests(tmp_path: Path, release: str, share: Path) -> LogOn:
             try:
                 yield nodes
             except BaseException:
-                for node in nodes:
-                    print(f"==== {node.name}: console\n{node.guest.console()[-1500:]}")
-                    with contextlib.suppress(OSError, AssertionError):
-                        print(f"==== {node.name}: agent\n{node.log()[-3000:]}")
-                    with contextlib.suppress(OSError, AssertionError):
-                        print(f"==== {node.name}: host\n{node.guest.run('multipath -ll; dmesg | tail -30').out}")
+                _print_logs(nodes, "multipath -ll; dmesg | tail -30")
                 raise
             finally:
                 for node in nodes:
                     node.hang_up()
 
     return boot
+
+
+@pytest.fixture
+def booting(tmp_path: Path, release: str) -> Callable[..., AbstractContextManager[BootingLab]]:
+    """Return a context manager that boots the named guests like real hosts, yields their lab, and prints their logs on failure."""
+    _skip_or_fail(disk.why_not(release or usual()))
+
+    @contextmanager
+    def boot(*names: str) -> Iterator[BootingLab]:
+        placement = one_core_per_worker() if len(names) == 1 else contextlib.nullcontext()
+        with placement, running(tmp_path / "lab", list(names), release, kind=BootingLab) as lab:
+            assert isinstance(lab, BootingLab)
+            try:
+                yield lab
+            except BaseException:
+                _print_logs(lab.hosts, "systemctl --failed; systemctl list-jobs; multipath -ll; journalctl -b -p warning -n 40")
+                raise
+
+    return boot
+
+
+def _print_logs(nodes: Sequence[Node], host_state: str) -> None:
+    for node in nodes:
+        print(f"==== {node.name}: console\n{node.guest.console()[-1500:]}")
+        with contextlib.suppress(OSError, AssertionError):
+            print(f"==== {node.name}: agent\n{node.log()[-3000:]}")
+        with contextlib.suppress(OSError, AssertionError):
+            print(f"==== {node.name}: host\n{node.guest.run(host_state).out}")

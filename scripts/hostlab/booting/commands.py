@@ -1,0 +1,97 @@
+"""The subcommands of `scripts/lab` that only booting guests have."""
+
+import argparse
+from typing import Any
+
+from scripts.hostlab.booting.array import PORTALS, Target
+from scripts.hostlab.booting.host import Boot
+from scripts.hostlab.booting.lab import BootingLab
+from scripts.hostlab.errors import LabError
+from scripts.hostlab.lab import common_directory, found
+from scripts.hostlab.network import Net
+
+_STORAGE_NETS = {"a": Net.SAN_A, "b": Net.SAN_B}
+
+
+def add_commands(commands: Any) -> None:
+    """Add the subcommands to the result of `add_subparsers`."""
+    reboot = commands.add_parser("reboot", help="reboot booting guest N; the exit status is 1 if it ends in emergency mode")
+    reboot.add_argument("guest", type=int, metavar="N")
+    reboot.add_argument("--power-cut", action="store_true", help="skip the shutdown")
+    reboot.set_defaults(do=_reboot)
+    commands.add_parser("reinstall", help="install the package of the current code in the booting guests").set_defaults(do=_reinstall)
+    target = commands.add_parser("target", help="create an iSCSI target for the booting guests")
+    target.add_argument("name", metavar="NAME")
+    target.add_argument("--luns", type=int, default=1, metavar="L", help="the number of LUNs (default 1)")
+    target.add_argument("--chap", nargs=2, metavar=("USER", "SECRET"), help="require these credentials")
+    target.add_argument("--initiator", action="append", default=[], metavar="IQN", help="refuse other initiators; can be repeated")
+    target.set_defaults(do=_target)
+    for verb, text in (("map", "export a LUN of a target"), ("unmap", "stop exporting a LUN of a target")):
+        mapping = commands.add_parser(verb, help=text)
+        mapping.add_argument("name", metavar="NAME")
+        mapping.add_argument("lun", type=int, metavar="LUN")
+        mapping.set_defaults(do=_mapping)
+    for verb, text in (("cut", "disconnect booting guest N from a storage network"), ("restore", "undo `cut`")):
+        link = commands.add_parser(verb, help=text)
+        link.add_argument("guest", type=int, metavar="N")
+        link.add_argument("net", choices=_STORAGE_NETS)
+        link.set_defaults(do=_link)
+
+
+def _lab() -> BootingLab:
+    lab = found(common_directory(), BootingLab) if BootingLab.is_in(common_directory()) else None
+    if not isinstance(lab, BootingLab):
+        raise LabError("no booting guest is running", "./scripts/lab up 1 --booting")
+    return lab
+
+
+def _reboot(args: argparse.Namespace) -> int:
+    lab = _lab()
+    guest = lab.host(args.guest).guest
+    try:
+        guest.restart(power_cut=args.power_cut)
+    except OSError as error:
+        raise LabError(f"guest {guest.name} does not answer: {error}", f"./scripts/lab reboot {guest.number} --power-cut") from error
+    finally:
+        # Another command may have rebooted another guest in the meantime.
+        lab = _lab()
+        lab.guests[guest.number - 1] = guest
+        lab.save_state()
+    reached = guest.wait_booted()
+    print(f"{guest.name} has reached {reached}.target")
+    return 0 if reached is Boot.MULTI_USER else 1
+
+
+def _reinstall(_args: argparse.Namespace) -> int:
+    _lab().reinstall()
+    return 0
+
+
+def _target(args: argparse.Namespace) -> int:
+    chap = (args.chap[0], args.chap[1]) if args.chap else None
+    print_target(_lab().array.add_target(args.name, args.luns, chap=chap, initiators=args.initiator), args.luns)
+    return 0
+
+
+def print_target(target: Target, luns: int) -> None:
+    """Print what an admin needs to log in to a target and to use its LUNs."""
+    print(f"target {target.iqn} at {' and '.join(PORTALS)}")
+    for lun in range(1, luns + 1):
+        print(f"  LUN {lun}  {target.wwid(lun)}")
+
+
+def _mapping(args: argparse.Namespace) -> int:
+    array = _lab().array
+    targets = array.targets()
+    if args.name not in targets:
+        raise LabError(f"there is no target {args.name!r}", f"the targets are: {', '.join(targets) or 'none'}")
+    change = array.map if args.command == "map" else array.unmap
+    change(targets[args.name], args.lun)
+    return 0
+
+
+def _link(args: argparse.Namespace) -> int:
+    host = _lab().host(args.guest)
+    change = host.cut if args.command == "cut" else host.restore
+    change(_STORAGE_NETS[args.net])
+    return 0

@@ -1,0 +1,136 @@
+"""The disk of a booting guest, in two layers.
+
+The root file system is the lab's ordinary image plus a few packages. It is stored in the lab's cache, and does not depend on
+Pathmesh's code. The disk is a copy of it with the package of this source tree installed. It is stored in the tree's `build`
+directory, so that several trees on one machine do not replace each other's disks.
+"""
+
+import hashlib
+import shutil
+import tempfile
+import time
+from collections.abc import Sequence
+from importlib.metadata import distribution
+from pathlib import Path
+
+from scripts.debian import build as debian
+from scripts.debian import libraries
+from scripts.hostlab import cache, image
+from scripts.hostlab.booting import array
+from scripts.hostlab.cache import TREE, require_tools, run
+from scripts.hostlab.machine import memory_directory
+from scripts.hostlab.packages import Archive
+
+ADDED_PACKAGES = ("dbus", "ifupdown", "systemd-sysv")
+REMOVED_PACKAGES = ("multipath-tools-boot", "tgt")
+"""The packages of the ordinary image that a host with a local boot disk does not have."""
+PACKAGE_INPUTS = ("agent", "apply", "gossip", "store", "packaging", "scripts/debian", "pyproject.toml")
+"""A change in these files renews the disk. The manual is left out, because no guest reads it."""
+SIZE_MIB = 2048
+RECIPE = 1
+"""Increase this number when a change to this module changes the root file system."""
+_CHROOT_ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C.UTF-8", "TMPDIR": "/tmp"}
+
+
+def _debian_release(of: str) -> debian.DebianRelease:
+    return next(release for release in debian.RELEASES if release.name == of)
+
+
+def _relations(of: str) -> list[str]:
+    """Return the dpkg relations that the root file system must satisfy, including those of Pathmesh's package."""
+    if _debian_release(of).bundled:
+        return [*ADDED_PACKAGES, *libraries.BUNDLED_DEPENDS]
+    return [*ADDED_PACKAGES, *libraries.debian_depends(distribution("pathmesh"))]
+
+
+def _root_entry(of: str) -> Path:
+    return cache.entry_path(f"booting-{of}", RECIPE, image.image(of).directory.name, _relations(of), REMOVED_PACKAGES)
+
+
+def why_not(of: str) -> str:
+    """Return the reason why no booting guest of the release `of` can start, or an empty string."""
+    if reason := image.why_not(of):
+        return reason
+    is_built = _root_entry(of).is_dir() and array.is_built()
+    return "" if is_built else f"the booting guest is not built for {of}: ./scripts/lab build --booting"
+
+
+def build(releases: Sequence[str], say: image.Say) -> None:
+    """Build the missing root file systems, the images that they derive from, and the array. Needs root. Raises LabError."""
+    image.build(releases, say)
+    require_tools(["debugfs", "chroot", "unshare", "mount"], "building the booting guest")
+    array.build()
+    for of in releases:
+        _build_root(of, say)
+
+
+def _build_root(of: str, say: image.Say) -> None:
+    target, began = _root_entry(of), time.monotonic()
+    if target.is_dir():
+        say(f"{of}: {target} is up to date")
+        return
+    say(f"{of}: adding the packages of a booting guest …")
+    cache.build_entry(target, lambda directory: _make_root(of, directory))
+    say(f"{of}: built {target} in {time.monotonic() - began:.0f} s")
+
+
+def _make_root(of: str, directory: Path) -> None:
+    root, work = directory / "root", directory / "work"
+    root.mkdir()
+    run("debugfs", "-R", "rdump / .", image.image(of).disk, cwd=root)
+    for name in ("tmp", "var/tmp"):
+        (root / name).chmod(0o1777)  # debugfs drops the sticky bit.
+    for name in (image.PYTHON_SITE, "lost+found"):
+        shutil.rmtree(root / name)
+    _install(root, Archive(work, of).download_for(root, _relations(of)), *(f"{name}-" for name in REMOVED_PACKAGES))
+    shutil.rmtree(work)
+
+
+def _install(root: Path, packages: Sequence[Path], *removals: str) -> None:
+    """Install package files in `root` with its own apt, without starting services or reaching a network."""
+    staging, policy = root / "tmp/packages", root / "usr/sbin/policy-rc.d"
+    staging.mkdir()
+    for package in packages:
+        shutil.copy(package, staging)
+    policy.write_text("#!/bin/sh\nexit 101\n")
+    policy.chmod(0o755)
+    script = (
+        "mount -t proc proc /proc && mount -t tmpfs dev /dev && mknod -m 666 /dev/null c 1 3 && "
+        "apt-get install -qq --purge -oDpkg::Use-Pty=0 -oDpkg::Options::=--force-unsafe-io -oDir::Cache=/tmp/packages "
+        '/tmp/packages/*.deb "$@"'
+    )
+    (staging / "archives/partial").mkdir(parents=True)
+    run("unshare", "--mount", "--net", "chroot", root, "sh", "-c", script, "sh", *removals, env=_CHROOT_ENVIRONMENT)
+    policy.unlink()
+    shutil.rmtree(staging)
+
+
+def build_package(of: str, out: Path) -> Path:
+    """Build the Debian package of this source tree for the release `of` into `out`, and return its file."""
+    with tempfile.TemporaryDirectory(prefix="pathmesh-package-") as work:
+        return debian.build_package(debian.build_wheel(Path(work)), _debian_release(of), Path(work), out)
+
+
+def installed(of: str) -> image.Image:
+    """Return the kernel and the disk with this source tree's package. Builds them if the code has changed. Raises LabError."""
+    name = cache.entry_path(f"installed-{of}", _root_entry(of).name, SIZE_MIB, _source_digest()).name
+    return image.Image(cache.build_entry(TREE / "build/lab" / name, lambda directory: _make_disk(of, image.Image(directory))))
+
+
+def _source_digest() -> str:
+    digest = hashlib.sha256()
+    for name in PACKAGE_INPUTS:
+        for path in sorted([TREE / name, *(TREE / name).rglob("*")]):
+            if path.is_file() and "__pycache__" not in path.parts:
+                digest.update(f"{path.relative_to(TREE)}\0".encode() + path.read_bytes())
+    return digest.hexdigest()
+
+
+def _make_disk(of: str, target: image.Image) -> None:
+    shutil.copy2(image.image(of).kernel, target.kernel)
+    # In memory, the copy takes a second, and none of its files is ever written to a disk.
+    with tempfile.TemporaryDirectory(prefix="pathmesh-disk-", dir=memory_directory(target.directory, SIZE_MIB // 4)) as work:
+        root = Path(work) / "root"
+        run("cp", "-a", _root_entry(of) / "root", root)
+        _install(root, [build_package(of, Path(work))])
+        run("mke2fs", "-q", "-t", "ext4", "-O", "^metadata_csum", "-d", root, target.disk, f"{SIZE_MIB}M")
