@@ -22,7 +22,7 @@ from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
-from store.codes.maps import DIRECT_PATH_DOWN, FLAPPING
+from store.codes.maps import DIRECT_PATH_DOWN, FLAPPING, IO_HANGS, PATH_LEFT_OUT, SUSPENDED
 from store.codes.table import (
     FOLLOWS_LUN,
     FOLLOWS_PATH_LOSS,
@@ -190,7 +190,7 @@ class _Attribution:
         elif worst.code in NO_ACCESS:
             found = harming(outages.lun_causes) or harming(outage for outage in outages.causes if not outage.sick) or dead_elsewhere
         else:
-            found = dead_elsewhere
+            found = dead_elsewhere if _has_down_path(worst) else []
         return [self._of_cause[outage.id] for outage in found]
 
     def _owners_by_storage(self) -> dict[tuple[str, str], list[tuple[Finding, Group | _Bundle]]]:
@@ -222,6 +222,14 @@ class _Attribution:
             owner.symptoms.append(on_nodes(item, nodes))
         if alone:
             self._bundles.append(_Bundle(on_nodes(item, alone)))
+
+
+def _has_down_path(worst: Finding) -> bool:
+    """Return whether the worst finding about a LUN's paths reports a path that the array does not serve.
+
+    A suspended map and a path that was left out are faults of the host, and a mere count of paths describes the cabling.
+    """
+    return worst.code == IO_HANGS or (worst.code in NAMES_PATH_FAULT and worst.code not in (SUSPENDED, PATH_LEFT_OUT))
 
 
 def _without_repeats(item: Finding, of_hosts: Sequence[_Bundle]) -> Iterator[Finding]:

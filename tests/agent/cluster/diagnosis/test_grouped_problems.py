@@ -8,6 +8,7 @@ from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence, all_findings, dia
 from agent.cluster.diagnosis.grouped.listing import ProblemList, problems_in, with_problem_list
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.nagios import check_cluster
+from agent.cluster.diagnosis.outages import Outage, Outages
 from agent.cluster.diagnosis.scope import scope_to_node
 from agent.cluster.problems.starts import SETTLE_SECONDS, ProblemStarts
 from apply.cells.multipath_map import no_paths
@@ -16,7 +17,17 @@ from store.codes.entry import Severity
 from store.codes.finding import Subject, finding
 from store.codes.hints import commands_in, first_step
 from store.codes.host import DAEMON_DOWN
-from store.codes.maps import ALL_PATHS_FAILED, IO_HANGS, LAST_PATH_IN_MAINTENANCE, PATH_FAILED, PATH_LOST, PATH_REASSIGNED, SINGLE_PATH
+from store.codes.maps import (
+    ALL_PATHS_FAILED,
+    IO_HANGS,
+    LAST_PATH_IN_MAINTENANCE,
+    PATH_FAILED,
+    PATH_LEFT_OUT,
+    PATH_LOST,
+    PATH_REASSIGNED,
+    SINGLE_PATH,
+    SUSPENDED,
+)
 from store.codes.storages import MAP_UNKNOWN, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST
 from store.codes.table import CONDITIONS, OVERRULES_PATHS, RISKS_DATA
 from store.health.matrix import Freshness, RollUp
@@ -77,6 +88,15 @@ def test_a_storage_stays_a_problem_if_its_luns_do_not_explain_it():
     assert len(grouped(of_lun(PATH_FAILED, "a"), of_storage(PROXMOX_LUN_LOST))) == 2, "a lost path does not explain a lost LUN"
     assert len(grouped(of_lun(ALL_PATHS_FAILED, "c"), of_storage(PROXMOX_LUN_LOST))) == 2, "another LUN"
     assert len(grouped(of_lun(ALL_PATHS_FAILED, "a", "n2"), of_storage(PROXMOX_LUN_LOST, "n1"))) == 2, "another node"
+
+
+@pytest.mark.parametrize(
+    ("code", "follows"), [(PATH_FAILED, True), (PATH_LOST, True), (SUSPENDED, False), (PATH_LEFT_OUT, False), (SINGLE_PATH, False)]
+)
+def test_a_lun_that_is_dead_on_one_node_explains_only_its_down_paths_on_another(code, follows):
+    dead = Outage("lun:a", "", "LUN a is down.", (), 4, 0, ("a",), ("n1",), frozenset(), harmed={"n1": frozenset("a")})
+    problems = grouped(of_lun(ALL_PATHS_FAILED, "a", "n1"), of_lun(code, "a", "n2"), outages=Outages(lun_causes=[dead]))
+    assert sorted(problem.nodes for problem in problems) == ([["n1", "n2"]] if follows else [["n1"], ["n2"]])
 
 
 def test_a_stopped_multipathd_is_one_problem():
