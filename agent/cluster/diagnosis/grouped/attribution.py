@@ -106,7 +106,9 @@ class _Attribution:
         """Apply the rules."""
         of_hosts, by_resource, of_storages = [], defaultdict(list), []
         for item in (rest for whole in findings for rest in self._without_explained(whole)):
-            if not item.ids:
+            if not item.nodes:  # the other rules work node by node
+                self._bundles.append(_Bundle(item))
+            elif not item.ids:
                 of_hosts.append(_Bundle(item))
             elif item.about is Subject.STORAGE:
                 of_storages.append(item)
@@ -127,7 +129,7 @@ class _Attribution:
         if item.cause and len(outages.causes) == 1 and not outages.maintenance:  # a large outage need not visit each LUN on each node
             self._of_cause[item.cause].symptoms.append(item)
             return
-        if not item.ids or not outages.explained:
+        if not (item.ids and item.nodes and outages.explained):
             yield item
             return
         by_cause, planned, others = defaultdict(list), [], []
@@ -254,7 +256,7 @@ def _merged(bundles: Iterable[_Bundle]) -> Iterator[Group]:
     alike: dict[tuple[object, ...], list[_Bundle]] = defaultdict(list)
     for bundle in bundles:
         lead = bundle.lead
-        alike[lead.code, lead.severity, lead.message, lead.hint, lead.about, bundle.planned].append(bundle)
+        alike[lead.code, lead.severity, lead.message, lead.hint, lead.about, bool(lead.nodes), bundle.planned].append(bundle)
     for same in alike.values():
         extents = group_findings((bundle.lead._replace(cause="") for bundle in same), str)
         if len(extents) == 1:

@@ -78,7 +78,7 @@ class ProblemList:
         evidence = self._evidence
         general = [*evidence.own, *general_findings(evidence)]
         of_agent = {(item.code, node) for item in evidence.own for node in item.nodes}
-        located = [item for item in host_findings(evidence) if any((item.code, node) not in of_agent for node in item.nodes)]
+        located = [item for item in host_findings(evidence) if any((item.code, node) not in of_agent for node in item.nodes or [""])]
         located += self.resources
         active_codes = {item.code for item in (*general, *located)}
         general += [item for item in evidence.recent if item.code not in active_codes]

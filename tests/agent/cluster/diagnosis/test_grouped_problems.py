@@ -99,6 +99,13 @@ def test_a_lun_that_is_dead_on_one_node_explains_only_its_down_paths_on_another(
     assert sorted(problem.nodes for problem in problems) == ([["n1", "n2"]] if follows else [["n1"], ["n2"]])
 
 
+@pytest.mark.parametrize("outages", [Outages(), Outages(explained={"n1": {}})])
+@pytest.mark.parametrize("item", [of_lun(PATH_FAILED), of_lun(PATH_REASSIGNED), of_storage(PROXMOX_LUN_LOST)])
+def test_a_finding_that_names_no_node_is_a_problem(item, outages):
+    problems = grouped(item._replace(nodes=()), item._replace(ids=("b",)), item._replace(ids=("c",), nodes=("n2",)), outages=outages)
+    assert sorted(name for problem in problems for name in problem.ids) == sorted([*item.ids, "b", "c"])
+
+
 def test_a_stopped_multipathd_is_one_problem():
     problems = grouped(of_lun(DAEMON_DOWN), of_storage(MAP_UNKNOWN), notes={"n1": [DAEMON_DOWN]})
     assert codes(problems) == [(DAEMON_DOWN, {DAEMON_DOWN, MAP_UNKNOWN})]
