@@ -77,8 +77,10 @@ def needs_problem_id(hint: str) -> bool:
 
 
 def with_problem_ids(hint: str, ids: Sequence[str]) -> str:
-    """Return the hint with these IDs in its `pathmesh accept`. Without any, the placeholder stays."""
-    return hint.replace(_ACCEPT, _ACCEPT.replace("ID", " ".join(ids))) if ids else hint
+    """Return the hint with these IDs in its `pathmesh accept`. Without any, nothing can be accepted, so that sentence is removed."""
+    if ids or not needs_problem_id(hint):
+        return hint.replace(_ACCEPT, _ACCEPT.replace("ID", " ".join(ids)))
+    return "".join(sentence for sentence in _SENTENCE.findall(hint) if _ACCEPT not in sentence).rstrip(". ")
 
 
 def first_step(hint: str) -> str:

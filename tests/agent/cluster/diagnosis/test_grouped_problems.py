@@ -129,6 +129,11 @@ def test_a_hint_that_offers_an_acceptance_has_the_id_of_its_problem():
     assert problem.next_step == shown.instructions() == f"Run `pathmesh accept {problem.id} --reason TEXT`"
 
 
+def test_a_finding_that_has_ended_offers_no_acceptance():
+    ended = of_lun(PATH_LOST)._replace(hint="Restore the path. If that is intended, run `pathmesh accept ID --reason TEXT`")
+    assert ProblemList(Evidence(NO_ROWS, {})).with_ids(ended).hint == "Restore the path"
+
+
 @pytest.mark.parametrize("reason", ["apply-in-progress", "host-starting", "paths-settling", "a-code-of-another-version"])
 def test_an_unknown_state_has_a_reason(reason):
     whole = evidence(Situation("", lun_cell("pending", reason), lun_cell()))
