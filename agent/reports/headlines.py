@@ -56,7 +56,10 @@ async def headlines_json(node: Node) -> HeadlinesJson:
 
 def _problem(node: Node, evidence: Evidence, problem: Problem) -> HeadlineProblemJson:
     outage = problem.outage
-    resources = outage.luns if outage else sorted({resource for lead in problem.group.leads for resource in lead.ids})
+    if outage is None:
+        resources = sorted({resource for lead in problem.group.leads for resource in lead.ids})
+    else:  # the problem lists NVMe subsystems, but the page names their namespaces
+        resources = sorted(outage.luns if outage.subsystems else set(outage.luns).intersection(problem.ids))
     return {
         **problem_json(problem, node.problems),
         "names": [evidence.name_of(resource) for resource in resources[:MAX_NAMES]],

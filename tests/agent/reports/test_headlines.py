@@ -45,6 +45,7 @@ async def test_the_problems_are_those_of_the_status(memory_cluster: Any, eventua
     lun, port = headlines["problems"]
     assert (lun["severity"], lun["names"], lun["paths_left"], lun["standard_step"]) == ("error", [LUNS[3]], 0, "lun")
     assert (port["severity"], port["paths_left"], port["standard_step"]) == ("warning", 3, "down")
+    assert port["count"] == len(LUNS) - 1 and LUNS[3] not in port["names"]
 
 
 async def test_a_problem_keeps_its_start(memory_cluster: Any, eventually: Any) -> None:
