@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Iterator, Set
 
-from agent.cluster.diagnosis.cluster import diagnose_cluster
+from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.diagnosis.scope import scope_to_nodes, scope_to_resources
 from agent.cluster.view.queries.guests import RunningGuest, running_guests
@@ -18,6 +18,7 @@ from store.codes.audit.usable import IO_FAILING
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.codes.maps import DIRECT_PATH_DOWN
+from store.codes.table import RISKS_DATA
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import SEVERITY, CellState
@@ -29,12 +30,14 @@ class GuestReport:
 
     def __init__(self, node: Node) -> None:
         view = self._view = node.view
-        self._problems = node.problems
         self._evidence = node.problems.snapshot()
         self._san = view.san()
         self._hosts = guest_hosts(view)
         self._members = [name for name, member in self._san.nodes.items() if not member.left]
         self._guests = [guest for guest in running_guests(view, view.fresh_nodes()) if guest.node in self._members]
+        # The cluster's diagnosis omits a node in maintenance, but its guests still have the problems.
+        in_maintenance = {guest.node for guest in self._guests if self._san.nodes[guest.node].maintenance}
+        self._evidence_including = {name: node.problems.snapshot(including=name) for name in in_maintenance}
         self._migration = MigrationCheck(self._evidence, self._san, self._hosts)
 
     async def listing(self) -> GuestListJson:
@@ -96,13 +99,17 @@ class GuestReport:
         if names := sorted(map(self._evidence.name_of, host.unlisted - known_luns)):
             yield {"node": node, "message": f"{node} cannot list all guests on {abbreviate_list(names, 3)}"}
 
+    def _evidence_of(self, guest: RunningGuest) -> Evidence:
+        return self._evidence_including.get(guest.node, self._evidence)
+
     def _state(self, guest: RunningGuest, wwid: str) -> CellState:
-        row = self._evidence.rows[MULTIPATH_MAP].get(wwid)
+        row = self._evidence_of(guest).rows[MULTIPATH_MAP].get(wwid)
         if row is None or guest.node not in row.nodes:
             return CellState.UNKNOWN
         state = map_state(row.nodes[guest.node])
         # The state of a map follows from its paths, which can all be up while the LUN is unusable.
-        errors = {item.code for item in row.findings if item.severity is Severity.ERROR and guest.node in item.nodes}
+        relevant = (item for item in row.findings if guest.node in item.nodes or item.code in RISKS_DATA)
+        errors = {item.code for item in relevant if item.severity is Severity.ERROR}
         if IO_FAILING in errors:
             return CellState.FAILED
         return CellState.DEGRADED if errors and state is CellState.HEALTHY else state
@@ -147,9 +154,7 @@ class GuestReport:
 
     def _findings(self, guest: RunningGuest) -> list[Finding]:
         """Return the problems of the guest's LUNs and storages on its node, with their causes."""
-        evidence, host = self._evidence, self._san.nodes[guest.node]
-        if host.maintenance:  # the cluster's diagnosis omits this node, but its guests still have the problems
-            evidence = self._problems.snapshot(including=guest.node)
+        evidence = self._evidence_of(guest)
         storages = evidence.storages_on.of_luns(guest.luns, guest.node)
         evidence = scope_to_resources(evidence, {MULTIPATH_MAP: sorted(guest.luns), STORAGE: sorted(storages)})
         findings = diagnose_cluster(scope_to_nodes(evidence, [guest.node])).findings

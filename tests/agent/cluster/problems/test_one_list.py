@@ -73,6 +73,17 @@ def test_failing_io():
         assert [line.split()[0] for line in night.cluster.run("lun", "ls").stdout.splitlines() if "io-failing" in line] == [LUN]
 
 
+def test_a_guest_on_a_node_in_maintenance_has_the_state_of_its_problems():
+    async def read(reader, requested):
+        return UsableFacts(failing_io={WRITES: [night.hosts.wwids[LUN]]} if reader._host.node == "n2" else {})
+
+    with running(guests=True) as night, patch.object(UsableReader, "read", read):
+        night.cluster.run("node", "maintenance", "n2", "on")
+        night.cluster.wait(60)
+        guest = night.cluster.get("/v1/guests/102")
+        assert (guest["state"], [item["code"] for item in guest["findings"]]) == ("failed", ["io-failing"])
+
+
 def test_a_retirement_that_waits_for_the_users_of_a_dead_lun():
     with running(users={"n2": {1: User("mount")}}) as night:
         night.hosts.unmapped.append(LUN)
