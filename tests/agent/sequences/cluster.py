@@ -1,13 +1,15 @@
 """Three agents with simulated hosts in one process, under a fake clock.
 
-Polling, gossip, diagnosis, reports and alerts are the real code. Only the apply loop is left out. The gossip protocol has a clock of its
-own that advances by one second in each round, so that ten minutes can pass for health and alerts without a thousand heartbeats.
+Polling, gossip, diagnosis, reports and alerts are the real code. The apply loop is left out, and the guests, the audit's facts and the
+results of tasks come from the truth. The gossip protocol has a clock of its own that advances by one second in each round, so that ten
+minutes can pass for health and alerts without a thousand heartbeats.
 """
 
 import asyncio
 import contextlib
+import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from random import Random
@@ -17,16 +19,24 @@ from unittest.mock import patch
 
 from agent.base.settings.schema import GossipSettings, MultipathSettings, NodeSettings, Settings
 from agent.base.statedir.node_identity import NodeIdentity
+from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.events.alarms import Alarms
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import EditWriter, ExpectedDigests
 from agent.features.alerts.destinations import DeliveryError, Destination
 from agent.features.alerts.message import AlertMessage
+from agent.features.incidents.model import TrackerState
+from agent.features.incidents.tracker import Tracker
 from agent.features.membership.members import MemberAdmin
 from agent.host.health.poll import PollLoop
 from agent.host.loops import Host
 from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.usable import WRITES, FailedFileSystem, UsableFacts
+from apply.cells.direct_disks import direct_disk_cells
+from apply.cells.guests import Guest, Guests
+from apply.cells.multipath_map import with_uses
 from apply.health.collect import HealthCollector
 from apply.host.path_facts import NoFacts
 from apply.simulated.commands import execute_command
@@ -38,11 +48,13 @@ from gossip.runner import Runner, boottime_ms
 from gossip.state import EngineIdentity
 from scripts.memory_records import MemoryRecords
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
+from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.storage_format import decode_stream, encode_stream
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.conftest import MemoryLog
 from tests.agent.problems_of import alerts_of, problems_of
-from tests.agent.sequences.truth import LUNS, NODES, PATHS, HostLun, PathState, Truth
+from tests.agent.sequences.tasks import SimulatedTasks
+from tests.agent.sequences.truth import FILE_SYSTEM_ERRORS, GUESTS, IO_FAILING, LUNS, NODES, PATHS, HostLun, PathState, Truth
 
 
 class Clock:
@@ -95,6 +107,20 @@ class SimulatedHost(NoFacts):
         """Show the current true state."""
         self._write()
         self._daemon.refresh()
+
+    def with_guests_and_facts(self, cells: list[Cell]) -> list[Cell]:
+        """Return the cells of a poll with the results of the host's other readers."""
+        guests = {wwid: Guest("vm", number) for number, (node, wwid) in GUESTS.items() if node == self._name}
+        faults = {wwid: self._truth.luns[self._name, wwid].faults for wwid in LUNS}
+        failing = [wwid for wwid in LUNS if IO_FAILING in faults[wwid]]
+        stopped = [
+            FailedFileSystem(f"/dev/mapper/{wwid}", [f"/srv/{wwid[-1]}"], [wwid]) for wwid in LUNS if FILE_SYSTEM_ERRORS in faults[wwid]
+        ]
+        result = [facts_cell(UsableFacts.SUBJECT, UsableFacts({WRITES: failing} if failing else {}, stopped)), *direct_disk_cells([], 0)]
+        for cell in cells:
+            has_map = cell.kind == MULTIPATH_MAP and self._truth.luns[self._name, cell.id].map_size
+            result.append(with_uses(cell, ["open"], Guests([guests[cell.id]], complete=True)) if has_map else cell)
+        return result
 
     def run(self, command: str) -> str:
         return execute_command(self._daemon, command, root=True)
@@ -155,7 +181,7 @@ class Agent:
             records=disk.records,
             view=self.view,
             runner=self.runner,
-            storages=list,
+            storages=host.with_guests_and_facts,
             uptime=lambda: 86_400,
         )
         self.host, self.clock_skew, self.port_errors = self, SimpleNamespace(offsets=dict), {}
@@ -163,6 +189,8 @@ class Agent:
         self.path_io = dict
         self.logins, self.key_rotation = SimpleNamespace(server_error=""), SimpleNamespace(awaits_signature=False)
         self.problems = problems_of(self)
+        self.tasks = SimulatedTasks(self._state, self.view, disk.records)
+        self.incident_tracker = Tracker(TrackerState(), lambda: secrets.token_hex(4), ())
         with patch("agent.features.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
             self.alerts = alerts_of(self, disk.records)
         self.runner._perform(engine.start(boottime_ms()))
@@ -175,6 +203,7 @@ class Agent:
         digest = self.view.config.apply_digest
         if self._state.outcome is None or self._state.outcome.applied != digest:
             self._state.outcome = ApplyOutcome(ApplyState.IN_SYNC, digest, digest, time.time())
+        await self.tasks.publish()
         self._state.poll.clear()
         await self._polling._poll()
         self._state.polled.set()
@@ -194,7 +223,7 @@ class Agent:
 
 
 class Cluster:
-    """The agents and their hosts. `inbox` has every alert, in order."""
+    """The agents and their hosts. `inbox` has every alert, in order, and `on_alert` also gets its sender's list."""
 
     def __init__(self, scribe: Any, directory: Path, truth: Truth, clock: Clock) -> None:
         self.scribe, self.clock, self.network = scribe, clock, MemoryNetwork()
@@ -208,6 +237,7 @@ class Cluster:
         self.agents: dict[str, Agent] = {}
         self.inbox: list[AlertMessage] = []
         self.inbox_is_down = False
+        self.on_alert: Callable[[AlertMessage, Evidence], None] = lambda *_: None
 
     async def set_up(self) -> None:
         """Start all agents, configure the LUNs, and wait until their paths are learned."""
@@ -244,6 +274,7 @@ class Cluster:
         if self.inbox_is_down:
             raise DeliveryError("connection refused")
         self.inbox.append(message)
+        self.on_alert(message, self.agents[message["node"]].problems.snapshot())
 
     async def _gossip(self) -> None:
         self.clock.gossip_ms += TICK_MS

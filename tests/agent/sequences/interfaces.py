@@ -1,26 +1,44 @@
-"""The answers of one agent's interfaces, reduced to what can be compared with the truth and with each other."""
+"""The answers of one agent's interfaces, and the forms in which they can be compared with the truth and with each other."""
 
 import json
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from types import SimpleNamespace
 from typing import Any, NamedTuple
 
 from prometheus_client.parser import text_string_to_metric_families
 from starlette.requests import Request
 
+from agent.api.operations.config_entries import get_wwids
+from agent.api.operations.guests import get_guest, get_guests
+from agent.api.operations.luns import get_lun
 from agent.api.operations.matrix import get_matrix
+from agent.api.operations.monitoring import get_headlines, get_problem
+from agent.cli.client import WWIDS_ROUTE
+from agent.cli.commands import lun as lun_commands
+from agent.cli.screens.filters import StatusFilter
+from agent.cluster.diagnosis.cluster import Evidence, all_findings
+from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.features.audit.report.cluster import audit_report_json
+from agent.features.incidents.faults import Fault, Observation
+from agent.features.incidents.model import Incident
+from agent.features.trials.evidence import health_snapshot
 from agent.reports.check import check_document
 from agent.reports.metrics import metrics_text
 from agent.reports.own_node.doctor import doctor_findings
 from agent.reports.status import status_body
+from store.codes.finding import Finding
 from tests.agent.sequences.truth import LUNS, Level
 
+Json = dict[str, Any]
 UNKNOWN = 3
 """The exit status of `pathmesh check` when a state is not known."""
-_STATUSES = {"OK": Level.OK, "WARNING": Level.WARNING, "CRITICAL": Level.CRITICAL, "UNKNOWN": UNKNOWN}
-_SEVERITIES = {"info": Level.OK, "ok": Level.OK, "warning": Level.WARNING, "error": Level.CRITICAL}
+STATUSES = {"OK": Level.OK, "WARNING": Level.WARNING, "CRITICAL": Level.CRITICAL, "UNKNOWN": UNKNOWN}
+SEVERITIES = {"info": Level.OK, "ok": Level.OK, "warning": Level.WARNING, "error": Level.CRITICAL}
 _CELL_STATES = {"healthy": Level.OK, "degraded": Level.WARNING, "failed": Level.CRITICAL, "missing": Level.CRITICAL}
 
 
-class Problem(NamedTuple):
+class Entry(NamedTuple):
     """One finding about one LUN on one node. `node` or `wwid` is empty if the finding names none."""
 
     node: str
@@ -29,13 +47,13 @@ class Problem(NamedTuple):
     level: Level
 
 
-def problems(findings: list[dict[str, Any]]) -> set[Problem]:
+def entries(findings: Iterable[Json]) -> set[Entry]:
     """Return each warning and error for every combination of the LUNs and nodes that its finding names.
 
     A common cause is omitted. It only summarizes other findings, and `doctor` and the alerts do not list it as a finding.
     """
     return {
-        Problem(node, wwid, finding["code"], _SEVERITIES[finding["severity"]])
+        Entry(node, wwid, finding["code"], SEVERITIES[finding["severity"]])
         for finding in findings
         for node in finding["nodes"] or [""]
         for wwid in finding["ids"] or [""]
@@ -43,45 +61,135 @@ def problems(findings: list[dict[str, Any]]) -> set[Problem]:
     }
 
 
-def worst(found: set[Problem], node: str | None = None, wwid: str | None = None) -> Level:
-    """Return the worst level among the problems, or among those of one node and LUN."""
+def worst(found: set[Entry], node: str | None = None, wwid: str | None = None) -> Level:
+    """Return the worst level among the entries, or among those of one node and LUN."""
     return max((each.level for each in found if node in (None, each.node) and wwid in (None, each.wwid)), default=Level.OK)
 
 
-def cell_level(cell: dict[str, Any]) -> int:
+def cell_level(cell: Json) -> int:
     return _CELL_STATES.get(cell["state"], UNKNOWN)
 
 
-class Answers(NamedTuple):
-    """The cells are by node and WWID. The values `own_…` are by WWID, for the node that was asked."""
+class TheList:
+    """The ungrouped findings that every interface must show."""
 
-    status: set[Problem]
-    status_cells: dict[tuple[str, str], dict[str, Any]]
-    matrix_cells: dict[tuple[str, str], dict[str, Any]]
+    def __init__(self, evidence: Evidence) -> None:
+        self.aliases = evidence.aliases
+        self.findings: dict[Entry, list[Finding]] = defaultdict(list)
+        for finding in (*evidence.own, *evidence.recent, *all_findings(evidence)):
+            for entry in entries([finding._asdict()]):
+                self.findings[entry].append(finding)
+        self.entries = set(self.findings)
+
+    def on(self, node: str) -> set[Entry]:
+        return {entry for entry in self.entries if entry.node == node}
+
+
+class Answers(NamedTuple):
+    """The answers of the agent `name`. The cells are by node and WWID. The values `own_…` are by WWID, for that agent's node."""
+
+    name: str
+    status: set[Entry]
+    status_json: Json
+    status_cells: dict[tuple[str, str], Json]
+    matrix_cells: dict[tuple[str, str], Json]
     check: int
+    check_json: Json
+    own_check_json: Json
     own_checks: dict[str, int]
-    doctor: set[Problem]
+    doctor: set[Entry]
+    doctor_json: list[Json]
     cluster_metric: int
     own_status_metrics: dict[str, int]
     own_usable_metrics: dict[str, int]
+    finding_metrics: set[tuple[str, Level]]
+
+    listed: TheList
+    listed_with_own: TheList
+    """The list with this node's findings, even if it is in maintenance."""
+    own_problem_ids: set[str]
+    problems: list[Json]
+    """The details of each problem of the status."""
+    lun_show: dict[str, Json]
+    lun_ls: dict[str, str]
+    guests: list[Json]
+    """The details of the guests on this node."""
+    headlines: Json
+    audit: Json
+    alerts: list[Finding]
+    """The findings that the next alert would have, and `recovering` the places for which it would repeat the former ones."""
+    recovering: set[tuple[str, str]]
+    faults: list[Fault]
+    incidents: list[Incident]
+    trial: list[Finding]
 
 
-async def ask(agent: Any) -> Answers:
-    """Ask an agent for status, matrix, check, doctor and metrics."""
-    status = json.loads(await status_body(agent))
-    matrix = json.loads(bytes((await get_matrix(agent, Request({"type": "http", "headers": [], "query_string": b""}))).body))
-    check = await check_document(agent, lun=None, on=None, storage=None, per_lun=False)
-    own_check = await check_document(agent, lun=None, on=agent.identity.name, storage=None, per_lun=True)
-    families = text_string_to_metric_families((await metrics_text(agent)).decode())
-    metrics = {family.name: {sample.labels.get("wwid", ""): int(sample.value) for sample in family.samples} for family in families}
+async def _get(operation: Callable[..., Any], agent: Any, **parameters: str) -> Json:
+    request = Request({"type": "http", "headers": [], "query_string": b"", "path_params": parameters})
+    return json.loads(bytes((await operation(agent, request)).body))
+
+
+async def _lun_ls(agent: Any, status: Json) -> dict[str, str]:
+    """Return the column STATE by WWID."""
+    bodies = {WWIDS_ROUTE: await _get(get_wwids, agent), "/v1/status": status}
+    body = lun_commands._fetch_selected(SimpleNamespace(get=bodies.get, output="table"), StatusFilter(None, None), show_all=True)
+    return {lun["wwid"]: lun_commands._list_state(lun).text for lun in body["wwids"]}
+
+
+async def audit(agent: Any) -> Json:
+    return await audit_report_json(agent.problems, agent.host, agent.identity.cluster_name, refresh=False)
+
+
+async def ask(agent: Any, now: float) -> Answers:
+    """Ask all interfaces of an agent. Its incidents learn the current state only here."""
+    name = agent.identity.name
+    status, matrix = json.loads(await status_body(agent)), await _get(get_matrix, agent)
+    check = await check_document(agent, lun=None, on=None, storage=None, per_lun=True)
+    own_check = await check_document(agent, lun=None, on=name, storage=None, per_lun=True)
+    wanted = ("pathmesh_cluster_status", "pathmesh_lun_status", "pathmesh_lun_paths_usable", "pathmesh_node_findings{")
+    lines = [line for line in (await metrics_text(agent)).decode().splitlines() if line.startswith(wanted)]  # parsing is slow
+    samples = defaultdict(list)
+    for family in text_string_to_metric_families("\n".join(lines)):
+        samples[family.name.removeprefix("pathmesh_")] += family.samples
+    metrics = {metric: {each.labels.get("wwid", ""): int(each.value) for each in listed} for metric, listed in samples.items()}
+    doctor = [finding.json() for finding in doctor_findings(agent)]
+    own_guests = [guest for guest in (await _get(get_guests, agent))["guests"] if guest["node"] == name]
+    scan, observation = await agent.alerts._collector.collect(), Observation(agent.problems)
+    agent.incident_tracker.update(observation, now, after_gap=False)
+    with_own = agent.problems.snapshot(including=name)
     return Answers(
-        status=problems(status["findings"]),
+        name=name,
+        status=entries(status["findings"]),
+        status_json=status,
         status_cells={(node, lun["wwid"]): cell for lun in status["luns"] for node, cell in lun["nodes"].items()},
         matrix_cells={(node, row["id"]): cell for row in matrix["resources"] if row["id"] in LUNS for node, cell in row["nodes"].items()},
-        check=_STATUSES[check["status"]],
-        own_checks={lun["id"]: _STATUSES[lun["status"]] for lun in own_check["luns"]},
-        doctor=problems([finding.json() for finding in doctor_findings(agent)]),
-        cluster_metric=metrics["pathmesh_cluster_status"][""],
-        own_status_metrics=metrics["pathmesh_lun_status"],
-        own_usable_metrics=metrics.get("pathmesh_lun_paths_usable", {}),
+        check=STATUSES[check["status"]],
+        check_json=check,
+        own_check_json=own_check,
+        own_checks={lun["id"]: STATUSES[lun["status"]] for lun in own_check["luns"]},
+        doctor=entries(doctor),
+        doctor_json=doctor,
+        cluster_metric=metrics["cluster_status"][""],
+        own_status_metrics=metrics.get("lun_status", {}),
+        own_usable_metrics=metrics.get("lun_paths_usable", {}),
+        finding_metrics={(each.labels["code"], SEVERITIES[each.labels["severity"]]) for each in samples["node_findings"]},
+        listed=TheList(agent.problems.snapshot()),
+        listed_with_own=TheList(with_own),
+        own_problem_ids={problem.id for problem in problem_list(with_own).problems} if name in agent.view.maintenance() else set(),
+        problems=[await _get(get_problem, agent, id=problem["id"]) for problem in status["problems"]],
+        lun_show={lun["wwid"]: await _get(get_lun, agent, wwid=lun["wwid"]) for lun in status["luns"]},
+        lun_ls=await _lun_ls(agent, status),
+        guests=[await _get(get_guest, agent, guest=str(guest["id"])) for guest in own_guests],
+        headlines=await _get(get_headlines, agent),
+        audit=await audit(agent),
+        alerts=[item for problem in scan.problems for item in _with_alert_hints(agent, problem)],
+        recovering={(problem.node, problem.finding.wwid) for problem in scan.problems if problem.recovering}
+        | {(node, lun["wwid"]) for lun in status["luns"] for node, cell in lun["nodes"].items() if "recovering" in cell["reasons"]},
+        faults=observation.faults,
+        incidents=[incident for incident in agent.incident_tracker.incidents() if incident.is_open],
+        trial=list(health_snapshot(agent.problems).problems.values()),
     )
+
+
+def _with_alert_hints(agent: Any, problem: Any) -> Iterable[Finding]:
+    return agent.view.outages().with_hints(problem.finding._replace(cause=next(iter(problem.causes.values()), "")))

@@ -1,12 +1,14 @@
 """The invariants of the sequence test. Each failure names the invariant that it breaks."""
 
+import re
 from collections.abc import Mapping, Sequence
 
 from agent.features.alerts.message import AlertMessage
-from tests.agent.sequences.interfaces import UNKNOWN, Answers, Problem, cell_level, problems, worst
-from tests.agent.sequences.truth import LUNS, Level, Truth
+from tests.agent.sequences.interfaces import UNKNOWN, Answers, Entry, cell_level, entries, worst
+from tests.agent.sequences.truth import AUDIT_FAULTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, Level, Truth
 
 _OUTAGE = frozenset({"all-paths-failed", "no-paths", "io-hangs", "not-visible"})
+_RESTORES_PATHS = re.compile("rescan|add path|is online|mapped|Restore")
 
 
 def _no_better(interface: str, shown: int, least: Level, about: object) -> None:
@@ -29,14 +31,24 @@ def no_interface_is_better_than_the_truth(truth: Truth, now: float, name: str, a
     for place in truth.counted():
         least = truth.at_least(*place, now)
         _no_better("status", worst(answers.status, *place), least, place)
-        _no_better("matrix", cell_level(answers.matrix_cells[place]), least, place)
+        _no_better("matrix", cell_level(answers.matrix_cells[place]), truth.map_at_least(*place, now), place)
         assert answers.matrix_cells[place]["paths"]["usable"] == truth.luns[place].usable, f"wrong number of paths for {place}"
-    for wwid in LUNS:
+    for wwid in set(LUNS) - truth.retiring:
         least = truth.at_least(name, wwid, now)
         _no_better("doctor", worst(answers.doctor, name, wwid), least, (name, wwid))
         if name not in truth.maintenance:
             _no_better("check --node", answers.own_checks[wwid], least, (name, wwid))
             _no_better("metrics", answers.own_status_metrics[wwid], least, (name, wwid))
+
+
+def tasks_and_facts_are_listed(truth: Truth, answers: Answers) -> None:
+    """While a dead LUN is being retired, no hint may bring its paths back."""
+    shown = {each[:3] for each in answers.status if each.code in (*AUDIT_FAULTS, WAITING_RETIREMENT)}
+    assert shown == truth.must_list(), f"the list differs from the truth: it has {shown}, not {truth.must_list()}"
+    for problem in answers.problems:
+        for item in (problem, *problem["symptoms"]):
+            if item["ids"] and truth.retiring.issuperset(item["ids"]):
+                assert not _RESTORES_PATHS.search(item["hint"]), f"a hint contradicts the retirement: {item}"
 
 
 def there_is_no_false_alarm(truth: Truth, now: float, answers: Answers) -> None:
@@ -55,38 +67,41 @@ def all_interfaces_agree(truth: Truth, answers_by_node: Mapping[str, Answers]) -
         for place, cell in answers.matrix_cells.items():
             _same(place, matrix=cell, status={key: value for key, value in answers.status_cells[place].items() if key != "age_seconds"})
         if name not in truth.maintenance:
-            _agree_about_own_luns(name, answers)
+            _agree_about_own_luns(name, answers, set(LUNS) - truth.retiring)
 
 
-def _agree_about_own_luns(name: str, answers: Answers) -> None:
-    for wwid in LUNS:
+def _agree_about_own_luns(name: str, answers: Answers, luns: set[str]) -> None:
+    for wwid in luns:
         place = (name, wwid)
         _same(place, status=_of(answers.status, place), doctor=_of(answers.doctor, place))
         _same(place, check=answers.own_checks[wwid], metrics=answers.own_status_metrics[wwid])
         _same(place, matrix=answers.matrix_cells[place]["paths"]["usable"], metrics=answers.own_usable_metrics[wwid])
         # Data at risk on another node concerns every node that has the LUN.
-        at_risk = {each for each in answers.status if each.wwid == wwid and each.code in ("lun-shrunk", "merged-luns")}
+        at_risk = {each for each in answers.status if each.wwid == wwid and each.code in RISKS_DATA}
         _same(place, check=answers.own_checks[wwid], status=worst(_of(answers.status, place) | at_risk))
 
 
-def _of(found: set[Problem], place: tuple[str, str]) -> set[Problem]:
+def _of(found: set[Entry], place: tuple[str, str]) -> set[Entry]:
     return {each for each in found if (each.node, each.wwid) == place}
 
 
 # -- alerts -----------------------------------------------------------------------------------------------------------
 
 
-def _last(inbox: Sequence[AlertMessage]) -> tuple[set[Problem], dict[tuple[str, str], int]]:
+def _last(inbox: Sequence[AlertMessage]) -> tuple[set[Entry], dict[tuple[str, str], int]]:
     """Return the problems and the numbers of usable paths in the last alert."""
     last = inbox[-1] if inbox else {"findings": [], "luns": []}
-    return problems(last["findings"]), {(lun["node"], lun["wwid"]): lun["usable"] for lun in last["luns"]}
+    return entries(last["findings"]), {(lun["node"], lun["wwid"]): lun["usable"] for lun in last["luns"]}
 
 
 def every_error_is_alerted(truth: Truth, now: float, inbox: Sequence[AlertMessage]) -> None:
-    """This holds within seconds, regardless of the gathering time. Only a missing map may wait, for 30 s after its agent has started."""
+    """This holds within seconds, regardless of the gathering time.
+
+    Only a missing map and the audit's facts may wait, for 30 s after their agent has started.
+    """
     alerted, _ = _last(inbox)
     for place in truth.counted():
-        if truth.at_least(*place, now) is Level.CRITICAL and truth.luns[place].map_size:
+        if truth.map_at_least(*place, now) is Level.CRITICAL and truth.luns[place].map_size:
             _no_better("the last alert", worst(alerted, *place), Level.CRITICAL, place)
 
 
@@ -119,5 +134,5 @@ def a_new_alert_is_true(truth: Truth, now: float, alert: AlertMessage, before: S
         hidden = {each.node for each in _last(before)[0]} & truth.maintenance
         assert not hidden, f"maintenance of {hidden} was reported as resolved"
     if only_recovery:
-        over = [each for each in problems(alert["findings"]) if each.code in _OUTAGE and truth.luns[each.node, each.wwid].usable]
+        over = [each for each in entries(alert["findings"]) if each.code in _OUTAGE and truth.luns[each.node, each.wwid].usable]
         assert not over, f"a recovery sent an outage: {over}"

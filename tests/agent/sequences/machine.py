@@ -11,13 +11,19 @@ from typing import Any
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule
 
+from agent.cluster.diagnosis.cluster import Evidence
 from agent.edits.accept.disks import accept_size, confirm_disk
 from agent.edits.accept.paths import accept_paths
+from agent.features.alerts.message import AlertMessage
+from agent.features.audit.report.cluster import accept_warnings
+from agent.features.tasks.edits import create_task
+from agent.features.tasks.retirement import draft_retirement
+from apply.tasks.task import Operation, Task
 from store.errors import UsageError
-from tests.agent.sequences import invariants
+from tests.agent.sequences import invariants, one_list, problem_rules
 from tests.agent.sequences.cluster import Agent, Clock, Cluster, device
-from tests.agent.sequences.interfaces import ask
-from tests.agent.sequences.truth import FIRST_SIZE_GIB, FLAP_SECONDS, LUNS, NODES, PATHS, SERIALS, PathState, Truth
+from tests.agent.sequences.interfaces import Answers, ask, audit
+from tests.agent.sequences.truth import AUDIT_FAULTS, FIRST_SIZE_GIB, FLAP_SECONDS, LUNS, NODES, PATHS, SERIALS, PathState, Truth
 
 # Most steps hit the same LUN, because faults that follow each other in one place are the subject of this test.
 a_node = st.sampled_from((*NODES, "n2"))
@@ -43,6 +49,8 @@ class Sequences(RuleBasedStateMachine):
         self.cluster = Cluster(scribe, Path(self._directory.name), self.truth, self.clock)
         self._step_times: list[float] = []
         self._worsened_at = self._alerted_at = 0.0
+        self._broken_by_alerts: list[AssertionError] = []
+        self.cluster.on_alert = self._check_alert
         self._run(self.cluster.set_up())
         assert not self.cluster.inbox
 
@@ -68,6 +76,15 @@ class Sequences(RuleBasedStateMachine):
     @rule(nodes=some_nodes, wwid=a_lun, paths=some_paths)
     def paths_return(self, nodes: Iterable[str], wwid: str, paths: Iterable[int]) -> None:
         self._set_paths(nodes, wwid, paths, PathState.UP)
+
+    @rule(nodes=some_nodes, path=st.sampled_from((0, 3)), vanish=st.booleans())
+    def port_fails(self, nodes: Iterable[str], path: int, vanish: bool) -> None:
+        """These nodes lose one path of every LUN, which gives a cause in the SAN."""
+        for node in nodes:
+            for wwid in LUNS:
+                self.truth.luns[node, wwid].set_path(path, PathState.GONE if vanish else PathState.FAILED, self.clock.now + 1)
+            self.cluster.hosts[node].update()
+        self._after_step()
 
     @rule(node=a_node, wwid=a_lun, times=st.sampled_from((3, 2)))
     def a_path_bounces(self, node: str, wwid: str, times: int) -> None:
@@ -98,6 +115,53 @@ class Sequences(RuleBasedStateMachine):
         self.cluster.hosts[node].update()
         self._after_step()
 
+    # -- the audit's facts --------------------------------------------------------------------------------------------
+
+    @rule(nodes=some_nodes, wwid=a_lun, code=st.sampled_from(AUDIT_FAULTS))
+    def audit_fault_begins_or_ends(self, nodes: Iterable[str], wwid: str, code: str) -> None:
+        for lun in (self.truth.luns[node, wwid] for node in nodes):
+            lun.faults ^= {code} if lun.map_size else set()
+        self._after_step()
+
+    @rule(code=st.sampled_from((*AUDIT_FAULTS, "host-problem")))
+    def audit_warnings_are_accepted(self, code: str) -> None:
+        """Accept all warnings of one check. For `host-problem`, that changes nothing outside the audit."""
+        agent = self._admin()
+        [check] = [check for check in self._run(audit(agent))["checks"] if check["code"] == code]
+        ids = [warning["id"] for warning in check["warnings"]]
+        self._run(accept_warnings(agent.problems, agent.writer, ids, reason="intended", revoke=False, dry_run=False))
+        for (node, _), lun in self.truth.luns.items():
+            if node in self.truth.counted_nodes():
+                lun.accepted_faults |= lun.faults & {code}
+        self._after_step(rounds=2)
+
+    # -- tasks --------------------------------------------------------------------------------------------------------
+
+    @precondition(lambda self: not self.truth.retiring)
+    @rule(wwid=st.sampled_from(LUNS))
+    def dead_lun_is_retired(self, wwid: str) -> None:
+        """The array removes the LUN, and an admin runs `lun retire --dead`, which waits for the guests."""
+        self._set_paths(NODES, wwid, PATHS, PathState.FAILED)
+        self._create(draft_retirement(self._admin().view, self._task_id(), wwid, dead=True, ignore_nodes=self.truth.stopped))
+        self.truth.retiring.add(wwid)
+        self._after_step(rounds=2)
+
+    @rule(wwid=a_lun)
+    def resize_task_runs(self, wwid: str) -> None:
+        """The array grows the LUN, and the nodes follow one after the other. A node that lacks a path waits."""
+        task = Task(id=self._task_id(), operation=Operation.RESIZE, nodes=NODES, wwid=wwid)
+        self._create(task)
+        self._rounds([1, 1])
+        for node, agent in self.cluster.agents.items():
+            lun, host = self.truth.luns[node, wwid], self.cluster.hosts[node]
+            if done := lun.usable == len(PATHS):
+                lun.size = FIRST_SIZE_GIB * 2
+                host.update()
+                host.run(f"resize map {wwid}")
+                lun.resize_map()
+            self._run(agent.tasks.record_resize(task.id, done=done))
+            self._after_step()
+
     # -- agents and admins --------------------------------------------------------------------------------------------
 
     @precondition(lambda self: len(self.cluster.agents) > 1)
@@ -126,7 +190,7 @@ class Sequences(RuleBasedStateMachine):
         try:
             self._run(accept_paths(agent.view, agent.writer, wwid, [node], **options))
         except UsageError:
-            assert node in self.truth.stopped or not lun.usable
+            assert node in self.truth.stopped or not lun.usable or wwid in self.truth.retiring
         else:
             lun.expected = lun.in_map
             self.truth.paths_accepted.add(wwid)
@@ -181,10 +245,9 @@ class Sequences(RuleBasedStateMachine):
             self.minutes_pass(long=False)  # flapping or learning may have ended during the wait, which starts the delays again
             return
         truth, now = self.truth, self.clock.now
-        answers_by_node = {name: self._run(ask(agent)) for name, agent in self.cluster.agents.items()}
+        answers_by_node = {name: self._ask(name) for name in self.cluster.agents}
         invariants.all_interfaces_agree(truth, answers_by_node)
-        for name, answers in answers_by_node.items():
-            invariants.no_interface_is_better_than_the_truth(truth, now, name, answers)
+        for answers in answers_by_node.values():
             invariants.there_is_no_false_alarm(truth, now, answers)
             invariants.the_last_alert_describes_the_present(truth, self.cluster.inbox, answers, exactly=long)
 
@@ -196,6 +259,13 @@ class Sequences(RuleBasedStateMachine):
 
     def _admin(self) -> Agent:
         return self.cluster.agents[min(self.cluster.agents)]
+
+    def _task_id(self) -> str:
+        return f"{len(self._step_times):08x}"
+
+    def _create(self, task: Task) -> None:
+        agent = self._admin()
+        self._run(create_task(agent.view, agent.writer, task))
 
     def _stop(self, node: str) -> None:
         if node not in self.truth.stopped:
@@ -216,13 +286,35 @@ class Sequences(RuleBasedStateMachine):
             self._worsened_at = self.clock.now
         self._rounds([1] * rounds)
         name = sorted(self.cluster.agents)[len(self._step_times) % len(self.cluster.agents)]
-        invariants.no_interface_is_better_than_the_truth(self.truth, self.clock.now, name, self._run(ask(self.cluster.agents[name])))
+        self._ask(name)
+        self._run(self._compare_ids())
+
+    def _ask(self, name: str) -> Answers:
+        """Return the answers of one agent, after checking what must hold at any time."""
+        truth, now = self.truth, self.clock.now
+        answers = self._run(ask(self.cluster.agents[name], now))
+        invariants.no_interface_is_better_than_the_truth(truth, now, name, answers)
+        invariants.tasks_and_facts_are_listed(truth, answers)
+        one_list.every_interface_shows_the_list(truth, answers)
+        problem_rules.the_problems_follow_the_rules(truth, answers)
+        return answers
+
+    async def _compare_ids(self) -> None:
+        problem_rules.ids_are_equal_on_all_nodes({name: await agent.problems.current() for name, agent in self.cluster.agents.items()})
+
+    def _check_alert(self, alert: AlertMessage, evidence: Evidence) -> None:
+        try:
+            problem_rules.an_alert_has_the_problems_of_the_status(alert, evidence)
+        except AssertionError as error:  # the agent would treat it as a failed delivery
+            self._broken_by_alerts.append(error)
 
     def _rounds(self, pauses: Iterable[float]) -> None:
         inbox = self.cluster.inbox
         for seconds in pauses:
             count = len(inbox)
             self._run(self.cluster.round(seconds))
+            if self._broken_by_alerts:
+                raise self._broken_by_alerts[0]
             for (node, _), lun in self.truth.luns.items():
                 if node not in self.truth.stopped:
                     lun.observe()

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 from tests.agent.sequences.machine import Sequences
-from tests.agent.sequences.truth import FIRST_SIZE_GIB, LUNS, NODES, PATHS, SERIALS
+from tests.agent.sequences.truth import FILE_SYSTEM_ERRORS, FIRST_SIZE_GIB, IO_FAILING, LUNS, NODES, PATHS, SERIALS
 
 LUN = LUNS[0]
 Scenario = Callable[[Sequences], None]
@@ -97,6 +97,45 @@ def size_accepted_before_all_nodes_rescan(steps: Sequences) -> None:
     steps.map_is_resized(["n2"], LUN)
 
 
+def failing_io_is_accepted_then_spreads(steps: Sequences) -> None:
+    steps.audit_fault_begins_or_ends(["n2"], LUN, IO_FAILING)
+    steps.audit_fault_begins_or_ends(["n2"], LUN, FILE_SYSTEM_ERRORS)
+    steps.audit_warnings_are_accepted(IO_FAILING)
+    steps.audit_fault_begins_or_ends(["n1"], LUN, IO_FAILING)
+
+
+def failed_port_then_dead_lun_is_retired(steps: Sequences) -> None:
+    steps.port_fails(NODES, 0, vanish=False)
+    steps.dead_lun_is_retired(LUN)
+
+
+def resize_waits_for_a_lost_path(steps: Sequences) -> None:
+    steps.paths_vanish(["n2"], LUN, [0])
+    steps.audit_warnings_are_accepted("host-problem")
+    steps.resize_task_runs(LUN)
+
+
+def failing_io_in_maintenance_then_shrunk_elsewhere(steps: Sequences) -> None:
+    steps.audit_fault_begins_or_ends(["n3"], LUNS[1], IO_FAILING)
+    steps.maintenance_begins_or_ends("n3")
+    steps.size_changes(["n2"], LUN, FIRST_SIZE_GIB // 2)
+
+
+# The following sequences only show that a mutation is found.
+
+
+def one_path_fails(steps: Sequences) -> None:
+    steps.paths_fail(["n1", "n2"], LUN, [0])
+
+
+def one_path_fails_on_another_node(steps: Sequences) -> None:
+    steps.paths_fail(["n1"], LUN, [0])
+
+
+def port_vanishes(steps: Sequences) -> None:
+    steps.port_fails(NODES, 0, vanish=True)
+
+
 SCENARIOS: list[Scenario] = [
     flapping_then_up,
     flapping_then_last_path,
@@ -110,4 +149,8 @@ SCENARIOS: list[Scenario] = [
     another_disk_then_its_paths_vanish,
     stopped_agent_runs_for_a_moment,
     size_accepted_before_all_nodes_rescan,
+    failing_io_is_accepted_then_spreads,
+    failed_port_then_dead_lun_is_retired,
+    resize_waits_for_a_lost_path,
+    failing_io_in_maintenance_then_shrunk_elsewhere,
 ]

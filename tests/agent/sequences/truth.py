@@ -13,6 +13,12 @@ PATHS = (0, 1, 2, 3)
 FIRST_SIZE_GIB = 64
 SERIALS = ("S1", "S2", "S3")
 FLAP_FAILURES, FLAP_SECONDS = 3, 600
+GUESTS = {100 * (n + 1) + number: (node, wwid) for n, node in enumerate(NODES) for number, wwid in enumerate(LUNS)}
+"""The node and the LUN of each guest, by its ID. It runs whenever the LUN has a map."""
+IO_FAILING, FILE_SYSTEM_ERRORS = AUDIT_FAULTS = ("io-failing", "file-system-errors")
+"""The errors that the audit finds on a LUN whose paths may all be up."""
+RISKS_DATA = ("lun-shrunk", "merged-luns")
+WAITING_RETIREMENT = "retire-users-remain"
 
 
 class Level(IntEnum):
@@ -51,6 +57,9 @@ class HostLun:
     """When the running agent saw each path fail."""
     seen_at_risk: bool = False
     """Whether the agent has seen the LUN shrunk, and has not seen the end of that."""
+    faults: set[str] = field(default_factory=set)
+    accepted_faults: set[str] = field(default_factory=set)
+    """Subsets of `AUDIT_FAULTS`. An acceptance outlasts its fault."""
 
     def having(self, *states: PathState) -> set[int]:
         return {path for path in PATHS if self.paths[path] in states}
@@ -91,6 +100,7 @@ class HostLun:
             self._add_left_out_paths()
 
     def reboot(self) -> None:
+        self.faults.clear()
         self._add_left_out_paths()
         self.map_size = self.size if self.in_map else None
 
@@ -116,6 +126,8 @@ class Truth:
     paths_accepted: set[str] = field(default_factory=set)
     """The LUNs with accepted paths. Nodes then differ in their expectations, which may be worth a warning."""
     confirmed_serials: dict[str, set[str]] = field(default_factory=dict)
+    retiring: set[str] = field(default_factory=set)
+    """The LUNs for which `lun retire --dead` waits. They are no longer configured, so no node is expected to have them."""
 
     def serials(self, wwid: str, nodes: Iterable[str] = NODES) -> set[str]:
         return {self.luns[node, wwid].seen_serial for node in nodes}
@@ -127,11 +139,30 @@ class Truth:
 
     def counted(self) -> list[tuple[str, str]]:
         """Return the node and WWID of each LUN whose state is known and counts."""
-        return [(node, wwid) for node, wwid in self.luns if node not in self.stopped | self.maintenance]
+        return [(node, wwid) for node, wwid in self.luns if node in self.counted_nodes() and wwid not in self.retiring]
+
+    def counted_nodes(self) -> set[str]:
+        return set(NODES) - self.stopped - self.maintenance
+
+    def must_list(self) -> set[tuple[str, str, str]]:
+        """Return the node, WWID and code of exactly those findings that come from the audit's facts and from tasks."""
+        found = set()
+        for (node, wwid), lun in self.luns.items():
+            if node in self.counted_nodes():
+                codes = (lun.faults - lun.accepted_faults) | ({WAITING_RETIREMENT} if wwid in self.retiring else set())
+                found |= {(node, wwid, code) for code in codes}
+        return found
 
     def at_least(self, node: str, wwid: str, now: float) -> Level:
         """Return the best level that an interface may show for a LUN on a node."""
         lun = self.luns[node, wwid]
+        return Level.CRITICAL if lun.faults - lun.accepted_faults and node not in self.stopped else self.map_at_least(node, wwid, now)
+
+    def map_at_least(self, node: str, wwid: str, now: float) -> Level:
+        """Return the best state of a cell in the matrix, which describes only the map and its paths."""
+        lun = self.luns[node, wwid]
+        if wwid in self.retiring:
+            return Level.WARNING
         if lun.seen_at_risk or self.two_disks(wwid, {node, *set(NODES) - self.maintenance}):
             return Level.CRITICAL
         if node in self.stopped:
@@ -145,6 +176,8 @@ class Truth:
         """Return the worst level that is not a false alarm for a LUN on a node whose agent runs."""
         lun, everywhere = self.luns[node, wwid], [self.luns[name, wwid] for name in NODES]
         if not lun.usable or self.two_disks(wwid) or any(each.seen_at_risk for each in everywhere):
+            return Level.CRITICAL
+        if lun.faults - lun.accepted_faults:
             return Level.CRITICAL
         if lun.accepted_size and lun.accepted_size < lun.known_size:  # the node has not rescanned a LUN that is known to have shrunk
             return Level.CRITICAL
