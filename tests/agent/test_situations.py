@@ -353,11 +353,10 @@ def check_interfaces(world: World, kind: str, name: str) -> None:
     assert (brief["state"], {on: cell[0] for on, cell in brief["cells"].items()}) == (row["state"], cells)
     screen = world.run("status")
     assert screen.splitlines()[0].split()[-1] == status["cluster_state"]
-    for found in status["findings"]:
-        if found["code"] == "common-cause":
-            assert found["message"] in " ".join(screen.split())
-        else:
-            assert f"{found['code']}: " in screen or found["code"] == "conflicts"
+    problems = [node.get(f"/v1/problems/{problem['id']}") for problem in status["problems"]]
+    assert all(problem["message"] in screen for problem in problems if problem["code"] != "conflicts")
+    codes = {found["code"] for problem in problems for found in (problem, *problem["symptoms"])}
+    assert {found["code"] for found in status["findings"]} - {"common-cause"} <= codes
     for command in (command for found in status["findings"] for command in commands_in(found["hint"])):
         check_syntax(command)
     if kind == MULTIPATH_MAP:

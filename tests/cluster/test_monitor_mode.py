@@ -53,7 +53,7 @@ def test_a_lost_path_is_reported_with_its_map_and_guest(tmp_path: Path, tree: Ca
         n2.ask_host(f"del path {device(1, 1)}")
         wait_for("n3 knows of the loss", lambda: n3.get("/v1/status")["cluster_state"] == "degraded", 60)
         status, check = " ".join(n3.run("status").stdout.split()), n3.run("check", check=False)
-        assert f"lost path on n2 (data): {path_id(n2, 1)}" in status and "VM 104 (db1)" in status
+        assert "data on n2" in status and f"Lost: {path_id(n2, 1)}" in status and "VM 104 (db1)" in status
         assert status.count(" monitor ") == 3
         assert check.returncode in (1, 2) and all(text in check.stdout for text in ("data", "n2", "VM 104 (db1)")), check
         alert = wait_for("an alert is sent", lambda: "path-lost" in (text := alerts.read_text()) and text, 60)

@@ -92,7 +92,7 @@ def test_check_and_metrics_report_a_failed_path(nodes: list[Node], tmp_path: Pat
     assert usable.findall(fetch(listen(n2))[1]) == ["1.0"]
     print(f"check after {warned - began:.2f} s, metric after {time.monotonic() - began:.2f} s")
     done = n1.run("check", check=False)
-    assert done.returncode == 1 and done.stdout.startswith("PATHMESH WARNING - pool-a on n2: 1 of 2 paths (path-failed")
+    assert done.returncode == 1 and done.stdout.startswith("PATHMESH WARNING - pool-a on n2: a path has failed. One path left (1 of 2)")
     assert path_id(n2, 1) in done.stdout and done.stdout.endswith(" paths_min=1;;;0\n")
     assert usable.findall(run(n1, "metrics")[1]) == ["2.0"]
     assert {each["labels"]["node"] for each in json.loads(run(n1, "metrics --json")[1])["metrics"]} == {"n1"}

@@ -80,7 +80,7 @@ def test_a_portal_that_one_node_or_all_nodes_cannot_reach(guests: Callable[..., 
             failed = [path["id"] for path in paths(viewer, "n2", wwid) if path["class"] == "failed"]
             assert [cut in name for name in failed] == [True], (viewer.name, failed)
         output = n1.run("status").out
-        assert any("failed path" in line and cut in line for line in output.splitlines()), output
+        assert any("Failed: " in line and cut in line for line in output.splitlines()), output
         n2.guest.run("dd if=/dev/mapper/shared of=/dev/null bs=64k count=4 iflag=direct", seconds=30)
 
         network.mend(n2.guest.number, Net.SAN_B)

@@ -123,7 +123,8 @@ class Problems:
             recent=own.recent,
             contributed=(*weaknesses, *found.without_row),
         )
-        return with_problem_list(whole)
+        # The IDs are always those of the status, which omits a node in maintenance. No other ID could be shown or accepted.
+        return replace(whole, whole=self.snapshot().whole) if including in self.view.maintenance() else with_problem_list(whole)
 
     def of_resources(self) -> Evidence:
         """Return the problems of LUNs, subsystems and storages, for a caller that reads only `resource_findings`."""

@@ -12,6 +12,7 @@ from agent.features.alerts.message import GENERAL_HINT, AlertMessage
 from agent.features.alerts.remarks import remarks
 from store.codes.hints import commands_in
 from store.errors import abbreviate_list, amount
+from store.shell import shell_command
 
 MAX_BODY_BYTES = 880
 """With the title, this fits the 1,000 characters that Apprise allows for Teams and the 1,024 of PagerDuty."""
@@ -114,7 +115,7 @@ def _hint(problem: AlertMessage) -> str:
     is_whole = _paragraph(text) == neutralize(text)
     if is_whole and all(f'"{command}"' in _paragraph(text) for command in commands_in(text)):
         return text
-    return f"What to do: Run `pathmesh status {problem['id']}`"
+    return f"What to do: Run `{shell_command('pathmesh', 'status', problem['id'])}`"
 
 
 def _paragraph(text: str) -> str:

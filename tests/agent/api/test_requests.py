@@ -198,6 +198,7 @@ def test_non_http_input_gets_a_response_and_is_disconnected(lone: Any) -> None:
             "/v1/config/storages/{id}",
             "/v1/guests/{guest}",
             "/v1/incidents/{id}",
+            "/v1/problems/{id}",
             "/v1/rollout",
             "/v1/san/luns",
             "/v1/san/ok-to-stop",

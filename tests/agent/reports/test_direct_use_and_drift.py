@@ -45,7 +45,8 @@ def evidence(disk: DirectDisk, row: Row | None = None) -> Evidence:
 
 
 def test_a_direct_use_is_a_warning_of_its_node_only() -> None:
-    assert check_cluster(evidence(DISK))[:2] == (1, f"{A} on n2: {USE} (path-used-directly)")
+    status, summary, _ = check_cluster(evidence(DISK))
+    assert status == 1 and summary.startswith(f"{A} on n2: {USE} (path-used-directly)")
     assert [check_cluster(scope_to_node(evidence(DISK), node)).status for node in FRESH] == [0, 1]
 
 

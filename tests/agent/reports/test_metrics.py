@@ -52,7 +52,7 @@ def test_io_figures_are_in_the_metrics_and_the_maps_of_the_node_itself(lone: Any
 def test_metrics_of_an_nvme_subsystem(lone: Any) -> None:
     found = values(lone, FACTS, subsystem_cell("degraded", "controller-lost", paths=PATHS))
     assert (found["subsystem_status"], found["subsystem_paths_expected"]) == (1, 2)
-    assert "1 of 2 paths (controller-lost)" in lone.get(f"/v1/check?lun={SUBSYSTEM}")["summary"]
+    assert "(1 of 2) (controller-lost)" in lone.get(f"/v1/check?lun={SUBSYSTEM}")["summary"]
 
 
 def test_metrics_of_a_storage(lone: Any) -> None:

@@ -18,7 +18,6 @@ from agent.cli.client import WWIDS_ROUTE
 from agent.cli.commands import lun as lun_commands
 from agent.cli.screens.filters import StatusFilter
 from agent.cluster.diagnosis.cluster import Evidence, all_findings
-from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.features.audit.report.cluster import audit_report_json
 from agent.features.incidents.faults import Fault, Observation
 from agent.features.incidents.model import Incident
@@ -107,7 +106,6 @@ class Answers(NamedTuple):
     listed: TheList
     listed_with_own: TheList
     """The list with this node's findings, even if it is in maintenance."""
-    own_problem_ids: set[str]
     problems: list[Json]
     """The details of each problem of the status."""
     lun_show: dict[str, Json]
@@ -175,7 +173,6 @@ async def ask(agent: Any, now: float) -> Answers:
         finding_metrics={(each.labels["code"], SEVERITIES[each.labels["severity"]]) for each in samples["node_findings"]},
         listed=TheList(agent.problems.snapshot()),
         listed_with_own=TheList(with_own),
-        own_problem_ids={problem.id for problem in problem_list(with_own).problems} if name in agent.view.maintenance() else set(),
         problems=[await _get(get_problem, agent, id=problem["id"]) for problem in status["problems"]],
         lun_show={lun["wwid"]: await _get(get_lun, agent, wwid=lun["wwid"]) for lun in status["luns"]},
         lun_ls=await _lun_ls(agent, status),

@@ -36,9 +36,7 @@ def the_problems_follow_the_rules(truth: Truth, answers: Answers) -> None:
     _check_has_the_same_ids(truth, answers, symptoms)
     _unknown_has_a_reason(truth, answers)
     documents = [answers.status_json, problems, answers.lun_show, answers.guests, answers.doctor_json, answers.headlines, answers.audit]
-    # In maintenance, a node's own findings are in no problem of the status.
-    known = {*symptoms, *answers.own_problem_ids}
-    _hints_have_ids(json.dumps(documents), known)
+    _hints_have_ids(json.dumps(documents), set(symptoms))
 
 
 def _hints_have_ids(text: str, known: set[str]) -> None:

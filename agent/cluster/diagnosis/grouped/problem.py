@@ -222,8 +222,8 @@ class Problem:
         places, evidence = _places_of(self._without_access), self._evidence
         names = sorted({evidence.name_of(name) for listed in places.values() for name in listed})
         nodes = list_nodes(sorted(places), evidence.node_count, _MAX_LISTED)
-        if outage.subsystems:  # the findings name a subsystem, whose other namespaces work
-            return f"{outage.summary}."
+        if outage.subsystems:  # the findings are about a subsystem whose other namespaces work, and name the dead ones
+            return f"{self._grouped(self._without_access)[0].message}."
         if len(names) == 1:
             return f"LUN {names[0]} has no path on {nodes}."
         is_everywhere = all(len(listed) == len(names) for listed in places.values())

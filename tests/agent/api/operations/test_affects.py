@@ -19,6 +19,6 @@ def test_only_the_storages_of_the_affected_node_are_named(api: Any, map_cell: An
     guests = {"running": [{"type": "vm", "id": 104, "name": "db1"}], "omitted": 0, "complete": True}
     for path in ("/v1/status", f"/v1/luns/{WWID}"):
         assert api.get(path)["affects"] == [{"node": "n1", "storages": ["vmdata"], "guests": guests}]
-    assert "affects VM 104 (db1) on n1; storage vmdata" in api.get(f"/v1/check?lun={WWID}")["summary"]
+    assert "Guest: VM 104 (db1) on n1. Storage: vmdata" in api.get(f"/v1/check?lun={WWID}")["summary"]
     assert api.write("PATCH", "/v1/config/storages/vmdata", {"set": {"nodes": "n9"}}).status == 200
     assert api.get("/v1/status")["affects"] == [{"node": "n1", "storages": [], "guests": guests}]

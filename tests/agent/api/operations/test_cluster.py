@@ -104,6 +104,7 @@ STATUS = {
     "cluster": str,
     "cluster_state": {s.value for s in RollUp},
     "config": {"digest": DIGEST, "overrides_digest": DIGEST, "edits": int, "conflicts": int, "problems": [PROBLEM]},
+    "problems": [dict],
     "findings": [FINDING],
     "drift": [FINDING],
     "path_labels": dict,

@@ -118,7 +118,9 @@ def shown_paths(shelf: Shelf) -> dict[str, list[str]]:
 def test_an_outage_reports_queued_io_and_a_missing_subsystem_can_be_accepted(shelf: Shelf) -> None:
     shelf.write({"nvme0/state": "connecting", "nvme1/state": "connecting"})
     shelf.wait_for_namespaces("failed", "failed")
-    assert "I/O is queued because no controller is live" in shelf.pathmesh("status")
+    assert "I/O is waiting" in shelf.pathmesh("status")
+    [problem] = shelf.json("status")["problems"]
+    assert "I/O is queued because no controller is live" in shelf.pathmesh(f"status {problem['id']}")
     shown = shelf.pathmesh(f"lun show {NQN}")
     assert "2 connecting" in shown and "optimized" not in shown and "multipathd" not in shown and "lun accept" not in shown
     shutil.rmtree(shelf.directory)

@@ -57,7 +57,9 @@ def problems_everywhere(night):
 
     status, shown = cluster.get("/v1/status")["findings"], cluster.get(f"/v1/luns/{wwid}")["findings"]
     scan = cluster._loop.run_until_complete(alert_collector(night.n1).collect())
-    alerted = [item._replace(alias=LUN).json() for problem in scan.problems for item in night.n1.view.outages().with_hints(problem.finding)]
+    evidence = night.n1.problems.snapshot()
+    advised = evidence.with_problem_ids(item for problem in scan.problems for item in evidence.outages.with_hints(problem.finding))
+    alerted = [item._replace(alias=LUN).json() for item in advised]
     assert of_lun(status) == of_lun(shown) == of_lun(alerted)
     return {code: hint for code, (_, hint) in of_lun(status).items()}
 
@@ -123,6 +125,8 @@ def test_a_new_kind_of_problem_needs_only_a_code_and_a_source(monkeypatch):
         for command in ("status", "check", f"lun show {LUN}", "guest show 102", "audit", "incidents", "doctor"):
             output = night.cluster.run(*command.split(), check=False).stdout
             assert "too warm" in " ".join(output.split()), command
+        [problem] = night.cluster.get("/v1/status")["problems"]
+        assert (problem["code"], problem["hint"], len(problem["guests"])) == (NEW_CODE, entry.hint, 1)
         assert NEW_CODE in night.cluster.run("metrics").stdout
         assert [error["code"] for error in night.cluster.get("/v1/status/headlines")["errors"]] == [NEW_CODE]
         assert {key.code for key in health_snapshot(night.n1.problems).problems} == {NEW_CODE}

@@ -117,7 +117,7 @@ async def test_the_loss_of_a_disk_without_a_map_is_never_planned(san: San) -> No
     for is_down, code in ((ports(), "last-path-in-maintenance"), (ports(A0), "direct-path-down")):
         await san.report(is_down)
         [alert] = await san.alerts(400)
-        assert [item["code"] for item in alert["findings"]] == [code] and "(guests: VM 300)" in alert["text"]
+        assert [item["code"] for item in alert["findings"]] == [code] and alert["problems"][0]["guests"][0]["id"] == 300
         assert await status_of(san) == "CRITICAL"
     [cause] = san.n1.status()["causes"]
     assert (cause["maintenance"], cause["paths_left"], cause["affects"][1]["guests"]["running"][0]["id"]) == (False, 0, 300)

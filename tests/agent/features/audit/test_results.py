@@ -16,7 +16,7 @@ from agent.features.audit.table import CHECKS
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.files import FileFacts
 from scripts.golden.host.audit import FILE_FACTS, WARNING
-from store.codes.audit.files import HOST_PROBLEM
+from store.codes.audit.files import HOST_PROBLEM, SETTING_MISSES_LUN
 from store.codes.table import CONDITIONS
 from store.health.cells import AUDIT_FACTS, Cell
 from tests.agent.features.audit.evidence import evidence_of
@@ -40,7 +40,8 @@ def test_each_check_has_its_own_code():
 
 @pytest.mark.parametrize("cure", ["`sed -i x`", "`umount x`", "`ping x`", "`e2fsck x` on this node"])
 def test_a_cure_names_the_node_that_must_run_it(cure):
-    report = report_json([outcome(Warn("n1", "x", cure))], evidence_of(n1=[]), cluster="san", refreshed=True)
+    result = outcome(Warn("n1", "x", cure))._replace(check=CHECK._replace(code=SETTING_MISSES_LUN))  # host problems bring complete hints
+    report = report_json([result], evidence_of(n1=[]), cluster="san", refreshed=True)
     assert report["checks"][0]["warnings"][0]["cure"].endswith("x` (on n1)")
 
 
