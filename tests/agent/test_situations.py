@@ -357,7 +357,9 @@ def check_interfaces(world: World, kind: str, name: str) -> None:
     assert all(problem["message"] in screen for problem in problems if problem["code"] != "conflicts")
     codes = {found["code"] for problem in problems for found in (problem, *problem["symptoms"])}
     assert {found["code"] for found in status["findings"]} - {"common-cause"} <= codes
-    for command in (command for found in status["findings"] for command in commands_in(found["hint"])):
+    for command in (
+        command for found in status["findings"] for command in commands_in(found["hint"].replace("--reason TEXT", "--reason intended"))
+    ):
         check_syntax(command)
     if kind == MULTIPATH_MAP:
         [lun] = [lun for lun in status["luns"] if lun["wwid"] == name]

@@ -15,7 +15,7 @@ from tests.agent.cluster.san.setups.nodes import VirtualNodes, virtual_nodes
 pytestmark = pytest.mark.slow
 
 GUESTS = '{id = 104, name = "db1"}, {id = 220, type = "ct", disk = "thin"}, {id = 300, name = "stopped", running = false}'
-GUESTS = "Guests: VM 104 (db1) on n2, CT 220 on n2"
+NAMED = "Guests: VM 104 (db1) on n2, CT 220 on n2"
 
 
 @pytest.fixture
@@ -41,14 +41,14 @@ def test_status_check_and_the_alert_name_the_guests(cluster: VirtualNodes, tmp_p
     n2.ask_host("fail path sdd")
     cluster.wait_for("the failure is reported", lambda: n1.get("/v1/status")["affects"])
     for command in ("status", "check"):
-        assert GUESTS in n1.run(command, check=False).stdout, command
+        assert NAMED in n1.run(command, check=False).stdout, command
     assert "affects VM 104 (db1) and CT 220 on n2" in n1.run("lun", "show", HAND_MADE).stdout
     for command in ("status", "check"):
         output = n1.run(command, "--node", "n1", check=False).stdout
         assert "affects" not in output and not any(guest in output for guest in ("VM 101", "VM 104", "CT 220")), command
 
-    cluster.wait_for("an alert is sent", lambda: GUESTS in received.read_text() and received.read_text().endswith("\n"))
-    alert = json.loads(next(line for line in received.read_text().splitlines() if GUESTS in line))
+    cluster.wait_for("an alert is sent", lambda: NAMED in received.read_text() and received.read_text().endswith("\n"))
+    alert = json.loads(next(line for line in received.read_text().splitlines() if NAMED in line))
     [lun] = alert["luns"]
-    assert lun["node"] == "n2" and f"\n  {GUESTS}\n" in alert["text"]
+    assert lun["node"] == "n2" and f"\n  {NAMED}\n" in alert["text"]
     assert lun["guests"]["running"] == [{"type": "vm", "id": 104, "name": "db1"}, {"type": "ct", "id": 220, "name": None}]

@@ -72,7 +72,8 @@ def cell_level(cell: Json) -> int:
 class TheList:
     """The ungrouped findings that every interface must show."""
 
-    def __init__(self, evidence: Evidence) -> None:
+    def __init__(self, evidence: Evidence, in_maintenance: Iterable[str] = ()) -> None:
+        self.in_maintenance = set(in_maintenance)
         self.aliases = evidence.aliases
         self.findings: dict[Entry, list[Finding]] = defaultdict(list)
         for finding in (*evidence.own, *evidence.recent, *all_findings(evidence)):
@@ -172,7 +173,7 @@ async def ask(agent: Any, now: float) -> Answers:
         own_usable_metrics=metrics.get("lun_paths_usable", {}),
         finding_metrics={(each.labels["code"], SEVERITIES[each.labels["severity"]]) for each in samples["node_findings"]},
         listed=TheList(agent.problems.snapshot()),
-        listed_with_own=TheList(with_own),
+        listed_with_own=TheList(with_own, agent.view.maintenance()),
         problems=[await _get(get_problem, agent, id=problem["id"]) for problem in status["problems"]],
         lun_show={lun["wwid"]: await _get(get_lun, agent, wwid=lun["wwid"]) for lun in status["luns"]},
         lun_ls=await _lun_ls(agent, status),

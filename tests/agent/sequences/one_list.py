@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterable
 
 from store.codes.finding import Finding
+from store.codes.hints import with_problem_ids
 from tests.agent.sequences.interfaces import SEVERITIES, STATUSES, UNKNOWN, Answers, Entry, Json, TheList, entries, worst
 from tests.agent.sequences.truth import AUDIT_FAULTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, Level, Truth
 
@@ -47,6 +48,8 @@ def same_hints(interface: str, findings: Iterable[Json], listed: TheList) -> Non
     for shown in findings:
         if entries([shown]):
             hint, expected = _ACCEPTED_IDS.sub("ID ", shown["hint"]), _hints(listed, shown)
+            if listed.in_maintenance.intersection(shown["nodes"]):  # the status has no problem that could be accepted
+                expected |= {with_problem_ids(text, ()) for text in expected}
             assert hint in expected, f"{interface} disagrees with the list about the hint of {shown['code']}: {hint!r}, not {expected}"
 
 

@@ -22,7 +22,7 @@ from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
-from store.codes.maps import DIRECT_PATH_DOWN, FLAPPING, IO_HANGS, PATH_LEFT_OUT, SUSPENDED
+from store.codes.maps import CONTROLLER_LOST, DIRECT_PATH_DOWN, FLAPPING, IO_HANGS, NAMESPACE_LOST, PATH_LEFT_OUT, SUSPENDED
 from store.codes.table import (
     FOLLOWS_LUN,
     FOLLOWS_PATH_LOSS,
@@ -165,7 +165,7 @@ class _Attribution:
         for node in dict.fromkeys(node for item in about_paths for node in item.nodes):
             here = [item for item in about_paths if node in item.nodes]
             owners: list[Group | _Bundle] = [*[bundle for bundle in overruling if node in bundle.lead.nodes][:1]]
-            owners = owners or [*self._causes_of(here[0], node)]
+            owners = owners or [*self._causes_of(here, node)]
             alike.setdefault((*map(id, here), *map(id, owners)), (here, owners, []))[2].append(node)
         for here, owners, nodes in alike.values():
             worst, *others = (on_nodes(item, nodes) for item in here)
@@ -176,8 +176,9 @@ class _Attribution:
                 self._bundles.append(bundle)
             self._owners += [(worst, owner) for owner in owners]
 
-    def _causes_of(self, worst: Finding, node: str) -> list[Group]:
-        """Apply rules 3 and 4 to the worst finding about the paths of a LUN."""
+    def _causes_of(self, findings: Sequence[Finding], node: str) -> list[Group]:
+        """Apply rules 3 and 4 to the findings about the paths of a LUN, the worst first."""
+        worst = findings[0]
         outages, ids = self._outages, set(worst.ids)
 
         def harming(candidates: Iterable[Outage]) -> list[Outage]:
@@ -189,6 +190,8 @@ class _Attribution:
             found = [outage for outage in outages.causes if any((node, name) in outage.direct for name in ids)]
         elif worst.code == FLAPPING or worst.code in FOLLOWS_SICK_PATH:  # rule 1 applies to these only if no other path is down
             found = harming(outage for outage in outages.causes if outage.sick and outage.flapping == (worst.code == FLAPPING))
+        elif worst.code == NAMESPACE_LOST and all(item.code != CONTROLLER_LOST for item in findings):
+            found = harming(outages.lun_causes)  # the array has removed the namespaces, and every port works
         elif worst.code in NO_ACCESS:
             found = harming(outages.lun_causes) or harming(outage for outage in outages.causes if not outage.sick) or dead_elsewhere
         else:
