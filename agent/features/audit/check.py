@@ -40,7 +40,14 @@ class Note(NamedTuple):
     luns: Collection[str] = ()
 
 
-Result = Warn | NotChecked | Note
+class Examined(NamedTuple):
+    """The number of objects, such as maps, sessions or mounts, that a check has judged on one node, with or without a warning."""
+
+    node: str
+    objects: int
+
+
+Result = Warn | NotChecked | Note | Examined
 
 
 class Check(NamedTuple):
@@ -61,3 +68,5 @@ class Check(NamedTuple):
     """Whether the check needs a cluster, so that `pathmesh audit --local` cannot run it."""
     in_status: bool = False
     """Whether a warning can be `broken`. Such a check also runs for the status, so it must be cheap."""
+    about_boot: bool = False
+    """Whether the check predicts what the next boot brings back. `pathmesh audit --strict` fails if it could not be run."""
