@@ -263,9 +263,9 @@ class Host:
         """Return the recent I/O of this host's links."""
         return self._poll_loop.collector.link_traffic()
 
-    def request_polls(self) -> int:
+    def request_polls(self, *, for_trial: bool = False) -> int:
         """Ask all nodes for a new poll. Return the number with which their reports answer the request."""
-        return self._poll_loop.request_polls()
+        return self._poll_loop.request_polls(for_trial=for_trial)
 
     @property
     def last_poll_request(self) -> int:
@@ -305,7 +305,7 @@ class Host:
             if self._proxmox is not None:
                 await self._proxmox.load()
             await self.tasks.load()
-            scans = (self._storage_loop.refresh_users, self._readers.refresh)
+            scans = (lambda _: self._storage_loop.refresh_users(), lambda for_trial: self._readers.refresh(for_trial=for_trial))
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._readers.run(self._state.polled), name="readers")
                 group.create_task(self._poll_loop.link_ages.serve_requests(scans, self._state.poll.set), name="poll-requests")

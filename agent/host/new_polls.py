@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from collections.abc import Callable
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.host.loops import Host
@@ -12,14 +13,27 @@ CONFIRM_SECONDS = 10.0
 _CHECK_SECONDS = 0.05
 
 
-async def poll_all_nodes(view: ClusterView, host: Host, seconds: float = CONFIRM_SECONDS) -> set[str]:
-    """Ask all nodes for a new poll, and return those whose current report comes from such a poll."""
+async def poll_all_nodes(view: ClusterView, host: Host, seconds: float = CONFIRM_SECONDS, *, for_trial: bool = False) -> set[str]:
+    """Ask all nodes for a new poll, and return those whose current report comes from such a poll.
+
+    With `for_trial`, the nodes skip the slow readers whose facts no trial uses.
+    """
+    request = host.request_polls(for_trial=for_trial)
+    await wait_until(lambda: all(answers_to(view, host, request).values()), seconds)
+    return {name for name, has_answered in answers_to(view, host, request).items() if has_answered}
+
+
+def answers_to(view: ClusterView, host: Host, request: int) -> dict[str, bool]:
+    """Return whether each reachable node has answered this request or a later one. Versions that cannot answer are omitted."""
+    cells = {name: cell for name in view.fresh_nodes() if (cell := view.cell(name, *LINK_AGES_CELL)) is not None}
+    answers = {name: cell.read(LinkAges).answered.get(view.own_name, 0) for name, cell in cells.items()}
+    return {name: request <= number <= host.last_poll_request for name, number in answers.items()}
+
+
+async def wait_until(is_done: Callable[[], bool], seconds: float) -> None:
+    """Wait until a condition on the nodes' reports is true, or the time is up."""
     deadline = time.monotonic() + seconds
-    first = host.request_polls()
-    while True:
-        cells = {name: cell for name in view.fresh_nodes() if (cell := view.cell(name, *LINK_AGES_CELL)) is not None}
-        answers = {name: cell.read(LinkAges).answered.get(view.own_name, 0) for name, cell in cells.items()}
-        confirmed = {name for name, number in answers.items() if first <= number <= host.last_poll_request}
-        if len(confirmed) == len(cells) or time.monotonic() >= deadline:
-            return confirmed
+    while not is_done():
+        if time.monotonic() >= deadline:
+            return
         await asyncio.sleep(_CHECK_SECONDS)

@@ -43,3 +43,5 @@ class LinkAges(Detail, frozen=True):
     """Whether the host is simulated without block devices, so that it has no disks that could be in use without a map."""
     returned: Mapping[str, int] | UnsetType = UNSET
     """The parts in maintenance whose paths have gone down and returned, each with the `since` of its maintenance."""
+    full_request: int | UnsetType = UNSET
+    """Set if `request` is that of a trial, which needs only some facts: the number of the latest request that needs all, or 0."""

@@ -68,7 +68,7 @@ from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
 from scripts.golden.host.direct_disks import direct_disk_files
 from scripts.golden.host.disks import disk_files
-from scripts.golden.host.link_ages import acceptance_files, link_age_files, restart_files, return_time_files
+from scripts.golden.host.link_ages import acceptance_files, link_age_files, restart_files, return_time_files, trial_request_files
 from scripts.golden.host.map_settings import map_settings_files
 from scripts.golden.host.namespaces import namespace_files
 from scripts.golden.host.ownership_file import ownership_files
@@ -161,7 +161,7 @@ def main(arguments: Sequence[str]) -> None:
                 directory,
                 {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files, "audit_files-1": audit_files},
             )
-            create_files(directory, {"return_times-1": return_time_files})
+            create_files(directory, {"return_times-1": return_time_files, "trial_requests-1": trial_request_files})
         case ["usable"] | ["usable", _]:
             create_files(directory, {"usable-1": usable_files, "idle-1": idle_files})
         case ["direct"] | ["direct", _]:

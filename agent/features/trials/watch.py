@@ -85,7 +85,7 @@ class TrialWatch:
         return is_new and assessment.verdict is Verdict.SOAKING
 
     async def _observe(self, *, confirm: bool = False) -> Observation:
-        silent = set(self.coverage.canaries) - await poll_all_nodes(self._view, self._host) if confirm else ()
+        silent = set(self.coverage.canaries) - await poll_all_nodes(self._view, self._host, for_trial=True) if confirm else ()
         await self._view.prepare_diagnosis()
         seen, config = observe(self._problems, self.coverage, self._before), self._view.config
         if config.hold is not None and config.hold.in_conflict:

@@ -7,6 +7,9 @@ the health reports: the answer arrives together with the cells of a poll that be
     received        a peer's report has a new number, or this node asks
     open            a full scan of the disks' users has finished that began after the request was received
     answered        a health poll is published that began after the request became open
+
+The request of a trial needs only some of the slow readers. An answer also answers all earlier requests of its node, and a peer may
+never see their numbers. A node therefore also reports its latest *full* request, and a scan is full while one of those is unserved.
 """
 
 import asyncio
@@ -46,6 +49,7 @@ class LinkAgeTracker:
         """Create the tracker. If two polls are more than `max_poll_gap` seconds apart, a path may have failed and returned between them."""
         self.request = 0
         """The number of this node's latest request for a new poll."""
+        self._full_request = 0
         self._max_poll_gap = max_poll_gap
         self._polled_at = -inf
         self._cells: Sequence[Cell] = ()
@@ -56,15 +60,18 @@ class LinkAgeTracker:
         self._new_links: set[tuple[str, str]] = set()
         """Those that have not changed since they appeared."""
         self._requests: Mapping[str, int] = {}
+        self._full_requests: Mapping[str, int] = {}
         self._open_requests: tuple[Mapping[str, int], int] = ({}, 0)
         """The open requests of the peers, and that of this node."""
         self._received = asyncio.Event()
         self._published: tuple[object, Cell] | None = None
         """The last cell, and the inputs that it was built from."""
 
-    def new_request(self) -> int:
+    def new_request(self, *, for_trial: bool = False) -> int:
         """Ask all nodes for a new poll, and return the request's number. It starts at random, so that no old answer matches it."""
         self.request = (self.request or secrets.randbelow(2**48)) + 1
+        if not for_trial:
+            self._full_request = self.request
         self._received.set()
         return self.request
 
@@ -73,9 +80,13 @@ class LinkAgeTracker:
         before = self._requests
         for name in names:
             entry = streams[name].entries.get(LINK_AGES_CELL) if name in streams else None
-            if entry is not None and (request := entry.cell.read(LinkAges).request) and request != self._requests.get(name):
-                self._requests = {peer: number for peer, number in self._requests.items() if peer in streams} | {name: request}
-                self._received.set()
+            ages = entry.cell.read(LinkAges) if entry is not None else LinkAges()
+            if not ages.request or ages.request == self._requests.get(name):
+                continue
+            full = ages.request if ages.full_request is UNSET else ages.full_request
+            self._requests = {peer: number for peer, number in self._requests.items() if peer in streams} | {name: ages.request}
+            self._full_requests = {peer: number for peer, number in self._full_requests.items() if peer in streams} | {name: full}
+            self._received.set()
         return self._requests is not before
 
     def open_requests(self, own_name: str) -> dict[str, int]:
@@ -83,18 +94,24 @@ class LinkAgeTracker:
         of_peers, own = self._open_requests
         return {**of_peers, **({own_name: own} if own else {})}
 
-    async def serve_requests(self, scans: Sequence[Callable[[], Awaitable[None]]], poll_now: Callable[[], None]) -> None:
-        """Run the scans of users after each request, until cancelled. If one fails, the request gets no answer."""
+    async def serve_requests(self, scans: Sequence[Callable[[bool], Awaitable[None]]], poll_now: Callable[[], None]) -> None:
+        """Run the scans of users after each request, until cancelled. If one fails, the request gets no answer.
+
+        The argument of a scan is true if only trials are waiting for it.
+        """
+        served: Mapping[str, int] = {}
         while True:
             await self._received.wait()
             self._received.clear()
             received = (self._requests, self.request)
-            results = await asyncio.gather(*(scan() for scan in scans), return_exceptions=True)
+            full_requests = {**self._full_requests, "": self._full_request}
+            for_trial = all(number in (0, served.get(name)) for name, number in full_requests.items())
+            results = await asyncio.gather(*(scan(for_trial) for scan in scans), return_exceptions=True)
             # Only the type is logged, because a message about storage.cfg may contain a password.
             if errors := [type(result).__name__ for result in results if result is not None]:
                 log.error("failed to scan the users of disks", why=", ".join(errors))
             else:
-                self._open_requests = received
+                self._open_requests, served = received, full_requests
                 poll_now()
 
     def record_poll(self, cells: Sequence[Cell] | None, now: float) -> None:
@@ -125,7 +142,8 @@ class LinkAgeTracker:
             changed = [LinkAge(*link, now - at, link in self._new_links or UNSET) for link, at in sorted(self._changed_at.items())]
             last_change = max([since or 0.0, *self._changed_at.values()])
             others = 0.0 if since is None else now - since
-            plain = LinkAges(changed, others, self.request, answered, last_change, simulated, returned or UNSET).to_plain()
+            full = UNSET if self._full_request == self.request else self._full_request
+            plain = LinkAges(changed, others, self.request, answered, last_change, simulated, returned or UNSET, full).to_plain()
             self._published = (inputs, Cell(*LINK_AGES_CELL, "unknown" if since is None else "healthy", (), plain, {}, wall))
         return self._published[1]
 

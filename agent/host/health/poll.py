@@ -190,10 +190,10 @@ class PollLoop:
         if change.health and self.link_ages.read_requests(self._engine.health.streams, set(change.health) - {self._state.name}):
             self._state.poll.set()
 
-    def request_polls(self) -> int:
+    def request_polls(self, *, for_trial: bool = False) -> int:
         """Ask all nodes, including this one, for a new poll. Return the number with which their reports answer the request."""
         self._state.poll.set()
-        return self.link_ages.new_request()
+        return self.link_ages.new_request(for_trial=for_trial)
 
     def report_outcome(self, config: ConfigView) -> None:
         """Publish the outcome of an apply that left the host unchanged. Skip the poll if `config` affects no map's health."""

@@ -40,6 +40,8 @@ class Job(NamedTuple):
     """The seconds between the end of a reading and the start of the next."""
     on_request: bool = False
     """Whether a requested poll, such as that of `ok-to-stop`, needs a reading that begins after the request."""
+    for_trials: bool = True
+    """Whether that also applies to the poll that confirms the verdict on a trial."""
     on_failure: Callable[[Exception], None] | None = None
     """Publishes an exception or a TimeoutError. Without it, a request waits for the reading, and gets no answer if that fails."""
     after_first_poll: bool = False
@@ -69,9 +71,9 @@ class ReaderRunner:
             if loop.job.follows_maps:
                 loop.due.trigger()
 
-    async def refresh(self, seconds: float = ANSWER_SECONDS) -> None:
+    async def refresh(self, seconds: float = ANSWER_SECONDS, *, for_trial: bool = False) -> None:
         """Run the jobs that a request needs. When all have ended, raise the first failure that no job has published."""
-        loops = [loop for loop in self._loops if loop.job.on_request]
+        loops = [loop for loop in self._loops if loop.job.on_request and (loop.job.for_trials or not for_trial)]
         errors = await asyncio.gather(*(loop.read(seconds, requested=True) for loop in loops))
         for loop, error in zip(loops, errors, strict=True):
             if error is not None and loop.job.on_failure is None:

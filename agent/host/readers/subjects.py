@@ -6,11 +6,15 @@ from collections.abc import Callable
 from agent.host.readers.runner import Job
 from agent.host.readers.source import AuditHost, Source
 from apply.cells.audit.facts import Facts, Reading, facts_cell
+from apply.cells.audit.peers import PeerFacts
+from apply.cells.audit.usable import UsableFacts
 from store.errors import PathmeshError
 
 PAUSE_FACTOR = 20
 RETRY_SECONDS = 30.0
 _MAX_ERROR_CHARS = 300
+_USED_BY_TRIALS = (PeerFacts, UsableFacts)
+"""The facts that a change of the multipath options can affect, and that the verdict on a trial reads."""
 
 
 class SubjectReader:
@@ -27,6 +31,7 @@ class SubjectReader:
             self._read,
             source.interval,
             on_request=True,
+            for_trials=source.facts in _USED_BY_TRIALS,
             on_failure=self._fail,
             after_first_poll=True,
             follows_maps=source.follows_maps,

@@ -22,6 +22,11 @@ def link_age_files() -> Iterator[tuple[str, bytes]]:
     yield "accepted.json", json.dumps(ACCEPTANCE).encode()
 
 
+def trial_request_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the cell of a node whose latest request for a poll is that of a trial."""
+    yield "ages.cell", msgspec.msgpack.encode(Cell(*LINK_AGES_CELL, "healthy", (), LinkAges(request=42, full_request=40).to_plain()))
+
+
 def restart_files() -> Iterator[tuple[str, bytes]]:
     """Yield the record and the cell that say that a part in maintenance has returned."""
     window, link = Window("controller:CT0", 1_800_000_000), Link("n1", "fc:2100000e1e000101", "fc:524a937000bb0201")

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from agent.host.readers.subjects import SubjectReader
 from scripts.cluster.san import SimulatedSan
 from tests.agent.api.schema_check import SchemaCheck
 
@@ -275,3 +276,23 @@ def test_an_iscsi_canary_cannot_vouch_for_a_timeout_on_fibre_channel(site):
     assert "iSCSI ignores" not in site.run("defaults set eh-deadline=10 --canary n1 --dry-run")
     assert "iSCSI ignores" in site.run(larger_change, 1).partition("undecided")[2]
     assert "eh_deadline" not in site.files("n1")
+
+
+def test_a_trial_reads_only_the_facts_that_it_uses(site, monkeypatch):
+    requested, read = set(), SubjectReader._read
+
+    async def record(subject, is_requested):
+        if is_requested:
+            requested.add(subject.cell.id)
+        await read(subject, is_requested)
+
+    monkeypatch.setattr(SubjectReader, "_read", record)
+    for name in ("n1", "n2"):
+        site.cluster.stop(name, "agent")
+        site.cluster.start(name, "agent")
+    site.wait(15)
+    requested.clear()
+    site.run("defaults set no-path-retry=77 --canary n2 --soak 1")
+    assert requested == {"peers", "usable"}
+    site.run("audit")
+    assert {"boot", "files", "paths"} < requested
