@@ -1,8 +1,11 @@
 """The response of the audit."""
 
-from typing import Literal, TypedDict
+from typing import Literal, NotRequired, TypedDict
+
+from agent.responses.san import SanJson
 
 CheckStatus = Literal["warning", "not-checked", "accepted", "passed"]
+AuditVerdict = Literal["warning", "not-checked", "nothing-to-check", "passed"]
 
 
 class AuditPlaceJson(TypedDict):
@@ -20,7 +23,7 @@ class AuditReasonJson(TypedDict):
 
 
 class AuditWarningJson(AuditPlaceJson):
-    """A warning. `accept_command` accepts it by its `id`."""
+    """A warning. `accept_command` accepts it by its `id`. `title` names the fault, and `broken` is whether it has an effect now."""
 
     id: str
     evidence: str
@@ -28,6 +31,10 @@ class AuditWarningJson(AuditPlaceJson):
     cure: str
     accept_command: str
     accepted: AuditReasonJson | None
+    title: NotRequired[str]
+    title_de: NotRequired[str]
+    severity: NotRequired[str]
+    broken: NotRequired[bool]
 
 
 class AuditGapJson(AuditPlaceJson):
@@ -37,13 +44,18 @@ class AuditGapJson(AuditPlaceJson):
 
 
 class AuditNoteJson(AuditPlaceJson):
-    """A statement that is no warning."""
+    """A statement that is no warning. A `detail` describes a sound setup."""
 
     text: str
+    detail: NotRequired[bool]
 
 
 class AuditCheckJson(TypedDict):
-    """One check. Its status is the first that applies to any node: warning, not-checked, accepted or passed."""
+    """One check. Its status is the first that applies to any node: warning, not-checked, accepted or passed.
+
+    `examined` is the number of objects of the kind `unit` that it has judged, or null if that is unknown. A check that has passed
+    with 0 is not applicable.
+    """
 
     code: str
     title: str
@@ -52,6 +64,8 @@ class AuditCheckJson(TypedDict):
     warnings: list[AuditWarningJson]
     not_checked: list[AuditGapJson]
     notes: list[AuditNoteJson]
+    examined: NotRequired[int | None]
+    unit: NotRequired[str]
 
 
 class AuditSummaryJson(TypedDict):
@@ -71,6 +85,69 @@ class AuditUnusedJson(TypedDict):
     reason: str
 
 
+class AuditExaminedJson(TypedDict):
+    """The totals of the checked nodes. A LUN counts once, and its maps and paths once for each node. `guests` are running."""
+
+    nodes: int
+    arrays: int
+    luns: int
+    maps: int
+    paths: int
+    sessions: int
+    guests: int
+
+
+class AuditNodeJson(TypedDict):
+    """A checked node. `multipath_tools` is the version, if it is known."""
+
+    name: str
+    multipath_tools: str | None
+    maps: int
+    paths: int
+    sessions: int
+    guests: int
+
+
+class AuditLunJson(TypedDict):
+    """A LUN, with the number of its paths on each node that has it."""
+
+    wwid: str
+    name: str
+    model: str
+    size_bytes: int | None
+    paths: dict[str, int]
+
+
+class AuditInventoryJson(TypedDict):
+    """The checked nodes, their LUNs and the SAN."""
+
+    nodes: list[AuditNodeJson]
+    luns: list[AuditLunJson]
+    san: SanJson
+
+
+class AuditBlindSpotJson(TypedDict):
+    """A cause of failure that no check can see."""
+
+    topic: str
+    text: str
+    text_de: str
+
+
+class AuditRefreshJson(TypedDict):
+    """The number of the request for new facts, and the nodes that are still reading theirs."""
+
+    request: int
+    waiting: list[str]
+
+
+class AuditStrictJson(TypedDict):
+    """The codes of the checks for a reboot that apply to `node` and were not checked there."""
+
+    node: str
+    not_checked: list[str]
+
+
 class AuditReportJson(TypedDict):
     """The audit. `refreshed` is whether the nodes were asked to read their facts again. `cluster` is null without an agent."""
 
@@ -82,3 +159,9 @@ class AuditReportJson(TypedDict):
     summary: AuditSummaryJson
     checks: list[AuditCheckJson]
     unused_acceptances: list[AuditUnusedJson]
+    verdict: NotRequired[AuditVerdict]
+    examined: NotRequired[AuditExaminedJson]
+    refresh: NotRequired[AuditRefreshJson]
+    strict: NotRequired[AuditStrictJson]
+    inventory: NotRequired[AuditInventoryJson]
+    cannot_see: NotRequired[list[AuditBlindSpotJson]]

@@ -12,16 +12,20 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
     write_hand_made_lun(node, 4)
     with running(cluster):
         page = visit(node, "#/audit", loses=True, viewport={"width": 1280, "height": 720}).page
-        expect(page.get_by_text("0 with warnings")).to_be_visible()
+        expect(page.get_by_text("Examined: 1 node")).to_be_visible()
         (node.etc / "conf.d/vendor.conf").write_text("defaults {\n no_path_retrys 18\n}\n")
         page.get_by_role("button", name="Check again").click()
         first = page.locator(".audit-checks > li").first
         expect(first).to_contain_text("did you mean no_path_retry?", timeout=30_000)
+        expect(page.get_by_text("1 finding needs attention")).to_be_visible()
+        page.get_by_text("not applicable").first.click()
+        expect(page.locator("[data-code=session-not-persistent]")).to_contain_text("not applicable")
+        expect(page.locator(".audit > section")).to_contain_text("The array's own state")
         axe(page, "audit")
 
         node.run(*first.locator("code").last.inner_text().split()[1:-1], "<b>intended</b>")
         german = visit(node, "#/audit", loses=True, locale="de-DE", viewport={"width": 360, "height": 740}).page
         check = german.locator("[data-code=local-file-broken]")
-        for text in ("akzeptiert", "multipathd versteht jede Zeile", "<b>intended</b>"):
+        for text in ("akzeptiert", "Eine Multipath-Konfigurationsdatei enthält Fehler", "<b>intended</b>"):
             expect(check).to_contain_text(text)
         accessible(german)

@@ -3,7 +3,7 @@
 from starlette.requests import Request
 
 from agent.api.operations.san.checks import AuditAcceptBody
-from agent.api.requests import JsonResponse, body_as, json_response, query_flag
+from agent.api.requests import JsonResponse, body_as, json_response, query_flag, query_int
 from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
 from agent.node import Node
 from agent.responses.audit import AuditReportJson
@@ -12,11 +12,19 @@ from store.errors import UsageError
 
 
 async def get_audit_report(node: Node, request: Request) -> JsonResponse[AuditReportJson]:
-    """With `refresh`, all nodes first read their facts again. That is the default in a cluster of up to 2,000 maps."""
+    """With `refresh`, all nodes first read their facts again. That is the default in a cluster of up to 2,000 maps.
+
+    The response waits for them for 10 seconds. If `refresh.waiting` names a node, pass `refresh.request` as `resume` to wait longer.
+    `strict` checks this node even in maintenance, and lists the checks for its reboot that were not made. `inventory` adds the LUNs
+    and the SAN.
+    """
     from agent.features.audit.report.cluster import audit_report_json
 
     refresh = query_flag(request, "refresh") if "refresh" in request.query_params else None
-    return json_response(await audit_report_json(node.problems, node.host, node.identity.cluster_name, refresh=refresh))
+    resume, strict, inventory = query_int(request, "resume", 0, 2**53), query_flag(request, "strict"), query_flag(request, "inventory")
+    cluster = node.identity.cluster_name
+    report = await audit_report_json(node.problems, node.host, cluster, refresh=refresh, resume=resume, strict=strict, inventory=inventory)
+    return json_response(report)
 
 
 async def post_audit_accept(node: Node, request: Request) -> JsonResponse[AuditChangeJson]:
@@ -35,7 +43,12 @@ OPERATIONS = (
         "/v1/audit",
         get_audit_report,
         "Whether failover and a reboot will work on every host",
-        query=(QueryParam("refresh", ParameterKind.FLAG),),
+        query=(
+            QueryParam("refresh", ParameterKind.FLAG),
+            QueryParam("resume", ParameterKind.NUMBER),
+            QueryParam("strict", ParameterKind.FLAG),
+            QueryParam("inventory", ParameterKind.FLAG),
+        ),
     ),
     Operation(
         "POST", "/v1/audit/accept", post_audit_accept, "Accept warnings of the audit, or revoke that", WRITE, AuditAcceptBody, query=DRY_RUN

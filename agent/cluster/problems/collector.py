@@ -88,14 +88,14 @@ class Problems:
         self.starts.observe(diagnosis.findings, whole.outages.all_causes, whole.reporters, time.monotonic())
         return diagnosis
 
-    async def current(self) -> Evidence:
+    async def current(self, *, including: str = "") -> Evidence:
         """Return all problems. The result is valid until the caller yields to the event loop."""
         await self.view.prepare_diagnosis()
-        return self.snapshot()
+        return self.snapshot(including=including)
 
-    async def copy(self) -> Evidence:
+    async def copy(self, *, including: str = "") -> Evidence:
         """Return all problems in a form that a worker thread may read. A node that has not polled its host yet counts as unheard."""
-        current = await self.current()
+        current = await self.current(including=including)
         reporters = {
             name: Freshness.UNHEARD if freshness is Freshness.FRESH and self.view.cell(name, NODE_FACTS, "node") is None else freshness
             for name, freshness in current.reporters.items()

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.facts import Facts
-from store.codes.entry import Code
+from store.codes.entry import Code, MaybeCode
 
 
 class Warn(NamedTuple):
@@ -22,6 +22,8 @@ class Warn(NamedTuple):
     """Whether something is broken now. If the check is `in_status`, this is also a problem in the status, the check and alerts."""
     consequence: str = ""
     """The default is that of the check."""
+    cause: MaybeCode = ""
+    """The code that gives the warning its title and severity. The default is that of the check."""
 
 
 class NotChecked(NamedTuple):
@@ -38,6 +40,10 @@ class Note(NamedTuple):
     node: str
     text: str
     luns: Collection[str] = ()
+
+
+class DetailNote(Note):
+    """A note that describes a sound setup, so that a terminal shows it only with `-v`. All notes of an `info` code count as such."""
 
 
 class Examined(NamedTuple):
@@ -70,3 +76,5 @@ class Check(NamedTuple):
     """Whether a warning can be `broken`. Such a check also runs for the status, so it must be cheap."""
     about_boot: bool = False
     """Whether the check predicts what the next boot brings back. `pathmesh audit --strict` fails if it could not be run."""
+    fault: tuple[str, str] | None = None
+    """The English and German title of its warnings. The default is the description of its code."""

@@ -1,5 +1,6 @@
 """The input of all checks of the audit."""
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -9,6 +10,7 @@ from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.audit.facts import FactsT, Reading, read_facts
 from store.codes.finding import Finding
+from store.codes.maps import DETACHING
 from store.health.cells import AUDIT_FACTS
 
 _DAEMON_STATES = {
@@ -47,6 +49,38 @@ class AuditEvidence:
             elif facts.omits_maps or not self.cells.maps(node).complete:
                 gaps[node] = "the node does not report all of its maps"
         return gaps
+
+    def lacks_tools(self, node: str) -> bool:
+        """Return whether multipath-tools is known not to be installed on a node."""
+        return self.cells.node_facts(node).daemon == "not-installed"
+
+    @cached_property
+    def mapped(self) -> Mapping[str, set[str]]:
+        """The WWIDs of each checked node's maps, including those whose state is unknown, and without those that are being detached."""
+        mapped: dict[str, set[str]] = {node: set() for node in self.nodes}
+        for node in self.nodes:
+            for situation, wwids in self.cells.maps(node).groups.items():
+                if situation.fields.state != "missing" and DETACHING not in situation.fields.reasons:
+                    mapped[node].update(wwids)
+        return mapped
+
+    @cached_property
+    def nodes_with_map(self) -> Mapping[str, int]:
+        """The number of checked nodes that have a map, by WWID."""
+        counts: Counter[str] = Counter()
+        for wwids in self.mapped.values():
+            counts.update(wwids)
+        return counts
+
+    def unmapped_luns(self, node: str) -> dict[str, int]:
+        """Return the number of paths of each SAN LUN that a node's multipathd sees and has no map for."""
+        maps = self.cells.maps(node)
+        visible = (lun for lun in self.cells.visible_luns(node) if not lun.local and not lun.retired)
+        luns = {lun.wwid: lun.paths for lun in visible if lun.wwid not in maps.cells}
+        for situation, wwids in maps.groups.items():
+            if situation.fields.state == "missing" and situation.detail.paths["visible"]:
+                luns |= dict.fromkeys(wwids, situation.detail.paths["visible"])
+        return luns
 
     def reading(self, node: str, facts_type: type[FactsT]) -> Reading[FactsT]:
         """Return a node's facts of one subject, with the reason if they are missing or out of date."""

@@ -7,8 +7,9 @@ from typing import NamedTuple, TypeVar
 import structlog
 
 from agent.features.audit.acceptances import Acceptance, Acceptances, Place, warning_id
-from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
+from agent.features.audit.check import Check, DetailNote, NotChecked, Note, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.objects import count_examined, unjudged_luns
 
 NEEDS_CLUSTER = "this check needs the agents of a cluster"
 _Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])
@@ -32,11 +33,19 @@ class Outcome(NamedTuple):
     warnings: list[FoldedWarning]
     not_checked: dict[str, list[Place]]
     notes: dict[str, list[Place]]
+    examined: int | None
+    """The number of objects that the check has judged, or None if it is unknown."""
+    details: frozenset[str]
+    """The texts of the notes that are a `DetailNote`."""
 
 
 def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -> Outcome:
     """Run a check and fold its results."""
-    results = [*own_results(check, evidence), *_unchecked_nodes(check, evidence)]
+    unchecked = list(_unchecked_nodes(check, evidence))
+    unchecked_nodes = {gap.node for gap in unchecked}
+    results = [*own_results(check, evidence), *unchecked]
+    if _can_run(check, evidence):
+        results += [gap for gap in unjudged_luns(check, evidence, results) if gap.node not in unchecked_nodes]
     parts = (part for result in results if isinstance(result, Warn) for part in acceptances.split(check.code, result))
     folded = _fold(((part._replace(node="", luns=()), acceptance), part.node, part.luns) for part, acceptance in parts)
     warnings = [
@@ -48,12 +57,14 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
         sorted(warnings, key=lambda item: item.acceptance is not None),
         _fold((result.reason, result.node, result.luns) for result in results if isinstance(result, NotChecked)),
         _fold((result.text, result.node, result.luns) for result in results if isinstance(result, Note)),
+        count_examined(check, evidence, results, unchecked_nodes),
+        frozenset(result.text for result in results if isinstance(result, DetailNote)),
     )
 
 
 def own_results(check: Check, evidence: AuditEvidence) -> list[Result]:
     """Return the results that the check itself yields."""
-    if check.compares_nodes and evidence.config is None:
+    if not _can_run(check, evidence):
         return [NotChecked(node, NEEDS_CLUSTER) for node in evidence.nodes]
     try:
         return list(check.run(evidence))
@@ -62,12 +73,18 @@ def own_results(check: Check, evidence: AuditEvidence) -> list[Result]:
         return [NotChecked(node, f"internal error: {type(error).__name__}") for node in evidence.nodes]
 
 
+def _can_run(check: Check, evidence: AuditEvidence) -> bool:
+    return evidence.config is not None or not check.compares_nodes
+
+
 def _unchecked_nodes(check: Check, evidence: AuditEvidence) -> Iterator[NotChecked]:
-    if check.compares_nodes and evidence.config is None:
+    if not _can_run(check, evidence):
         return
     for node, reason in evidence.skipped.items():
         yield NotChecked(node, reason)
     for node in evidence.nodes:
+        if node in evidence.skipped:
+            continue
         reasons = [evidence.map_gaps.get(node, "")] if check.needs_maps else []
         reasons += [evidence.reading(node, facts).error for facts in check.needs]
         if reason := next(filter(None, reasons), ""):

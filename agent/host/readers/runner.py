@@ -89,6 +89,8 @@ class _JobLoop:
         self._lock = asyncio.Lock()
         """Held until the reading has ended, even if no caller waits for it any longer."""
         self._reading: asyncio.Task[Exception | None] | None = None
+        self._is_owed = False
+        """Whether a request has timed out before its reading could begin."""
 
     async def run(self, polled: asyncio.Event) -> None:
         """Read periodically until cancelled."""
@@ -108,23 +110,31 @@ class _JobLoop:
 
     async def read(self, seconds: float, *, requested: bool) -> Exception | None:
         """Start a reading after the one in progress, and return its failure. `seconds` applies only if the job can publish a timeout."""
-        on_failure = self.job.on_failure
+        on_failure, has_begun = self.job.on_failure, False
         try:
             async with asyncio.timeout(seconds if on_failure is not None else None):
                 await self._lock.acquire()
+                has_begun = True
                 self._reading = asyncio.create_task(self._attempt(requested), name=f"{self.job.name}-reading")
                 self._reading.add_done_callback(lambda _: self._lock.release())
                 return await asyncio.shield(self._reading)
         except TimeoutError as error:
             assert on_failure is not None
             on_failure(error)
+            self._is_owed |= requested and not has_begun
             self.due.trigger()
             return error
 
     async def _attempt(self, requested: bool) -> Exception | None:
         job = self.job
         try:
+            requested, self._is_owed = requested or self._is_owed, False
             await job.read(requested)
+            while self._is_owed and job.on_failure is not None:
+                # This result is older than the request, whose client may still be waiting for the timeout to end.
+                self._is_owed = False
+                job.on_failure(TimeoutError())
+                await job.read(True)
         except Exception as error:  # the loop must survive whatever the host's files contain
             is_bug = not isinstance(error, PathmeshError | OSError)
             if is_bug or job.on_failure is None:

@@ -12,6 +12,8 @@ from store.errors import PathmeshError
 
 PAUSE_FACTOR = 20
 RETRY_SECONDS = 30.0
+_JUST_STARTED, _TOO_SLOW = STILL_READING = ("the agent has just started", "reading the facts takes too long")
+"""The errors that end when the reading in progress does. Peers recognize them, so they are part of the wire format."""
 _MAX_ERROR_CHARS = 300
 _USED_BY_TRIALS = (PeerFacts, UsableFacts)
 """The facts that a change of the multipath options can affect, and that the verdict on a trial reads."""
@@ -24,7 +26,7 @@ class SubjectReader:
         self._name = source.facts.SUBJECT
         self._reader = source.reader(host)
         self._on_change = on_change
-        self._reading: Reading[Facts] = Reading(None, "the agent has just started")
+        self._reading: Reading[Facts] = Reading(None, _JUST_STARTED)
         self.cell = facts_cell(self._name, *self._reading, time.time())
         self.job = Job(
             f"audit-{self._name}",
@@ -55,7 +57,7 @@ class SubjectReader:
 def _reason(error: Exception) -> str:
     """Return the text with which a cell reports a failed reading."""
     if isinstance(error, TimeoutError):
-        return "reading the facts takes too long"
+        return _TOO_SLOW
     if isinstance(error, PathmeshError):
         return error.message
     if isinstance(error, OSError):

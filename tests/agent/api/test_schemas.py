@@ -35,6 +35,7 @@ QUERIES = {
     "/v1/trials/{edit}/recovery": [],
     "/v1/check": ["luns"],
     "/v1/dump": ["", "sections=all"],
+    "/v1/audit": ["", "strict&inventory"],
     "/v1/matrix": ["", "brief", "changed_since=0.0"],
     "/v1/nodes/{name}/maps": ["", "priorities"],
     "/v1/render": ["", "node=n2"],

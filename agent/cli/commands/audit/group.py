@@ -8,26 +8,32 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.base import CliUsageError, CommandGroup, exit_with
+from agent.cli.commands.audit.outline import blocking_checks
 from agent.cli.commands.audit.text import RECORD_FIELDS, records, report_lines
 from agent.cli.commands.san.audit import send_acceptance
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable
 from agent.cli.terminal.console import Console
 from agent.cli.writes import WriteOptions, write_options
-from store.errors import PathmeshError, UsageError
+from store.errors import PathmeshError, UsageError, abbreviate_list
 
 if TYPE_CHECKING:
     from agent.responses.audit import AuditReportJson
+
+MAX_WAITS = 9
+"""How many requests wait for nodes that are still reading their facts. Each waits for up to 10 seconds."""
 
 
 @click.group(cls=CommandGroup, invoke_without_command=True, subcommand_metavar="[COMMAND]")
 @click.option("--local", is_flag=True, help="Check only this host. This needs no agent and no settings.")
 @click.option("--html", type=click.Path(path_type=Path), metavar="FILE", help="Also write the report as one self-contained page.")
 @click.option("--refresh/--no-refresh", default=None, help="Have all nodes read their facts again. This is the default up to 2,000 maps.")
+@click.option("--strict", is_flag=True, help="Also fail if a check for a reboot of this host could not be made, even in maintenance.")
 @click.pass_context
-def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | None) -> None:
+def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | None, strict: bool) -> None:
     """Check whether failover and a reboot will work on every host.
 
-    Each check has passed, has a warning, or was not checked. The command changes nothing.
+    Each check has passed, has a warning, was not checked, or is not applicable. Add -v to list all checks and the times of failover.
+    The command changes nothing.
 
     The exit status is 1 if there is a warning that has not been accepted.
 
@@ -35,13 +41,19 @@ def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | No
     Examples:
       pathmesh audit --local
       pathmesh audit --html audit.html
+      pathmesh audit --strict && reboot
     """
     if ctx.invoked_subcommand is not None:
-        if local or html or refresh is not None:
-            raise CliUsageError("--local, --html and --refresh apply only to the report")
+        if local or html or strict or refresh is not None:
+            raise CliUsageError("--local, --html, --refresh and --strict apply only to the report")
         return
+    if strict and refresh is False:
+        raise CliUsageError("--strict needs current facts, so it cannot be combined with --no-refresh")
     console: Console = ctx.obj
-    report = _local_report(console) if local else _cluster_report(console, refresh)
+    if local:
+        report = _local_report(console, strict=strict, inventory=html is not None)
+    else:
+        report = _cluster_report(console, refresh, strict=strict, inventory=html is not None)
     if html is not None:
         _write_page(html, report)
     if console.output == "json":
@@ -52,7 +64,7 @@ def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | No
         console.lines(report_lines(report, console))
     if html is not None:
         console.info(f"Saved the report to {html}.")
-    if report["summary"]["warning"]:
+    if report["summary"]["warning"] or blocking_checks(report):
         exit_with(EXIT_FAILED)
 
 
@@ -75,16 +87,23 @@ def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOpt
     send_acceptance(console, "/v1/audit/accept", ids, revoke, write)
 
 
-def _cluster_report(console: Console, refresh: bool | None) -> "AuditReportJson":
+def _cluster_report(console: Console, refresh: bool | None, *, strict: bool, inventory: bool) -> "AuditReportJson":
+    """Return the report, after waiting for the nodes that are still reading their facts."""
+    options = {"strict": "1" if strict else None, "inventory": "1" if inventory else None}
     try:
-        report: AuditReportJson = console.get("/v1/audit", {"refresh": None if refresh is None else str(int(refresh))})
+        report: AuditReportJson = console.get("/v1/audit", {"refresh": None if refresh is None else str(int(refresh)), **options})
     except AgentUnreachable as error:
         error.hint = ". ".join(filter(None, (error.hint, "To check this host without an agent, run `pathmesh audit --local`")))
         raise
+    for number in range(1, MAX_WAITS):
+        if "refresh" not in report or not (waiting := report["refresh"]["waiting"]):
+            break
+        console.info(f"Waiting for the facts of {abbreviate_list(waiting, 6)} ({10 * number} of at most {10 * MAX_WAITS} s)")
+        report = console.get("/v1/audit", {"resume": str(report["refresh"]["request"]), **options})
     return report
 
 
-def _local_report(console: Console) -> "AuditReportJson":
+def _local_report(console: Console, *, strict: bool, inventory: bool) -> "AuditReportJson":
     sys.dont_write_bytecode = True  # the command promises to write no file
     import asyncio
     from contextlib import redirect_stdout
@@ -100,7 +119,7 @@ def _local_report(console: Console) -> "AuditReportJson":
         with suppress(PathmeshError):  # settings are not needed, but they may turn off the probe
             settings, _ = check_settings()
     with redirect_stdout(sys.stderr):  # the readers' log must not mix with the report
-        return asyncio.run(local_report_json(settings))
+        return asyncio.run(local_report_json(settings, strict=strict, inventory=inventory))
 
 
 def _write_page(file: Path, report: "AuditReportJson") -> None:

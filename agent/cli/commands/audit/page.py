@@ -1,55 +1,172 @@
 """The audit's report as one HTML page, which loads nothing and has no script."""
 
 import re
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from html import escape
 
-from agent.cli.commands.audit.text import STATUS_ORDER, details, summary
+from agent.cli.commands.audit import outline
+from agent.cli.commands.audit.diagram import san_svg
 from agent.cli.terminal.output import printable_line
-from agent.responses.audit import AuditCheckJson, AuditReportJson
+from agent.responses.audit import AuditInventoryJson, AuditPlaceJson, AuditReportJson
+from store.errors import abbreviate_list, format_precise_size, list_nodes
 
 _STYLE = """
+@page { margin: 16mm 14mm; @bottom-right { content: counter(page) " / " counter(pages); font: 8pt system-ui, sans-serif; } }
 body { font: 15px/1.45 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; padding: 0 1rem; color: #1b1f24; background: #fff; }
-section { border-left: 4px solid var(--colour); padding: 0.1rem 0.8rem; margin: 0.6rem 0; break-inside: avoid; overflow-wrap: anywhere; }
-h2 { font-size: 1rem; font-weight: normal; margin: 0.2rem 0; }
-h2 b { color: var(--colour); display: inline-block; width: 7.5rem; }
-dl { display: grid; grid-template-columns: 7.5rem 1fr; margin: 0.5rem 0; }
-dt, small { color: #57606a; }
+h1 { font-size: 1.7em; margin: 0; }
+h2 { font-size: 1.2em; margin: 1.6em 0 0.5em; border-bottom: 1px solid #8c959f; }
+h3 { font-size: 1em; margin: 0.3em 0; }
+h2, h3 { break-after: avoid; }
+h3 b { color: var(--colour); display: inline-block; width: 8.5em; }
+section { border-left: 4px solid var(--colour); padding: 0.1em 0.8em; margin: 0.8em 0; overflow-wrap: anywhere; }
+.verdict { border: 2px solid var(--colour); border-left-width: 8px; padding: 0.4em 1em; }
+.verdict p { margin: 0.3em 0; } .verdict b { font-size: 1.25em; color: var(--colour); }
+dl { display: grid; grid-template-columns: 8.5em minmax(0, 1fr); margin: 0.5em 0; }
+dl + dl { border-top: 1px solid #d0d7de; padding-top: 0.5em; }
+dt, small, th, .muted { color: #57606a; } small { font-weight: normal; }
 dd { margin: 0; }
 code { background: #eff1f3; padding: 0 0.2em; }
-.warning { --colour: #9a4d00; } .not-checked { --colour: #57606a; } .accepted { --colour: #0a58ad; } .passed { --colour: #1a7332; }
+table { border-collapse: collapse; width: 100%; margin: 0.6em 0 1.2em; font-size: 0.93em; }
+th, td { text-align: left; vertical-align: top; padding: 0.25em 1em 0.25em 0; border-bottom: 1px solid #d0d7de; }
+th { white-space: nowrap; } td { overflow-wrap: anywhere; min-width: 5.5em; }
+dl, tr, ul, figure { break-inside: avoid; }
+figure { margin: 0; }
+svg { width: 100%; font-size: 12px; } svg rect { fill: #f6f8fa; stroke: #57606a; } svg .name { font-weight: bold; }
+svg path { fill: none; stroke: #1a7332; stroke-width: 1.2; }
+svg .down { stroke: #b3141e; stroke-width: 2.2; stroke-dasharray: 7 4; } svg .unknown { stroke: #57606a; stroke-dasharray: 2 3; }
+.error { --colour: #b3141e; } .warning { --colour: #9a4d00; } .accepted { --colour: #0a58ad; } .passed { --colour: #1a7332; }
+.not-checked, .nothing-to-check { --colour: #57606a; }
+@media print { body { font-size: 9.5pt; max-width: none; margin: 0; padding: 0; } svg { max-height: 220mm; } }
 """
+_TIMES_CODE = "outage-tolerance"
+_MAX_LISTED_NODES = 8
+_MAX_LISTED_LUNS = 40
 
 
 def report_page(report: AuditReportJson) -> str:
-    """Return the page, with the warnings first."""
-    nodes = ", ".join(report["nodes"])
-    title = escape(f"Pathmesh audit of {report['cluster'] or nodes}")
+    """Return the page: the verdict, the findings, the inventory, the checks, and what the audit cannot see."""
+    title = escape(printable_line(f"SAN audit of {outline.subject(report)}"))
     created = datetime.fromtimestamp(report["time"], UTC).strftime("%Y-%m-%d %H:%M UTC")
-    checks = sorted(report["checks"], key=lambda check: STATUS_ORDER.index(check["status"]))
+    age = "" if report["refreshed"] else " Some facts were several minutes old."
+    inventory = report.get("inventory")
+    names = {lun["wwid"]: lun["name"] for lun in inventory["luns"]} if inventory else {}
     lines = [
         '<!doctype html>\n<html lang="en">\n<meta charset="utf-8">',
         """<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">""",
         '<meta name="viewport" content="width=device-width, initial-scale=1">',
         f"<title>{title}</title>\n<style>{_STYLE}</style>\n<h1>{title}</h1>",
-        f"<p><b>{_markup(summary(report))}</b></p>",
-        f"<p>Created on {created} by Pathmesh {_markup(report['version'])}. Nodes: {_markup(nodes)}.</p>",
-        *(line for check in checks for line in _section(check)),
+        f'<p class="muted">Will failover and a reboot work? Created on {created} by Pathmesh {_markup(report["version"])}.{age}</p>',
+        *_verdict(report),
+        *_chapter("Findings", _faults(report, names, accepted=False)),
+        *_chapter("Not checked", _table(("Reason", "Checks"), ((gap.text, ", ".join(gap.codes)) for gap in outline.gaps(report)))),
+        *_chapter("Notes", _table(("Where", "Note"), ((note["where"], note["text"]) for _, note in outline.notes(report, detail=False)))),
+        *_chapter("Accepted findings", _faults(report, names, accepted=True)),
+        *(_chapter("SAN", _diagram(inventory)) if inventory else ()),
+        *_details(report, names),
+        *(_chapter("Inventory", _inventory(inventory)) if inventory else ()),
+        *_chapter("Passed checks", _passed(report)),
+        *_chapter(outline.CANNOT_SEE, _list(spot["text"] for spot in report.get("cannot_see", ()))),
         "</html>\n",
     ]
     return "\n".join(lines)
 
 
-def _section(check: AuditCheckJson) -> Iterator[str]:
-    status, expected = escape(check["status"]), "Expected: " if check["warnings"] else ""
-    yield f'<section class="{status}">'
-    yield f"<h2><b>{status.replace('-', ' ')}</b>{expected}{_markup(check['title'])} <small>{_markup(check['code'])}</small></h2>"
-    for texts in details(check, with_ids=False):
-        yield f"<dl>{''.join(f'<dt>{label}</dt><dd>{_markup(text)}</dd>' for label, text in texts)}</dl>"
-    if luns := sorted({lun for warning in check["warnings"] for lun in warning["luns"]}):
-        yield f"<details><summary>WWIDs</summary>{'<br>'.join(map(_markup, luns))}</details>"
+def _chapter(title: str, content: Iterable[str]) -> list[str]:
+    lines = list(content)
+    return [f"<h2>{_markup(title)}</h2>", *lines] if lines else []
+
+
+def _verdict(report: AuditReportJson) -> Iterator[str]:
+    yield f'<section class="verdict {escape(outline.verdict_of(report))}">'
+    yield f"<p><b>{_markup(outline.verdict(report))}</b></p>"
+    yield f"<p>Examined: {_markup(outline.examined(report))}.</p>"
+    if blocking := outline.blocking_checks(report):
+        yield f"<p>Not checked for the reboot of {_markup(report['strict']['node'])}: {_markup(', '.join(blocking))}.</p>"
     yield "</section>"
+
+
+def _faults(report: AuditReportJson, names: Mapping[str, str], *, accepted: bool) -> Iterator[str]:
+    for fault in outline.faults(report, accepted=accepted):
+        yield f'<section class="{escape(fault.label)}">'
+        yield f"<h3><b>{_markup(fault.label)}</b>{_markup(fault.title)} <small>{_markup(fault.code)}</small></h3>"
+        for warning in fault.warnings:
+            texts = [*outline.warning_texts(warning, warning["where"]), *_unnamed_luns(warning, names)]
+            yield f"<dl>{''.join(f'<dt>{label}</dt><dd>{_markup(text)}</dd>' for label, text in texts)}</dl>"
+        yield "</section>"
+
+
+def _unnamed_luns(place: AuditPlaceJson, names: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield all LUNs of a place if `where` omits some, because a reader of the page cannot ask for them."""
+    luns = sorted(names.get(wwid, wwid) for wwid in place["luns"])
+    if not set(luns) <= set(re.split(r"[,;]? ", place["where"])):
+        yield "LUNs", ", ".join(luns)
+
+
+def _details(report: AuditReportJson, names: Mapping[str, str]) -> Iterator[str]:
+    """Yield the notes that describe a sound setup, with the times of failover first."""
+    times, others = list[Sequence[str]](), list[Sequence[str]]()
+    for check, note in outline.notes(report, detail=True):
+        is_uniform = ";" not in note["where"]  # otherwise the nodes have different LUNs, which only `where` tells apart
+        where = note["where"]
+        if note["luns"] and is_uniform:
+            luns = abbreviate_list(sorted(names.get(wwid, wwid) for wwid in note["luns"]), _MAX_LISTED_LUNS)
+            where = f"{luns} on {list_nodes(note['nodes'], len(report['nodes']), _MAX_LISTED_NODES)}"
+        (times if check["code"] == _TIMES_CODE else others).append((where, note["text"]))
+    yield from _chapter("Failover and outage times", _table(("LUNs", "Time"), times))
+    yield from _chapter("Settings", _table(("Where", "Setting"), others))
+
+
+def _diagram(inventory: AuditInventoryJson) -> Iterator[str]:
+    if svg := san_svg(inventory["san"]):
+        legend = "Each line links a host port to an array port. Solid: up. Dashed: paths are down. Dotted: unknown. Switches are not shown."
+        yield f'<figure>{svg}<figcaption class="muted">{legend}</figcaption></figure>'
+
+
+def _inventory(inventory: AuditInventoryJson) -> Iterator[str]:
+    nodes = (
+        (node["name"], node["multipath_tools"] or "-", node["maps"], node["paths"], node["sessions"], node["guests"])
+        for node in inventory["nodes"]
+    )
+    yield from _table(("Node", "multipath-tools", "Maps", "Paths", "iSCSI sessions", "Running guests"), nodes)
+    parts, arrays = inventory["san"]["parts"], []
+    for array in (part for part in parts if part["kind"] == "array"):
+        members = [part for part in parts if part["array"] == array["id"]]
+        controllers = ", ".join(part["name"] for part in members if part["kind"] == "controller") or "unknown"
+        arrays.append((array["name"], controllers, sum(part["kind"] == "array-port" for part in members), array["luns"], array["nodes"]))
+    yield from _table(("Array", "Controllers", "Ports", "LUNs", "Nodes"), arrays)
+    luns = []
+    for lun in inventory["luns"]:
+        name = "-" if lun["wwid"].endswith(lun["name"].lstrip("…")) else lun["name"]
+        size = format_precise_size(lun["size_bytes"]) if lun["size_bytes"] else "-"
+        luns.append((name, lun["wwid"], lun["model"] or "-", size, _paths(lun["paths"], len(inventory["nodes"]))))
+    yield from _table(("LUN", "WWID", "Model", "Size", "Paths"), luns)
+
+
+def _paths(by_node: Mapping[str, int], node_count: int) -> str:
+    nodes = defaultdict(list)
+    for node, count in by_node.items():
+        nodes[count].append(node)
+    return "; ".join(f"{count} on {list_nodes(names, node_count, _MAX_LISTED_NODES)}" for count, names in sorted(nodes.items()))
+
+
+def _passed(report: AuditReportJson) -> Iterator[str]:
+    yield from _table(("Check", "Examined"), ((check["title"], outline.extent(check)) for check in outline.passed(report)))
+    if idle := [check["code"] for check in report["checks"] if outline.is_not_applicable(check)]:
+        yield f'<p class="muted">Not applicable, because there was nothing to examine: {_markup(", ".join(idle))}.</p>'
+
+
+def _table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> Iterator[str]:
+    lines = ["<tr>" + "".join(f"<td>{_markup(str(cell))}</td>" for cell in row) + "</tr>" for row in rows]
+    if lines:
+        yield f"<table><thead><tr>{''.join(f'<th>{name}</th>' for name in header)}</tr></thead>"
+        yield from (*lines, "</table>")
+
+
+def _list(texts: Iterable[str]) -> list[str]:
+    items = [f"<li>{_markup(text)}</li>" for text in texts]
+    return ["<ul>", *items, "</ul>"] if items else []
 
 
 def _markup(text: str) -> str:

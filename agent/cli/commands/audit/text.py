@@ -2,72 +2,104 @@
 
 from collections.abc import Iterator
 
+from agent.cli.commands.audit import outline
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
-from agent.responses.audit import AuditCheckJson, AuditPlaceJson, AuditReportJson
-from store.errors import amount
+from agent.responses.audit import AuditPlaceJson, AuditReportJson
+from store.errors import abbreviate_list, amount
 
 RECORD_FIELDS = ("CODE", "STATUS", "ID", "NODES", "LUNS", "MESSAGE", "CONSEQUENCE", "CURE", "ACCEPTED")
-STATUS_ORDER = ("warning", "not-checked", "accepted", "passed")
-_COLOURS = {"warning": "warning", "not-checked": "unknown", "accepted": "dim", "passed": "healthy"}
-
-
-def summary(report: AuditReportJson) -> str:
-    """Return the line that counts the checks."""
-    counts, nodes = report["summary"], report["nodes"]
-    accepted = f", {counts['accepted']} with accepted warnings" if counts["accepted"] else ""
-    return (
-        f"{amount(len(report['checks']), 'check')} on {nodes[0] if len(nodes) == 1 else amount(len(nodes), 'node')}: "
-        f"{counts['passed']} passed, {counts['warning']} with warnings{accepted}, {counts['not_checked']} not checked"
-    )
-
-
-def details(check: AuditCheckJson, *, with_ids: bool) -> Iterator[list[tuple[str, str]]]:
-    """Yield each result of a check as labelled texts."""
-    for warning in check["warnings"]:
-        texts = [("evidence", warning["evidence"]), ("where", warning["where"])]
-        if warning["accepted"]:
-            texts.append(("accepted", warning["accepted"]["reason"]))
-        else:
-            texts += [("consequence", warning["consequence"]), ("cure", warning["cure"])]
-        yield [*texts, ("ID", warning["id"])] if with_ids else texts
-    for gap in check["not_checked"]:
-        yield [("not checked", _located(gap["reason"], gap))]
-    for note in check["notes"]:
-        yield [("note", _located(note["text"], note))]
-
-
-def _located(text: str, place: AuditPlaceJson) -> str:
-    return f"{place['where']}: {text}" if place["where"] else text
+_COLOURS = {"error": "error", "warning": "warning", "not-checked": "unknown", "passed": "healthy"}
+_LABEL_WIDTH = len("not checked")
+_MAX_LISTED_CHECKS = 3
 
 
 def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
-    """Yield the report. Warnings come last, so that they stay on the screen."""
-    has_agent = report["cluster"] is not None
-    for check in sorted(report["checks"], key=lambda check: -STATUS_ORDER.index(check["status"])):
-        status = console.paint(check["status"].replace("-", " ").ljust(11), _COLOURS[check["status"]])
-        if check["warnings"]:
-            yield ""
-        yield f"{status}  {check['code']}: {'Expected: ' if check['warnings'] else ''}{check['title']}"
-        for texts in details(check, with_ids=has_agent):
-            for index, (label, text) in enumerate(texts):
-                yield f"  {' ' if index else '-'} {label}: {printable_line(text)}"
-    yield ""
+    """Yield the report: the verdict, what is wrong with the worst first, and then the rest."""
+    colour = _COLOURS.get(outline.verdict_of(report), "unknown")
+    yield f"Audit of {printable_line(outline.subject(report))}: {console.paint(outline.verdict(report), colour)}"
+    yield f"Examined: {outline.examined(report)}"
+    if blocking := outline.blocking_checks(report):
+        yield f"Not checked for the reboot of {report['strict']['node']}: {', '.join(blocking)}"
+    sections = (
+        *(_fault_lines(fault, report, console) for fault in outline.faults(report, accepted=False)),
+        _gap_lines(report, console),
+        _note_lines(report, console),
+        *(_fault_lines(fault, report, console) for fault in outline.faults(report, accepted=True)),
+        _passed_lines(report, console),
+        _advice_lines(report),
+        _blind_spot_lines(report),
+    )
+    for section in sections:
+        if lines := list(section):
+            yield from ("", *lines)
+
+
+def _labelled(console: Console, label: str, text: str) -> str:
+    return f"{console.paint(label.replace('-', ' ').ljust(_LABEL_WIDTH), _COLOURS.get(label, 'dim'))}  {printable_line(text)}"
+
+
+def _fault_lines(fault: outline.Fault, report: AuditReportJson, console: Console) -> Iterator[str]:
+    yield _labelled(console, fault.label, f"{fault.title} ({fault.code})")
+    for warning in fault.warnings:
+        texts = outline.warning_texts(warning, warning["where"])
+        if report["cluster"] is not None:
+            texts.append(("ID", warning["id"]))
+        for index, (label, text) in enumerate(texts):
+            yield f"  {' ' if index else '-'} {label}: {printable_line(text)}"
+
+
+def _gap_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
+    for gap in outline.gaps(report):
+        codes = abbreviate_list(gap.codes, len(gap.codes) if console.verbose else _MAX_LISTED_CHECKS)
+        yield _labelled(console, "not-checked", f"{gap.text} ({codes})")
+
+
+def _note_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
+    for detail in (False, True) if console.verbose else (False,):
+        for check, note in outline.notes(report, detail=detail):
+            yield _labelled(console, "note", f"{outline.located(note['text'], note)} ({check['code']})")
+
+
+def _passed_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
+    passed, idle = outline.passed(report), list(filter(outline.is_not_applicable, report["checks"]))
+    if console.verbose:
+        for check in passed:
+            yield _labelled(console, "passed", f"{check['code']}: {check['title']} ({outline.extent(check)})")
+        if idle:
+            yield _labelled(console, "n/a", f"not applicable: {', '.join(check['code'] for check in idle)}")
+        return
+    counts = [f"{amount(len(passed), 'check')} passed"] if passed else []
+    if idle:
+        counts.append(f"{amount(len(idle), 'check')} not applicable")
+    if details := list(outline.notes(report, detail=True)):
+        counts.append(f"{amount(len(details), 'note')} on times and settings")
+    if counts:
+        yield f"{', '.join(counts)}. Add -v to list them."
+
+
+def _advice_lines(report: AuditReportJson) -> Iterator[str]:
     for unused in report["unused_acceptances"]:
         yield printable_line(f"accepted, but not present now: {unused['id']}: {unused['message']}")
-    yield summary(report)
     if not report["refreshed"]:
         yield "Some facts can be several minutes old. To read them again, run `pathmesh audit --refresh`."
-    if has_agent and report["summary"]["warning"]:
+    if report["cluster"] is not None and report["summary"]["warning"]:
         yield "If a warning describes an intended setup, run `pathmesh accept ID --reason TEXT`."
 
 
+def _blind_spot_lines(report: AuditReportJson) -> Iterator[str]:
+    if spots := report.get("cannot_see"):
+        yield f"{outline.CANNOT_SEE}:"
+        yield from (f"  - {printable_line(spot['text'])}" for spot in spots)
+
+
 def records(report: AuditReportJson) -> Iterator[list[str]]:
-    """Yield one record for each result, and one for each check that has passed."""
+    """Yield one record for each result, one for each check that has passed, and one for each thing that the audit cannot see."""
     for check in report["checks"]:
         code = check["code"]
         if check["status"] == "passed":
-            yield [code, "passed", "", ",".join(report["nodes"]), "", check["title"], "", "", ""]
+            message = f"not applicable: {check['title']}" if outline.is_not_applicable(check) else check["title"]
+            yield [code, "passed", "", ",".join(report["nodes"]), "", message, "", "", ""]
         for warning in check["warnings"]:
             status, reason = ("accepted", warning["accepted"]["reason"]) if warning["accepted"] else ("warning", "")
             yield [code, status, warning["id"], *_place(warning), warning["evidence"], warning["consequence"], warning["cure"], reason]
@@ -75,6 +107,8 @@ def records(report: AuditReportJson) -> Iterator[list[str]]:
             yield [code, "not-checked", "", *_place(gap), gap["reason"], "", "", ""]
         for note in check["notes"]:
             yield [code, "note", "", *_place(note), note["text"], "", "", ""]
+    for spot in report.get("cannot_see", ()):
+        yield ["cannot-see", "note", "", "", "", spot["text"], "", "", ""]
 
 
 def _place(place: AuditPlaceJson) -> tuple[str, str]:

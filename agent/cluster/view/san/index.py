@@ -149,6 +149,13 @@ def _shared_luns(luns: frozenset[str]) -> frozenset[str]:
     return luns
 
 
+def san_of_host(name: str, cells: ReportedCells) -> San:
+    """Return the SAN of one host that has no agent and no configuration."""
+    index = _NodeIndex(name, cells)
+    index.update()
+    return San([index.snapshot((1, {}), Freshness.FRESH, maintenance=False, left=False)])
+
+
 class SanIndex:
     """The current snapshot of the SAN and its causes. Both remain the same objects until their inputs change."""
 

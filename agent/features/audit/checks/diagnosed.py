@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit.check import Check, Result, Warn
+from agent.features.audit.check import Check, Examined, Note, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity
@@ -19,7 +19,11 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
         if problem.about is Subject.STORAGE:
             luns, key, text = (), " ".join([key, *problem.ids]), f"storage {', '.join(problem.ids)}: {text}"
         for node in problem.nodes:
-            yield Warn(node, text, cure, luns, key, broken=True)
+            yield Warn(node, text, cure, luns, key, broken=True, cause=problem.code)
+    for node in evidence.nodes:
+        yield Examined(node, 1)
+        if unmapped := [wwid for wwid, paths in evidence.unmapped_luns(node).items() if paths > 1]:
+            yield Note(node, "the LUN has several paths but no multipath map, so it has no failover", unmapped)
 
 
 DOCTOR_CHECK = Check(
@@ -38,4 +42,5 @@ SAN_CHECK = Check(
     lambda _: (),  # its findings have their own IDs and acceptances, so `agent.features.audit.report.cluster` adds them
     needs_maps=True,
     compares_nodes=True,
+    fault=("LUNs depend on a single point of failure", "LUNs hängen von einem Single Point of Failure ab"),
 )

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from agent.features.audit.check import Check, NotChecked, Result, Warn
+from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.files import FileFacts, FileFault
 from apply.cells.audit.names import NameFacts
@@ -21,10 +21,13 @@ def _results(
             yield from (NotChecked(node, reason) for reason in facts.unread)
         if facts.daemon_error:
             yield NotChecked(node, facts.daemon_error)
+        elif reads_files and not facts.unread:
+            yield Examined(node, 1)
 
 
 def _names_without_map(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(NameFacts).items():
+        yield Examined(node, sum(bool(used.map) or not used.doubt for used in facts.names))
         for used in facts.names:
             if used.map:
                 continue
@@ -42,6 +45,7 @@ CHECKS: tuple[Check, ...] = (
         "multipathd uses other settings than the file intends, and reports that only in its log",
         partial(_results, lambda facts: facts.errors),
         needs=(FileFacts,),
+        fault=("a multipath configuration file has errors", "eine Multipath-Konfigurationsdatei enthält Fehler"),
     ),
     Check(
         SETTING_MISSES_LUN,

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.cluster import Evidence
@@ -16,6 +17,7 @@ from agent.features.audit.check import Warn
 from agent.features.audit.checks.diagnosed import SAN_CHECK
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json
+from agent.features.audit.report.refresh import await_facts
 from agent.features.audit.results import FoldedWarning, Outcome, run_check
 from agent.features.audit.san.accept import accept_weaknesses
 from agent.features.audit.san.setups import PATH_COUNT_CODES
@@ -23,7 +25,6 @@ from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, WITHOUT_MAP
 from agent.features.audit.san_report import all_weaknesses, audit_json
 from agent.features.audit.table import CHECKS
 from agent.host.loops import Host
-from agent.host.new_polls import poll_all_nodes
 from agent.responses.audit import AuditReportJson
 from agent.responses.san import AuditJson
 from store.codes.finding import Finding
@@ -36,6 +37,7 @@ from store.threads import run_in_thread
 MAX_REFRESHED_MAPS = 2000
 """Up to this many maps in the cluster, the nodes read their facts again by default. With more, that takes seconds."""
 _LATE = "the node did not read its facts again in time, or runs an older version of Pathmesh, so its warnings may be out of date"
+_IN_MAINTENANCE = "the node is in maintenance"
 _REPORTED_ELSEWHERE = frozenset({SINGLE_FAILURE_DOMAIN, PATH_USED_DIRECTLY, *PATH_COUNT_CODES, *(check.code for check in CHECKS)})
 """The codes of the status that another check of the audit reports."""
 
@@ -48,16 +50,23 @@ class ClusterAudit(NamedTuple):
     san: AuditJson
 
 
-async def audit_report_json(problems: Problems, host: Host, cluster: str, *, refresh: bool | None) -> AuditReportJson:
-    """Return the report. With `refresh`, all nodes first read their facts again. None decides that by the size of the cluster."""
-    view, late = problems.view, set()
+async def audit_report_json(
+    problems: Problems, host: Host, cluster: str, *, refresh: bool | None, resume: int = 0, strict: bool = False, inventory: bool = False
+) -> AuditReportJson:
+    """Return the report. With `refresh`, all nodes first read their facts again. None decides that by the size of the cluster.
+
+    `resume` is the number of an earlier refresh to wait for instead. With `strict`, this node is checked even in maintenance.
+    """
+    view = problems.view
+    strict_node = view.own_name if strict else ""
     if refresh is None:
-        refresh = sum(len(view.maps(name).cells) for name in view.node_names()) <= MAX_REFRESHED_MAPS
-    if refresh:
-        answered = await poll_all_nodes(view, host)
-        late = set(view.fresh_nodes()) - answered
-    audit = await run_audit(view, await problems.copy(), late)
-    report = report_json(audit.outcomes, audit.evidence, cluster=cluster, refreshed=refresh)
+        refresh = strict or sum(len(view.maps(name).cells) for name in view.node_names()) <= MAX_REFRESHED_MAPS
+    facts = await await_facts(view, host, resume or host.request_polls(), strict_node) if refresh or resume else None
+    audit = await run_audit(view, await problems.copy(including=strict_node), facts.late if facts else (), strict_node)
+    build = partial(report_json, cluster=cluster, refreshed=facts is not None, strict_node=strict_node, with_inventory=inventory)
+    report = await run_in_thread(partial(build, audit.outcomes, audit.evidence, san=await view.prepare_san()))
+    if facts is not None:
+        report["refresh"] = {"request": facts.request, "waiting": facts.waiting}
     used = {item.id for outcome in audit.outcomes for item in outcome.warnings}
     report["unused_acceptances"] += audit.san["unused_acceptances"]
     for name, value in Acceptances(view.config.san).values.items():
@@ -66,17 +75,24 @@ async def audit_report_json(problems: Problems, host: Host, cluster: str, *, ref
     return report
 
 
-async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] = ()) -> ClusterAudit:
-    """Run all checks. `status` is the input of the diagnosis. The `late` nodes keep their warnings, but pass no check."""
+async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] = (), including: str = "") -> ClusterAudit:
+    """Run all checks. `status` is the input of the diagnosis. The `late` nodes keep their warnings, but pass no check.
+
+    The node named by `including` is checked even in maintenance.
+    """
     san = await audit_json(view)
     nodes = sorted(name for name, freshness in status.reporters.items() if freshness is Freshness.FRESH)
     skipped = dict.fromkeys(late, _LATE)
     skipped |= dict.fromkeys(status.reporters.keys() - set(nodes), "the node has no current report")
-    skipped |= dict.fromkeys(view.maintenance(), "the node is in maintenance")
+    skipped |= dict.fromkeys(set(view.maintenance()) - {including}, _IN_MAINTENANCE)
     if reason := stale_view_reason(status):
         skipped[view.own_name] = reason
     evidence = AuditEvidence(CellsSnapshot(view), nodes, skipped, view.config, status.name_of, label_ports=port_labeller(view))
-    return await run_in_thread(_run_checks, evidence, status, Acceptances(view.config.san), san)
+    is_included = including in view.maintenance()
+    audit = await run_in_thread(_run_checks, evidence, status, Acceptances(view.config.san), san)
+    if is_included:  # the weaknesses of the SAN never cover a node in maintenance
+        audit.outcomes[CHECKS.index(SAN_CHECK)].not_checked.setdefault(_IN_MAINTENANCE, []).append(Place((including,), ()))
+    return audit
 
 
 def _run_checks(evidence: AuditEvidence, status: Evidence, acceptances: Acceptances, san: AuditJson) -> ClusterAudit:

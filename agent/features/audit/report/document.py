@@ -1,30 +1,56 @@
 """The JSON form of the audit, from which the command line, the HTML file and the web page are made."""
 
+import re
 import time
 from collections import Counter
 from collections.abc import Sequence
 
 from agent import __version__
+from agent.cluster.san.graph import San
+from agent.cluster.san.listing import san_json
 from agent.features.audit.acceptances import Place
 from agent.features.audit.check import Check
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.objects import objects_of
+from agent.features.audit.report.blind_spots import blind_spots_json
+from agent.features.audit.report.inventory import examined_json, has_storage, luns_json, may_hide_storage, node_json
 from agent.features.audit.results import FoldedWarning, Outcome
-from agent.responses.audit import AuditCheckJson, AuditPlaceJson, AuditReportJson, AuditWarningJson, CheckStatus
+from agent.responses.audit import AuditCheckJson, AuditPlaceJson, AuditReportJson, AuditVerdict, AuditWarningJson, CheckStatus
 from store.codes.audit.files import HOST_PROBLEM
+from store.codes.entry import Severity
 from store.codes.finding import Subject, finding
+from store.codes.table import CONDITIONS
 from store.errors import abbreviate_list, list_nodes
 from store.shell import shell_command
 
+NO_STORAGE = "no LUN, multipath map or iSCSI session was found"
 _MAX_LISTED_LUNS = 3
 _MAX_LISTED_NODES = 6
 _MAX_LISTED_PLACES = 4
+_LOWER_CASE_NAME = re.compile(r"(multipathd|iscsid|iSCSI|systemd|udev|libvirt|open-iscsi|fstab)\b")
 
 
-def report_json(outcomes: Sequence[Outcome], evidence: AuditEvidence, *, cluster: str | None, refreshed: bool) -> AuditReportJson:
-    """Return the report, without unused acceptances."""
-    counts = Counter(map(status_of, outcomes))
-    return {
+def report_json(
+    outcomes: Sequence[Outcome],
+    evidence: AuditEvidence,
+    *,
+    cluster: str | None,
+    refreshed: bool,
+    san: San | None = None,
+    strict_node: str = "",
+    with_inventory: bool = False,
+) -> AuditReportJson:
+    """Return the report, without unused acceptances. `strict_node` is the host that is about to reboot, if any."""
+    san = san or San(())
+    blocking = [str(outcome.check.code) for outcome in outcomes if strict_node and _blocks_reboot(outcome, evidence, strict_node)]
+    is_empty = not any(has_storage(evidence, node) for node in evidence.nodes)
+    if is_empty:
+        outcomes = [_without_pass(outcome, evidence) for outcome in outcomes]
+    counts, examined = Counter(map(status_of, outcomes)), examined_json(evidence, san)
+    report: AuditReportJson = {
         "cluster": cluster,
+        "verdict": _verdict(counts, evidence, is_empty=is_empty),
+        "examined": examined,
         "nodes": sorted({*evidence.nodes, *evidence.skipped}),
         "version": __version__,
         "time": time.time(),
@@ -38,6 +64,41 @@ def report_json(outcomes: Sequence[Outcome], evidence: AuditEvidence, *, cluster
         "checks": [_check_json(outcome, evidence) for outcome in outcomes],
         "unused_acceptances": [],
     }
+    if strict_node:
+        report["strict"] = {"node": strict_node, "not_checked": blocking}
+    if with_inventory:
+        nodes = [node_json(evidence, san, node) for node in evidence.nodes]
+        report["inventory"] = {"nodes": nodes, "luns": luns_json(evidence, san), "san": san_json(san, ())}
+    report["cannot_see"] = blind_spots_json(evidence, has_guests=examined["guests"] > 0)
+    return report
+
+
+def _without_pass(outcome: Outcome, evidence: AuditEvidence) -> Outcome:
+    """Return the outcome for nodes without storage, on which a passed check would mean nothing."""
+    if status_of(outcome) != "passed":
+        return outcome
+    return outcome._replace(not_checked={NO_STORAGE: [Place(tuple(evidence.nodes), ())]}, examined=0)
+
+
+def _verdict(counts: Counter[CheckStatus], evidence: AuditEvidence, *, is_empty: bool) -> AuditVerdict:
+    if counts["warning"]:
+        return "warning"
+    is_complete = bool(evidence.nodes) and not evidence.skipped
+    if is_empty and is_complete and not any(may_hide_storage(evidence, node) for node in evidence.nodes):
+        return "nothing-to-check"
+    return "not-checked" if counts["not-checked"] else "passed"
+
+
+def _blocks_reboot(outcome: Outcome, evidence: AuditEvidence, node: str) -> bool:
+    """Return whether a check for a reboot applies to the node, and was not checked there."""
+    if not outcome.check.about_boot:
+        return False
+    if node not in evidence.nodes or node in evidence.skipped:
+        return True
+    if objects_of(outcome.check).are_maps and evidence.lacks_tools(node):
+        return False
+    # A gap without a place concerns all nodes.
+    return any(not places or any(node in place.nodes for place in places) for places in outcome.not_checked.values())
 
 
 def status_of(outcome: Outcome) -> CheckStatus:
@@ -51,6 +112,7 @@ def status_of(outcome: Outcome) -> CheckStatus:
 
 def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
     check = outcome.check
+    only_informs = CONDITIONS[check.code].severity is Severity.INFO
     return {
         "code": check.code,
         "title": check.title,
@@ -60,15 +122,26 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
         "not_checked": [
             {"reason": evidence.label_ports(text), **_place_json(places, evidence)} for text, places in outcome.not_checked.items()
         ],
-        "notes": [{"text": evidence.label_ports(text), **_place_json(places, evidence)} for text, places in outcome.notes.items()],
+        "notes": [
+            {"text": evidence.label_ports(text), **_place_json(places, evidence), "detail": only_informs or text in outcome.details}
+            for text, places in outcome.notes.items()
+        ],
+        "examined": outcome.examined,
+        "unit": objects_of(check).noun,
     }
 
 
 def _warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> AuditWarningJson:
     nodes = [node for place in item.places for node in place.nodes]
     advice = finding(check.code, hint=item.warning.cure, about=Subject.LUN, ids=item.places[0].luns, nodes=nodes)
+    entry = CONDITIONS.get(item.warning.cause or check.code, CONDITIONS[check.code])  # a newer node may report an unknown code
+    title, german = check.fault or (entry.description, entry.german)
     return {
         "id": item.id,
+        "title": _as_title(title),
+        "title_de": _as_title(german),
+        "severity": (Severity.ERROR if entry.severity is Severity.ERROR else Severity.WARNING).value,
+        "broken": item.warning.broken,
         "evidence": evidence.label_ports(item.warning.evidence),
         **_place_json(item.places, evidence),
         "consequence": item.warning.consequence or check.consequence,
@@ -76,6 +149,12 @@ def _warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) ->
         "accept_command": shell_command("pathmesh", "accept", item.id, "--reason", "TEXT"),
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
     }
+
+
+def _as_title(description: str) -> str:
+    first_word = description.partition(" ")[0]
+    is_name = _LOWER_CASE_NAME.match(description) or not first_word.isalpha()
+    return description if is_name else description[:1].upper() + description[1:]
 
 
 def _place_json(places: Sequence[Place], evidence: AuditEvidence) -> AuditPlaceJson:

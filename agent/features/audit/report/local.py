@@ -1,5 +1,6 @@
 """The audit of one host without an agent. It uses the agent's readers once, in monitor mode, and keeps their records in memory."""
 
+import os
 import time
 from asyncio import sleep
 from collections.abc import Iterator
@@ -11,6 +12,7 @@ from agent.cluster.diagnosis.direct_use import direct_use_findings, single_path_
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.rows import ROW_KINDS
 from agent.cluster.view.reported_cells import GivenCells
+from agent.cluster.view.san.index import san_of_host
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.evidence import AuditEvidence
@@ -25,6 +27,8 @@ from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost
 from agent.host.readers.subjects import SubjectReader
 from agent.responses.audit import AuditReportJson
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.cells.direct_disks import DirectDiskReport, direct_disk_cells
 from apply.config.model import Model
 from apply.health.collect import HealthCollector
@@ -47,7 +51,7 @@ _CONFIRM_SECONDS = 3.0
 """How long the use of a path device must last. A shorter one may be a probe, or part of attaching a volume."""
 
 
-async def local_report_json(settings: Settings) -> AuditReportJson:
+async def local_report_json(settings: Settings, *, strict: bool = False, inventory: bool = False) -> AuditReportJson:
     """Read this host once, and return its report."""
     multipath = replace(settings.multipath, mode="monitor")
     settings, name, records = replace(settings, multipath=multipath), settings.node.name, MemoryRecords()
@@ -69,13 +73,17 @@ async def local_report_json(settings: Settings) -> AuditReportJson:
     await ReaderRunner([subject.job for subject in subjects]).refresh(READ_TIMEOUT_SECONDS)
 
     disks = direct_disk_cells(direct.disks, time.time(), unread=direct.unread) if direct is not None else []
-    cells = GivenCells({name: [*polled, *disks, *(subject.cell for subject in subjects)]})
+    # Only an agent reads the storages of Proxmox VE, but any other host is known to have none.
+    has_proxmox = access.is_proxmox_host or (settings.storage_cfg is not None and os.path.lexists(settings.storage_cfg))
+    proxmox = [] if has_proxmox else [facts_cell(ProxmoxFacts.SUBJECT, ProxmoxFacts())]
+    cells = GivenCells({name: [*polled, *disks, *proxmox, *(subject.cell for subject in subjects)]})
     aliases = {wwid: cell.inventory.alias for wwid, cell in cells.maps(name).cells.items()}
     evidence = AuditEvidence(cells, [name], name_of=lambda wwid: aliases.get(wwid) or wwid, problems=list(_problems(cells, name, direct)))
     outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]
     if direct is not None and direct.unread:
         outcomes[CHECKS.index(DOCTOR_CHECK)].not_checked[f"cannot read {abbreviate_list(direct.unread, 3)}. Run the command as root"] = []
-    return report_json(outcomes, evidence, cluster=None, refreshed=True)
+    san, strict_node = san_of_host(name, cells), name if strict else ""
+    return report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
 
 
 async def _scan_direct_disks(access: HostAccess, collector: HealthCollector) -> DirectDiskReport | None:

@@ -1,16 +1,18 @@
-// The Audit panel: the report of `pathmesh audit`, with the warnings first.
+// The Audit panel: the report of `pathmesh audit`, with the verdict first and then the worst findings.
 
 import { get } from "../api.js";
 import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { formatTime, language, t } from "../strings.js";
 
-/** The state whose icon and colour each status uses, in display order. */
-const STATES = { warning: "degraded", "not-checked": "unknown", accepted: "pending", passed: "healthy" };
+/** The state whose icon and colour each status uses. */
+const STATES = { error: "failed", "not-applicable": "unknown", warning: "degraded", "not-checked": "unknown", accepted: "pending", passed: "healthy" };
 /** No event announces new facts. */
 const POLL_MS = 15_000;
 /** How long the agent waits for the nodes to read their facts again. */
 const REFRESH_MS = 10_000;
+/** How often the panel waits that long for slow nodes. */
+const MAX_WAITS = 9;
 
 export function mount(root, app) {
   return new Audit(root, app);
@@ -30,7 +32,12 @@ class Audit {
     this.refresh = button(t("audit.refresh"), () => this.#refresh(), { class: "primary" });
     this.help = h("p", { class: "muted prose" }, t("audit.help"));
     this.list = h("ul", { class: "card audit-checks", "aria-label": t("nav.audit"), hidden: true });
-    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nav.audit")), this.summary), h("div", { class: "row-of-controls" }, this.refresh, this.help), this.list);
+    this.examined = h("p", { class: "muted prose" });
+    this.passed = h("ul", { class: "card audit-checks" });
+    this.passedCount = h("summary");
+    this.more = h("details", { hidden: true }, this.passedCount, this.passed);
+    this.blindSpots = h("section", { class: "prose" });
+    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nav.audit")), this.summary), this.examined, h("div", { class: "row-of-controls" }, this.refresh, this.help), this.list, this.more, this.blindSpots);
     this.#load = createLoader(async () => this.#paint(await get("/v1/audit?refresh=0")), app.showError, () => this.#timer !== 0);
   }
 
@@ -47,7 +54,11 @@ class Audit {
   async #refresh() {
     text(this.help, t("audit.refreshing"));
     try {
-      const report = await get("/v1/audit?refresh=1", { waitsMs: REFRESH_MS });
+      let report = await get("/v1/audit?refresh=1", { waitsMs: REFRESH_MS });
+      for (let waits = 1; waits < MAX_WAITS && report.refresh.waiting.length; waits += 1) {
+        text(this.help, t("audit.waiting", { nodes: report.refresh.waiting.join(", ") }));
+        report = await get(`/v1/audit?resume=${report.refresh.request}`, { waitsMs: REFRESH_MS });
+      }
       this.#paint(report);
       text(this.help, t("audit.refreshed", { time: formatTime(new Date()) }));
     } catch (error) {
@@ -56,28 +67,68 @@ class Audit {
     }
   }
 
-  #paint({ summary, checks }) {
-    const encoded = JSON.stringify(checks);
+  #paint({ verdict, examined, summary, checks, cannot_see: blindSpots }) {
+    const encoded = JSON.stringify([verdict, examined, checks, blindSpots]);
     if (encoded === this.#painted) return;
     this.#painted = encoded;
-    text(this.summary, t("audit.summary", { ...summary, unchecked: summary.not_checked }));
-    fill(this.list, ...Object.keys(STATES).flatMap((status) => checks.filter((check) => check.status === status)).map(checkItem));
-    this.list.hidden = false;
+    const warnings = checks.flatMap((check) => check.warnings.map((warning) => ({ ...warning, code: check.code })));
+    const open = warnings.filter(({ accepted }) => !accepted).sort((a, b) => rank(a) - rank(b));
+    text(this.summary, t(`audit.verdict.${verdict}`, { n: open.length || summary.not_checked }));
+    const counts = Object.entries(examined).filter(([kind, n]) => n || kind === "nodes");
+    text(this.examined, t("audit.examined", { list: counts.map(([kind, n]) => t(`audit.count.${kind}`, { n })).join(", ") }));
+
+    const gaps = verdict === "nothing-to-check" ? [] : gapItems(checks);
+    const items = [...open.map(warningItem), ...gaps, ...noteItems(checks, false), ...warnings.filter(({ accepted }) => accepted).map(warningItem)];
+    fill(this.list, ...items);
+    this.list.hidden = !items.length;
+
+    const passed = checks.filter((check) => check.status === "passed" && check.examined !== 0);
+    const idle = checks.filter((check) => check.status === "passed" && check.examined === 0);
+    const rest = [...noteItems(checks, true), ...passed.map(checkItem), ...idle.map(checkItem)];
+    text(this.passedCount, t("audit.summary", { passed: passed.length, idle: idle.length }));
+    fill(this.passed, ...rest);
+    this.more.hidden = !rest.length;
+    fill(this.blindSpots, h("h2", {}, t("audit.cannot-see")), h("ul", {}, ...blindSpots.map((spot) => h("li", {}, translated(spot, "text")))));
   }
 }
 
-function checkItem(check) {
-  const state = STATES[check.status];
-  const title = language === "de" ? check.title_de : check.title;
-  const located = (where, message) => (where ? `${where}: ${message}` : message);
-  return h("li", { "data-code": check.code },
-    h("h2", {},
-      h("span", { class: "state", "data-state": state }, stateIcon(state), t(`audit.status.${check.status}`)),
-      h("span", {}, withCommands(check.warnings.length ? t("audit.expected", { title }) : title), " ", h("code", { class: "muted" }, check.code))),
-    ...check.warnings.map(warningDetails),
-    ...check.not_checked.map(({ where, reason }) => details([t("audit.unchecked"), located(where, reason)])),
-    ...check.notes.map((note) => details([t("audit.note"), located(note.where, note.text)])));
+/** Errors come first, then what is broken now, then the weaknesses. */
+const rank = ({ severity, broken }) => (severity === "error" ? 0 : 2) + (broken ? 0 : 1);
+const translated = (item, field) => item[language === "de" ? `${field}_de` : field];
+const located = (where, message) => (where ? `${where}: ${message}` : message);
+
+function item(status, code, title, ...content) {
+  const state = STATES[status];
+  const label = state ? h("span", { class: "state", "data-state": state }, stateIcon(state), t(`audit.status.${status}`)) : h("span", { class: "muted" }, t("audit.note"));
+  return h("li", { "data-code": code }, h("h2", {}, label, h("span", {}, title, " ", h("code", { class: "muted" }, code))), ...content);
 }
+
+function warningItem(warning) {
+  return item(warning.accepted ? "accepted" : warning.severity, warning.code, withCommands(translated(warning, "title")), warningDetails(warning));
+}
+
+function checkItem(check) {
+  const count = check.examined ? ` (${t("audit.objects", { n: check.examined })})` : "";
+  return item(check.examined === 0 ? "not-applicable" : "passed", check.code, withCommands(translated(check, "title") + count));
+}
+
+/** Show each reason once, with all checks that it affects. */
+function gapItems(checks) {
+  const codes = new Map();
+  for (const check of checks) {
+    for (const { where, reason } of check.not_checked) {
+      const message = located(where, reason);
+      codes.set(message, [...(codes.get(message) ?? []), check.code]);
+    }
+  }
+  return [...codes].map(([message, affected]) => item("not-checked", affected.join(" "), inEnglish(message)));
+}
+
+function noteItems(checks, isDetail) {
+  return checks.flatMap(({ code, notes }) => notes.filter(({ detail }) => detail === isDetail).map((note) => item("note", code, inEnglish(located(note.where, note.text)))));
+}
+
+const inEnglish = (message) => h("span", { lang: "en" }, withCommands(message));
 
 function warningDetails({ accept_command: command, evidence, where, consequence, cure, accepted }) {
   const facts = [[t("audit.evidence"), evidence], [t("audit.where"), where]];

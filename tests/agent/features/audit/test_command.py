@@ -113,11 +113,8 @@ def unchecked(node, **options):
 
 
 def test_a_node_that_does_not_refresh_its_facts_passes_no_check(node, monkeypatch):
-    async def poll_without_answers(*_):
-        return set()
-
     assert not unchecked(node, refresh=True)
-    monkeypatch.setattr("agent.features.audit.report.cluster.poll_all_nodes", poll_without_answers)
+    monkeypatch.setattr("agent.features.audit.report.refresh.answers_to", lambda *_: {})
     assert "did not read its facts again" in unchecked(node, refresh=True)
 
 
@@ -162,6 +159,8 @@ def test_without_multipath_tools_the_files_are_still_read_and_no_map_passes(tmp_
     for code in ("local-file-broken", "foreign-disk-claimed", "host-problem"):
         assert report[code]["status"] == "not-checked" and "not installed" in report[code]["not_checked"][0]["reason"]
     assert "internal error" not in str(report)
+    assert {(check["status"], check["examined"]) for check in report.values()} == {("not-checked", 0)}
+    assert "Nothing to check" in run(settings, "audit", "--local", "--strict", "--html", tmp_path / "a.html").splitlines()[0]
     (tmp_path / "etc.conf").write_text(TYPO)
     assert checks(settings, "--local", status=1)["local-file-broken"]["status"] == "warning"
 

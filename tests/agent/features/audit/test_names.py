@@ -8,7 +8,7 @@ import pytest
 
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import NotChecked, Warn
+from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.checks.files import CHECKS
 from agent.features.audit.readers.names import TOO_MANY, NameReader
 from agent.features.audit.results import run_check
@@ -45,7 +45,7 @@ def reader_of(host, *cells, reads_proxmox=True):
 
 
 async def results(reader):
-    return list(CHECK.run(evidence_of(n1=[await reader.read(False)])))
+    return [result for result in CHECK.run(evidence_of(n1=[await reader.read(False)])) if not isinstance(result, Examined)]
 
 
 def fstab(name, options="defaults"):

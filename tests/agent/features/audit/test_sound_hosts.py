@@ -18,7 +18,7 @@ USERS = {
 
 
 def assert_passes(cluster):
-    report = cluster.run("audit").stdout
+    report = cluster.run("audit", "-v").stdout
     assert "passed       host-problem" in report and "internal error" not in report, report
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from agent.host.readers.runner import ReaderRunner
 from agent.host.readers.source import Source
-from agent.host.readers.subjects import SubjectReader
+from agent.host.readers.subjects import STILL_READING, SubjectReader
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.files import FileFacts
 from scripts.golden.host.audit import FILE_FACTS
@@ -31,6 +31,19 @@ async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_ha
     assert sent == [(FILE_FACTS, ""), (FILE_FACTS, "reading the facts takes too long")]
     answers.put_nowait(FILE_FACTS)
     await eventually("the late result is sent", lambda: sent[2:] == [(FILE_FACTS, "")])
+
+
+async def test_a_reading_that_began_before_a_request_does_not_end_its_timeout(eventually):
+    answers, calls = asyncio.Queue(), []
+    subject = subject_of(lambda requested: calls.append(requested) or answers.get())
+    readers = ReaderRunner([subject.job])
+    for _ in range(2):
+        await readers.refresh(0)
+    answers.put_nowait(FileFacts())
+    await eventually("the second request is served", lambda: calls == [True, True])
+    assert read_facts(subject.cell, FileFacts).error in STILL_READING
+    answers.put_nowait(FILE_FACTS)
+    await eventually("its result is sent", lambda: read_facts(subject.cell, FileFacts) == (FILE_FACTS, ""))
 
 
 @pytest.mark.parametrize(

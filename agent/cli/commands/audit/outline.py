@@ -1,0 +1,127 @@
+"""The content and order of the audit's report, which the terminal and the HTML page share. An older agent omits some fields."""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from agent.responses.audit import AuditCheckJson, AuditNoteJson, AuditPlaceJson, AuditReportJson, AuditWarningJson
+from store.errors import amount
+
+CANNOT_SEE = "What the audit cannot see"
+_NOUNS = {"nodes": "node", "arrays": "array", "luns": "LUN", "maps": "map", "paths": "path", "sessions": "iSCSI session", "guests": "guest"}
+
+
+class Fault(NamedTuple):
+    """The warnings of one check that have the same title. `label` is `error`, `warning` or `accepted`."""
+
+    label: str
+    title: str
+    code: str
+    warnings: list[AuditWarningJson]
+
+
+class Gap(NamedTuple):
+    """One reason why something was not checked, with the codes of all checks that it affects."""
+
+    text: str
+    codes: list[str]
+
+
+def subject(report: AuditReportJson) -> str:
+    """Return the name of the cluster, or of the single host."""
+    return f"cluster {report['cluster']}" if report["cluster"] is not None else ", ".join(report["nodes"])
+
+
+def verdict_of(report: AuditReportJson) -> str:
+    """Return the report's verdict. It is `warning` also if only --strict fails."""
+    counts = report["summary"]
+    if counts["warning"] or blocking_checks(report):
+        return "warning"
+    return report.get("verdict", "not-checked" if counts["not_checked"] else "passed")
+
+
+def blocking_checks(report: AuditReportJson) -> list[str]:
+    """Return the codes of the checks that make --strict fail although they may have no warning."""
+    return report["strict"]["not_checked"] if "strict" in report else []
+
+
+def verdict(report: AuditReportJson) -> str:
+    """Return the verdict as a sentence."""
+    if count := sum(len(fault.warnings) for fault in faults(report, accepted=False)):
+        return f"{amount(count, 'finding')} {'needs' if count == 1 else 'need'} attention."
+    if blocking_checks(report):
+        return "No warnings, but the reboot could not be checked completely."
+    if verdict_of(report) == "nothing-to-check":
+        return "Nothing to check. No LUN, multipath map or iSCSI session was found."
+    if unchecked := report["summary"]["not_checked"]:
+        return f"No warnings, but {amount(unchecked, 'check')} could not be completed."
+    if "examined" in report and not report["examined"]["maps"]:
+        return "No warnings. There is no multipath map, so the checks of maps do not apply."
+    if count := sum(len(fault.warnings) for fault in faults(report, accepted=True)):
+        return f"Passed, with {amount(count, 'accepted warning')}."
+    return "Passed."
+
+
+def examined(report: AuditReportJson) -> str:
+    """Return the list of what was examined, without the kinds of which there are none."""
+    counts: dict[str, object] = dict(report.get("examined", {"nodes": len(report["nodes"])}))
+    parts = [amount(count, noun) for name, noun in _NOUNS.items() if isinstance(count := counts.get(name), int) and count]
+    if counts["nodes"] != len(report["nodes"]):
+        parts[:1] = [f"{counts['nodes']} of {amount(len(report['nodes']), 'node')}"]
+    return ", ".join(parts)
+
+
+def faults(report: AuditReportJson, *, accepted: bool) -> list[Fault]:
+    """Return the open or the accepted warnings: first the errors, then what is broken now, then the weaknesses."""
+    warnings = [(check, warning) for check in report["checks"] for warning in check["warnings"] if bool(warning["accepted"]) == accepted]
+    warnings.sort(key=lambda item: (item[1].get("severity") != "error", not item[1].get("broken")))
+    grouped: dict[tuple[str, str, str], list[AuditWarningJson]] = {}
+    for check, warning in warnings:
+        label = "accepted" if accepted else warning.get("severity", "warning")
+        grouped.setdefault((label, warning.get("title", warning["evidence"]), check["code"]), []).append(warning)
+    return [Fault(*key, members) for key, members in grouped.items()]
+
+
+def warning_texts(warning: AuditWarningJson, where: str) -> list[tuple[str, str]]:
+    """Return the labelled texts of a warning."""
+    texts = [("evidence", warning["evidence"]), ("where", where)]
+    if warning["accepted"]:
+        return [*texts, ("accepted", warning["accepted"]["reason"])]
+    return [*texts, ("consequence", warning["consequence"]), ("cure", warning["cure"])]
+
+
+def gaps(report: AuditReportJson) -> list[Gap]:
+    """Return each reason once. If there is nothing to check, the verdict is the only reason that matters."""
+    if verdict_of(report) == "nothing-to-check":
+        return []
+    codes: dict[str, list[str]] = {}
+    for check in report["checks"]:
+        for gap in check["not_checked"]:
+            codes.setdefault(located(gap["reason"], gap), []).append(check["code"])
+    return [Gap(*item) for item in codes.items()]
+
+
+def notes(report: AuditReportJson, *, detail: bool) -> Iterator[tuple[AuditCheckJson, AuditNoteJson]]:
+    """Yield the notes that need attention, or those that describe a sound setup."""
+    for check in report["checks"]:
+        yield from ((check, note) for note in check["notes"] if note.get("detail", False) == detail)
+
+
+def is_not_applicable(check: AuditCheckJson) -> bool:
+    """Return whether a check is known to have had no object."""
+    return check["status"] == "passed" and check.get("examined") == 0
+
+
+def passed(report: AuditReportJson) -> list[AuditCheckJson]:
+    """Return the checks that have passed, without those that are not applicable."""
+    return [check for check in report["checks"] if check["status"] == "passed" and not is_not_applicable(check)]
+
+
+def extent(check: AuditCheckJson) -> str:
+    """Return the number and the kind of the objects that a check has judged."""
+    count = check.get("examined")
+    return "objects not counted" if count is None else amount(count, check.get("unit", "object"))
+
+
+def located(text: str, place: AuditPlaceJson) -> str:
+    """Return a text with its nodes and LUNs in front."""
+    return f"{place['where']}: {text}" if place["where"] else text

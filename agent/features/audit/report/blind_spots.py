@@ -1,0 +1,82 @@
+"""The causes of a failed failover or reboot that no check can see. Remove an entry when a check covers it."""
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from agent.features.audit.evidence import AuditEvidence
+from agent.responses.audit import AuditBlindSpotJson
+from apply.cells.audit.boot import BootFacts
+from store.health.cells import NVME_SUBSYSTEM
+
+_ALWAYS, _ISCSI, _FIBRE_CHANNEL, _NVME_OVER_IP, _NATIVE_NVME, _GUESTS = "always", "iscsi", "fc", "nvme", "native-nvme", "guests"
+
+
+class BlindSpot(NamedTuple):
+    """One cause. It is listed if the checked nodes have any of the things in `applies_to`."""
+
+    topic: str
+    applies_to: Collection[str]
+    text: str
+    german: str
+
+
+BLIND_SPOTS = (
+    BlindSpot(
+        "array",
+        [_ALWAYS],
+        "The array's own state: its controllers, disks, pools and replication, and changes to its LUN masking.",
+        "Den Zustand des Arrays selbst: Controller, Datenträger, Pools und Replikation sowie Änderungen am LUN-Masking.",
+    ),
+    BlindSpot(
+        "switches",
+        [_ISCSI, _FIBRE_CHANNEL, _NVME_OVER_IP],
+        "The switches: whether their configuration is saved, and whether two paths share a switch, an uplink or a power supply.",
+        "Die Switches: ob ihre Konfiguration gespeichert ist und ob sich zwei Pfade einen Switch, einen Uplink oder ein Netzteil teilen.",
+    ),
+    BlindSpot(
+        "chap",
+        [_ISCSI],
+        "CHAP secrets and the targets' access lists. A wrong one fails only at the next login.",
+        "CHAP-Geheimnisse und die Zugriffslisten der Targets. Ein Fehler darin zeigt sich erst bei der nächsten Anmeldung.",
+    ),
+    BlindSpot(
+        "firewall",
+        [_ISCSI, _NVME_OVER_IP],
+        "The firewall rules and routes that a host loads at its next boot.",
+        "Die Firewall-Regeln und Routen, die ein Host beim nächsten Start lädt.",
+    ),
+    BlindSpot(
+        "nvme",
+        [_NATIVE_NVME],
+        "Whether native NVMe connections return after a reboot, and their authentication keys.",
+        "Ob native NVMe-Verbindungen nach einem Neustart zurückkehren, und ihre Schlüssel zur Authentifizierung.",
+    ),
+    BlindSpot(
+        "guests",
+        [_GUESTS],
+        "The inside of guests: their disk timeouts, their file systems and their own SAN connections.",
+        "Das Innere der Gäste: ihre Timeouts für Datenträger, ihre Dateisysteme und ihre eigenen SAN-Verbindungen.",
+    ),
+    BlindSpot(
+        "real-event",
+        [_ALWAYS],
+        "A real failover or reboot. The audit reads settings and states, and never fails a path.",
+        "Ein echtes Failover oder einen echten Neustart. Das Audit liest Einstellungen und Zustände und lässt nie einen Pfad ausfallen.",
+    ),
+)
+
+
+def blind_spots_json(evidence: AuditEvidence, *, has_guests: bool) -> list[AuditBlindSpotJson]:
+    """Return the entries that apply to the checked nodes."""
+    present = {_ALWAYS, _GUESTS} if has_guests else {_ALWAYS}
+    for node in evidence.nodes:
+        present.update(port.id.partition(":")[0] for port in evidence.cells.port_facts(node).array_ports)
+        for situation in evidence.cells.maps(node).groups:
+            present.update(path.id.partition(":")[0] for path in situation.detail.path_list)
+        if evidence.cells.cells_of(node, NVME_SUBSYSTEM):
+            present.add(_NATIVE_NVME)
+    if any(facts.logins or facts.platform or facts.iscsi_unknown for facts in evidence.facts(BootFacts).values()):
+        present.add(_ISCSI)
+    return [
+        {"topic": spot.topic, "text": spot.text, "text_de": spot.german} for spot in BLIND_SPOTS if not present.isdisjoint(spot.applies_to)
+    ]

@@ -1,0 +1,234 @@
+"""What the report says about its own extent: the verdict, the examined objects, the gaps and --strict."""
+
+import asyncio
+import json
+import re
+from dataclasses import replace
+
+import pytest
+
+from agent.cli.commands.audit import outline
+from agent.cli.commands.audit.diagram import MAX_DRAWN_NODES, san_svg
+from agent.cli.commands.audit.page import report_page
+from agent.cli.commands.audit.text import records, report_lines
+from agent.cli.terminal.console import Console
+from agent.features.audit.acceptances import Acceptances
+from agent.features.audit.check import Check, DetailNote, Examined, NotChecked, Note, Warn
+from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
+from agent.features.audit.objects import NO_WORKING_PATH, OBJECTS
+from agent.features.audit.readers.files import FileReader
+from agent.features.audit.report.document import report_json
+from agent.features.audit.results import run_check
+from agent.features.audit.table import CHECKS
+from apply.cells.audit.boot import BootFacts, Login, Logins
+from apply.cells.audit.names import NameFacts, UsedName
+from apply.cells.multipath_map import no_paths
+from scripts.cluster.san import SimulatedSan
+from store.codes.audit.boot import MAP_NOT_PERSISTENT, OUTAGE_TOLERANCE, PROXMOX_AUTOACTIVATION, SESSION_NOT_PERSISTENT
+from store.codes.audit.files import NAME_WITHOUT_MAP
+from store.codes.audit.usable import IO_FAILING
+from store.codes.maps import PATH_FAILED
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
+from tests.agent.api.schema_check import SchemaCheck
+from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, virtual_cluster
+from tests.agent.features.audit.evidence import evidence_of
+
+SESSION = BootFacts(logins=[Logins("192.0.2.1:3260", "default", Login.AUTOMATIC, targets=["iqn.a", "iqn.b"])])
+
+
+def host(*cells, daemon="running", boot=BootFacts(), **facts):  # noqa: B008
+    return [Cell(NODE_FACTS, "node", "healthy", (), {"daemon": daemon, **facts}), boot, *cells]
+
+
+def lun(wwid, state="healthy", usable=1):
+    paths = {**no_paths(), "usable": usable, "visible": 2}
+    return Cell(MULTIPATH_MAP, wwid, state, (), {"paths": paths, "path_list": [{"id": "fc:1>a", "class": "active"}]})
+
+
+def check(code, *results, **fields):
+    return Check(code, "it is sound", "", "", lambda _: results, **fields)
+
+
+def report_of(evidence, *checks, **options):
+    outcomes = [run_check(item, evidence, Acceptances({})) for item in checks]
+    return report_json(outcomes, evidence, cluster="san", refreshed=True, **options)
+
+
+def result_of(item, **nodes):
+    [result] = report_of(evidence_of(**nodes), item)["checks"]
+    return result["status"], result["examined"]
+
+
+def screen(report, *, verbose=False):
+    console = Console()
+    console.verbose = verbose
+    return "\n".join(report_lines(report, console))
+
+
+def test_each_check_declares_its_objects():
+    assert {item.code for item in CHECKS} == OBJECTS.keys()
+
+
+def test_a_check_without_an_object_is_not_applicable():
+    sessions = check(SESSION_NOT_PERSISTENT, needs=(BootFacts,))
+    assert result_of(sessions, n1=host(lun("a")), n2=host(boot=SESSION)) == ("passed", 2)
+    report = report_of(evidence_of(n1=host(lun("a"))), sessions)
+    assert "1 check not applicable" in screen(report) and "check passed" not in screen(report)
+    assert next(records(report))[:2] == [SESSION_NOT_PERSISTENT, "passed"]
+
+
+@pytest.mark.parametrize(
+    ("code", "daemon"), [(PATH_FAILED, "running"), (PROXMOX_AUTOACTIVATION, "running"), (MAP_NOT_PERSISTENT, "timeout")]
+)
+def test_an_unknown_number_is_never_shown_as_not_applicable(code, daemon):
+    report = report_of(evidence_of(n1=host(boot=SESSION, daemon=daemon)), check(code))
+    assert report["checks"][0]["examined"] is None
+    assert "objects not counted" in screen(report, verbose=True) and "not applicable" not in screen(report, verbose=True)
+
+
+def test_a_check_counts_only_the_objects_that_it_has_judged():
+    nodes = {"n1": host(lun("a"), lun("b"), lun("c", "missing", 0)), "n2": host(lun("a"))}
+    assert result_of(check(MAP_NOT_PERSISTENT), **nodes) == ("passed", 3)
+    assert result_of(check(MAP_NOT_PERSISTENT, NotChecked("n1", "x", "a")), **nodes) == ("not-checked", 2)
+    assert result_of(check(MAP_NOT_PERSISTENT, NotChecked("n1", "x")), **nodes) == ("not-checked", 1)
+    counted = check(MAP_NOT_PERSISTENT, Examined("n1", 5), Examined("n2", 7))
+    assert result_of(counted, **nodes) == ("passed", 12)
+    assert report_of(replace(evidence_of(**nodes), skipped={"n2": "late"}), counted)["checks"][0]["examined"] == 5
+
+
+def test_a_doubtful_name_is_not_counted():
+    [names] = (item for item in CHECKS if item.code == NAME_WITHOUT_MAP)
+    facts = NameFacts([UsedName("a", map="a"), UsedName("b", doubt="it may be a volume")])
+    assert result_of(names, n1=host(facts)) == ("not-checked", 1)
+
+
+@pytest.mark.parametrize(("state", "reason"), [("failed", NO_WORKING_PATH), ("unknown", "the state of the map is unknown")])
+def test_no_check_passes_for_a_lun_without_a_working_path(state, reason):
+    [result] = report_of(evidence_of(n1=host(lun("a"), lun("b", state, 0))), check(IO_FAILING))["checks"]
+    assert (result["status"], result["examined"]) == ("not-checked", 1)
+    assert [(gap["reason"], gap["luns"]) for gap in result["not_checked"]] == [(reason, ["b"])]
+
+
+@pytest.mark.parametrize(
+    ("cells", "verdict"),
+    [
+        (host(), "nothing-to-check"),
+        (host(daemon="not-installed"), "nothing-to-check"),
+        (host(daemon="down"), "not-checked"),
+        (host(boot=BootFacts(iscsi_unknown="unreadable")), "not-checked"),
+        (host(boot=SESSION), "passed"),
+    ],
+)
+def test_there_is_nothing_to_check_only_if_that_is_known(cells, verdict):
+    report = report_of(evidence_of(n1=cells), check(SESSION_NOT_PERSISTENT))
+    assert (report["verdict"], report["summary"]["passed"]) == (verdict, verdict == "passed")
+
+
+def test_the_worst_finding_is_first_and_is_titled_as_the_fault():
+    checks = (
+        check(SESSION_NOT_PERSISTENT, Warn("n1", "x")),
+        check(DOCTOR_CHECK.code, Warn("n1", "y", broken=True, cause=PATH_FAILED)),
+        check(IO_FAILING, Warn("n1", "z", broken=True)),
+    )
+    first, *others = outline.faults(report_of(evidence_of(n1=host(lun("a"))), *checks), accepted=False)
+    assert (first.label, first.code) == ("error", IO_FAILING)
+    assert [fault.title for fault in others] == ["A path has failed", "An iSCSI session would not be logged in again after a reboot"]
+
+
+def test_only_notes_on_a_sound_setup_need_verbose():
+    visible = [{"wwid": "unmapped", "paths": 2}, {"wwid": "single", "paths": 1}, {"wwid": "a", "paths": 2}]
+    checks = (DOCTOR_CHECK, check(OUTAGE_TOLERANCE, Note("n1", "60 s")), check(IO_FAILING, DetailNote("n1", "a setting")))
+    report = report_of(evidence_of(n1=host(lun("a"), visible=visible)), *checks)
+    assert re.findall(r"note {9}(.*?):", screen(report)) == ["unmapped on n1"]
+    assert all(text in form for text in ("60 s", "a setting") for form in (screen(report, verbose=True), report_page(report)))
+
+
+@pytest.mark.parametrize("boot", [BootFacts(), SESSION])
+def test_every_form_ends_with_the_blind_spots_that_apply(boot):
+    report = report_of(evidence_of(n1=host(lun("a"), boot=boot)), check(IO_FAILING))
+    assert ("chap" in [spot["topic"] for spot in report["cannot_see"]]) == (boot is SESSION)
+    last = report["cannot_see"][-1]["text"]
+    assert screen(report).endswith(last) and last in list(records(report))[-1] and last in report_page(report)[-200:]
+
+
+@pytest.mark.parametrize(
+    ("item", "daemon", "blocks"),
+    [
+        (check(MAP_NOT_PERSISTENT, NotChecked("n1", "x"), about_boot=True), "running", True),
+        (check(MAP_NOT_PERSISTENT, NotChecked("n2", "x"), about_boot=True), "running", False),
+        (check(MAP_NOT_PERSISTENT, NotChecked("n1", "x")), "running", False),
+        (check(MAP_NOT_PERSISTENT, NotChecked("n1", "x"), about_boot=True), "not-installed", False),
+        (check(SESSION_NOT_PERSISTENT, NotChecked("n1", "x"), about_boot=True), "not-installed", True),
+    ],
+)
+def test_strict_needs_the_checks_for_a_reboot_that_apply_to_this_host(item, daemon, blocks):
+    evidence = evidence_of(n1=host(boot=SESSION, daemon=daemon), n2=host())
+    assert bool(outline.blocking_checks(report_of(evidence, item, strict_node="n1"))) == blocks
+    late = replace(evidence, skipped={"n1": "late"})
+    assert bool(outline.blocking_checks(report_of(late, item, strict_node="n1"))) == item.about_boot
+
+
+def test_the_diagram_folds_many_equal_nodes_but_not_one_that_differs():
+    names = [f"<n{number}>" for number in range(MAX_DRAWN_NODES + 2)]
+    links = [{"node": name, "host_port": f"{name}/p", "array_port": "a", "state": "up", "paths_down": 0} for name in names]
+    links[3]["paths_down"] = 1
+    svg = san_svg({"parts": [], "links": links})
+    assert re.findall('<path class="(.*?)"', svg) == ["up", "down"] and "&lt;n3&gt;</text>" in svg and "<n" not in svg
+
+
+@pytest.fixture
+def cluster():
+    with virtual_cluster() as cluster:
+        SimulatedSan(cluster.directory, 2, guests=True).write()
+        for name in ("n1", "n2"):
+            wwids = re.findall('wwid = "(.*)"', (cluster.directory / name / "luns.toml").read_text())
+            (cluster.directory / name / "etc/wwids").write_text("".join(f"/{wwid}/\n" for wwid in wwids))
+        with cluster.running():
+            cluster.wait(2 * POLL_SECONDS)
+            yield cluster
+
+
+def slow_down_files(monkeypatch, seconds):
+    read = FileReader.read
+
+    async def read_slowly(reader, requested):
+        await asyncio.sleep(seconds)
+        return await read(reader, requested)
+
+    monkeypatch.setattr(FileReader, "read", read_slowly)
+
+
+@pytest.mark.slow
+def test_the_page_has_the_inventory_the_diagram_and_the_times(cluster, tmp_path):
+    output = cluster.run("audit", "--html", str(tmp_path / "a.html")).stdout
+    assert output.splitlines()[1] == "Examined: 2 nodes, 1 array, 12 LUNs, 24 maps, 96 paths, 12 guests"
+    report, page = cluster.get("/v1/audit?inventory=1&strict=1"), (tmp_path / "a.html").read_text()
+    assert SchemaCheck().response("GET", "/v1/audit", report) == []
+    assert all(f"<td>{entry['wwid']}</td>" in page for entry in report["inventory"]["luns"])
+    assert page.count('<path class="up"') == 8 and "Failover and outage times" in page
+
+
+@pytest.mark.slow
+def test_the_command_waits_for_slow_nodes_and_says_once_that_one_is_late(cluster, monkeypatch):
+    slow_down_files(monkeypatch, 25)
+    result = cluster.run("audit", "-v")
+    assert "Waiting for the facts of n1, n2" in result.stderr and "passed       local-file-broken" in result.stdout
+    monkeypatch.setattr("agent.host.health.link_ages.LinkAgeTracker.read_requests", lambda *_: False)
+    monkeypatch.setattr("agent.cli.commands.audit.group.MAX_WAITS", 2)
+    assert cluster.run("audit").stdout.count("did not read its facts again") == 1
+
+
+@pytest.mark.slow
+def test_strict_examines_this_host_in_maintenance(cluster, monkeypatch):
+    cluster.run("node", "maintenance", "n1", "on", "--reason", "reboot")
+    cluster.run("audit", "--strict")
+    assert cluster.run("audit", "--strict", "--no-refresh", check=False).returncode == 2
+    file = cluster.directory / "n1/etc/conf.d/local.conf"
+    file.write_text("defaults {\n no_path_retrys 18\n}\n")
+    assert [cluster.run("audit", *words, check=False).returncode for words in ((), ("--strict",))] == [0, 1]
+    file.unlink()
+    unchecked = check(MAP_NOT_PERSISTENT, NotChecked("n1", "unreadable"), about_boot=True)
+    monkeypatch.setattr("agent.features.audit.report.cluster.CHECKS", (*CHECKS, unchecked))
+    result = cluster.run("audit", "--strict", "--json", check=False)
+    assert (result.returncode, json.loads(result.stdout)["strict"]) == (1, {"node": "n1", "not_checked": [MAP_NOT_PERSISTENT]})
+    cluster.run("audit", "--strict", on="n2")
