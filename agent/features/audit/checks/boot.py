@@ -130,6 +130,7 @@ CHECKS: tuple[Check, ...] = (
         "After a reboot, the LUNs are missing or have no failover",
         boot_logins.services,
         needs=(BootFacts,),
+        about_boot=True,
     ),
     Check(
         codes.SESSION_NOT_PERSISTENT,
@@ -138,6 +139,7 @@ CHECKS: tuple[Check, ...] = (
         "After a reboot, the session's paths are missing",
         boot_logins.sessions,
         needs=(BootFacts,),
+        about_boot=True,
     ),
     Check(
         codes.RECORD_WITHOUT_SESSION,
@@ -154,6 +156,7 @@ CHECKS: tuple[Check, ...] = (
         "After a reboot, the array may refuse the login or present other LUNs",
         boot_logins.initiator_names,
         needs=(BootFacts,),
+        about_boot=True,
     ),
     Check(
         codes.MAP_NOT_PERSISTENT,
@@ -162,6 +165,7 @@ CHECKS: tuple[Check, ...] = (
         "After a reboot, the map's users do not start, or use one path without failover",
         _maps,
         needs=(BootLunFacts,),
+        about_boot=True,
     ),
     Check(
         codes.GUEST_VG_ACTIVE,

@@ -168,6 +168,11 @@ def test_strict_needs_the_checks_for_a_reboot_that_apply_to_this_host(item, daem
     assert bool(outline.blocking_checks(report_of(late, item, strict_node="n1"))) == item.about_boot
 
 
+def test_strict_fails_if_the_logins_cannot_be_read():
+    report = report_of(evidence_of(n1=host(boot=BootFacts(iscsi_unknown="unreadable"))), *CHECKS, strict_node="n1")
+    assert SESSION_NOT_PERSISTENT in outline.blocking_checks(report)
+
+
 def test_the_diagram_folds_many_equal_nodes_but_not_one_that_differs():
     names = [f"<n{number}>" for number in range(MAX_DRAWN_NODES + 2)]
     links = [{"node": name, "host_port": f"{name}/p", "array_port": "a", "state": "up", "paths_down": 0} for name in names]
