@@ -1,8 +1,17 @@
 """The table of all checks, in the order of the report."""
 
 from agent.features.audit.check import Check
-from agent.features.audit.checks import boot, files, paths, usable
+from agent.features.audit.checks import boot, files, iscsid, paths, usable
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK, SAN_CHECK
 from agent.features.audit.checks.peers import table as peers
 
-CHECKS: tuple[Check, ...] = (*peers.CHECKS, *files.CHECKS, *boot.CHECKS, *paths.CHECKS, *usable.CHECKS, SAN_CHECK, DOCTOR_CHECK)
+CHECKS: tuple[Check, ...] = (
+    *peers.CHECKS,
+    *files.CHECKS,
+    *boot.CHECKS,
+    *iscsid.CHECKS,
+    *paths.CHECKS,
+    *usable.CHECKS,
+    SAN_CHECK,
+    DOCTOR_CHECK,
+)

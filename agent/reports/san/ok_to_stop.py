@@ -26,6 +26,7 @@ from agent.reports.san.stop_evidence import UPGRADE_HERE, node_ages, report_doub
 from agent.responses.cells import GuestsJson
 from agent.responses.ok_to_stop import LossJson, OkToStopJson
 from apply.cells.audit.facts import read_facts
+from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PathFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
 from store.document import SAN_PREFIX
@@ -134,6 +135,7 @@ def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: C
         ignored_luns=_ignored_luns(view, san, request.ignore_luns),
         level=view.config.level,
         probes={name: read_facts(view.cell(name, AUDIT_FACTS, PathFacts.SUBJECT), PathFacts) for name in view.fresh_nodes()},
+        iscsid={name: read_facts(view.cell(name, AUDIT_FACTS, IscsidFacts.SUBJECT), IscsidFacts) for name in view.fresh_nodes()},
         agentless=agentless,
     )
 

@@ -18,7 +18,8 @@ from apply.cells.audit.boot import (
     Start,
     Uplink,
 )
-from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.facts import Facts, facts_cell
+from apply.cells.audit.iscsid import IscsidFacts
 
 BOOT_FACTS = (
     BootFacts(
@@ -37,13 +38,14 @@ BOOT_FACTS = (
         guest_groups=[GuestGroup("vg", ["vg-root"], ["data"], ["3600a"])],
     ),
 )
-BOOT_SAMPLES: dict[str, BootFacts | BootLunFacts] = {
+BOOT_SAMPLES: dict[str, Facts] = {
     "boot": BOOT_FACTS[0],
     "boot-luns": BOOT_FACTS[1],
     "more-boot": BootFacts(logins=[Logins("10.0.1.10:3260", "default", Login.LEADING, targets=["iqn.2001-05.com.example:a"])]),
     "more-boot-luns": BootLunFacts(groups=[LunGroup(60, RENAMED, luns=["3600a"])]),
     "no-device": BootFacts(logins=[Logins("10.0.1.10:3260", "if1", Login.NO_DEVICE, targets=["iqn.2001-05.com.example:a"])]),
     "unused-interface": BootLunFacts(groups=[LunGroup(60, uplink=Uplink("eth1", unused=["eth2"]), luns=["3600a"])]),
+    "iscsid": IscsidFacts(2, stopped=True, firmware_portals=["10.0.3.10:3260"]),
 }
 
 

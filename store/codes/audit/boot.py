@@ -59,3 +59,9 @@ OUTAGE_TOLERANCE = AUDIT_BOOT_CODES.info(
     "die Zeit, für die eine LUN I/O zurückhält, wenn alle Pfade ausgefallen sind",
     "To change the time, set `no_path_retry`",
 )
+SESSIONS_WITHOUT_ISCSID = AUDIT_BOOT_CODES.warning(
+    "sessions-without-iscsid",
+    "the host has iSCSI sessions, but iscsid is not running",
+    "der Host hat iSCSI-Sitzungen, aber iscsid läuft nicht",
+    "Run `systemctl start iscsid`. It takes over the existing sessions",
+)

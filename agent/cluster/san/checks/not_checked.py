@@ -7,6 +7,7 @@ from typing import NamedTuple
 from agent.cluster.san.arrays.contradictions import informative_groups
 from agent.cluster.san.checks.dependence import medium
 from agent.cluster.san.checks.exposure import Exposures
+from agent.cluster.san.checks.iscsid import why_iscsid_unchecked
 from agent.cluster.san.checks.question import Question
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link, PartKind
@@ -48,6 +49,16 @@ def unproven_paths(san: San, probes: Probes, links: Iterable[Link]) -> Iterator[
             by_reason["mtu-probe", link.array_port, reason].append(link)
     for (code, port, reason), unproven in by_reason.items():
         yield Unchecked(code, f"whether the paths from {_nodes(san, unproven)} to {san.port_name(port)} carry large frames: {reason}")
+
+
+def unchecked_iscsid(san: San, question: Question, links: Iterable[Link]) -> Iterator[Unchecked]:
+    """Yield the nodes on whose iSCSI links an answer relies although iscsid may be stopped."""
+    by_reason = defaultdict(list)
+    for link in sorted(links):
+        if reason := why_iscsid_unchecked(question.iscsid, link):
+            by_reason[reason].append(link)
+    for reason, unproven in by_reason.items():
+        yield Unchecked("iscsid", f"whether iscsid is running on {_nodes(san, unproven)}: {reason}")
 
 
 def _unverified_labels(san: San) -> Iterator[Unchecked]:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from agent.cluster.san.checks.agentless import check_agentless
 from agent.cluster.san.checks.dependence import WAIT, Dependence, Doubt
-from agent.cluster.san.checks.not_checked import Unchecked, unchecked_facts, unproven_paths
+from agent.cluster.san.checks.not_checked import Unchecked, unchecked_facts, unchecked_iscsid, unproven_paths
 from agent.cluster.san.checks.other_disks import may_carry_ip, pathless_links, unrelated_luns
 from agent.cluster.san.checks.path_doubts import PathDoubts
 from agent.cluster.san.checks.question import Question
@@ -125,6 +125,7 @@ class _Check:
                 *(Unchecked("local-disks", text) for text in self._unrelated.texts(name_of)),
                 *unchecked_facts(self._san, question, self._paths.exposures),
                 *unproven_paths(self._san, self._paths.probes, self._counted_links),
+                *unchecked_iscsid(self._san, question, self._counted_links),
                 *agentless.not_checked,
             ),
         )

@@ -5,6 +5,7 @@ from math import inf
 
 from agent.cluster.san.checks.dependence import WAIT, Dependence, Doubt, Exposure, needs_end_of_maintenance
 from agent.cluster.san.checks.exposure import Exposures
+from agent.cluster.san.checks.iscsid import iscsid_doubt
 from agent.cluster.san.checks.partners import endangered_ports
 from agent.cluster.san.checks.question import DEFAULT_SETTLE_SECONDS, Question
 from agent.cluster.san.graph import LinkState, San
@@ -43,7 +44,7 @@ class PathDoubts:
 
     def of(self, link: Link, path: SanPath) -> Doubt | None:
         """Return why the path does not count, or None if it counts."""
-        if doubt := self.exposure(link).doubt or self._maintenance_doubt(link):
+        if doubt := self.exposure(link).doubt or self._maintenance_doubt(link) or iscsid_doubt(self._question.iscsid, link):
             return doubt
         if self.probes.loses_large_frames(link):
             why = f"it loses large frames on the way to {self._san.port_name(link.array_port)}"

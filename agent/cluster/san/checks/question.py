@@ -9,6 +9,7 @@ from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.parts import Link, Part
 from agent.cluster.san.paths import SanNode
 from apply.cells.audit.facts import Reading
+from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PathFacts
 from apply.cells.direct_disks import PathlessStorage
 from apply.config.agentless_nodes import AgentlessNodes
@@ -56,6 +57,8 @@ class Question:
     """The cluster's feature level."""
     probes: Mapping[str, Reading[PathFacts]] = field(default_factory=dict)
     """The results of the MTU probe on the nodes that have a current report."""
+    iscsid: Mapping[str, Reading[IscsidFacts]] = field(default_factory=dict)
+    """The state of iscsid on the same nodes."""
     agentless: AgentlessNodes = field(default_factory=AgentlessNodes)
 
     def leaves_out(self, node: SanNode) -> bool:

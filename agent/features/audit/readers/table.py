@@ -1,6 +1,14 @@
 """The table of all sources of the audit's facts."""
 
-from agent.features.audit.readers import boot, files, names, paths, peers, usable
+from agent.features.audit.readers import boot, files, iscsid, names, paths, peers, usable
 from agent.host.readers.source import Source
 
-SOURCES: tuple[Source, ...] = (*peers.SOURCES, *files.SOURCES, *names.SOURCES, *boot.SOURCES, *paths.SOURCES, *usable.SOURCES)
+SOURCES: tuple[Source, ...] = (
+    *peers.SOURCES,
+    *files.SOURCES,
+    *names.SOURCES,
+    *boot.SOURCES,
+    *iscsid.SOURCES,
+    *paths.SOURCES,
+    *usable.SOURCES,
+)

@@ -79,14 +79,14 @@ class BootHost(IscsiTree):
         mpath = Map(WWID, "data", queueing=self.queueing, features=self.features, vend="LIO", prod="disk", path_groups=(group,))
         return DaemonSnapshot(1, read_conf(self.loaded), Topology((mpath,)), {})
 
-    async def facts(self):
+    async def facts(self, sources=SOURCES):
         root = self.root
         settings = SimpleNamespace(simulated_root=root, storage_cfg=root / "etc/pve/storage.cfg", proxmox_dir=root / "etc/pve")
         access = SimpleNamespace(
             is_real=False, is_proxmox_host=False, programs=self.programs, paths=HostPaths(root / "etc/multipath", root)
         )
         host = SimpleNamespace(node="n1", settings=settings, access=access, snapshot=self.snapshot, is_local=True)
-        return [await source.reader(host).read(True) for source in SOURCES]
+        return [await source.reader(host).read(True) for source in sources]
 
     async def results(self, config=None, cells=(), **others):
         evidence = evidence_of(config, n1=[*await self.facts(), *cells], **others)

@@ -1,0 +1,31 @@
+"""The check that iSCSI sessions return after an interruption. The kernel detects a lost connection, but only iscsid logs in again."""
+
+from collections.abc import Iterator
+
+from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.iscsid import IscsidFacts
+from store.codes.audit.boot import SESSIONS_WITHOUT_ISCSID
+
+
+def _iscsid(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(IscsidFacts).items():
+        if facts.unknown:
+            yield NotChecked(node, facts.unknown)
+        elif facts.sessions:
+            yield Examined(node, facts.sessions)
+        if facts.stopped:
+            yield Warn(node, "iscsid is not running, so no iSCSI session returns after an interruption", broken=True)
+
+
+CHECKS = (
+    Check(
+        SESSIONS_WITHOUT_ISCSID,
+        "iscsid is running on every host with iSCSI sessions",
+        "iscsid läuft auf jedem Host mit iSCSI-Sitzungen",
+        "A path that fails stays down, even after its portal has returned",
+        _iscsid,
+        needs=(IscsidFacts,),
+        in_status=True,
+    ),
+)
