@@ -19,6 +19,7 @@ from agent.host.removal_gate import RemovalGate
 from agent.host.shared_state import HostState
 from agent.responses.host import ApplyOutcomeJson
 from apply.cells.apply_outcome import (
+    WITHOUT_MAP,
     ApplyError,
     ApplyOutcome,
     ApplyState,
@@ -255,7 +256,9 @@ class ApplyLoop:
         elif changed:  # otherwise only unrelated edits advanced the clock, which is not worth reporting
             self._applied_clock = reported_clock(desired.clock)
         state = ApplyState.HELD if desired.held and outcome.state is ApplyState.IN_SYNC else outcome.state
-        self._state.awaited_maps = self._reconciler.awaiting_paths
+        # Otherwise, the error of a map that was only late would remain until the backoff ends.
+        late_maps = {error.wwid for error in outcome.errors if error.code in WITHOUT_MAP}
+        self._state.awaited_maps = self._reconciler.awaiting_paths | late_maps
         self._publish(msgspec.structs.replace(outcome, state=state, applied_clock=self._applied_clock), config if untouched else None)
         if waiter is not None and not waiter.done():
             waiter.set_result(None)

@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 
 from store.codes.entry import Code
 from store.codes.finding import Finding
-from store.codes.host import APPLY_BEHIND, WWID_CREATE_FAILED
+from store.codes.host import APPLY_BEHIND, WWID_BLACKLISTED, WWID_CREATE_FAILED
 from store.codes.table import hint_for, needs_action
 from store.health.cells import MULTIPATH_APPLY, Cell
 from store.health.detail import Detail
@@ -24,6 +24,8 @@ BEHIND_SECONDS = 60.0
 MAP_GRACE_SECONDS = 20.0
 MAP_GRACE_TRIES = 3
 """How many seconds and applies multipathd may take to create the map of a newly allowed LUN before that counts as an error."""
+WITHOUT_MAP = frozenset({WWID_BLACKLISTED, WWID_CREATE_FAILED})
+"""The errors of a LUN whose disks the host has, but for which multipathd has no map."""
 
 
 class ApplyState(enum.StrEnum):

@@ -1,10 +1,11 @@
 """The grace period after boot, in which paths, sessions and volume groups that have not come up yet are not problems."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 import msgspec
 
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from apply.cells.apply_outcome import WITHOUT_MAP, ApplyDetail, ApplyState, ReportedError
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.health.nvme.cells import ANA_LOST
@@ -21,11 +22,12 @@ from store.codes.maps import (
     NAMESPACE_LOST,
     NO_OPTIMIZED,
     NO_PATHS,
+    PATH_LEFT_OUT,
     PATH_LOST,
     SINGLE_PATH,
 )
 from store.codes.storages import PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, SESSION_MISSING
-from store.health.cells import NVME_SUBSYSTEM, Cell
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.health.matrix import CellState
 
 _FEWER_PATHS = frozenset(
@@ -38,6 +40,7 @@ _FEWER_PATHS = frozenset(
         NAMESPACE_LOST,
         NO_OPTIMIZED,
         NO_PATHS,
+        PATH_LEFT_OUT,  # The kernel has the disk, but udev has not passed it to multipathd yet.
         PATH_LOST,
         SINGLE_PATH,
     }
@@ -61,7 +64,9 @@ class BootGrace:
         if not booting:
             self._seen_paths.clear()
             return list(cells)
-        return [self._mask_cell(cell) for cell in cells]
+        masked = [self._mask_cell(cell) for cell in cells]
+        lost = {cell.id for cell in masked if cell.kind == MULTIPATH_MAP and cell.state == CellState.MISSING}
+        return [_without_late_maps(cell, lost) if cell.kind == MULTIPATH_APPLY else cell for cell in masked]
 
     def _mask_cell(self, cell: Cell) -> Cell:
         if self._is_late(cell):
@@ -91,3 +96,21 @@ class BootGrace:
             self._seen_paths[cell.key] = ever_present
         only_lacks_paths = (detail.health or cell.state) in _UNHEALTHY and _FEWER_PATHS.issuperset(reasons) and IO_HANGS not in detail.flags
         return only_lacks_paths and not detail.paths["failed"] and ever_present == present
+
+
+def _without_late_maps(cell: Cell, lost: Collection[str]) -> Cell:
+    """Return the apply's cell without the errors of maps that have not come up yet. The `lost` maps were there before.
+
+    An apply cannot distinguish a blacklisted disk from one that waits for udev.
+    """
+    if WITHOUT_MAP.isdisjoint(cell.reasons):
+        return cell
+    detail = cell.read(ApplyDetail)
+    errors = [error for error in detail.errors if error.code not in WITHOUT_MAP or error.wwid in lost]
+    if errors:
+        remaining = {error.code for error in errors}
+        reasons = tuple(code for code in cell.reasons if code in remaining or code not in WITHOUT_MAP)
+        return msgspec.structs.replace(cell, reasons=reasons, detail=msgspec.structs.replace(detail, errors=errors).to_plain())
+    note = ReportedError(HOST_STARTING, "the host has just booted, and some LUNs have no map yet", since=detail.errors[0].since)
+    detail = msgspec.structs.replace(detail, state=ApplyState.PENDING.value, errors=[], notes=[note, *detail.notes])
+    return msgspec.structs.replace(cell, state=CellState.PENDING.value, reasons=(), detail=detail.to_plain())

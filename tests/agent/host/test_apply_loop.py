@@ -12,6 +12,7 @@ from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.reconcile.backoff import INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS
 from scripts.memory_records import MemoryRecords
+from store.codes.entry import Code
 from store.codes.host import WWID_CREATE_FAILED
 from store.errors import UnavailableError
 
@@ -59,6 +60,13 @@ async def test_a_failure_is_retried_with_backoff() -> None:
         await FixedOutcomeLoop(ApplyState.FAILED).delays(7)
         == [INITIAL_BACKOFF_SECONDS * 2**n for n in range(5)] + [MAX_BACKOFF_SECONDS] * 2
     )
+
+
+async def test_a_missing_map_is_awaited_so_that_its_error_ends_when_it_appears() -> None:
+    errors = (ApplyError(Code("wwid-blacklisted"), "", wwid="late"), ApplyError(Code("alias-conflict"), "", wwid="other"))
+    loop = FixedOutcomeLoop(ApplyState.FAILED, errors)
+    await loop.delays(1)
+    assert loop._state.awaited_maps == {"late"}
 
 
 async def test_a_map_in_use_is_rechecked_as_often_as_a_host_in_sync() -> None:

@@ -3,6 +3,7 @@
 import pytest
 
 from agent.host.health.boot_grace import BootGrace
+from apply.cells.apply_outcome import ApplyDetail, ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.cells.multipath_map import no_paths
 from store.codes.entry import Code
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
@@ -88,3 +89,26 @@ def test_a_namespace_path_that_is_not_scanned_yet_is_late_but_an_inaccessible_on
     one = subsystem("degraded", a="optimized")
     assert states(one, subsystem("healthy", a="optimized", b="optimized"), one) == ["pending", "healthy", "degraded"]
     assert states(subsystem("degraded", a="optimized", b="inaccessible")) == ["degraded"]
+
+
+def test_a_disk_that_waits_for_udev_is_late() -> None:
+    left_out = a_map("a", reasons=("path-left-out", "path-lost", "single-path"))
+    assert states(left_out, a_map("a", "b", state="healthy", reasons=()), left_out) == ["pending", "healthy", "degraded"]
+
+
+def failed_apply(*codes: str) -> Cell:
+    return apply_cell(ApplyOutcome(ApplyState.FAILED, "digest", errors=tuple(ApplyError(Code(code), "", wwid="x") for code in codes)), 1.0)
+
+
+@pytest.mark.parametrize("code", ["wwid-blacklisted", "wwid-create-failed"])
+def test_an_apply_does_not_fail_for_a_late_map(code: str) -> None:
+    boot, failed = BootGrace(), failed_apply(code)
+    missing, present = cell("missing", "blacklisted", kind=MULTIPATH_MAP), a_map("a", "b", state="healthy", reasons=())
+    for lun in (missing, present):
+        _, masked = boot.mask([lun, failed], booting=True)
+        detail = masked.read(ApplyDetail)
+        assert (masked.state, masked.reasons, detail.state, detail.errors) == ("pending", (), "pending", [])
+    _, mixed = boot.mask([present, failed_apply(code, "alias-conflict")], booting=True)
+    assert mixed == failed_apply("alias-conflict")
+    assert boot.mask([missing, failed], booting=True) == [missing, failed], "the map was there, and is lost"
+    assert boot.mask([missing, failed], booting=False) == [missing, failed]
