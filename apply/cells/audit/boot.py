@@ -13,6 +13,7 @@ from store.health.detail import Detail
 UNLIMITED = -1
 NOT_ALLOWED = "wwids"
 RENAMED = "renamed"
+FIRMWARE, PROXMOX, LIBVIRT = "firmware", "proxmox", "libvirt"
 
 
 class Start(StrEnum):
@@ -67,6 +68,12 @@ class Logins(Detail, frozen=True):
     state: Login = Login.MANUAL
     portal_group: str = ""
     targets: Sequence[str] = ()
+    owner: str = ""
+    """The program that logs in to these targets: `FIRMWARE`, `PROXMOX` or `LIBVIRT`. Unless the state is `MANAGED`, that is not enough."""
+    in_fstab: bool = False
+    """Whether /etc/fstab mounts a LUN of the sessions before the `owner` starts."""
+    guests: Sequence[str] = ()
+    """The first guests that start at boot and need a LUN that has only late sessions, such as these."""
 
     @property
     def has_session(self) -> bool:
@@ -94,6 +101,9 @@ class BootFacts(Facts, frozen=True):
     iscsi_unknown: str = ""
     owner_unknown: str = ""
     """Why a session without an automatic record may be logged in again nevertheless."""
+    fstab_unknown: str = ""
+    guests_unknown: str | None = None
+    """None if the node's version reports neither the owners nor the users of its sessions."""
 
 
 class Uplink(Detail, frozen=True):

@@ -14,6 +14,7 @@ from apply.host.pmxcfs import run_reader
 from apply.host.run_command import ProgramRunner
 from apply.syntax.storage_cfg import lun_link, read_storage_cfg
 from apply.tasks.inspection.boot_files import Reference, words_of
+from apply.tasks.inspection.boot_guests import PROXMOX_LINE, libvirt_boot_disks, proxmox_boot_disks
 from apply.tasks.inspection.libvirt import libvirt_references
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
@@ -22,6 +23,7 @@ from store.threads import run_in_thread
 
 READ_SECONDS = 10.0
 _MISSING = "No such file or directory"
+_GREP = ("grep", "--recursive", "--with-filename", "--text", "--include=*.conf", "--extended-regexp")
 _DISK_LINE = r"^((ide|sata|scsi|virtio|efidisk|tpmstate|unused|mp|dev)[0-9]+|rootfs|args|lxc\.mount\.entry) *[:=].*(/dev/|scsi-|mpath-)"
 _GUEST_LINE = re.compile(r"/(local|nodes/[^/]+)/(qemu-server|lxc)/([0-9]+)\.conf:[\w.]+ *[:=](.*)")
 _CLUSTER_WIDE = re.compile(r"/dev/(?:disk/by-id/|mapper/(?!mpath[a-z]+\b))")
@@ -58,9 +60,8 @@ class Hypervisors(NamedTuple):
             of_libvirt = await run_in_thread(libvirt_references, self.root)
             references += [entry for entry in of_libvirt if entry.device.startswith("/dev/")]
             if self.proxmox_dir is not None:
-                grep = ("grep", "--recursive", "--with-filename", "--text", "--include=*.conf", "--extended-regexp", _DISK_LINE)
                 others = () if self.own_guests_only else (f"{self.proxmox_dir}/nodes",)
-                lines = await self._output(*grep, *others, f"{self.proxmox_dir}/local/")
+                lines = await self._output(*_GREP, _DISK_LINE, *others, f"{self.proxmox_dir}/local/")
                 references += await run_in_thread(list, _proxmox_references(lines))
             text = await self._output("cat", str(self.storage_cfg), optional=True) if self.storage_cfg is not None else ""
             if self.follow_links:
@@ -73,6 +74,14 @@ class Hypervisors(NamedTuple):
             if storage.type == "iscsi" and storage.target and not storage.disable:
                 targets[storage.target.lower()] = storage.id
         return HypervisorFacts(references, targets, storage_cfg=text)
+
+    async def boot_disks(self, facts: HypervisorFacts, proxmox_dir: Path | None) -> list[Reference]:
+        """Return the disks of this host's guests that start at boot, given the result of `read`. Raises UnavailableError."""
+        references = await run_in_thread(libvirt_boot_disks, facts.references, self.root)
+        if proxmox_dir is not None:
+            lines = await self._output(*_GREP, PROXMOX_LINE, f"{proxmox_dir}/local/")
+            references += await run_in_thread(proxmox_boot_disks, lines, facts.storage_cfg)
+        return references
 
     async def _linked_devices(self, files: Sequence[Reference]) -> list[Reference]:
         """Return the entries whose file is a symbolic link into /dev, with that device. A subprocess follows them, as NFS can hang."""

@@ -2,18 +2,20 @@
 
 import os
 import re
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from apply.cells.audit.boot import Login, Logins
+from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, Login, Logins
 from apply.host.iscsi.sessions import SOFTWARE_DRIVER, SessionDetail
-from apply.host.sysfs import read_or_empty
 from apply.multipathd.topology import sanitize
 from apply.options.portals import DEFAULT_INTERFACE
 from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord
+from apply.volumes.boot.login_owners import firmware_portals, libvirt_pools, pool_logs_in
+from apply.volumes.boot.session_stacks import NamedDevices, session_devices
 from apply.volumes.inventory.reader import Inventory
 
 _PLATFORMS = {
@@ -23,7 +25,7 @@ _PLATFORMS = {
 }
 """The platforms that log in whenever they attach a volume, and the files that reveal each."""
 _PLATFORM_MOUNT = re.compile(r"kubelet|/kubernetes\.io")
-_LIBVIRT_TARGET = re.compile(r"""<device\s+path=["']([^"']+)""")
+_MAX_GUESTS = 3
 FIRMWARE_DRIVER = "qla4xxx"
 """The driver of adapters that store their targets and log in without iscsid."""
 
@@ -36,27 +38,43 @@ def volume_platform(root: Path) -> str:
     return ""
 
 
-class LoginScan:
-    """One comparison. `proxmox_targets` are the lower-case targets of the host's Proxmox VE storages. All calls block."""
+class BootUsers(NamedTuple):
+    """The users of a host's sessions at boot. The devices are paths in /dev."""
 
-    def __init__(self, root: Path, sessions: Sequence[SessionDetail], settings: IscsiSettings, proxmox_targets: Collection[str]) -> None:
+    proxmox_targets: Collection[str] = ()
+    """The lower-case targets of the host's Proxmox VE storages."""
+    fstab_devices: Collection[str] = ()
+    guests_by_device: Mapping[str, str] = {}
+
+
+class LoginScan:
+    """One comparison. `has_login_service` is whether the automatic records are logged in at boot. All calls block."""
+
+    def __init__(
+        self, root: Path, sessions: Sequence[SessionDetail], settings: IscsiSettings, users: BootUsers, *, has_login_service: bool
+    ) -> None:
         self.platform = volume_platform(root)
         self._root = root
         self._inventory = Inventory(root)
         self._sessions = sessions
         self._settings = settings
+        self._users = users
+        self._has_login_service = has_login_service
         self._records = {_key(record): record for record in settings.records}
-        self._firmware_targets = {read_or_empty(file).lower() for file in root.glob("sys/firmware/i*/target*/target-name")}
-        pools = "".join(map(read_or_empty, root.glob("etc/libvirt/storage/autostart/*.xml")))
-        self._hypervisor_targets = {*proxmox_targets, *_LIBVIRT_TARGET.findall(pools.lower())}
+        self._firmware_portals = firmware_portals(root)
+        self._pools = libvirt_pools(root)
+        self._fstab = NamedDevices(self._inventory, users.fstab_devices)
+        self._sessions_by_target: dict[str, list[SessionDetail]] = defaultdict(list)
+        for session in sessions:
+            self._sessions_by_target[session.target.lower()].append(session)
 
     def logins(self) -> list[Logins]:
         """Return the sessions and the records without one. A platform's are left out, because they come and go with its volumes."""
         targets: dict[Logins, set[str]] = defaultdict(set)
-        states: list[tuple[SessionDetail | NodeRecord, Login]] = [*self._session_states(), *self._idle_records()]
-        for entry, state in states:
-            group = entry.portal_group if state is Login.NO_RECORD and isinstance(entry, SessionDetail) else ""
-            targets[Logins(sanitize(entry.portal), sanitize(entry.interface), state, group)].add(sanitize(entry.target))
+        for session, logins in self._with_guests(list(self._session_logins())):
+            targets[logins].add(sanitize(session.target))
+        for record, state in self._idle_records():
+            targets[Logins(sanitize(record.portal), sanitize(record.interface), state)].add(sanitize(record.target))
         return [replace(logins, targets=sorted(names)) for logins, names in targets.items()]
 
     def other_initiators(self) -> list[str]:
@@ -68,24 +86,63 @@ class LoginScan:
                 names.add(sanitize(session.initiator))
         return sorted(names)
 
-    def _session_states(self) -> Iterator[tuple[SessionDetail, Login]]:
-        session_counts = Counter(session.target.lower() for session in self._sessions)
+    def _session_logins(self) -> Iterator[tuple[SessionDetail, Logins]]:
         for session in self._sessions:
-            record = self._records.get(_key(session))
+            owner = self._owner(session)
+            # Both hypervisors start after the mounts, which would wait for the session in vain.
+            in_fstab = owner in (PROXMOX, LIBVIRT) and bool(self._fstab.on(session))
             if self._lacks_device(session):
-                yield session, Login.NO_DEVICE
-            elif self._is_from_firmware(session) or session.target.lower() in self._hypervisor_targets:
-                yield session, Login.MANAGED
-            elif self.platform and not self._is_mounted_by_host(session):
+                state = Login.NO_DEVICE
+            elif owner and not in_fstab and (owner != LIBVIRT or self._pool_logs_in(session)):
+                state = Login.MANAGED
+            elif self.platform and not owner and not self._is_mounted_by_host(session):
                 continue
-            elif record is None:
-                yield session, Login.NO_RECORD
-            elif "automatic" in record.startup:
-                # Leading logins try only the named interfaces, and skip a target that already has a session.
-                can_lead = session.interface != DEFAULT_INTERFACE and session_counts[session.target.lower()] == 1
-                yield session, Login.LEADING if record.leading and not can_lead else Login.AUTOMATIC
             else:
-                yield session, Login.ON_BOOT if "onboot" in record.startup else Login.MANUAL
+                state = self._record_state(session)
+            group = session.portal_group if state is Login.NO_RECORD else ""
+            yield session, Logins(sanitize(session.portal), sanitize(session.interface), state, group, owner=owner, in_fstab=in_fstab)
+
+    def _owner(self, session: SessionDetail) -> str:
+        target = session.target.lower()
+        if self._is_from_firmware(session):
+            return FIRMWARE
+        if target in self._users.proxmox_targets:
+            return PROXMOX
+        return LIBVIRT if target in self._pools else ""
+
+    def _pool_logs_in(self, session: SessionDetail) -> bool:
+        """Return whether a libvirt pool restores the session. It does not log in if the target already has a session."""
+        target = session.target.lower()
+        siblings = self._sessions_by_target[target]
+        has_automatic_record = any(key[0] == target and "automatic" in record.startup for key, record in self._records.items())
+        if (has_automatic_record and self._has_login_service) or any(map(self._is_from_firmware, siblings)):
+            return False
+        return pool_logs_in(self._pools[target], session, {sibling.portal for sibling in siblings})
+
+    def _record_state(self, session: SessionDetail) -> Login:
+        record = self._records.get(_key(session))
+        if record is None:
+            return Login.NO_RECORD
+        if "automatic" in record.startup:
+            # Leading logins try only the named interfaces, and skip a target that already has a session.
+            can_lead = session.interface != DEFAULT_INTERFACE and len(self._sessions_by_target[session.target.lower()]) == 1
+            return Login.LEADING if record.leading and not can_lead else Login.AUTOMATIC
+        return Login.ON_BOOT if "onboot" in record.startup else Login.MANUAL
+
+    def _with_guests(self, entries: Sequence[tuple[SessionDetail, Logins]]) -> Iterator[tuple[SessionDetail, Logins]]:
+        """Add the guests whose disks no session provides before the guests start. A hypervisor logs in before it starts them."""
+
+        def is_early(logins: Logins) -> bool:
+            return bool(logins.owner) or (logins.state is Login.AUTOMATIC and self._has_login_service)
+
+        if all(is_early(logins) for _, logins in entries):
+            yield from entries
+            return
+        disks = NamedDevices(self._inventory, self._users.guests_by_device)
+        provided = {disk for session, logins in entries if is_early(logins) for disk in disks.on(session)}
+        for session, logins in entries:
+            guests = {sanitize(self._users.guests_by_device[disk]) for disk in disks.on(session) - provided}
+            yield session, replace(logins, guests=tuple(sorted(guests)[:_MAX_GUESTS]))
 
     def _idle_records(self) -> Iterator[tuple[NodeRecord, Login]]:
         connected = {_key(session) for session in self._sessions}
@@ -109,14 +166,13 @@ class LoginScan:
         return not os.path.lexists(self._root / "sys/class/net" / device)
 
     def _is_from_firmware(self, session: SessionDetail) -> bool:
-        return session.driver == FIRMWARE_DRIVER or session.target.lower() in self._firmware_targets
+        portals = self._firmware_portals.get(session.target.lower(), ())
+        return session.driver == FIRMWARE_DRIVER or session.portal in portals or "" in portals
 
     def _is_mounted_by_host(self, session: SessionDetail) -> bool:
         """Return whether the session carries a file system that is not a volume of the platform."""
-        inventory = self._inventory
-        disks = [device for disk in session.disks for device in inventory.with_partitions(disk)]
-        for device in (*disks, *inventory.above(disks)):
-            places = inventory.mount_points(device)
+        for device in session_devices(self._inventory, session):
+            places = self._inventory.mount_points(device)
             if places and not any(map(_PLATFORM_MOUNT.search, places)):
                 return True
         return False

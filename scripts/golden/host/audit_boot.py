@@ -6,6 +6,7 @@ import msgspec
 
 from apply.cells.audit.boot import (
     NOT_ALLOWED,
+    PROXMOX,
     RENAMED,
     UNLIMITED,
     BootFacts,
@@ -45,6 +46,13 @@ BOOT_SAMPLES: dict[str, Facts] = {
     "more-boot-luns": BootLunFacts(groups=[LunGroup(60, RENAMED, luns=["3600a"])]),
     "no-device": BootFacts(logins=[Logins("10.0.1.10:3260", "if1", Login.NO_DEVICE, targets=["iqn.2001-05.com.example:a"])]),
     "unused-interface": BootLunFacts(groups=[LunGroup(60, uplink=Uplink("eth1", unused=["eth2"]), luns=["3600a"])]),
+    "session-users": BootFacts(
+        logins=[
+            Logins("10.0.1.10:3260", "default", Login.MANUAL, targets=["iqn.2001-05.com.example:a"], owner=PROXMOX, in_fstab=True),
+            Logins("10.0.1.10:3260", "default", Login.MANUAL, targets=["iqn.2001-05.com.example:b"], guests=["VM 100"]),
+        ],
+        guests_unknown="",
+    ),
     "iscsid": IscsidFacts(2, stopped=True, firmware_portals=["10.0.3.10:3260"]),
 }
 

@@ -3,34 +3,42 @@
 No cure ends a session or restarts a daemon, so each is safe while I/O is running.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
-from agent.features.audit.check import NotChecked, Note, Result, Warn
+from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
-from apply.cells.audit.boot import BootFacts, Login, Logins, Service, Start
+from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, Service, Start
 from apply.config.expected_portals import is_enabled_on, target_of
 from apply.options.portals import DEFAULT_INTERFACE, TARGET_NAME
 from apply.volumes.boot.iscsi_settings import DEVICE_SETTING, STARTUP_SETTINGS
 from store.shell import shell_command
 
 _NAME_FILE = "/etc/iscsi/initiatorname.iscsi"
+_OLDER_VERSION = "the node runs an older version of Pathmesh, which does not report who needs each session at boot"
+_OWNERS = {PROXMOX: "Proxmox VE", LIBVIRT: "libvirt"}
 
 
 def services(evidence: AuditEvidence) -> Iterator[Result]:
     """Report the needed daemons that would not start."""
     for node, facts in evidence.facts(BootFacts).items():
+        judged = 0
         for daemon in facts.daemons:
             if daemon.start is Start.UNKNOWN:
                 yield NotChecked(node, f"the host has no systemd unit {daemon.unit}")
-            elif daemon.start is Start.ON_DEMAND:
-                yield Note(node, f"{daemon.unit} is disabled, but iscsiadm starts it through `iscsid.startup` in iscsid.conf")
-            elif daemon.start is Start.DISABLED and daemon.unit == "iscsid.service" and facts.iscsi_unknown:
+                continue
+            if daemon.start is Start.DISABLED and daemon.unit == "iscsid.service" and facts.iscsi_unknown:
                 yield NotChecked(node, facts.iscsi_unknown)
+                continue
+            judged += 1
+            if daemon.start is Start.ON_DEMAND:
+                yield Note(node, f"{daemon.unit} is disabled, but iscsiadm starts it through `iscsid.startup` in iscsid.conf")
             elif daemon.stays_stopped:
-                yield _service_warning(node, daemon)
+                yield service_warning(node, daemon)
+        yield from examined(node, judged)
 
 
-def _service_warning(node: str, service: Service, role: str = "") -> Warn:
+def service_warning(node: str, service: Service, role: str = "") -> Warn:
+    """Return the warning of a service that stays stopped. `role` follows its name."""
     enable = shell_command("systemctl", "enable", "--", service.unit)
     match service.start:
         case Start.MASKED:
@@ -51,34 +59,97 @@ def sessions(evidence: AuditEvidence) -> Iterator[Result]:
             yield NotChecked(node, facts.iscsi_unknown)
         if facts.platform:
             yield Note(node, f"{facts.platform} is assumed to log in again, except for file systems that the host itself has mounted")
-        yield from dict.fromkeys(_node_sessions(evidence, node, facts))
+        logins = _NodeLogins(evidence, node, facts)
+        verdicts = [list(logins.judge(entry, target)) for entry, target in _each_target(facts) if entry.has_session]
+        yield from dict.fromkeys(result for verdict in verdicts for result in verdict)
+        yield from examined(node, sum(not any(isinstance(result, NotChecked) for result in verdict) for verdict in verdicts))
 
 
-def _node_sessions(evidence: AuditEvidence, node: str, facts: BootFacts) -> Iterator[Result]:
-    configured = _pathmesh_logins(evidence, node)
-    unknown = facts.owner_unknown
-    if evidence.config is None and facts.agent is not None:
-        unknown = "the Pathmesh agent may log in, which only `pathmesh audit` without `--local` can check"
-    for logins, target in _each_target(facts):
-        is_automatic = logins.state is Login.AUTOMATIC
-        if not logins.has_session or logins.state is Login.MANAGED or (is_automatic and facts.login_service.start is Start.ENABLED):
-            continue
-        if logins.state is Login.NO_DEVICE:
+def examined(node: str, objects: int) -> Iterator[Examined]:
+    """Yield the number of objects that a check has judged, unless the node has none."""
+    if objects:
+        yield Examined(node, objects)
+
+
+class _NodeLogins:
+    """The programs that log in on one node."""
+
+    def __init__(self, evidence: AuditEvidence, node: str, facts: BootFacts) -> None:
+        self._node = node
+        self._facts = facts
+        self._configured = _pathmesh_logins(evidence, node)
+        self._configured_targets = {key[0] for key in self._configured}
+        self._unknown = facts.owner_unknown
+        if evidence.config is None and facts.agent is not None:
+            self._unknown = "the Pathmesh agent may log in, which only `pathmesh audit` without `--local` can check"
+
+    def judge(self, logins: Logins, target: str) -> Iterator[Result]:
+        """Yield the results of one session. There are none if it returns in time."""
+        node, facts = self._node, self._facts
+        is_configured = (target.lower(), logins.portal, logins.interface) in self._configured
+        if logins.state is Login.AUTOMATIC and facts.login_service.start is Start.ENABLED:
+            return
+        if logins.state is Login.MANAGED:
+            if facts.guests_unknown is None:
+                yield NotChecked(node, _OLDER_VERSION)
+            elif facts.fstab_unknown and logins.owner != FIRMWARE:
+                yield NotChecked(node, facts.fstab_unknown)
+            elif logins.owner == LIBVIRT and not is_configured and target.lower() in self._configured_targets:
+                name = _describe(logins, target)
+                problem = f"libvirt does not log in to {name} if Pathmesh has logged in at another portal first"
+                yield Warn(node, problem, f"Run `{_make_automatic(logins, target)}`", key=name)
+        elif logins.state is Login.NO_DEVICE:
             show = shell_command("iscsiadm", "-m", "iface", "-I", logins.interface)
             problem = f"the interface record {logins.interface} is bound to a network interface that does not exist"
             yield Warn(node, problem, f"Show the record with `{show}`, and correct its `{DEVICE_SETTING}`", key=logins.interface)
-        elif (target.lower(), logins.portal, logins.interface) in configured:
-            if facts.agent is not None and facts.agent.stays_stopped:
-                yield _service_warning(node, facts.agent, ", which logs in to the configured storages,")
-        elif unknown:
-            yield NotChecked(node, f"open-iscsi does not log in to all sessions at boot, and {unknown}")
+        elif is_configured:
+            yield self._agent_login(logins, target)
+        elif self._unknown:
+            yield NotChecked(node, f"open-iscsi does not log in to all sessions at boot, and {self._unknown}")
         else:
-            if not is_automatic:
-                yield _manual_session(node, logins, target)
-            if facts.login_service.stays_stopped:
-                yield _service_warning(node, facts.login_service, ", which logs in to the automatic records,")
-            elif facts.login_service.start is Start.UNKNOWN:
+            yield from self._obstacles(logins, target)
+            if facts.login_service.start is Start.UNKNOWN:
                 yield NotChecked(node, "the host has no systemd unit that logs in to the automatic records")
+
+    def _agent_login(self, logins: Logins, target: str) -> Result:
+        """Return the result of a session that only the agent logs in. No unit waits for that login."""
+        node, facts, name = self._node, self._facts, _describe(logins, target)
+        if facts.agent is not None and facts.agent.stays_stopped:
+            return service_warning(node, facts.agent, ", which logs in to the configured storages,")
+        cures = [warning.cure for warning in self._obstacles(logins, target)]
+        cure = ". ".join(cures) or "Enable a service that logs in to open-iscsi's automatic records"
+        if logins.guests:
+            problem = f"only Pathmesh logs in to {name}, which can be too late for the start of {', '.join(logins.guests)}"
+            return Warn(node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests may not start")
+        if facts.guests_unknown != "":
+            return NotChecked(node, facts.guests_unknown or _OLDER_VERSION)
+        return Note(node, f"only Pathmesh logs in to {name}, and remote-fs.target does not wait for that. {cure}")
+
+    def _obstacles(self, logins: Logins, target: str) -> Iterator[Warn]:
+        """Yield the reasons why open-iscsi does not log in a session at boot."""
+        if logins.state is not Login.AUTOMATIC:
+            yield _with_owner(_manual_session(self._node, logins, target), logins, target, self._facts.logins)
+        if self._facts.login_service.stays_stopped:
+            yield service_warning(self._node, self._facts.login_service, ", which logs in to the automatic records,")
+
+
+def _with_owner(warning: Warn, logins: Logins, target: str, all_logins: Sequence[Logins]) -> Warn:
+    """Add why the hypervisor's login is not enough, and the steps that keep the hypervisor from undoing the cure."""
+    if logins.owner not in _OWNERS:
+        return warning
+    why, cure = "libvirt's pool logs in to one portal, and only if the target has no session yet", warning.cure
+    if logins.in_fstab:
+        why = f"/etc/fstab needs its LUN before {_OWNERS[logins.owner]} logs in"
+    if logins.owner == PROXMOX:
+        cure += ". A discovery by Proxmox VE resets the record, so also set node.startup to automatic in /etc/iscsi/iscsid.conf"
+    for other in all_logins:
+        if other.owner == LIBVIRT and other.state is Login.MANAGED and target in other.targets:
+            cure += f". The pool then no longer logs in, so also run `{_make_automatic(other, target)}`"
+    return warning._replace(evidence=f"{warning.evidence}, and {why}", cure=cure)
+
+
+def _make_automatic(logins: Logins, target: str) -> str:
+    return _iscsiadm(logins, target, "-o", "update", "-n", "node.startup", "-v", "automatic")
 
 
 def _pathmesh_logins(evidence: AuditEvidence, node: str) -> set[tuple[str, str, str]]:
@@ -98,7 +169,7 @@ def _manual_session(node: str, logins: Logins, target: str) -> Warn:
     if logins.state is Login.LEADING:
         cure = f"Run `{_iscsiadm(logins, target, '-o', 'update', '-n', 'node.leading_login', '-v', 'No')}`"
         return Warn(node, f"the session to {name} has node.leading_login = Yes, so open-iscsi may skip it at boot", cure, key=name)
-    update = _iscsiadm(logins, target, "-o", "update", "-n", "node.startup", "-v", "automatic")
+    update = _make_automatic(logins, target)
     if logins.state is Login.NO_RECORD:
         cure = f"Run `{_iscsiadm(logins, target, '-o', 'new')}` and `{update}`. If the target requires CHAP, add the credentials too"
         return Warn(node, f"the session to {name} has no record", cure, key=name)
@@ -114,6 +185,7 @@ def records(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in by_node.items():
         if facts.iscsi_unknown:
             yield NotChecked(node, facts.iscsi_unknown)
+        yield from examined(node, sum(len(logins.targets) for logins in facts.logins))
         for logins, target in _each_target(facts):
             if logins.state is Login.IDLE_AUTOMATIC:
                 although = "it starts automatically"
@@ -133,6 +205,7 @@ def initiator_names(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(BootFacts).items():
         if facts.iscsi_unknown:
             yield NotChecked(node, facts.iscsi_unknown)
+        yield from examined(node, sum(len(logins.targets) for logins in facts.logins if logins.has_session))
         for name in facts.other_initiators:
             cure = ""
             if facts.initiator and TARGET_NAME.fullmatch(name):  # any other text could be a command for sed

@@ -5,6 +5,7 @@ import socket
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -18,6 +19,7 @@ from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import has_users, map_obstacles, queue_seconds
 from apply.syntax.storage_cfg import read_storage_cfg
+from apply.tasks.inspection.boot_files import read_references
 from apply.volumes.boot.guest_groups import active_groups, guest_groups
 from apply.volumes.boot.interfaces import SessionInterfaces
 from apply.volumes.boot.iscsi_settings import (
@@ -27,8 +29,9 @@ from apply.volumes.boot.iscsi_settings import (
     read_iscsi_settings,
     read_kernel_options,
 )
-from apply.volumes.boot.logins import FIRMWARE_DRIVER, LoginScan, volume_platform
+from apply.volumes.boot.logins import FIRMWARE_DRIVER, BootUsers, LoginScan, volume_platform
 from apply.volumes.boot.units import Units
+from apply.volumes.inventory.files import KernelFiles
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.usage import can_run_guests
 from store.errors import UnavailableError
@@ -36,6 +39,14 @@ from store.threads import run_in_thread
 
 GUEST_SCAN_SECONDS = 3600
 """How often all processes and guest configurations are scanned while the active volumes stay the same."""
+
+
+class _HypervisorUsers(NamedTuple):
+    """The users that the hypervisors' files name, and the reasons why their storages or their guests are unknown."""
+
+    users: BootUsers = BootUsers()
+    storages_unknown: str = ""
+    guests_unknown: str = ""
 
 
 class BootReader:
@@ -57,34 +68,51 @@ class BootReader:
         except UnavailableError as error:
             daemons = await run_in_thread(list, self._daemons(Units(self._root), sessions, None))
             return BootFacts(daemons, iscsi_unknown=sanitize(f"open-iscsi's files cannot be read ({error.message})"))
-        targets, unknown = await self._proxmox_targets() if sessions else ((), "")
-        return await run_in_thread(self._facts, sessions, settings, targets, unknown)
+        hypervisors = await self._hypervisor_users() if sessions else _HypervisorUsers()
+        return await run_in_thread(self._facts, sessions, settings, hypervisors)
 
-    async def _proxmox_targets(self) -> tuple[Collection[str], str]:
-        """Return the lower-case targets that Proxmox VE logs in to on this host, and the reason if they are unknown."""
+    async def _hypervisor_users(self) -> _HypervisorUsers:
         if not await run_in_thread(can_run_guests, self._root):
-            return (), ""
+            return _HypervisorUsers()
         from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
 
-        hypervisors = await Hypervisors(self._root, self._programs, None, self._host.settings.storage_cfg).read()
-        if self._host.access.is_proxmox_host and not hypervisors.storage_cfg:
-            return (), "Proxmox VE's storage.cfg cannot be read"
+        hypervisors = Hypervisors(self._root, self._programs, None, self._host.settings.storage_cfg)
+        facts, is_proxmox_host = await hypervisors.read(), self._host.access.is_proxmox_host
+        if is_proxmox_host and not facts.storage_cfg:
+            unreadable = "Proxmox VE's storage.cfg cannot be read"
+            return _HypervisorUsers(BootUsers(), unreadable, unreadable)
         names = (self._host.node, socket.gethostname().partition(".")[0])
-        storages = (await run_in_thread(read_storage_cfg, hypervisors.storage_cfg)).storages
+        storages = (await run_in_thread(read_storage_cfg, facts.storage_cfg)).storages
         targets = {storage.target.lower() for storage in storages if storage.type == "iscsi" and storage.is_enabled_on(names)}
-        return targets, sanitize(hypervisors.unknown)
+        proxmox_dir, guests_unknown = self._host.settings.proxmox_dir, facts.unknown
+        if is_proxmox_host and proxmox_dir is None:
+            guests_unknown = "the guests of Proxmox VE are not read, because the setting `multipath.storage_tools` is off"
+        try:
+            guests = {disk.device: disk.guest for disk in await hypervisors.boot_disks(facts, proxmox_dir)}
+        except UnavailableError as error:
+            guests, guests_unknown = {}, f"the configurations of guests cannot be read: {error.message}"
+        return _HypervisorUsers(BootUsers(targets, guests_by_device=guests), sanitize(facts.unknown), sanitize(guests_unknown))
 
-    def _facts(self, sessions: Sequence[SessionDetail], settings: IscsiSettings, targets: Collection[str], unknown: str) -> BootFacts:
+    def _fstab_devices(self) -> tuple[list[str], str]:
+        """Return the devices that /etc/fstab mounts at boot, and the reason if they are unknown."""
+        files = KernelFiles(self._root)
+        files.text("etc/fstab")  # `read_references` takes an unreadable file for an empty one
+        entries = (entry for entry in read_references(self._root) if entry.text.startswith("/etc/fstab"))
+        return [entry.device for entry in entries if not entry.on_demand], ", ".join(describe_unread(files.unread))
+
+    def _facts(self, sessions: Sequence[SessionDetail], settings: IscsiSettings, hypervisors: _HypervisorUsers) -> BootFacts:
         units = Units(self._root)
         daemons = list(self._daemons(units, sessions, settings))
         if not sessions and not settings.records:
             return BootFacts(daemons)
-        scan = LoginScan(self._root, sessions, settings, targets)
-        if scan.platform and not settings.initiator and not settings.records:
-            return BootFacts(daemons, iscsi_unknown=f"open-iscsi seems to run in a container of {scan.platform}")
         login_service = units.service("open-iscsi.service")
         if login_service.start is Start.UNKNOWN:
             login_service = units.service("iscsi.service", "iscsi-starter.service")
+        fstab_devices, fstab_unknown = self._fstab_devices()
+        users = hypervisors.users._replace(fstab_devices=fstab_devices)
+        scan = LoginScan(self._root, sessions, settings, users, has_login_service=not login_service.stays_stopped)
+        if scan.platform and not settings.initiator and not settings.records:
+            return BootFacts(daemons, iscsi_unknown=f"open-iscsi seems to run in a container of {scan.platform}")
         is_node = not self._host.is_local or os.path.lexists(self._root / "var/lib/pathmesh/pathmesh.db")
         return BootFacts(
             daemons=daemons,
@@ -94,7 +122,9 @@ class BootReader:
             platform=scan.platform,
             initiator=sanitize(settings.initiator),
             other_initiators=scan.other_initiators(),
-            owner_unknown=unknown or self._other_owner(settings),
+            owner_unknown=hypervisors.storages_unknown or self._other_owner(settings),
+            fstab_unknown=fstab_unknown,
+            guests_unknown=hypervisors.guests_unknown,
         )
 
     def _other_owner(self, settings: IscsiSettings) -> str:

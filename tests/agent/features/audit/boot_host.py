@@ -3,7 +3,7 @@
 from pathlib import Path
 from types import SimpleNamespace
 
-from agent.features.audit.check import NotChecked, Warn
+from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.checks.boot import CHECKS
 from agent.features.audit.readers.boot import SOURCES
 from apply.files.host_paths import HostPaths
@@ -18,6 +18,12 @@ SECRET = "a-chap-secret"
 WANTS = "etc/systemd/system/sysinit.target.wants"
 ALIAS_FILE = "etc/multipath/conf.d/names.conf"
 UNITS = "usr/lib/systemd/system"
+
+
+def pool(portal="10.0.1.10", *, kind="iscsi", name="san", more=""):
+    """Return the file of a libvirt pool with autostart."""
+    xml = f"<pool type='{kind}'><source><host name='{portal}'/><device path='{TARGET}'/>{more}</source></pool>"
+    return {f"etc/libvirt/storage/autostart/{name}.xml": xml}
 
 
 class RecordingPrograms:
@@ -90,7 +96,7 @@ class BootHost(IscsiTree):
 
     async def results(self, config=None, cells=(), **others):
         evidence = evidence_of(config, n1=[*await self.facts(), *cells], **others)
-        return [(check.code, result) for check in CHECKS for result in check.run(evidence)]
+        return [(check.code, result) for check in CHECKS for result in check.run(evidence) if not isinstance(result, Examined)]
 
     async def verdict(self, **arguments):
         """Return the codes that warn, and with a `?` those that are not checked."""

@@ -12,7 +12,7 @@ from apply.config.model import Storage
 from apply.host.port_sysfs import PortSysfs
 from scripts.golden.host.audit_boot import BOOT_SAMPLES
 from store.health.cells import NODE_FACTS, Cell
-from tests.agent.features.audit.boot_host import ALIAS_FILE, SECRET, UNITS, WANTS, WWID, BootHost
+from tests.agent.features.audit.boot_host import ALIAS_FILE, SECRET, UNITS, WANTS, WWID, BootHost, pool
 from tests.apply.host.iscsi_tree import INITIATOR, TARGET
 
 pytestmark = pytest.mark.anyio
@@ -90,7 +90,7 @@ async def test_changed_files(host, files, verdict):
         ({"etc/pve/storage.cfg": STORAGE}, ""),
         ({"etc/pve/storage.cfg": f"{STORAGE}\n\tnodes n2"}, SESSION),
         ({"etc/pve/storage.cfg": f"{STORAGE}-other"}, SESSION),
-        ({"etc/libvirt/storage/autostart/san.xml": f"<device path='{TARGET}'/>"}, ""),
+        (pool(), SESSION),
         ({"sys/firmware/ibft/target0/target-name": TARGET}, ""),
         (KUBERNETES | {"proc/self/mountinfo": "30 1 253:0 / /var/lib/kubelet/pods/a rw - ext4 /dev/mapper/data rw"}, ""),
         (KUBERNETES | MOUNTED, SESSION),

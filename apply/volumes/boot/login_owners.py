@@ -1,0 +1,59 @@
+"""The iSCSI logins that the boot firmware and libvirt's storage pools make without an automatic record. All calls block."""
+
+import re
+from collections import defaultdict
+from collections.abc import Collection
+from pathlib import Path
+from typing import NamedTuple
+
+from apply.host.iscsi.sessions import SessionDetail, portal_text
+from apply.host.sysfs import read_or_empty
+from apply.options.portals import DEFAULT_PORT, canonical_portal
+
+_COMMENT = re.compile(r"<!--.*?-->", re.DOTALL)
+_POOL_INTERFACE = "libvirt-iface-"
+"""The prefix of the interface record that libvirt creates for a pool with its own initiator name."""
+
+
+class Pool(NamedTuple):
+    """A libvirt pool of the type `iscsi` with autostart. The portal may have a host name."""
+
+    portal: str
+    has_initiator: bool
+
+
+def firmware_portals(root: Path) -> dict[str, set[str]]:
+    """Return the portals of the boot firmware by lower-case target. An empty string stands for one that the firmware does not show."""
+    portals = defaultdict(set)
+    for file in root.glob("sys/firmware/i*/target*/target-name"):
+        address, port = (read_or_empty(file.with_name(name)) for name in ("ip-addr", "port"))
+        portal = canonical_portal(portal_text(address, port)) if address.strip("0.:") else ""
+        portals[read_or_empty(file).lower()].add(portal)
+    return dict(portals)
+
+
+def libvirt_pools(root: Path) -> dict[str, set[Pool]]:
+    """Return the pools by lower-case target. A pool of the type `iscsi-direct` creates no session."""
+    pools = defaultdict(set)
+    for file in root.glob("etc/libvirt/storage/autostart/*.xml"):
+        text = _COMMENT.sub("", read_or_empty(file))
+        if _attribute(text, "pool", "type") == "iscsi":
+            portal = portal_text(_attribute(text, "host", "name"), _attribute(text, "host", "port") or str(DEFAULT_PORT))
+            pools[_attribute(text, "device", "path").lower()].add(Pool(portal.lower(), bool(_attribute(text, "iqn", "name"))))
+    return dict(pools)
+
+
+def pool_logs_in(pools: Collection[Pool], session: SessionDetail, portals: Collection[str]) -> bool:
+    """Return whether a target's pools restore a session if the target has none. `portals` are those of all the target's sessions."""
+    if len(pools) != 1:
+        return False  # only the pool that starts first logs in
+    [pool] = pools
+    if pool.has_initiator != session.interface.startswith(_POOL_INTERFACE):
+        return False
+    has_host_name = not canonical_portal(pool.portal)
+    return pool.portal == session.portal.lower() or (has_host_name and len(portals) == 1)
+
+
+def _attribute(xml: str, element: str, name: str) -> str:
+    match = re.search(rf"""<{element}\s[^>]*?\b{name}\s*=\s*["']([^"']*)""", xml)
+    return match[1] if match else ""

@@ -1,0 +1,47 @@
+"""The devices, volume groups and ZFS pools that lie on the disks of iSCSI sessions. All calls block."""
+
+from collections.abc import Iterable
+
+from apply.host.iscsi.sessions import SessionDetail
+from apply.volumes.inventory.files import KernelFiles, kernel_name
+from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
+from apply.volumes.inventory.reader import Inventory
+
+_ONLINE_VOLUMES = "run/lvm/pvs_online"
+"""LVM's note of each physical volume's device number and group. It also shows the groups without an active volume."""
+
+
+def session_devices(inventory: Inventory, session: SessionDetail) -> list[BlockDevice]:
+    """Return a session's disks, their partitions, and everything that is stacked on them."""
+    disks = [device for disk in session.disks for device in inventory.with_partitions(disk)]
+    return [*disks, *inventory.above(disks)]
+
+
+class NamedDevices:
+    """Paths in /dev that something on the host needs. Those of logical volumes and ZFS volumes need not exist."""
+
+    def __init__(self, inventory: Inventory, paths: Iterable[str]) -> None:
+        self._inventory = inventory
+        self._kernel_names = {path: kernel_name(path, inventory.root) for path in paths}
+        self._groups_by_number = _online_groups(KernelFiles(inventory.root)) if self._kernel_names else {}
+
+    def on(self, session: SessionDetail) -> set[str]:
+        """Return the paths whose devices lie on the session's disks."""
+        if not self._kernel_names:
+            return set()
+        names, directories = set[str](), set[str]()
+        for device in session_devices(self._inventory, session):
+            names.update(self._inventory.members(device))
+            if group := vg_in_dm_name(device.name) if device.volume else self._groups_by_number.get(device.number):
+                directories.add(f"/dev/{group}/")
+            if pool := self._inventory.pool(device):
+                directories.add(f"/dev/zvol/{pool}/")
+        return {path for path, kernel in self._kernel_names.items() if kernel in names or path.startswith(tuple(directories))}
+
+
+def _online_groups(files: KernelFiles) -> dict[str, str]:
+    groups = {}
+    for name in files.names(_ONLINE_VOLUMES):
+        number, *lines = files.text(f"{_ONLINE_VOLUMES}/{name}").split("\n")
+        groups[number] = next((line.removeprefix("vg:") for line in lines if line.startswith("vg:")), "")
+    return groups
