@@ -4,9 +4,10 @@ Their files can contain CHAP secrets. grep selects the wanted lines, so that no 
 because it creates lock files and can start iscsid.
 """
 
+import os
 import re
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -63,7 +64,7 @@ async def read_iscsi_settings(root: Path, programs: ProgramRunner) -> IscsiSetti
     sources = await run_in_thread(_sources, root)
     if not sources:
         return IscsiSettings()
-    lines = await _grep(programs, "--recursive", "--with-filename", "--null", _WANTED_LINE, *map(str, sources))
+    lines = await grep_lines(programs, "--recursive", "--with-filename", "--null", _WANTED_LINE, *map(str, sources))
     return await run_in_thread(_parse, lines)
 
 
@@ -73,8 +74,13 @@ async def read_kernel_options(root: Path, programs: ProgramRunner) -> list[str]:
     if not file.exists():
         return []
     pattern = "|".join(map(re.escape, (*NO_MULTIPATH_OPTIONS, *ISCSI_BOOT_OPTIONS)))
-    matches = await _grep(programs, "--only-matching", rf"(^| )({pattern})\b", str(file))
+    matches = await grep_lines(programs, "--only-matching", rf"(^| )({pattern})\b", str(file))
     return [match.strip() for match in matches]
+
+
+def initramfs_may_log_in(root: Path, kernel_options: Collection[str]) -> bool:
+    """Return whether the initramfs has been told to log in. This call blocks."""
+    return any(option in kernel_options for option in ISCSI_BOOT_OPTIONS) or os.path.lexists(root / "etc/iscsi/iscsi.initramfs")
 
 
 def _sources(root: Path) -> list[Path]:
@@ -89,7 +95,8 @@ def _sources(root: Path) -> list[Path]:
     return sources
 
 
-async def _grep(programs: ProgramRunner, *arguments: str) -> list[str]:
+async def grep_lines(programs: ProgramRunner, *arguments: str) -> list[str]:
+    """Return the output of grep, for which missing files are empty. Raises UnavailableError."""
     output = await programs.run("grep", "--text", "--extended-regexp", *arguments, seconds=_READ_SECONDS)
     errors = [line for line in output.stderr.splitlines() if not line.endswith("No such file or directory")]
     if errors:

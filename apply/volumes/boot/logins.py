@@ -38,6 +38,12 @@ def volume_platform(root: Path) -> str:
     return ""
 
 
+def is_from_firmware(session: SessionDetail, portals_by_target: Mapping[str, Collection[str]]) -> bool:
+    """Return whether an adapter or the boot firmware has logged in the session, given the result of `firmware_portals`."""
+    portals = portals_by_target.get(session.target.lower(), ())
+    return session.driver == FIRMWARE_DRIVER or session.portal in portals or "" in portals
+
+
 class BootUsers(NamedTuple):
     """The users of a host's sessions at boot. The devices are paths in /dev."""
 
@@ -166,8 +172,7 @@ class LoginScan:
         return not os.path.lexists(self._root / "sys/class/net" / device)
 
     def _is_from_firmware(self, session: SessionDetail) -> bool:
-        portals = self._firmware_portals.get(session.target.lower(), ())
-        return session.driver == FIRMWARE_DRIVER or session.portal in portals or "" in portals
+        return is_from_firmware(session, self._firmware_portals)
 
     def _is_mounted_by_host(self, session: SessionDetail) -> bool:
         """Return whether the session carries a file system that is not a volume of the platform."""

@@ -19,6 +19,7 @@ from apply.cells.audit.boot import (
     Start,
     Uplink,
 )
+from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.cells.audit.facts import Facts, facts_cell
 from apply.cells.audit.iscsid import IscsidFacts
 
@@ -52,6 +53,10 @@ BOOT_SAMPLES: dict[str, Facts] = {
             Logins("10.0.1.10:3260", "default", Login.MANUAL, targets=["iqn.2001-05.com.example:b"], guests=["VM 100"]),
         ],
         guests_unknown="",
+    ),
+    "boot-network": BootNetworkFacts(
+        [SourceAddress("10.0.1.11", 2, "eth1", "/etc/network/interfaces"), SourceAddress("10.0.2.11", 1, unknown="no file")],
+        Service("networking.service", Start.ENABLED),
     ),
     "iscsid": IscsidFacts(2, stopped=True, firmware_portals=["10.0.3.10:3260"]),
 }

@@ -65,3 +65,9 @@ SESSIONS_WITHOUT_ISCSID = AUDIT_BOOT_CODES.warning(
     "der Host hat iSCSI-Sitzungen, aber iscsid läuft nicht",
     "Run `systemctl start iscsid`. It takes over the existing sessions",
 )
+INTERFACE_NOT_STARTED = AUDIT_BOOT_CODES.warning(
+    "interface-not-started",
+    "the network interface of an iSCSI session would not come up at boot",
+    "die Netzwerkschnittstelle einer iSCSI-Sitzung würde beim Booten nicht gestartet",
+    "Add an `auto` line for the interface before its stanza in /etc/network/interfaces",
+)

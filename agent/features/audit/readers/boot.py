@@ -23,9 +23,9 @@ from apply.tasks.inspection.boot_files import read_references
 from apply.volumes.boot.guest_groups import active_groups, guest_groups
 from apply.volumes.boot.interfaces import SessionInterfaces
 from apply.volumes.boot.iscsi_settings import (
-    ISCSI_BOOT_OPTIONS,
     NO_MULTIPATH_OPTIONS,
     IscsiSettings,
+    initramfs_may_log_in,
     read_iscsi_settings,
     read_kernel_options,
 )
@@ -128,7 +128,7 @@ class BootReader:
         )
 
     def _other_owner(self, settings: IscsiSettings) -> str:
-        if self._kernel_option(ISCSI_BOOT_OPTIONS) or os.path.lexists(self._root / "etc/iscsi/iscsi.initramfs"):
+        if initramfs_may_log_in(self._root, self._kernel_options or ()):
             return "the initramfs may log in"
         return "iscsid may log in after a discovery" if settings.discovers else ""
 
