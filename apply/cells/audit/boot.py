@@ -125,6 +125,8 @@ class LunGroup(Detail, frozen=True):
     """Why a map in use would not be created again as it is: `NOT_ALLOWED`, `RENAMED`, or the file and line of a blacklist rule."""
     uplink: Uplink | None = None
     luns: Sequence[str] = ()
+    only_iscsi: bool | None = None
+    """Whether all paths are iSCSI paths. An older version does not report that."""
 
 
 class GuestGroup(Detail, frozen=True):
@@ -166,3 +168,5 @@ class SharedGroupFacts(Facts, frozen=True):
     groups: Sequence[SharedGroup] = ()
     has_flag: bool = True
     """Whether the node's LVM can turn off autoactivation in a group's metadata."""
+    examined: int = 0
+    """The number of shared groups that LVM has found. An older version lists only the `groups`."""

@@ -33,9 +33,13 @@ class SessionInterfaces:
             if session.logged_in:
                 self._nics_by_target[session.target] |= route.working
 
+    def are_iscsi(self, disks: Collection[str]) -> bool:
+        """Return whether there are paths, and all of them belong to iSCSI sessions."""
+        return bool(disks) and all(disk in self._by_disk for disk in disks)
+
     def single_uplink(self, disks: Collection[str]) -> Uplink | None:
         """Return the interface on which all these paths depend or may depend. Return None if there are several, or without iSCSI."""
-        if not disks or any(disk not in self._by_disk for disk in disks):
+        if not self.are_iscsi(disks):
             return None
         if self._platform and len(disks) == 1:
             return Uplink(unknown=f"the LUN has one path, and {self._platform} may be attaching or detaching it")

@@ -1,9 +1,10 @@
 """The checks that storage returns after a reboot and survives one failure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
 from agent.features.audit.checks import boot_logins
+from agent.features.audit.checks.examined import examined, examined_luns
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, UNLIMITED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
 from apply.volumes.vg_commands import change_advice, stop_autoactivation
@@ -17,10 +18,16 @@ def _lun_groups(evidence: AuditEvidence) -> Iterator[tuple[str, LunGroup]]:
     return ((node, group) for node, facts in evidence.facts(BootLunFacts).items() for group in facts.groups)
 
 
+def _luns(groups: Iterable[LunGroup]) -> Iterator[str]:
+    return (wwid for group in groups for wwid in group.luns)
+
+
 def _maps(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(BootLunFacts).items():
         if facts.obstacles_unknown:
             yield NotChecked(node, facts.obstacles_unknown)
+        else:
+            yield from examined_luns(evidence, node, _luns(facts.groups))
     for node, group in _lun_groups(evidence):
         if group.obstacle == NOT_ALLOWED:
             commands = ", ".join(f"`{shell_command('multipath', '-a', '--', wwid)}`" for wwid in group.luns[:_MAX_COMMANDS])
@@ -49,6 +56,8 @@ def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(BootLunFacts).items():
         if facts.guests_unknown:
             yield NotChecked(node, facts.guests_unknown)
+        else:
+            yield from examined_luns(evidence, node, _luns(facts.groups))
         for group in facts.guest_groups:
             # Unlike vgchange, dmsetup cannot select the host's group of the same name. It refuses a volume that is open.
             remove = shell_command("dmsetup", "remove", "--", *group.volumes)
@@ -66,6 +75,7 @@ def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
 def _shared_groups(evidence: AuditEvidence) -> Iterator[Result]:
     first_node: dict[str, str] = {}  # one node runs the command for all, so that their warnings are folded
     for node, facts in evidence.facts(SharedGroupFacts).items():
+        yield from examined(node, max(facts.examined, sum(not group.unknown for group in facts.groups)))
         for group in facts.groups:
             if group.unknown:
                 yield NotChecked(node, group.unknown)
@@ -93,6 +103,9 @@ def _autoactivation_warnings(node: str, group: SharedGroup, runner: str) -> Iter
 
 
 def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(BootLunFacts).items():
+        of_iscsi = (group for group in facts.groups if group.only_iscsi is not False)
+        yield from examined_luns(evidence, node, _luns(group for group in of_iscsi if not (group.uplink and group.uplink.unknown)))
     for node, group in _lun_groups(evidence):
         uplink = group.uplink
         if uplink is None:
@@ -148,6 +161,7 @@ CHECKS: tuple[Check, ...] = (
         "The host lacks a path, or waits at boot for a portal that it does not need",
         boot_logins.records,
         needs=(BootFacts,),
+        about_boot=True,
     ),
     Check(
         codes.INITIATOR_NAME_CHANGED,
@@ -182,6 +196,7 @@ CHECKS: tuple[Check, ...] = (
         "A node activates volumes that are in use elsewhere, and keeps their old layout after another node has changed or removed them",
         _shared_groups,
         needs=(SharedGroupFacts,),
+        about_boot=True,
     ),
     Check(
         codes.SINGLE_INTERFACE,

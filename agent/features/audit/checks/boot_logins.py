@@ -5,7 +5,8 @@ No cure ends a session or restarts a daemon, so each is safe while I/O is runnin
 
 from collections.abc import Iterator, Sequence
 
-from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.check import NotChecked, Note, Result, Warn
+from agent.features.audit.checks.examined import examined
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, Service, Start
 from apply.config.expected_portals import is_enabled_on, target_of
@@ -63,12 +64,6 @@ def sessions(evidence: AuditEvidence) -> Iterator[Result]:
         verdicts = [list(logins.judge(entry, target)) for entry, target in _each_target(facts) if entry.has_session]
         yield from dict.fromkeys(result for verdict in verdicts for result in verdict)
         yield from examined(node, sum(not any(isinstance(result, NotChecked) for result in verdict) for verdict in verdicts))
-
-
-def examined(node: str, objects: int) -> Iterator[Examined]:
-    """Yield the number of objects that a check has judged, unless the node has none."""
-    if objects:
-        yield Examined(node, objects)
 
 
 class _NodeLogins:

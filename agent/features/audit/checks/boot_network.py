@@ -4,7 +4,8 @@ import re
 from collections.abc import Iterator
 
 from agent.features.audit.check import Check, NotChecked, Result, Warn
-from agent.features.audit.checks.boot_logins import examined, service_warning
+from agent.features.audit.checks.boot_logins import service_warning
+from agent.features.audit.checks.examined import examined
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from store.codes.audit.boot import INTERFACE_NOT_STARTED

@@ -181,8 +181,11 @@ class BootLunReader:
         interfaces = SessionInterfaces(session_details(self._root / "sys"), ports, volume_platform(self._root))
         luns: dict[LunGroup, list[str]] = defaultdict(list)
         for wwid, mpath in sorted(snapshot.maps.items()):
-            uplink = interfaces.single_uplink([path.dev for _, path in mpath.paths()])
-            luns[LunGroup(seconds[wwid], obstacles.get(wwid, ""), uplink)].append(sanitize(wwid))
+            disks = [path.dev for _, path in mpath.paths()]
+            group = LunGroup(
+                seconds[wwid], obstacles.get(wwid, ""), interfaces.single_uplink(disks), only_iscsi=interfaces.are_iscsi(disks)
+            )
+            luns[group].append(sanitize(wwid))
         return BootLunFacts([replace(group, luns=wwids) for group, wwids in luns.items()], obstacles_unknown=sanitize(unknown))
 
     def _obstacles(self, snapshot: DaemonSnapshot) -> tuple[dict[str, str], str]:

@@ -50,7 +50,7 @@ class SharedGroupReader:
         expected = {storage.vgname for storage in shared if storage.is_enabled_on(names)}
         groups = [SharedGroup(name, unknown=f"LVM does not find volume group {name}") for name in sorted(expected - visible)]
         groups += await run_in_thread(_autoactivated_groups, text, {storage.vgname for storage in shared}, automatic)
-        return SharedGroupFacts(groups, await lvm.supports_autoactivation_flag())
+        return SharedGroupFacts(groups, await lvm.supports_autoactivation_flag(), len(visible & {storage.vgname for storage in shared}))
 
     async def _storage_cfg(self) -> str:
         """Return the text of storage.cfg, which is empty on a host without Proxmox VE."""

@@ -6,13 +6,17 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from agent.features.audit.check import Examined, NotChecked
+from agent.features.audit.checks.boot import CHECKS
 from agent.features.audit.readers import boot
 from apply.cells.audit.facts import read_facts
+from apply.cells.multipath_map import no_paths
 from apply.config.model import Storage
 from apply.host.port_sysfs import PortSysfs
 from scripts.golden.host.audit_boot import BOOT_SAMPLES
-from store.health.cells import NODE_FACTS, Cell
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from tests.agent.features.audit.boot_host import ALIAS_FILE, SECRET, UNITS, WANTS, WWID, BootHost, pool
+from tests.agent.features.audit.evidence import evidence_of
 from tests.apply.host.iscsi_tree import INITIATOR, TARGET
 
 pytestmark = pytest.mark.anyio
@@ -118,6 +122,18 @@ async def test_pathmesh_logs_in_only_if_it_is_told_to_and_starts(host):
     assert await host.verdict(config=config("yes"), cells=[Cell(NODE_FACTS, "node", "healthy", detail={"mode": "monitor"})]) == SESSION
     host.change({f"{WANTS}/pathmesh.service": None})
     assert await host.verdict(config=config("yes")) == SESSION
+
+
+@pytest.mark.parametrize(("usable", "other_paths"), [(2, []), (2, ["sdc"]), (0, [])])
+async def test_each_check_counts_what_it_has_judged(host, usable, other_paths):
+    host.disks += other_paths
+    lun = Cell(MULTIPATH_MAP, WWID, "healthy" if usable else "failed", (), {"paths": {**no_paths(), "usable": usable}})
+    evidence = evidence_of(n1=[*await host.facts(), lun])
+    results = [(check.code, result) for check in CHECKS for result in check.run(evidence)]
+    of_luns = [MAP, "guest-vg-active", *([] if other_paths else ["single-interface"])]
+    expected = dict.fromkeys((SERVICE, SESSION, RECORD, "initiator-name-changed"), 2) | dict.fromkeys(of_luns if usable else (), 1)
+    assert {code: result.objects for code, result in results if isinstance(result, Examined)} == expected
+    assert [code for code, result in results if isinstance(result, NotChecked)] == ([] if usable else of_luns)
 
 
 async def test_a_built_in_entry_takes_precedence_for_friendly_names(host):

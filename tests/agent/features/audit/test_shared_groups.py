@@ -9,7 +9,7 @@ import pytest
 
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import NotChecked, Warn
+from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.readers.shared_groups import SharedGroupReader
 from agent.features.audit.results import run_check
 from agent.features.audit.table import CHECKS
@@ -63,7 +63,7 @@ class Host:
         return await SharedGroupReader(host).read(True)
 
     async def results(self):
-        return list(CHECK.run(evidence_of(n1=[await self.facts()])))
+        return [result for result in CHECK.run(evidence_of(n1=[await self.facts()])) if not isinstance(result, Examined)]
 
 
 @pytest.fixture
@@ -106,6 +106,11 @@ async def test_all_nodes_share_one_locked_command_that_only_the_audit_shows(host
     assert [place.nodes for place in folded.places] == [("n1", "n2")]
     assert [place.nodes for places in outcome.not_checked.values() for place in places] == [("older",)]
     assert not CHECK.in_status and not folded.warning.broken
+
+
+async def test_a_sound_group_is_examined(host):
+    host.volume_list = '["pve"]'
+    assert list(CHECK.run(evidence_of(n1=[await host.facts()]))) == [Examined("n1", 1)]
 
 
 async def test_the_cure_for_guests_spares_a_volume_that_the_host_may_need(host):
