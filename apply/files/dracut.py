@@ -27,7 +27,7 @@ def multipath_module(root: Path) -> Path | None:
         return script
     if "omit_dracutmodules" in listed:
         return None
-    return script if listed or settings.get("hostonly") == ["no"] or _boots_from_map(root) else None
+    return script if listed or settings.get("hostonly") == ["no"] or boots_from_map(root) else None
 
 
 def image_paths(root: Path, release: str) -> list[Path]:
@@ -53,7 +53,8 @@ def _read_settings(root: Path) -> dict[str, list[str]]:
     return settings
 
 
-def _boots_from_map(root: Path) -> bool:
+def boots_from_map(root: Path) -> bool:
+    """Return whether a file system that the host boots with lies on a multipath map."""
     mounts = (line.split() for line in read_or_empty(root / "proc/self/mounts").splitlines())
     sources = {fields[0] for fields in mounts if len(fields) > 1 and fields[1] in _BOOT_MOUNTS and fields[0].startswith("/dev/")}
     devices = {Path(os.path.realpath(root / source.lstrip("/"))).name for source in sources}

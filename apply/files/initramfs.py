@@ -47,13 +47,17 @@ class Initramfs:
 
     def notes(self) -> list[str]:
         """Return warnings, each prefixed with its code. There are none without the multipath hook or an image. This call blocks."""
+        return self.inspect() or []
+
+    def inspect(self) -> list[str] | None:
+        """Return the same warnings, or None if there is no readable image with the multipath hook. This call blocks."""
         try:
             image = self._find_image()
             if image is None:
-                return []
+                return None
             hook, built = image.hook.read_bytes(), image.path.stat().st_mtime_ns
         except OSError:
-            return []
+            return None
         with_drop_ins = b"conf.d" in hook or b"config_dir" in hook
         missing_names = [] if with_drop_ins else self._missing_name_notes(image, built)
         return [*self._stale_notes(image, built, with_drop_ins=with_drop_ins), *missing_names]

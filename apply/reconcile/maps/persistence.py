@@ -1,7 +1,7 @@
 """The maps that multipathd would not create again under the same name, and the time for which each map queues I/O."""
 
 import errno
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, UNLIMITED
@@ -23,8 +23,8 @@ def map_obstacles(snapshot: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
 
     The files decide, because they may have changed since multipathd read them.
     """
-    files = _read_files(paths)
-    mode = host_value(files)[0] or snapshot.config.merged("defaults").get("find_multipaths", "strict")
+    files = read_files(paths)
+    mode = next_find_multipaths(snapshot, files)
     reports = {
         wwid: [ReportedLun("", *mpath.device, tuple(path.dev for _, path in mpath.paths()))] for wwid, mpath in snapshot.maps.items()
     }
@@ -41,6 +41,11 @@ def map_obstacles(snapshot: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
         for match in blacklisted_unmanaged_maps(of_file, reports, everything).values():
             obstacles |= dict.fromkeys(match.luns, sanitize(f"{file}:{match.rule.statement.line}"))
     return obstacles
+
+
+def next_find_multipaths(snapshot: DaemonSnapshot, files: Mapping[str, str]) -> str:
+    """Return the value of `find_multipaths` after a reboot, given the result of `read_files`."""
+    return host_value(files)[0] or snapshot.config.merged("defaults").get("find_multipaths", "strict")
 
 
 def _renamed_maps(snapshot: DaemonSnapshot, files: Statement, paths: HostPaths) -> Iterator[str]:
@@ -76,7 +81,8 @@ def _read_bindings(paths: HostPaths, configured: str) -> dict[str, str]:
         return {}
 
 
-def _read_files(paths: HostPaths) -> dict[str, str]:
+def read_files(paths: HostPaths) -> dict[str, str]:
+    """Return the texts of multipathd's configuration files by path, in reading order. Raises OSError."""
     drop_ins: list[Path] = sorted(paths.conf_dir.iterdir()) if paths.conf_dir.exists() else []
     files = [file for file in (paths.main_conf, *drop_ins) if file.name.endswith(".conf") and file.is_file()]
     return {str(file): file.read_text("utf-8", "surrogateescape") for file in files}

@@ -16,9 +16,11 @@ from apply.cells.audit.boot import (
     Logins,
     LunGroup,
     Service,
+    SharedGroupFacts,
     Start,
     Uplink,
 )
+from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.cells.audit.facts import Facts, facts_cell
 from apply.cells.audit.iscsid import IscsidFacts
@@ -58,6 +60,10 @@ BOOT_SAMPLES: dict[str, Facts] = {
         [SourceAddress("10.0.1.11", 2, "eth1", "/etc/network/interfaces"), SourceAddress("10.0.2.11", 1, unknown="no file")],
         Service("networking.service", Start.ENABLED),
     ),
+    "boot-claims": DiskClaimFacts(["3600a", "3600b", "3600c"], ["3600a"], ["3600b"], ["3600c"], strict=False),
+    "initramfs": InitramfsFacts(True, ["initramfs-stale: /boot/initrd.img-6.1 contains an outdated allow-list (wwids)"]),
+    "iscsi-luns": BootLunFacts(groups=[LunGroup(60, luns=["3600a"], only_iscsi=True)]),
+    "examined-groups": SharedGroupFacts(examined=2),
     "iscsid": IscsidFacts(2, stopped=True, firmware_portals=["10.0.3.10:3260"]),
 }
 

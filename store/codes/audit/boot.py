@@ -1,5 +1,6 @@
 """The codes of the checks that storage returns after a reboot and survives one failure."""
 
+from store.codes.distributions import RUN_UPDATE_INITRAMFS
 from store.codes.entry import CodeGroup
 
 AUDIT_BOOT_CODES = CodeGroup("Audit: storage returns after a reboot and survives one failure")
@@ -70,4 +71,16 @@ INTERFACE_NOT_STARTED = AUDIT_BOOT_CODES.warning(
     "the network interface of an iSCSI session would not come up at boot",
     "die Netzwerkschnittstelle einer iSCSI-Sitzung würde beim Booten nicht gestartet",
     "Add an `auto` line for the interface before its stanza in /etc/network/interfaces",
+)
+DISK_CLAIMED_AT_BOOT = AUDIT_BOOT_CODES.warning(
+    "disk-claimed-at-boot",
+    "multipathd would claim a disk that is used directly at boot, or LVM would race it for a path",
+    "multipathd würde beim Booten eine direkt verwendete Disk belegen, oder LVM würde mit ihm um einen Pfad konkurrieren",
+    "List a WWID in /etc/multipath/wwids exactly if its disk is used through a map",
+)
+INITRAMFS_NOT_READY = AUDIT_BOOT_CODES.warning(
+    "initramfs-not-ready",
+    "the host boots from a LUN, and its initramfs does not match its multipath files",
+    "der Host bootet von einer LUN, und sein initramfs passt nicht zu seinen Multipath-Dateien",
+    f"{RUN_UPDATE_INITRAMFS} before the next reboot. See docs/how-to/boot-from-san.md",
 )

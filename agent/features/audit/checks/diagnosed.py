@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from agent.features.audit.check import Check, Examined, Note, Result, Warn
+from agent.features.audit.checks.boot_disks import is_initramfs_warning
 from agent.features.audit.evidence import AuditEvidence
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity
@@ -19,7 +20,8 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
         if problem.about is Subject.STORAGE:
             luns, key, text = (), " ".join([key, *problem.ids]), f"storage {', '.join(problem.ids)}: {text}"
         for node in problem.nodes:
-            yield Warn(node, text, cure, luns, key, broken=True, cause=problem.code)
+            if not is_initramfs_warning(evidence, node, problem.code):
+                yield Warn(node, text, cure, luns, key, broken=True, cause=problem.code)
     for node in evidence.nodes:
         yield Examined(node, 1)
         if unmapped := [wwid for wwid, paths in evidence.unmapped_luns(node).items() if paths > 1]:

@@ -1,6 +1,6 @@
 """The table of all sources of the audit's facts."""
 
-from agent.features.audit.readers import boot, boot_network, files, iscsid, names, paths, peers, usable
+from agent.features.audit.readers import boot, boot_disks, boot_network, files, iscsid, names, paths, peers, usable
 from agent.host.readers.source import Source
 
 SOURCES: tuple[Source, ...] = (
@@ -8,6 +8,7 @@ SOURCES: tuple[Source, ...] = (
     *files.SOURCES,
     *names.SOURCES,
     *boot.SOURCES,
+    *boot_disks.SOURCES,
     *boot_network.SOURCES,
     *iscsid.SOURCES,
     *paths.SOURCES,

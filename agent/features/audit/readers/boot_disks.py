@@ -1,0 +1,60 @@
+"""The readers of the disks whose owner can change at the next boot, and of the initramfs."""
+
+from agent.host.readers.source import AuditHost, Source, root_of
+from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
+from apply.files.allow_list_file import WwidsError
+from apply.files.dracut import boots_from_map
+from apply.files.initramfs import Initramfs
+from apply.multipathd.topology import DaemonSnapshot, sanitize
+from apply.reconcile.maps.boot_claims import disk_claims
+from apply.tasks.inspection.boot_files import SYSTEM_MOUNTS, read_references
+from apply.volumes.inventory.files import kernel_name
+from apply.volumes.inventory.reader import Inventory
+from store.threads import run_in_thread
+
+_BY_CONTENT = tuple(f"/dev/disk/by-{kind}/" for kind in ("uuid", "label", "partuuid", "partlabel"))
+
+
+class DiskClaimReader:
+    """The reader of the disks that are used directly, and of the maps that hold a volume group."""
+
+    def __init__(self, host: AuditHost) -> None:
+        self._host = host
+        self._root = root_of(host)
+
+    async def read(self, requested: bool) -> DiskClaimFacts:
+        """Return the current facts."""
+        return await run_in_thread(self._facts, await self._host.snapshot())
+
+    def _facts(self, snapshot: DaemonSnapshot) -> DiskClaimFacts:
+        by_content, by_name = set[str](), set[str]()
+        for entry in read_references(self._root):
+            (by_content if entry.device.startswith(_BY_CONTENT) else by_name).add(kernel_name(entry.device, self._root))
+        paths, inventory = self._host.access.paths, Inventory(self._root)
+        try:
+            return disk_claims(snapshot, paths, inventory, found_by_content=by_content - by_name, system_mounts=SYSTEM_MOUNTS)
+        except WwidsError as error:
+            return DiskClaimFacts(unknown=sanitize(error.message))
+
+
+class InitramfsReader:
+    """The reader of the running kernel's initramfs."""
+
+    def __init__(self, host: AuditHost) -> None:
+        self._root = root_of(host)
+        self._initramfs = Initramfs(host.access.paths, self._root)
+
+    async def read(self, requested: bool) -> InitramfsFacts:
+        """Return the current facts."""
+        return await run_in_thread(self._facts)
+
+    def _facts(self) -> InitramfsFacts:
+        if not boots_from_map(self._root):
+            return InitramfsFacts()
+        notes = self._initramfs.inspect()
+        if notes is None:
+            return InitramfsFacts(True, unknown="the host boots from a LUN, but no initramfs with multipath was found for its kernel")
+        return InitramfsFacts(True, notes)
+
+
+SOURCES: tuple[Source, ...] = (Source(DiskClaimFacts, DiskClaimReader), Source(InitramfsFacts, InitramfsReader))

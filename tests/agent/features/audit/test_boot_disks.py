@@ -1,0 +1,122 @@
+"""The checks that each disk keeps its owner at the next boot, and those of the initramfs."""
+
+import os
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from agent.features.audit.check import Examined, NotChecked, Note, Warn
+from agent.features.audit.checks.boot_disks import CHECKS
+from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
+from agent.features.audit.readers.boot_disks import SOURCES
+from apply.cells.audit.boot_disks import InitramfsFacts
+from apply.multipathd.topology import LunPaths
+from store.codes.finding import finding
+from store.codes.host import INITRAMFS_STALE
+from tests.agent.features.audit.boot_host import WWID, BootHost
+from tests.agent.features.audit.evidence import evidence_of
+
+pytestmark = pytest.mark.anyio
+
+DISK = "36001405000000000000000000000000b"
+LISTED = {"etc/multipath/wwids": f"/{WWID}/\n/{DISK}/"}
+MOUNTED = {"proc/self/mountinfo": "30 1 8:32 / /srv rw - ext4 /dev/sdc rw"}
+BY_UUID = {"etc/fstab": "UUID=1234 /srv ext4 defaults 0 0", "dev/disk/by-uuid/1234": Path("dev/sdc")}
+OPENED = {"proc/70/comm": "kvm", "proc/70/fd/3": Path("dev/sdc")}
+IMAGE = f"boot/initrd.img-{os.uname().release}"
+FROM_LUN = {"proc/self/mounts": "/dev/mapper/data / ext4 rw 0 0"}
+
+
+class Host(BootHost):
+    """A host that also has a disk without a map."""
+
+    async def snapshot(self):
+        return replace(await super().snapshot(), lun_paths={DISK: LunPaths(DISK, {"sdc": "3:0:0:0"}, False, "LIO", "disk", None)})
+
+    async def found(self, files, checks, config=None):
+        self.change({"sys/block/sdc/dev": "8:32", "dev/sdc": "", **files})
+        evidence = evidence_of(config, n1=await self.facts(SOURCES))
+        return [result for check in checks for result in check.run(evidence)]
+
+
+@pytest.fixture
+def host(tmp_path):
+    return Host(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("files", "kinds"),
+    [
+        (LISTED, []),
+        (MOUNTED, [Examined]),
+        (LISTED | MOUNTED, [Examined, Warn]),
+        (LISTED | OPENED, [Examined, Warn]),
+        (LISTED | OPENED | {"proc/70/comm": "multipathd"}, []),
+        (LISTED | MOUNTED | {"etc/multipath.conf": f"blacklist {{\nwwid {DISK}\n}}"}, [Examined]),
+        (LISTED | MOUNTED | BY_UUID, [Examined, Note]),
+        (LISTED | MOUNTED | BY_UUID | {"etc/fstab": "/dev/sdc /srv ext4 defaults 0 0"}, [Examined, Warn]),
+        (LISTED | BY_UUID | {"proc/self/mountinfo": "30 1 8:32 / /boot rw - ext4 /dev/sdc rw"}, [Examined, Warn]),
+        (LISTED | {"proc/self/mountinfo": None}, [NotChecked]),
+    ],
+)
+async def test_multipathd_claims_a_listed_disk(host, files, kinds):
+    assert list(map(type, await host.found(files, CHECKS[:1]))) == kinds
+
+
+@pytest.mark.parametrize(("place", "kind"), [("/srv", Note), ("/", Warn)])
+async def test_a_volume_group_moves_to_the_map_unless_the_host_boots_from_it(host, place, kind):
+    host.device(1, "vg-lv", "LVM-a", "sdc")
+    found = await host.found(LISTED | {"proc/self/mountinfo": f"30 1 253:1 / {place} rw - ext4 /dev/mapper/vg-lv rw"}, CHECKS[:1])
+    assert list(map(type, found)) == [Examined, kind]
+
+
+@pytest.mark.parametrize("configured", [set(), {DISK}])
+async def test_the_cure_leaves_the_line_of_a_configured_lun(host, configured):
+    config = SimpleNamespace(for_node=lambda _: SimpleNamespace(model=SimpleNamespace(enabled_wwids=configured)))
+    _, warning = await host.found(LISTED | MOUNTED, CHECKS[:1], config)
+    assert (f"`multipath -w -- {DISK}`" in warning.cure) == (not configured)
+
+
+@pytest.mark.parametrize(
+    ("mode", "wwids", "uuid", "kinds"),
+    [
+        ("yes", "", "LVM-a", [Examined, Warn]),
+        ("no", "", "LVM-a", [Examined, Warn]),
+        ("yes", f"/{WWID}/", "LVM-a", [Examined]),
+        ("greedy", "", "LVM-a", [Examined]),
+        ("strict", "", "LVM-a", [Examined]),  # `map-not-persistent` warns
+        ("yes", "", "CRYPT-a", []),
+    ],
+)
+async def test_lvm_races_multipathd_for_an_unlisted_lun(host, mode, wwids, uuid, kinds):
+    host.device(1, "vg-lv", uuid, "dm-0")
+    found = await host.found({"etc/multipath/wwids": wwids, "etc/multipath.conf": f"defaults {{\nfind_multipaths {mode}\n}}"}, CHECKS[:1])
+    assert list(map(type, found)) == kinds
+    assert all(result.cure == f"Run `multipath -a -- {WWID}`" for result in found if isinstance(result, Warn))
+
+
+@pytest.mark.parametrize(
+    ("files", "age", "kinds", "keys"),
+    [
+        (FROM_LUN, 0, [Examined], []),
+        (FROM_LUN, 100, [Examined, Warn], ["initramfs-stale"]),
+        (FROM_LUN | {"proc/cmdline": "root=/dev/mapper/data"}, 0, [Examined, Warn], ["boot-name"]),
+        (FROM_LUN | {"usr/share/initramfs-tools/hooks/multipath": None}, 0, [NotChecked], []),
+        ({"proc/self/mounts": "/dev/sdc / ext4 rw 0 0"}, 100, [], []),
+    ],
+)
+async def test_the_initramfs_of_a_host_that_boots_from_a_lun(host, files, age, kinds, keys):
+    host.change({"usr/share/initramfs-tools/hooks/multipath": "cp /etc/multipath/wwids .", IMAGE: ""})
+    built = (host.root / IMAGE).stat().st_mtime + 1 - age
+    os.utime(host.root / IMAGE, (built, built))
+    found = await host.found(files, CHECKS[1:])
+    assert list(map(type, found)) == kinds
+    assert [result.key for result in found if isinstance(result, Warn) and "`update-initramfs -u`" in result.cure] == keys
+
+
+def test_a_stale_initramfs_is_reported_once():
+    evidence = evidence_of(from_lun=[InitramfsFacts(True)], from_disk=[InitramfsFacts()], older=[])
+    results = DOCTOR_CHECK.run(replace(evidence, problems=[finding(INITRAMFS_STALE, nodes=evidence.nodes)]))
+    assert [result.node for result in results if isinstance(result, Warn)] == ["from_disk", "older"]
