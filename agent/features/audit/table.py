@@ -3,6 +3,7 @@
 from agent.features.audit.check import Check
 from agent.features.audit.checks import boot, boot_disks, boot_network, files, iscsid, paths, usable
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK, SAN_CHECK
+from agent.features.audit.checks.failover import table as failover
 from agent.features.audit.checks.peers import table as peers
 
 CHECKS: tuple[Check, ...] = (
@@ -12,6 +13,7 @@ CHECKS: tuple[Check, ...] = (
     *boot_disks.CHECKS,
     *boot_network.CHECKS,
     *iscsid.CHECKS,
+    *failover.CHECKS,
     *paths.CHECKS,
     *usable.CHECKS,
     SAN_CHECK,

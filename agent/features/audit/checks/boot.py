@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
+from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks import boot_logins
 from agent.features.audit.checks.examined import examined, examined_luns
 from agent.features.audit.evidence import AuditEvidence
-from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, UNLIMITED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
+from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
 from apply.volumes.vg_commands import change_advice, stop_autoactivation
 from store.codes.audit import boot as codes
 from store.shell import shell_command
@@ -123,18 +123,6 @@ def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
             yield Warn(node, problem, luns=group.luns, key=uplink.nic)
 
 
-def _outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
-    for node, group in _lun_groups(evidence):
-        if group.queue_seconds is None:
-            yield NotChecked(node, "multipathd does not report the time while all paths are down", group.luns)
-        elif group.queue_seconds == UNLIMITED:
-            yield Note(node, "I/O is queued without a time limit after the last path has failed", group.luns)
-        elif group.queue_seconds:
-            yield Note(node, f"I/O is queued for {group.queue_seconds} s after the last path has failed", group.luns)
-        else:
-            yield Note(node, "I/O is not queued, and fails as soon as the last path has failed", group.luns)
-
-
 CHECKS: tuple[Check, ...] = (
     Check(
         codes.SERVICE_NOT_ENABLED,
@@ -204,14 +192,6 @@ CHECKS: tuple[Check, ...] = (
         "Jede iSCSI-LUN nutzt mehr als eine physische Schnittstelle",
         "If that interface, its cable or its switch fails, the LUN loses all paths",
         _interfaces,
-        needs=(BootLunFacts,),
-    ),
-    Check(
-        codes.OUTAGE_TOLERANCE,
-        "The time that each map survives a total outage is known",
-        "Es ist bekannt, wie lange jede Map einen Totalausfall übersteht",
-        "A longer outage causes I/O errors",
-        _outage_tolerance,
         needs=(BootLunFacts,),
     ),
 )

@@ -237,23 +237,6 @@ async def test_a_group_on_a_lun_that_is_passed_through(host, below, disk, verdic
     assert await host.verdict() == verdict
 
 
-@pytest.mark.parametrize(
-    ("queueing", "features", "words"),
-    [
-        ("12 chk", "1 queue_if_no_path", "for 60 s"),
-        ("on", "1 queue_if_no_path", "without a time limit"),
-        ("-", "1 queue_if_no_path", "without a time limit"),
-        ("-", "0", "not queued"),
-        ("off", "0", "not queued"),
-        ("7 sec", "1 queue_if_no_path", "does not report"),
-    ],
-)
-async def test_the_outage_tolerance_follows_the_queueing_in_effect(host, queueing, features, words):
-    host.queueing, host.features = queueing, features
-    [(code, (_, text, luns))] = await host.results()
-    assert (code, [*luns]) == ("outage-tolerance", [WWID]) and words in text
-
-
 @pytest.mark.parametrize(("name", "facts"), BOOT_SAMPLES.items())
 def test_the_golden_cells_are_readable(name, facts):
     file = Path(__file__).parents[3] / f"data/golden/audit_boot-1/{name}.cell"

@@ -1,0 +1,1 @@
+"""The checks that failover will work, and in time."""
