@@ -101,7 +101,7 @@ VALIDATION_ERRORS = described_codes(
         "marginal-path-incomplete": "the marginal-path options must be set together",
         "marginal-path-excludes": "the marginal-path and san-path-err options exclude each other",
         "polling-interval": "`max-polling-interval` is below `polling-interval`",
-        "dev-loss-tmo": "`dev-loss-tmo` conflicts with `fast-io-fail-tmo` or `no-path-retry`",
+        "dev-loss-tmo": "`dev-loss-tmo` conflicts with `fast-io-fail-tmo`",
         "too-many-luns": "the configuration would have more LUNs than the limit",
         "config-too-large": "the configuration would exceed the size limit",
         "overrides-too-large": "the overrides are larger than the limit",

@@ -6,7 +6,7 @@ from functools import cache
 from apply.config.backports import oldest_without_backport
 from apply.config.host_facts import NO_HOST_FACTS, HostFacts
 from apply.config.model import Lun, Model
-from apply.config.option_conflicts import DEFAULT_POLLING_INTERVAL, SAN_PATH_ERR, fast_io_fail_conflict
+from apply.config.option_conflicts import SAN_PATH_ERR, fast_io_fail_conflict
 from apply.options.lookup import spelling_for_version
 from apply.options.option import format_release
 from apply.options.tables import OPTIONS_BY_KEYWORD
@@ -127,21 +127,8 @@ def _lint_defaults(model: Model) -> Iterator[Finding]:
     options = model.defaults
     yield from _check_queueing(DEFAULTS, options.get("no_path_retry"), options.get("features"))
     yield from _lint_section(DEFAULTS, options, {})
-    loss = options.get("dev_loss_tmo", "infinity")
     if conflict := fast_io_fail_conflict(options):
         yield _warning("fast-io-fail-tmo", DEFAULTS, conflict, "fast-io-fail-tmo")
-    retry = options.get("no_path_retry", "fail")
-    if loss != "infinity" and retry.isdigit():
-        seconds = int(retry) * int(options.get("polling_interval", DEFAULT_POLLING_INTERVAL))
-        if int(loss) < seconds:
-            message = f"dev-loss-tmo {loss} is shorter than the {seconds} s for which no-path-retry {retry} queues I/O"
-            yield _warning(
-                "dev-loss-tmo",
-                DEFAULTS,
-                message,
-                "dev-loss-tmo",
-                "Increase dev-loss-tmo, so that paths are not removed before queueing ends",
-            )
     if options.get("path_checker") == "readsector0":
         yield _warning("deprecated", DEFAULTS, "path-checker readsector0 is deprecated", "path-checker", "Use tur or directio")
     if options.get("recheck_wwid") == "no":

@@ -150,7 +150,6 @@ def test_a_lun_can_be_removed_together_with_its_dependents():
         ({"defaults": {"no-path-retry": "queue"}}, "queueing", "defaults"),
         ({"defaults": {}, "A_": {"alias": "a", "features": "1 queue_if_no_path"}}, "queueing", f"wwid/{A}"),
         ({"defaults": {"fast-io-fail-tmo": "30", "dev-loss-tmo": "30"}}, "fast-io-fail-tmo", "defaults"),
-        ({"defaults": {"no-path-retry": "100", "dev-loss-tmo": "499"}}, "dev-loss-tmo", "defaults"),
         ({"defaults": {"path-grouping-policy": "group_by_tpg", "prio": "rdac"}}, "group-by-tpg", "defaults"),
         ({"defaults": {"path-checker": "readsector0"}}, "deprecated", "defaults"),
         ({"defaults": {"marginal-pathgroups": "fpin"}}, "restart-required", "defaults"),
@@ -248,6 +247,10 @@ def test_a_document_with_every_default_passes_and_survives_its_text():
 def test_queueing_in_features_is_harmless_with_a_numeric_no_path_retry():
     assert edit(A_={"alias": "a", "features": "1 queue_if_no_path", "no-path-retry": "5"}) == []
     assert edit(defaults={"no-path-retry": "5"}, A_={"alias": "a", "features": "1 queue_if_no_path"}) == []
+
+
+def test_no_warning_about_a_dev_loss_tmo_that_multipathd_raises_to_the_queueing_time():
+    assert edit(defaults={"no-path-retry": "100", "dev-loss-tmo": "499"}) == []
 
 
 @pytest.mark.parametrize(("fail", "loss", "warned"), [("5", "5", True), ("6", "5", True), ("4", "5", False), ("off", "5", False)])
