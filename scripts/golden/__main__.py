@@ -64,6 +64,7 @@ from scripts.golden.health_rows import health_row_files
 from scripts.golden.host.attachments import attachment_files
 from scripts.golden.host.audit import audit_files
 from scripts.golden.host.audit_boot import boot_fact_files
+from scripts.golden.host.audit_failover import failover_fact_files
 from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
 from scripts.golden.host.direct_disks import direct_disk_files
@@ -147,7 +148,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["frames"] | ["frames", _]:
             create_files(directory, DIRECTORIES)
         case ["cells"] | ["cells", _]:
-            create_files(directory, {CELLS: cell_files, "audit_peers-1": map_settings_files})
+            create_files(directory, {CELLS: cell_files, "audit_peers-1": map_settings_files, "audit_failover-1": failover_fact_files})
         case ["alerts"] | ["alerts", _]:
             create_files(directory, {"alerts-1": alert_files})
         case ["incidents"] | ["incidents", _]:

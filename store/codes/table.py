@@ -7,6 +7,7 @@ and a translation. The other codes belong to rejected requests and to validation
 from collections.abc import Callable, Mapping
 
 from store.codes.audit.boot import AUDIT_BOOT_CODES
+from store.codes.audit.failover import AUDIT_FAILOVER_CODES
 from store.codes.audit.files import AUDIT_FILES_CODES
 from store.codes.audit.paths import AUDIT_PATHS_CODES
 from store.codes.audit.peers import AUDIT_PEERS_CODES
@@ -41,6 +42,7 @@ CONDITION_GROUPS = (
     AUDIT_PEERS_CODES,
     AUDIT_FILES_CODES,
     AUDIT_BOOT_CODES,
+    AUDIT_FAILOVER_CODES,
     AUDIT_PATHS_CODES,
     AUDIT_USABLE_CODES,
     TASK_CODES,

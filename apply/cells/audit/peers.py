@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
+from msgspec import UNSET, UnsetType
+
 from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
 
@@ -20,6 +22,8 @@ class MapSettings(Detail, frozen=True):
     """Whether the maps use the ALUA handler, but the configuration gives all paths one priority."""
     luns: Sequence[str] = []
     """The WWIDs. The model's most common settings list none, and apply to all its other maps."""
+    unset: Sequence[str] | UnsetType = UNSET
+    """The keywords that have neither a value nor a default. Older versions report 600 for a `dev_loss_tmo` that is not set."""
 
 
 class PeerFacts(Facts, frozen=True):
@@ -28,3 +32,5 @@ class PeerFacts(Facts, frozen=True):
     SUBJECT = "peers"
 
     settings: Sequence[MapSettings] = []
+    alias_prefixes: Sequence[str] | UnsetType = UNSET
+    """The values of `alias_prefix`, with which generated names begin. Older versions do not report them."""

@@ -56,9 +56,9 @@ SINGLE_INTERFACE = AUDIT_BOOT_CODES.warning(
 )
 OUTAGE_TOLERANCE = AUDIT_BOOT_CODES.info(
     "outage-tolerance",
-    "the time for which a LUN queues I/O when all paths are down",
-    "die Zeit, für die eine LUN I/O zurückhält, wenn alle Pfade ausgefallen sind",
-    "To change the time, set `no_path_retry`",
+    "how long I/O stalls when one path fails, and how long it survives the loss of all paths",
+    "wie lange I/O stockt, wenn ein Pfad ausfällt, und wie lange es den Verlust aller Pfade übersteht",
+    "To change the times, set `fast_io_fail_tmo` and `no_path_retry`, or `ctrl_loss_tmo` for native NVMe",
 )
 SESSIONS_WITHOUT_ISCSID = AUDIT_BOOT_CODES.warning(
     "sessions-without-iscsid",

@@ -56,3 +56,10 @@ MAP_SETTINGS_DIFFER = AUDIT_PEERS_CODES.warning(
     "für eine LUN gelten auf ihren Knoten verschiedene Einstellungen",
     "Run `multipathd show config local` to find the section that sets the value. Correct it, then run `multipathd reconfigure`",
 )
+MAP_NAME_AMBIGUOUS = AUDIT_PEERS_CODES.warning(
+    "map-name-ambiguous",
+    "one name of a map means different LUNs on two nodes",
+    "ein Map-Name bezeichnet auf zwei Knoten verschiedene LUNs",
+    "Find out which LUN each guest and file means, and refer to it by its WWID in /dev/disk/by-id. "
+    "Then give each LUN the same alias on all nodes",
+)

@@ -9,4 +9,5 @@ CAUSES: dict[str, str] = {
     "mixed-path-group": "A multipath.conf sets `path_grouping_policy multibus` for an array whose controllers are not equal.",
     "path-groups-differ": "The nodes have different multipath.conf files, or releases of multipath-tools with different defaults.",
     "map-settings-differ": "A file was changed or reloaded on only some nodes, or their multipath-tools have different defaults.",
+    "map-name-ambiguous": "The nodes assigned their generated names in different orders, or their files have different aliases.",
 }

@@ -8,7 +8,7 @@ from agent.cluster.san.arrays.identity import Arrays
 from agent.cluster.san.patterns import direct_pattern
 from agent.cluster.san.ports import path_ends
 from agent.cluster.san.probes import NVME_NOT_PROBED, Probes, covers
-from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
+from agent.features.audit.check import Check, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.paths import (
     CARRIER_CHANGES,
@@ -47,10 +47,12 @@ def _check_probes(evidence: AuditEvidence) -> Iterator[Result]:
                 failures.append((node, link))
             elif link.unchecked:
                 yield NotChecked(node, f"the path to {link.portal}: {link.unchecked}")
+        if probed := sum(link.outcome == FAILED or not link.unchecked for link in facts.links):
+            yield Examined(node, probed)
         if not facts.simulated and any(port.id.startswith("nvme:") for port in evidence.cells.port_facts(node).array_ports):
             yield NotChecked(node, NVME_NOT_PROBED)
     if failures:
-        probes = Probes({node: evidence.reading(node, PathFacts) for node in evidence.nodes}, _arrays(evidence))
+        probes = Probes({node: evidence.reading(node, PathFacts) for node in evidence.nodes}, identify_arrays(evidence))
         for node, link in failures:
             yield _failure(evidence, node, link, is_broken=probes.is_broken(link))
 
@@ -82,7 +84,8 @@ def _luns_by_paths(evidence: AuditEvidence, node: str) -> Iterator[tuple[list[tu
             yield [(path.host_port, path.array_port) for path in direct_pattern(disk).paths], [disk.wwid]
 
 
-def _arrays(evidence: AuditEvidence) -> Arrays:
+def identify_arrays(evidence: AuditEvidence) -> Arrays:
+    """Return the arrays that the paths of the checked nodes lead to."""
     luns: dict[frozenset[str], set[str]] = defaultdict(set)
     for node in evidence.nodes:
         for paths, wwids in _luns_by_paths(evidence, node):
@@ -106,6 +109,8 @@ def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:
         counts = Counter(mtu for _, _, mtu in interfaces)
         _, usual = max((count, mtu) for mtu, count in counts.items())
         for node, interface, mtu in sorted(interfaces):
+            if len(interfaces) > 1:
+                yield Examined(node, 1)
             if min(mtu, _JUMBO_MTU) != min(usual, _JUMBO_MTU):
                 text = f"{interface} has an MTU of {mtu}, but other interfaces that lead to {portal} have {usual}"
                 yield Warn(node, text, key=f"{interface}>{portal}")
@@ -114,6 +119,9 @@ def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:
 def _check_counters(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(PathFacts).items():
         yield from (NotChecked(node, reason) for reason in facts.unchecked_counters)
+        fc_ports = [port for port in evidence.cells.port_facts(node).host_ports if port.id.startswith("fc:")]
+        if (facts.links or fc_ports) and not facts.simulated and not facts.unchecked_counters:
+            yield Examined(node, len(facts.links) + len(fc_ports))
         for growth in facts.growing:
             name, cure = _COUNTERS.get(growth.kind, ("errors", _CHECK_CABLE))
             if growth.serious:

@@ -10,8 +10,8 @@ from apply.multipathd.topology import DaemonSnapshot, Map, sanitize
 from apply.syntax.effective_value import array_settings, effective_lun_settings
 from store.threads import run_in_thread
 
-_DEFAULTS = {"failback": "manual", "fast_io_fail_tmo": "5", "dev_loss_tmo": "600"}
-"""The keywords that are read from the configuration, with their defaults from multipath.conf(5)."""
+_DEFAULTS = {"failback": "manual", "fast_io_fail_tmo": "5", "dev_loss_tmo": ""}
+"""The keywords that are read from the configuration, with their defaults. Without `dev_loss_tmo`, the driver or the queueing decides."""
 _NO_CHECKER = frozenset({"", "(null)", "undef", "[undef]"})
 
 
@@ -32,17 +32,19 @@ def peer_facts(snapshot: DaemonSnapshot) -> PeerFacts:
         if any(mpath.device):
             by_model[mpath.device].append(mpath)
     config, sections = snapshot.config, snapshot.config.luns()
-    entries = []
+    entries, prefixes = [], set()
     for (vendor, product), maps in sorted(by_model.items()):
         inherited = effective_lun_settings(config, array_settings(config, vendor, product), {})
+        prefixes.add(sanitize(inherited.get("alias_prefix", "mpath")))
         groups = defaultdict(list)
         for mpath in maps:
             configured = {**inherited, **sections.get(mpath.uuid, {})}
             groups[tuple(_values(mpath, configured).items()), _ignores_alua(mpath, configured)].append(sanitize(mpath.uuid))
         largest_first = sorted(groups.items(), key=lambda group: (-len(group[1]), group[0]))
         for rank, ((values, ignores_alua), luns) in enumerate(largest_first):
-            entries.append(MapSettings(array_name(vendor), array_name(product), dict(values), ignores_alua, sorted(luns) if rank else []))
-    return PeerFacts(entries)
+            listed, unset = sorted(luns) if rank else [], sorted(_DEFAULTS.keys() - dict(values).keys())
+            entries.append(MapSettings(array_name(vendor), array_name(product), dict(values), ignores_alua, listed, unset))
+    return PeerFacts(entries, sorted(prefixes))
 
 
 def _values(mpath: Map, configured: Mapping[str, str]) -> dict[str, str]:

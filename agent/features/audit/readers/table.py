@@ -1,6 +1,6 @@
 """The table of all sources of the audit's facts."""
 
-from agent.features.audit.readers import boot, boot_disks, boot_network, files, iscsid, names, paths, peers, usable
+from agent.features.audit.readers import boot, boot_disks, boot_network, failover, files, iscsid, names, paths, peers, usable
 from agent.host.readers.source import Source
 
 SOURCES: tuple[Source, ...] = (
@@ -11,6 +11,7 @@ SOURCES: tuple[Source, ...] = (
     *boot_disks.SOURCES,
     *boot_network.SOURCES,
     *iscsid.SOURCES,
+    *failover.SOURCES,
     *paths.SOURCES,
     *usable.SOURCES,
 )

@@ -8,7 +8,7 @@ import pytest
 
 from agent.base.settings.schema import MultipathSettings
 from agent.cluster.san.labels import PortLabel
-from agent.features.audit.check import NotChecked, Note, Warn
+from agent.features.audit.check import Examined, NotChecked, Note, Warn
 from agent.features.audit.checks.paths import CHECKS
 from agent.features.audit.readers.paths import PathReader
 from apply.cells.audit.facts import Reading, read_facts
@@ -35,7 +35,16 @@ def lun(wwid, *networks):
 
 def results(**nodes):
     evidence = evidence_of(**nodes)
-    return [result for check in CHECKS for result in check.run(evidence)]
+    return [result for check in CHECKS for result in check.run(evidence) if not isinstance(result, Examined)]
+
+
+def test_only_judged_links_are_counted():
+    def counts(**nodes):
+        evidence = evidence_of(**nodes)
+        return [sum(result.objects for result in check.run(evidence) if isinstance(result, Examined)) for check in CHECKS]
+
+    assert counts(n1=[PathFacts()]) == [0, 0, 0]
+    assert counts(n1=[facts("passed", "")], n2=[facts("standard")]) == [2, 2, 3]
 
 
 def test_a_failure_is_a_problem_only_if_the_same_array_passes_elsewhere():

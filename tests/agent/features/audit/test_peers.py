@@ -7,11 +7,12 @@ import msgspec
 import pytest
 
 from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import NotChecked, Warn
+from agent.features.audit.check import Examined, NotChecked, Note, Warn
 from agent.features.audit.checks.peers.table import CHECKS
 from agent.features.audit.readers.peers import peer_facts
 from agent.features.audit.results import run_check
-from apply.cells.audit.peers import PeerFacts
+from apply.cells.audit.names import NameFacts, UsedName
+from apply.cells.audit.peers import MapSettings, PeerFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.cells.multipath_map import no_paths
 from apply.config.expected_nodes import ExpectedNodes
@@ -129,6 +130,72 @@ def test_unknown_facts_do_not_pass():
     assert results(NotChecked, n1=[lun(state="unknown"), sees()]) == {(check.code, "n1") for check in CHECKS if check is not AGENTS}
     assert ("mixed-path-group", "n1") in results(NotChecked, n1=[lun((50, -10))])
     assert results(NotChecked, n1=[lun((50,), product="new"), settings()]) == {("map-settings-differ", "n1")}
+
+
+def test_only_working_luns_are_examined():
+    config = SimpleNamespace(members=(), hold=None, is_held=lambda _: False, expected={A: ExpectedNodes(frozenset({"n1"}), "explicit")})
+    sound, dead = (
+        [lun((50, 50), (10, 10), alias="data"), settings(), sees()],
+        [lun((-50, -50), (-10, -10), alias="data"), settings(), sees()],
+    )
+    on_n1 = {(check.code, "n1") for check in CHECKS if check is not AGENTS}
+    assert on_n1 <= results(Examined, config=config, n1=sound, n2=sound)
+    assert on_n1 <= results(NotChecked, config=config, n1=dead, n2=sound)
+    assert not on_n1 & results(Examined, config=config, n1=dead, n2=sound)
+    assert not results(Examined, n1=[settings()], n2=[settings()])
+
+
+def test_constant_priorities_do_not_pass_without_the_facts_about_alua():
+    assert ("alua-ignored", "n1") in results(NotChecked, n1=[lun((1, 1)), settings()]) - results(Examined, n1=[lun((1, 1)), settings()])
+
+
+@pytest.mark.parametrize(("more", "named"), [({}, True), ({"paths": 1}, False), ({"local": True}, False), ({"retired": True}, False)])
+def test_a_lun_without_a_map_on_any_node_is_a_note(more, named):
+    assert results((Note, Warn), n1=[sees(**more)]) == ({("paths-without-map", "n1")} if named else set())
+
+
+def test_a_dev_loss_tmo_that_is_not_set_is_not_600():
+    unset, explicit = [SOUND, settings()], [SOUND, settings("defaults {\n dev_loss_tmo 600\n}\n")]
+    assert results(n1=unset, n2=unset, n3=explicit) == {("map-settings-differ", "n3")}
+    for value, found in (("600", set()), ("30", {("map-settings-differ", "n3")})):
+        older = [SOUND, PeerFacts([MapSettings("ACME", "X", {"dev_loss_tmo": value})])]
+        assert results(n1=unset, n2=unset, n3=older) == found
+
+
+def named(first, second, *facts):
+    """Return the maps of A and B with these names. None stands for a LUN that the node does not see."""
+    return [*(lun((50, 50), wwid=wwid, alias=name) for wwid, name in ((A, first), (B, second)) if name), *facts]
+
+
+UNUSED = (NameFacts(), settings("defaults {\n alias_prefix san\n}\n"))
+USED = (NameFacts([UsedName("mpatha-part1", ["/etc/fstab"], "mpatha")]), UNUSED[1])
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "kind"),
+    [
+        (named("db", "web", *UNUSED), named("db", "web", *UNUSED), None),
+        (named("db", "web", *UNUSED), named("web", "db", *UNUSED), Warn),
+        (named("db", "web", *UNUSED), named("db1", "web1", *UNUSED), None),
+        (named("boot", None, *UNUSED), named(None, "boot", *UNUSED), None),
+        (named("db", "web", *UNUSED), named(None, "db", *UNUSED), None),
+        (named("db", "web", *UNUSED), named(None, "db", sees(), *UNUSED), Warn),
+        (named("mpatha", "mpathb", *UNUSED), named("mpathb", "mpatha", *UNUSED), None),
+        (named("sana", "sanb", *UNUSED), named("sanb", "sana", *UNUSED), None),
+        (named("mpatha", "mpathb", *UNUSED), named("mpathb", "mpatha", *USED), Warn),
+        (named("mpatha", "mpathb", *UNUSED), named("mpathb", "mpatha"), NotChecked),
+        (named("sana", "sanb", *UNUSED), named("sanb", "sana", NameFacts()), NotChecked),
+    ],
+)
+def test_a_name_means_one_lun(first, second, kind):
+    for tested in (Warn, NotChecked):
+        nodes = {node for code, node in results(tested, n1=first, n2=second) if code == "map-name-ambiguous"}
+        assert nodes == ({"n1", "n2"} if tested is kind else set())
+
+
+def test_a_trial_may_swap_names():
+    config = SimpleNamespace(members=(), hold=None, is_held=lambda node: node == "n2", expected={})
+    assert not results(config=config, n1=named("db", "web", *UNUSED), n2=named("web", "db", *UNUSED))
 
 
 def test_the_golden_facts_are_readable():

@@ -1,32 +1,56 @@
 """The checks that failover will work, and in time."""
 
-from collections.abc import Iterator
-
-from agent.features.audit.check import Check, NotChecked, Note, Result
-from agent.features.audit.evidence import AuditEvidence
-from apply.cells.audit.boot import UNLIMITED, BootLunFacts
+from agent.features.audit.check import Check
+from agent.features.audit.checks.failover.arrays import array_settings, request_sizes
+from agent.features.audit.checks.failover.controllers import single_controllers
+from agent.features.audit.checks.failover.times import MAX_STALL_SECONDS, outage_tolerance, slow_failovers
+from apply.cells.audit.boot import BootLunFacts
+from apply.cells.audit.failover import FailoverFacts
 from store.codes.audit.boot import OUTAGE_TOLERANCE
-
-
-def _outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
-    for node, group in ((node, group) for node, facts in evidence.facts(BootLunFacts).items() for group in facts.groups):
-        if group.queue_seconds is None:
-            yield NotChecked(node, "multipathd does not report the time while all paths are down", group.luns)
-        elif group.queue_seconds == UNLIMITED:
-            yield Note(node, "I/O is queued without a time limit after the last path has failed", group.luns)
-        elif group.queue_seconds:
-            yield Note(node, f"I/O is queued for {group.queue_seconds} s after the last path has failed", group.luns)
-        else:
-            yield Note(node, "I/O is not queued, and fails as soon as the last path has failed", group.luns)
-
+from store.codes.audit.failover import ARRAY_SETTINGS, LUN_ON_ONE_CONTROLLER, REQUESTS_TOO_LARGE, SLOW_FAILOVER
 
 CHECKS: tuple[Check, ...] = (
     Check(
+        SLOW_FAILOVER,
+        f"The transport gives up a failed path within {MAX_STALL_SECONDS} seconds",
+        f"Der Transport gibt einen ausgefallenen Pfad innerhalb von {MAX_STALL_SECONDS} Sekunden auf",
+        "Guests and applications may time out, although another path works",
+        slow_failovers,
+        needs=(FailoverFacts,),
+        needs_maps=True,
+    ),
+    Check(
         OUTAGE_TOLERANCE,
-        "The time that each map survives a total outage is known",
-        "Es ist bekannt, wie lange jede Map einen Totalausfall übersteht",
+        "It is known how long I/O stalls in a failover, and how long it survives a total outage",
+        "Es ist bekannt, wie lange I/O bei einem Failover stockt und wie lange es einen Totalausfall übersteht",
         "A longer outage causes I/O errors",
-        _outage_tolerance,
-        needs=(BootLunFacts,),
+        outage_tolerance,
+        needs=(BootLunFacts, FailoverFacts),
+    ),
+    Check(
+        LUN_ON_ONE_CONTROLLER,
+        "No LUN depends on one controller while other LUNs of its array have two",
+        "Keine LUN hängt von einem Controller ab, während andere LUNs ihres Arrays zwei haben",
+        "The LUN may lose all paths when that controller fails or restarts for an upgrade",
+        single_controllers,
+        needs_maps=True,
+    ),
+    Check(
+        REQUESTS_TOO_LARGE,
+        "Each path accepts the largest requests of its map",
+        "Jeder Pfad nimmt die größten Anfragen seiner Map an",
+        "The path passes multipathd's checks, but fails at each large request, so it cannot take over",
+        request_sizes,
+        needs=(FailoverFacts,),
+        needs_maps=True,
+    ),
+    Check(
+        ARRAY_SETTINGS,
+        "The settings that are in effect for each array are known",
+        "Die Einstellungen, die für jedes Array gelten, sind bekannt",
+        "The LUN may fail over or queue differently than you expect",
+        array_settings,
+        needs=(FailoverFacts,),
+        needs_maps=True,
     ),
 )

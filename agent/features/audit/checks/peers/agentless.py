@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 
 from agent.cluster.view.queries.agentless_nodes import agentless_nodes
-from agent.features.audit.check import NotChecked, Result, Warn
+from agent.features.audit.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.config.agentless_nodes import restriction_hint
 
 
@@ -12,6 +13,7 @@ def nodes_without_agent(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the nodes without an agent for which a shared storage on the LUNs is enabled."""
     members = evidence.config.members if evidence.config is not None else evidence.nodes
     agentless = agentless_nodes(evidence.cells, members, evidence.nodes)
+    yield from (Examined(node, 1) for node, facts in evidence.facts(ProxmoxFacts).items() if facts.nodename)
     for node in agentless.using().nodes:
         for storage in node.storages:
             if node.possible_agents or storage.luns is None:

@@ -4,17 +4,21 @@ The property is computed once per situation, and LUNs that have the same value o
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
-from agent.features.audit.check import NotChecked
+from agent.features.audit.check import Examined, NotChecked
 from agent.features.audit.evidence import AuditEvidence
-from apply.cells.situations import Situation
+from apply.cells.situations import Situation, split_cell
+from apply.health.classify import USABLE, PathClass
 from apply.health.unconfigured_luns import is_local
 from store.codes.maps import DETACHING
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 
 Value = TypeVar("Value", bound=Hashable)
 _UNSETTLED = frozenset({"unknown", "pending"})
+UP = frozenset({PathClass.ACTIVE.value, PathClass.STANDBY.value})
+"""The classes of the paths that have a current priority."""
 
 
 def has_map(situation: Situation) -> bool:
@@ -30,11 +34,47 @@ def situations(evidence: AuditEvidence) -> Iterator[tuple[str, Situation, Sequen
             yield node, situation, luns
 
 
-def unsettled_maps(evidence: AuditEvidence) -> Iterator[NotChecked]:
-    """Yield the maps whose state is unknown although multipathd is running. `Check.needs_maps` covers the other nodes."""
-    for node, situation, luns in situations(evidence):
-        if situation.fields.state in _UNSETTLED and evidence.cells.node_facts(node).daemon == "running":
-            yield NotChecked(node, f"the state of the map is {situation.fields.state}", luns)
+def is_working(situation: Situation) -> bool:
+    """Return whether the map exists and has a usable path. No check passes for another map."""
+    return has_map(situation) and any(path.cls in USABLE for path in situation.detail.path_list)
+
+
+def up_priorities(situation: Situation) -> set[int]:
+    """Return the known priorities of the paths that are up."""
+    return {situation.fields.priorities.get(path.id, -1) for path in situation.detail.path_list if path.cls in UP} - {-1}
+
+
+def _groups(evidence: AuditEvidence, node: str, kind: str) -> Collection[tuple[Situation, Sequence[str]]]:
+    if kind == MULTIPATH_MAP:
+        return evidence.cells.maps(node).groups.items()
+    return [(split_cell(cell).situation, [name]) for name, cell in evidence.cells.cells_of(node, kind).items()]
+
+
+def working_luns(evidence: AuditEvidence, node: str, kind: str = MULTIPATH_MAP) -> set[str]:
+    """Return a node's maps or NVMe subsystems that have a usable path."""
+    return {name for situation, names in _groups(evidence, node, kind) if is_working(situation) for name in names}
+
+
+def unjudged_maps(evidence: AuditEvidence, *, with_native: bool = False) -> Iterator[NotChecked]:
+    """Yield the maps that have no working path, or an unknown state. `Check.needs_maps` covers the nodes without multipathd."""
+    for node in evidence.nodes:
+        groups = list(_groups(evidence, node, NVME_SUBSYSTEM)) if with_native else []
+        if evidence.cells.node_facts(node).daemon == "running":
+            groups += _groups(evidence, node, MULTIPATH_MAP)
+        for situation, luns in groups:
+            fields = situation.fields
+            if fields.state in _UNSETTLED:
+                yield NotChecked(node, f"the state of the map is {fields.state}", luns)
+            elif not is_working(situation) and (has_map(situation) or fields.state == "failed"):
+                yield NotChecked(node, "the LUN has no working path", luns)
+
+
+def count_examined(evidence: AuditEvidence, judged: Mapping[str, Collection[str]], *, with_native: bool = False) -> Iterator[Examined]:
+    """Count those of each node's `judged` LUNs that have a working path."""
+    for node, luns in judged.items():
+        working = working_luns(evidence, node) | (working_luns(evidence, node, NVME_SUBSYSTEM) if with_native else set())
+        if count := len(working.intersection(luns)):
+            yield Examined(node, count)
 
 
 def values_by_node(evidence: AuditEvidence, value_of: Callable[[Situation], Value]) -> dict[str, dict[str, Value]]:

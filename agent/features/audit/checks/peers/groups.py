@@ -3,18 +3,22 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from agent.features.audit.check import NotChecked, Result, Warn
+from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import (
+    UP,
+    count_examined,
     has_map,
+    is_working,
     outliers,
     shared_by_config,
     shared_luns,
     situations,
-    unsettled_maps,
+    unjudged_maps,
     values_by_node,
 )
 from agent.features.audit.checks.peers.settings import settings_positions
 from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.situations import Situation
 from apply.health.classify import PathClass
@@ -22,11 +26,10 @@ from apply.health.maps.priorities import NON_OPTIMIZED, OPTIMIZED
 
 _CONSTANT = frozenset({1})
 """The priorities of `prio const`."""
-_UP = frozenset({PathClass.ACTIVE.value, PathClass.STANDBY.value})
 
 
 def ignored_alua(evidence: AuditEvidence) -> Iterator[Result]:
-    """Find the maps with a constant priority, where another node or the map's hardware handler shows that the array has ALUA."""
+    """Find the maps with a constant priority, where another node, the hardware handler or the device shows that the array has ALUA."""
     yield from _unknown_priorities(evidence)
     ignoring: dict[str, set[str]] = defaultdict(set)
     columns = values_by_node(evidence, _priorities)
@@ -41,8 +44,20 @@ def ignored_alua(evidence: AuditEvidence) -> Iterator[Result]:
         for wwid, position in settings_positions(facts, evidence.cells.maps(node)).items():
             if position is not None and facts.settings[position].ignores_alua and columns[node].get(wwid) == _CONSTANT:
                 ignoring[node].add(wwid)
-    for node, wwids in ignoring.items():
-        yield Warn(node, "all paths have priority 1, although the array supports ALUA", luns=sorted(wwids))
+    for node, column in columns.items():
+        constant = {wwid for wwid, values in column.items() if values == _CONSTANT}
+        failover = evidence.reading(node, FailoverFacts)
+        reported = {wwid: group.alua for group in failover.facts.groups for wwid in group.luns} if failover.facts else {}
+        ignoring[node].update(wwid for wwid in constant if reported.get(wwid) == ASYMMETRIC)
+        if ignoring[node]:
+            yield Warn(node, "all paths have priority 1, although the array supports ALUA", luns=sorted(ignoring[node]))
+        constant -= ignoring[node]
+        if uniform := sorted(wwid for wwid in constant if reported.get(wwid) == UNIFORM):
+            yield Note(node, "all paths have priority 1, which fits only while all ALUA port groups have the same state", uniform)
+        if unknown := constant - reported.keys():
+            yield NotChecked(node, failover.error or "the node has not read yet whether the LUN reports ALUA", sorted(unknown))
+        judged = {wwid for situation, luns in evidence.cells.maps(node).groups.items() if _has_priorities(situation) for wwid in luns}
+        yield from count_examined(evidence, {node: judged.intersection(column) - unknown})
 
 
 def mixed_groups(evidence: AuditEvidence) -> Iterator[Result]:
@@ -51,9 +66,11 @@ def mixed_groups(evidence: AuditEvidence) -> Iterator[Result]:
     for node, situation, luns in situations(evidence):
         if not has_map(situation):
             continue
+        if _has_priorities(situation):
+            yield Examined(node, len(luns))
         optimized, others = set(), set()
         for path in situation.detail.path_list:
-            priority = situation.fields.priorities.get(path.id) if path.cls in _UP else None
+            priority = situation.fields.priorities.get(path.id) if path.cls in UP else None
             if priority in OPTIMIZED:
                 optimized.add(path.group)
             elif priority in NON_OPTIMIZED or path.cls == PathClass.STANDBY.value:
@@ -66,6 +83,7 @@ def different_groups(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the nodes that group the paths of the highest priority unlike the other nodes."""
     yield from _unknown_priorities(evidence)
     for layouts, luns in shared_by_config(evidence, values_by_node(evidence, _layout)):
+        yield from (Examined(node, len(luns)) for node in layouts)
         for node, usual in outliers(layouts):
             own = layouts[node]
             yield Warn(node, f"the paths of the highest priority are in {own}, but in {usual} on another node", luns=luns, key=own)
@@ -73,13 +91,13 @@ def different_groups(evidence: AuditEvidence) -> Iterator[Result]:
 
 def _has_priorities(situation: Situation) -> bool:
     """Return whether all paths have a current priority. A path that is down keeps an old one, or has none."""
-    return all(path.cls in _UP and situation.fields.priorities.get(path.id, -1) >= 0 for path in situation.detail.path_list)
+    return all(path.cls in UP and situation.fields.priorities.get(path.id, -1) >= 0 for path in situation.detail.path_list)
 
 
 def _unknown_priorities(evidence: AuditEvidence) -> Iterator[NotChecked]:
-    yield from unsettled_maps(evidence)
+    yield from unjudged_maps(evidence)
     for node, situation, luns in situations(evidence):
-        if has_map(situation) and not _has_priorities(situation):
+        if is_working(situation) and not _has_priorities(situation):
             yield NotChecked(node, "a path is down or has no priority", luns)
 
 

@@ -1,12 +1,15 @@
 """The checks that each node has the LUNs, the maps and the paths that the other nodes have."""
 
 import re
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from agent.features.audit.check import NotChecked, Result, Warn
-from agent.features.audit.checks.peers.compare import has_map, shared_luns, situations, unsettled_maps, values_by_node
+from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unjudged_maps, values_by_node
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.results import NEEDS_CLUSTER
+from apply.cells.audit.failover import FailoverFacts
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
@@ -29,8 +32,9 @@ class _Paths(NamedTuple):
 
 def missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the LUNs that a storage or the configuration needs on a node that does not have them."""
-    yield from unsettled_maps(evidence)
+    yield from unjudged_maps(evidence)
     reported: set[tuple[str, str]] = set()
+    wanted: dict[str, set[str]] = defaultdict(set)
     for node in evidence.nodes:
         for name, cell in evidence.cells.cells_of(node, STORAGE).items():
             if not name.startswith(PROXMOX_PREFIX):
@@ -42,17 +46,25 @@ def missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
                 yield Warn(node, f"{storage} is enabled for the node, but its LUN is not usable there", luns=luns, key=name)
             elif cell.state in ("pending", "unknown"):
                 yield NotChecked(node, f"the state of {storage} is {cell.state}")
+            else:
+                wanted[node].update(cell.read(VolumeGroupDetail).luns)
     for node, situation, luns in situations(evidence):
+        wanted[node].update(wwid for wwid in luns if node in _expected_nodes(evidence, wwid))
         if NOT_VISIBLE not in situation.fields.reasons or situation.fields.state != "missing":
             continue
         if needed := [wwid for wwid in luns if node in _expected_nodes(evidence, wwid) and (node, wwid) not in reported]:
             yield Warn(node, "the LUN is expected on the node, but no path leads to it", luns=needed)
+            reported.update((node, wwid) for wwid in needed)
+    yield from (Examined(node, count) for node, count in Counter(node for node, _ in reported).items())
+    yield from count_examined(evidence, {node: [lun for lun in luns if (node, lun) not in reported] for node, luns in wanted.items()})
 
 
 def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
-    """Find the nodes that see a LUN and have no map for it, although another node has one."""
-    yield from unsettled_maps(evidence)
-    mapped = set[str]().union(*values_by_node(evidence, has_map).values())
+    """Find the nodes that see a LUN and have no map for it, although another node has one. Name the other unmapped LUNs."""
+    yield from unjudged_maps(evidence)
+    columns = values_by_node(evidence, has_map)
+    yield from count_examined(evidence, columns)
+    mapped = set[str]().union(*columns.values())
     for node in evidence.nodes:
         maps = evidence.cells.maps(node)
         seen: set[str] = set()
@@ -63,18 +75,38 @@ def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
         unmapped = mapped.difference(maps.cells)
         if unmapped and not evidence.cells.node_facts(node).omits_maps:
             visible = [lun.wwid for lun in evidence.cells.visible_luns(node) if not lun.local and not lun.retired]
-            seen.update(_without_volumes(evidence, unmapped.intersection(visible)))
+            seen.update(without_volumes(evidence, unmapped.intersection(visible)))
             seen.update(unmapped.intersection(disk.wwid for disk in evidence.cells.direct_disks(node).disks if disk.confirmed))
         if (config := evidence.config) is not None and config.hold is not None:
             # A trial adds or removes these LUNs on the other nodes only.
             seen -= (config.model.enabled_wwids | config.held.model.enabled_wwids) - config.for_node(node).model.enabled_wwids
         if affected := _meant_for(evidence, node, seen):
             yield Warn(node, "the node has paths to the LUN but no map, and another node has a map", luns=affected)
+            yield Examined(node, len(affected))
+        if others := sorted(_unmapped_luns(evidence, node).difference(affected)):
+            yield Note(node, "the LUN has several paths but no map, so it has no failover on this node", others)
+            if evidence.config is None:
+                yield NotChecked(node, NEEDS_CLUSTER, others)
+
+
+def _unmapped_luns(evidence: AuditEvidence, node: str) -> set[str]:
+    """Return the LUNs that have several paths and no map, according to multipathd or to the kernel."""
+    facts, visible = evidence.reading(node, FailoverFacts).facts, list(evidence.cells.visible_luns(node))
+    luns = set(facts.unmapped if facts is not None else ())
+    if node not in evidence.map_gaps:
+        luns.update(lun.wwid for lun in visible if lun.paths > 1 and not lun.local)
+    for situation, wwids in evidence.cells.maps(node).groups.items():
+        if situation.fields.state != "missing":
+            luns.difference_update(wwids)
+        elif situation.detail.paths["visible"] > 1:
+            luns.update(wwids)
+    return luns.difference(lun.wwid for lun in visible if lun.retired)
 
 
 def fewer_paths(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the nodes that have fewer paths to a LUN or an NVMe subsystem than another node has."""
-    yield from unsettled_maps(evidence)
+    yield from unjudged_maps(evidence, with_native=True)
+    compared: dict[str, set[str]] = defaultdict(set)
     columns = values_by_node(evidence, _paths)
     for node in evidence.nodes:
         for name, cell in evidence.cells.cells_of(node, NVME_SUBSYSTEM).items():
@@ -83,15 +115,17 @@ def fewer_paths(evidence: AuditEvidence) -> Iterator[Result]:
     for paths, luns in shared_luns(columns):
         most = max(peer.visible for peer in paths.values())
         for node, own in paths.items():
+            compared[node].update(luns)
             if own.accepted or own.cabled >= most:
                 continue
             better = [peer for peer in paths.values() if peer.visible > own.cabled]
             if all(peer.accepted for peer in better) and 2 * len(better) <= len(paths):
                 continue  # an admin has accepted that these few nodes have more paths
-            if affected := _meant_for(evidence, node, luns if own.in_use else _without_volumes(evidence, luns)):
+            if affected := _meant_for(evidence, node, luns if own.in_use else without_volumes(evidence, luns)):
                 yield Warn(
                     node, f"the node has {amount(own.cabled, 'path')}, but another node has {most}", luns=affected, key=str(own.cabled)
                 )
+    yield from count_examined(evidence, compared, with_native=True)
 
 
 def _paths(situation: Situation) -> _Paths:
@@ -110,7 +144,7 @@ def _meant_for(evidence: AuditEvidence, node: str, luns: Iterable[str]) -> list[
     return [wwid for wwid in sorted(luns) if node in (_expected_nodes(evidence, wwid) or (node,))]
 
 
-def _without_volumes(evidence: AuditEvidence, luns: Iterable[str]) -> set[str]:
+def without_volumes(evidence: AuditEvidence, luns: Iterable[str]) -> set[str]:
     """Return the LUNs that no node uses for Kubernetes or OpenStack. The other nodes may be attaching or detaching such a volume."""
     remaining = set(luns)
     unexamined = set(remaining)

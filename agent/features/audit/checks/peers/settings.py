@@ -1,13 +1,17 @@
 """The comparison of the settings that are in effect for a LUN on its nodes."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
+from msgspec import UNSET
+
 from agent.features.audit.check import NotChecked, Result, Warn
-from agent.features.audit.checks.peers.compare import has_map, outliers, shared_by_config, unsettled_maps, values_by_node
+from agent.features.audit.checks.peers.compare import count_examined, has_map, outliers, shared_by_config, unjudged_maps, values_by_node
 from agent.features.audit.evidence import AuditEvidence
-from apply.cells.audit.peers import QUEUEING_DISABLED, PeerFacts
+from apply.cells.audit.peers import QUEUEING_DISABLED, MapSettings, PeerFacts
 from apply.cells.node_maps import NodeMaps
 
+_NOT_SET = "not set"
 _RESTORE_QUEUEING = "Unless you are removing a LUN from the node, run `multipathd restorequeueing maps`"
 
 
@@ -22,7 +26,7 @@ def settings_positions(facts: PeerFacts, maps: NodeMaps) -> dict[str, int | None
 
 def different_settings(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the nodes on which a setting differs from that of most nodes."""
-    yield from unsettled_maps(evidence)
+    yield from unjudged_maps(evidence)
     facts, mapped = evidence.facts(PeerFacts), values_by_node(evidence, has_map)
     columns = {}
     for node, own in facts.items():
@@ -33,8 +37,22 @@ def different_settings(evidence: AuditEvidence) -> Iterator[Result]:
         disabled = {position for position, entry in enumerate(own.settings) if entry.values.get("no_path_retry") == QUEUEING_DISABLED}
         if disabled and (affected := [wwid for wwid, position in columns[node].items() if position in disabled]):
             yield Warn(node, "queueing is configured, but was disabled at run time", _RESTORE_QUEUEING, affected)
+    compared: dict[str, set[str]] = defaultdict(set)
     for entries, luns in shared_by_config(evidence, columns):
-        yield from _differences({node: facts[node].settings[position].values for node, position in entries.items()}, luns)
+        yield from _differences(_comparable({node: facts[node].settings[position] for node, position in entries.items()}), luns)
+        for node in entries:
+            compared[node].update(luns)
+    yield from count_examined(evidence, compared)
+
+
+def _comparable(entries: Mapping[str, MapSettings]) -> dict[str, dict[str, str]]:
+    """Return the values of each node, including those that are not set."""
+    settings = {node: {**entry.values, **dict.fromkeys(entry.unset or (), _NOT_SET)} for node, entry in entries.items()}
+    if any(values.get("dev_loss_tmo") == _NOT_SET for values in settings.values()):
+        for node, entry in entries.items():
+            if entry.unset is UNSET and entry.values.get("dev_loss_tmo") == "600":
+                del settings[node]["dev_loss_tmo"]  # an older version reports this value if none is set
+    return settings
 
 
 def _differences(settings: Mapping[str, Mapping[str, str]], luns: list[str]) -> Iterator[Warn]:

@@ -3,12 +3,14 @@
 from agent.features.audit.check import Check
 from agent.features.audit.checks.peers.agentless import nodes_without_agent
 from agent.features.audit.checks.peers.groups import different_groups, ignored_alua, mixed_groups
+from agent.features.audit.checks.peers.names import ambiguous_names
 from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns, paths_without_map
 from agent.features.audit.checks.peers.settings import different_settings
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
 from store.codes.audit.peers import (
     ALUA_IGNORED,
+    MAP_NAME_AMBIGUOUS,
     MAP_SETTINGS_DIFFER,
     MIXED_PATH_GROUP,
     NEEDED_LUN_MISSING,
@@ -46,7 +48,6 @@ CHECKS: tuple[Check, ...] = (
         "This node can use the LUN only through a single path, without failover",
         paths_without_map,
         needs_maps=True,
-        compares_nodes=True,
     ),
     Check(
         PATH_COUNTS_DIFFER,
@@ -90,6 +91,15 @@ CHECKS: tuple[Check, ...] = (
         "The nodes react differently to the same load or failure",
         different_settings,
         needs=(PeerFacts,),
+        needs_maps=True,
+        compares_nodes=True,
+    ),
+    Check(
+        MAP_NAME_AMBIGUOUS,
+        "The name of a map means the same LUN on each node",
+        "Der Name einer Map bezeichnet auf jedem Knoten dieselbe LUN",
+        "A guest, a file or a command that moves to the other node uses the wrong disk",
+        ambiguous_names,
         needs_maps=True,
         compares_nodes=True,
     ),

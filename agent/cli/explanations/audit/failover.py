@@ -1,0 +1,7 @@
+"""The usual causes of the codes in `store.codes.audit.failover`."""
+
+CAUSES: dict[str, str] = {
+    "slow-failover": "`fast_io_fail_tmo` is off or not below `dev_loss_tmo`, or iscsid.conf has the values for a host without multipath.",
+    "lun-on-one-controller": "The LUN was mapped to the ports of only one controller, or its target has sessions to only that one.",
+    "requests-too-large": "A udev rule or a script lowers `max_sectors_kb` of the paths after the map has been created.",
+}

@@ -1,0 +1,53 @@
+"""The checks that the settings fit the array. They judge the effect, and know no values that a vendor recommends."""
+
+from collections.abc import Iterator
+
+from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.checks.failover.groups import judged_groups
+from agent.features.audit.checks.peers.compare import up_priorities
+from agent.features.audit.evidence import AuditEvidence
+
+_PURE = ("PURE", "FlashArray")
+"""The one exception. multipath-tools has turned `detect_prio` off for this model since 0.9.8 (commit ca62dfa2, January 2024)."""
+_PURE_NOTE = (
+    "detect_prio is on for PURE FlashArray, so paths can stay non-optimized after a firmware upgrade. "
+    "Since 0.9.8 (2024), multipath-tools sets `detect_prio no` and `prio alua` for this model"
+)
+
+
+def request_sizes(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the maps that accept larger requests than one of their paths does. The kernel fails such a request, and the path with it."""
+    judged, gaps = judged_groups(evidence)
+    yield from gaps
+    for node, facts, group, luns in judged:
+        if not group.map_request_kb or not group.path_request_kb:
+            if not facts.simulated:
+                yield NotChecked(node, "the request size of the map or of a path cannot be read", luns)
+            continue
+        yield Examined(node, len(luns))
+        if group.path_request_kb < group.map_request_kb:
+            text = f"the map sends requests of up to {group.map_request_kb} KiB, but a path accepts only {group.path_request_kb} KiB"
+            cure = (
+                f"Write {group.map_request_kb} to queue/max_sectors_kb of each path in /sys/block, and remove the rule that lowered it. "
+                "If you need the lower limit, set `max_sectors_kb` for the array, and create the map again while it is unused"
+            )
+            yield Warn(node, text, cure, luns)
+
+
+def array_settings(evidence: AuditEvidence) -> Iterator[Result]:
+    """State the settings of each array model with their origins, and those that are usually unintended."""
+    judged, gaps = judged_groups(evidence)
+    yield from gaps
+    for node, _, group, luns in judged:
+        if group.array is None or not group.has_failover:
+            continue
+        array, cells = group.array, evidence.cells.maps(node).cells
+        model, values = f"{array.vendor} {array.product}", {setting.keyword: setting.value for setting in array.settings}
+        yield Examined(node, len(luns))
+        yield Note(node, f"{model}: " + "; ".join(f"{item.keyword} {item.value} ({item.origin})" for item in array.settings), luns)
+        if not array.has_entry:
+            yield Note(node, f"no built-in or local device section matches {model}", luns)
+        if (array.vendor, array.product) == _PURE and values.get("detect_prio") == "yes":
+            yield Note(node, _PURE_NOTE, luns)
+        if values.get("failback") == "manual" and (uneven := [wwid for wwid in luns if len(up_priorities(cells[wwid].situation)) > 1]):
+            yield Note(node, "failback is manual, so I/O stays on the paths of lower priority after a failure has ended", uneven)

@@ -1,0 +1,140 @@
+"""The checks of how long I/O stalls when one path fails, and how long it survives the loss of all paths."""
+
+from collections.abc import Iterator, Sequence
+
+from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.checks.failover.groups import Judged, judged_groups
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.boot import UNLIMITED, BootLunFacts
+from apply.cells.audit.failover import FC, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
+from store.shell import shell_command
+
+MAX_STALL_SECONDS = 30
+"""The default timeout of a SCSI disk, and thus of a Linux guest's disk."""
+_UNREADABLE = "the timeouts of a path cannot be read"
+_SET_FAST_FAIL = (
+    "Set `fast_io_fail_tmo` to 5 for the array, remove other values from `overrides`, and keep `dev_loss_tmo` above it. "
+    "A total outage then causes errors sooner, so check `no_path_retry` first. Then run `multipathd reconfigure`"
+)
+_SHORTEN_KEEP_ALIVE = "Connect the controllers again, one at a time, with a keep-alive timeout of 5 s"
+
+
+def slow_failovers(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the LUNs with several paths whose transport takes too long to give one of them up."""
+    judged, gaps = judged_groups(evidence, with_native=True)
+    yield from gaps
+    for node, facts, group, luns in judged:
+        if not group.has_failover or facts.simulated:
+            continue
+        for path in group.timeouts:
+            if path.pings_off:
+                text = f"iSCSI pings are off, so I/O stalls {_duration(path.silent_stall, 'at least')} when a path falls silent"
+                yield Warn(node, text, _ping_cure(facts.targets_without_pings), luns, "pings")
+            if longest(path.stall, MAX_STALL_SECONDS) != MAX_STALL_SECONDS:
+                yield _slow_path(node, path, luns)
+        transports = {path.transport for path in group.timeouts}
+        if "" in transports:
+            yield NotChecked(node, _UNREADABLE, luns)
+        elif transports != {OTHER_TRANSPORT}:
+            yield Examined(node, len(luns))
+
+
+def _slow_path(node: str, path: PathTimeouts, luns: list[str]) -> Warn:
+    stall, cure = f"I/O stalls {_duration(path.stall, 'at least' if path.pings_off else 'about')} when a path fails", _SET_FAST_FAIL
+    if path.setting == "ping_tmo":
+        reason, cure = "iSCSI pings take that long to detect it", f"{_ping_cure(())}. Also keep `fast_io_fail_tmo` at 15 or less"
+    elif path.setting == "dev_loss_tmo":
+        reason = "fast_io_fail_tmo is off, so dev_loss_tmo applies"
+    elif path.setting in ("kato", "io_timeout"):
+        reason, cure = "neither kato nor io_timeout is short enough", _SHORTEN_KEEP_ALIVE
+    else:
+        reason = f"{path.setting} is {'off' if path.hold == UNLIMITED else path.hold}"
+    # With the time in the key, accepting 35 s does not hide a later change to 130 s.
+    return Warn(node, f"{stall}, because {reason}", cure, luns, f"{path.setting} {path.stall}")
+
+
+def _ping_cure(targets: Sequence[str]) -> str:
+    names = [f"node.conn[0].timeo.noop_out_{name}" for name in ("interval", "timeout")]
+    cure = f"Set {' and '.join(names)} to 5 in /etc/iscsi/iscsid.conf, and in the records of each target of these LUNs"
+    updates = [word for name in names for word in ("-n", name, "-v", "5")]
+    if commands := [f"`{shell_command('iscsiadm', '-m', 'node', '-T', target, '-o', 'update', *updates)}`" for target in targets]:
+        cure += f", as with {', '.join(commands)}"
+    return f"{cure}. The values apply from the next login, such as after a reboot"
+
+
+def outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
+    """State both times for each LUN. A node of an older version reports only how long its maps queue."""
+    judged, gaps = judged_groups(evidence, with_native=True)
+    yield from gaps
+    boot_facts = evidence.facts(BootLunFacts)
+    queueing = {node: {lun: group.queue_seconds for group in facts.groups for lun in group.luns} for node, facts in boot_facts.items()}
+    for item in judged:
+        yield from _times(item, queueing.get(item.node, {}))
+    for node in sorted(boot_facts.keys() - evidence.facts(FailoverFacts).keys()):
+        for group in boot_facts[node].groups:
+            if group.queue_seconds is not None:
+                yield Note(node, _describe_queueing(group.queue_seconds), group.luns)
+
+
+def _times(judged: Judged, queueing: dict[str, int | None]) -> Iterator[Result]:
+    node, facts, group, luns = judged
+    is_known = bool(group.timeouts) and all(path.transport for path in group.timeouts)
+    if not is_known and not facts.simulated:
+        yield NotChecked(node, _UNREADABLE, luns)
+    if is_known and group.has_failover:
+        yield Note(node, _describe_stall(group.timeouts), luns)
+    if group.is_native:
+        if is_known:
+            yield Note(node, _describe_native_outage(group.timeouts), luns)
+            yield Examined(node, len(luns))
+        return
+    by_seconds: dict[int | None, list[str]] = {}
+    for wwid in luns:
+        by_seconds.setdefault(queueing.get(wwid), []).append(wwid)
+    for seconds, wwids in by_seconds.items():
+        if seconds is None:
+            yield NotChecked(node, "multipathd does not report the queueing time yet, or all paths were down", wwids)
+            continue
+        yield Note(node, _describe_outage(seconds, group.timeouts) if is_known else _describe_queueing(seconds), wwids)
+        if is_known or facts.simulated:
+            yield Examined(node, len(wwids))
+
+
+def _describe_stall(paths: Sequence[PathTimeouts]) -> str:
+    stall, silent = longest(*(path.stall for path in paths)), longest(*(path.silent_stall for path in paths))
+    if all(path.transport == FC for path in paths):
+        reported = f"{_duration(stall, 'about')} when the fabric reports a lost port"
+        return f"I/O stalls {reported}, and {_duration(silent, 'at least')} when a path falls silent without a report"
+    return f"I/O stalls {_duration(longest(stall, silent), 'at least' if silent else 'about')} when one path falls silent"
+
+
+def _describe_queueing(seconds: int) -> str:
+    if seconds == UNLIMITED:
+        return "I/O is queued without a time limit after the last path has failed"
+    if seconds:
+        return f"I/O is queued for {seconds} s after the last path has failed"
+    return "I/O is not queued after the last path has failed"
+
+
+def _describe_outage(queue_seconds: int, paths: Sequence[PathTimeouts]) -> str:
+    # A closed connection is noticed without pings, so the time to detect silence does not count.
+    seconds = total(queue_seconds, longest(*(path.hold for path in paths)))
+    text = _describe_queueing(queue_seconds)
+    if queue_seconds == UNLIMITED or not seconds:
+        return text
+    is_lower_bound = any(path.transport == OTHER_TRANSPORT for path in paths)
+    return f"{text}; it survives a total outage {_duration(seconds, 'at least' if is_lower_bound else 'about')}"
+
+
+def _describe_native_outage(controllers: Sequence[PathTimeouts]) -> str:
+    seconds = longest(*(controller.hold for controller in controllers))
+    if not seconds:
+        return "I/O fails as soon as the last controller has failed"
+    text = f"I/O survives a total outage {_duration(seconds, 'about')}"
+    if any(controller.transport == NVME_FC for controller in controllers):
+        return f"{text}, unless the dev_loss_tmo of the Fibre Channel ports ends sooner"
+    return text
+
+
+def _duration(seconds: int, qualifier: str) -> str:
+    return "without a time limit" if seconds == UNLIMITED else f"for {qualifier} {seconds} s"

@@ -1,0 +1,109 @@
+"""The reader for the checks that failover will work, and in time. It sends no command to a device."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from agent.features.audit.readers.path_timeouts import TimeoutReader
+from agent.features.audit.readers.setting_origins import SettingOrigins
+from agent.host.hba_ports import port_sysfs
+from agent.host.readers.source import AuditHost, Source, root_of
+from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts, FailoverGroup
+from apply.files.host_paths import HostPaths
+from apply.health.nvme.sysfs import NvmeSysfs
+from apply.host.port_sysfs import PortSysfs
+from apply.host.sysfs import Sysfs, read_bytes_or_empty, read_or_empty
+from apply.multipathd.topology import DaemonSnapshot, sanitize
+from store.errors import PathmeshError
+from store.threads import run_in_thread
+
+MAX_TARGETS = 4
+"""For how many targets a cure lists the commands."""
+_TPGS_BYTE, _TPGS_MASK = 5, 0x30
+"""The field of the standard INQUIRY data that is zero without ALUA (SPC-4, section 6.6.2)."""
+
+
+class FailoverReader:
+    """The reader of timeouts, request sizes and array settings. Without multipathd, it still reads native NVMe and unmapped disks."""
+
+    def __init__(self, host: AuditHost) -> None:
+        self._host = host
+
+    async def read(self, requested: bool) -> FailoverFacts:
+        """Return the current facts."""
+        access, root, daemon, unknown = self._host.access, root_of(self._host), None, ""
+        try:
+            daemon = await self._host.snapshot()
+        except PathmeshError as error:
+            unknown = sanitize(error.message)
+        ports = port_sysfs(None if access.is_real else root)
+        facts = await run_in_thread(failover_facts, root / "sys", ports, access.paths, daemon)
+        return replace(facts, maps_unknown=unknown, simulated=not access.is_real)
+
+
+def failover_facts(sysfs: Path, ports: PortSysfs, paths: HostPaths, daemon: DaemonSnapshot | None) -> FailoverFacts:
+    """Read the facts. This call blocks, because the attributes of a request queue take its lock."""
+    timeouts = TimeoutReader(sysfs)
+    luns: dict[FailoverGroup, list[str]] = defaultdict(list)
+    targets: set[str] = set()
+    if daemon is not None:
+        texts, unread = paths.read_all()
+        origins = SettingOrigins(daemon, texts, complete=not unread)
+        for wwid, mpath in sorted(daemon.maps.items()):
+            by_path = {sanitize(path.dev): timeouts.of_path(sanitize(path.dev)) for _, path in mpath.paths()}
+            if not by_path:
+                continue
+            devices = list(by_path)
+            group = FailoverGroup(
+                timeouts=tuple(sorted(set(by_path.values()))),
+                has_failover=len(devices) > 1,
+                map_request_kb=_request_kb(sysfs, mpath.sysfs),
+                path_request_kb=min(_request_kb(sysfs, dev) for dev in devices),
+                alua=_alua(sysfs, ports, devices),
+                array=origins.of(mpath),
+            )
+            luns[group].append(sanitize(wwid))
+            if group.has_failover:
+                targets.update(sanitize(timeouts.target_of(dev)) for dev in devices if by_path[dev].pings_off)
+    for subsystem in NvmeSysfs(sysfs).scan().subsystems:
+        distinct = {timeouts.of_controller(f"class/nvme/{controller.name}") for controller in subsystem.controllers}
+        luns[FailoverGroup(tuple(sorted(distinct)), len(subsystem.controllers) > 1, is_native=True)].append(sanitize(subsystem.nqn))
+    return FailoverFacts(
+        groups=[replace(group, luns=names) for group, names in luns.items()],
+        targets_without_pings=sorted(targets - {""})[:MAX_TARGETS],
+        unmapped=sorted(_unmapped(sysfs, daemon)),
+    )
+
+
+def _request_kb(sysfs: Path, dev: str) -> int:
+    text = read_or_empty(sysfs / "block" / dev / "queue/max_sectors_kb")
+    return int(text) if text.isdecimal() else 0
+
+
+def _alua(sysfs: Path, ports: PortSysfs, devices: Sequence[str]) -> str:
+    """Return the value of `FailoverGroup.alua`."""
+    if len(set(map(ports.port_group, devices)) - {None}) < 2:
+        return ""
+    for dev in devices:
+        inquiry = read_bytes_or_empty(sysfs / "block" / dev / "device/inquiry")
+        # Some arrays name their port groups even for a host type without ALUA.
+        if len(inquiry) > _TPGS_BYTE and not inquiry[_TPGS_BYTE] & _TPGS_MASK:
+            return ""
+    states = {read_or_empty(sysfs / "block" / dev / "device/access_state") for dev in devices}
+    return UNIFORM if len(states) == 1 and "" not in states else ASYMMETRIC
+
+
+def _unmapped(sysfs: Path, daemon: DaemonSnapshot | None) -> Iterator[str]:
+    """Yield the WWIDs that several disks have, none of which is a path of a map. The kernel keeps the maps of a stopped multipathd."""
+    in_maps = {path.dev for mpath in daemon.maps.values() for _, path in mpath.paths()} if daemon is not None else set()
+    disks = Sysfs(sysfs).disks_except(in_maps)
+    mapped = set(daemon.maps) if daemon is not None else set()
+    for dev, wwid in disks.items():
+        if any(read_or_empty(uuid).startswith("mpath-") for uuid in (sysfs / "block" / dev).glob("holders/*/dm/uuid")):
+            mapped.add(wwid)
+    return (sanitize(wwid) for wwid, count in Counter(disks.values()).items() if count > 1 and wwid not in mapped)
+
+
+SOURCES: tuple[Source, ...] = (Source(FailoverFacts, FailoverReader),)

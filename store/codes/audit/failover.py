@@ -1,0 +1,31 @@
+"""The codes of the checks that failover will work, and in time."""
+
+from store.codes.entry import CodeGroup
+
+AUDIT_FAILOVER_CODES = CodeGroup("Audit: failover works, and in time")
+
+SLOW_FAILOVER = AUDIT_FAILOVER_CODES.warning(
+    "slow-failover",
+    "I/O stalls for more than 30 seconds when one path fails",
+    "I/O stockt länger als 30 Sekunden, wenn ein Pfad ausfällt",
+    "Set `fast_io_fail_tmo` to a few seconds and below `dev_loss_tmo`, and keep the pings of iSCSI on",
+)
+LUN_ON_ONE_CONTROLLER = AUDIT_FAILOVER_CODES.warning(
+    "lun-on-one-controller",
+    "a LUN has paths to one controller, while other LUNs of its array have two",
+    "eine LUN hat Pfade zu einem Controller, während andere LUNs ihres Arrays zwei haben",
+    "Map the LUN to the ports of both controllers on the array, then run `pathmesh lun rescan`. "
+    "If its ports are already on two controllers, name these with `pathmesh san label`",
+)
+REQUESTS_TOO_LARGE = AUDIT_FAILOVER_CODES.warning(
+    "requests-too-large",
+    "a map sends larger requests than one of its paths accepts",
+    "eine Map sendet größere Anfragen, als einer ihrer Pfade annimmt",
+    "Raise the path's `max_sectors_kb` to that of the map, and remove the rule that lowered it",
+)
+ARRAY_SETTINGS = AUDIT_FAILOVER_CODES.info(
+    "array-settings",
+    "the grouping, priority, failback and queueing that are in effect for an array",
+    "die Gruppierung, die Priorität, das Failback und das Queueing, die für ein Array gelten",
+    "Compare the values with the guide of the array's vendor",
+)
