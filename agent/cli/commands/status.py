@@ -84,7 +84,7 @@ def _show_by_name(console: Console, name: str) -> None:
         try:
             ctx.invoke(guest.show, guest=name)
         except (PathmeshError, CliUsageError):
-            if not _PROBLEM_ID.fullmatch(name):
+            if not _PROBLEM_ID.fullmatch(name) or "problems" not in console.get("/v1/status/headlines"):  # older agents have no IDs
                 raise lun_error from None
             _show_problem(console, name)
 
