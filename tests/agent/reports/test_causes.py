@@ -440,3 +440,13 @@ async def test_a_proxmox_storage_is_a_symptom_only_if_all_its_luns_are(san: San,
     [problem] = [item for item in san.n1.status()["findings"] if item["code"] == PROXMOX_LUN_DEGRADED]
     check, alerts = await san.check(), await san.alerts(100)
     assert ("cause" not in problem, check.status != "OK", any("vms" in alert["text"] for alert in alerts)) == (other_fault,) * 3
+
+
+async def test_a_maintenance_is_not_planned_if_it_takes_the_last_path_of_a_lun(san: San) -> None:
+    stopped = [port for port in PORTS if port != B1]
+    for port in stopped:
+        await san.maintain(port)
+    await san.report(ports(*stopped))
+    assert {cause["maintenance"] for cause in san.n1.status()["causes"]} == {True}
+    await san.report(lambda node, wwid, port: port in stopped or (node, wwid) == ("n2", LUNS[0]))
+    assert {cause["maintenance"] for cause in san.n1.status()["causes"]} == {False}

@@ -135,7 +135,7 @@ class Problem:
             return first_step(self._lead.instructions())
         if not self.outage.parts and self._without_access:  # the LUN's own hint may warn against the usual steps
             return f"Other LUNs work through the same ports. {first_step(self._grouped(self._without_access)[0].instructions())}"
-        step = self.outage.finding().hint
+        step = self.outage._replace(planned=False).finding().hint
         may_be_intended = self.severity is Severity.WARNING and not (self.outage.sick or self.outage.flapping)
         has_lost_paths = PATH_LOST in self.codes or CONTROLLER_LOST in self.codes
         removal = removal_hint(self.outage, self.places, self._evidence.rows) if may_be_intended and has_lost_paths else ""

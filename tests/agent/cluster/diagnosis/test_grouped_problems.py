@@ -9,6 +9,7 @@ from agent.cluster.diagnosis.grouped.listing import ProblemList, problems_in, wi
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.nagios import check_cluster
 from agent.cluster.diagnosis.outages import Outage, Outages
+from agent.cluster.diagnosis.outages import Outage, Outages
 from agent.cluster.diagnosis.scope import scope_to_node
 from agent.cluster.problems.starts import SETTLE_SECONDS, ProblemStarts
 from apply.cells.multipath_map import no_paths
@@ -76,6 +77,12 @@ def test_a_risk_to_data_or_a_warning_against_a_step_is_never_a_symptom(code):
 def test_a_warning_that_leads_an_error_does_not_lower_it():
     [problem] = grouped(of_lun(ALL_PATHS_FAILED), of_lun(PATH_REASSIGNED))
     assert (problem.code, problem.severity) == (PATH_REASSIGNED, Severity.ERROR) and problem.next_step.startswith("Do not rescan")
+
+
+def test_a_maintenance_never_lowers_an_error():
+    part = Outage("fc:1", "port", "It is down.", ("fc:1",), 2, 1, ("a",), ("n1",), frozenset(), planned=True, harmed={"n1": frozenset("a")})
+    [problem] = grouped(of_lun(ALL_PATHS_FAILED), outages=Outages([part]))
+    assert problem.severity is Severity.ERROR and "No action" not in problem.next_step
 
 
 def test_a_storage_is_a_symptom_of_the_lun_that_explains_it():
