@@ -44,7 +44,7 @@ def prepare(night):
 def problems_during(night, *faults, vanish=False):
     is_nvme = night.hosts.wiring.transport == "nvme"  # a controller may reconnect for half a minute before that is a problem
     names = [name for fault in faults for name in getattr(fault, "names", [fault])]
-    night.fail(*names, vanish=vanish, seconds=(5 if is_nvme else 2) * POLL_SECONDS)
+    night.fail(*names, vanish=vanish, seconds=(6 if is_nvme else 2) * POLL_SECONDS)
     found = problems(night)
     night.restore()
     assert problems(night) == []
