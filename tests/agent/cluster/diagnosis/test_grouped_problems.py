@@ -9,7 +9,6 @@ from agent.cluster.diagnosis.grouped.listing import ProblemList, problems_in, wi
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.nagios import check_cluster
 from agent.cluster.diagnosis.outages import Outage, Outages
-from agent.cluster.diagnosis.outages import Outage, Outages
 from agent.cluster.diagnosis.scope import scope_to_node
 from agent.cluster.problems.starts import SETTLE_SECONDS, ProblemStarts
 from apply.cells.multipath_map import no_paths
