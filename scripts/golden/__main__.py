@@ -37,7 +37,7 @@ DIRECTORY defaults to tests/data/golden. The commands create:
 - `health`: the stored health of another node, with plain and with grouped maps.
 - `direct`: the cell that lists the disks that a node uses without a map.
 - `links`: the cell with the ages of a node's links, and the acceptance of a single point of failure.
-- `ports`: the cell and the record of a node's ports, the value of a port's labels, and the facts of the audit's boot, path and name checks.
+- `ports`: the cell and the record of a node's ports, the value of a port's labels, and the audit's facts of boots, mounts, paths and names.
 - `namespaces`: the record of the NVMe namespaces that a node expects.
 - `proxmox`: the record of Proxmox VE's multipath.cfg, the cell that lists its LUNs, and the cells with storage locks.
 - `reconfigure`: the record of the last `reconfigure`.
@@ -65,6 +65,7 @@ from scripts.golden.host.attachments import attachment_files
 from scripts.golden.host.audit import audit_files
 from scripts.golden.host.audit_boot import boot_fact_files
 from scripts.golden.host.audit_failover import failover_fact_files
+from scripts.golden.host.audit_mounts import mount_fact_files
 from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
 from scripts.golden.host.direct_disks import direct_disk_files
@@ -169,7 +170,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"direct-1": direct_disk_files})
         case ["ports"] | ["ports", _]:
             create_files(directory, {"ports-1": port_files, "audit_boot-1": boot_fact_files, "audit_paths-1": path_fact_files})
-            create_files(directory, {"audit_names-1": name_fact_files})
+            create_files(directory, {"audit_names-1": name_fact_files, "audit_mounts-1": mount_fact_files})
         case ["health"] | ["health", _]:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
         case ["namespaces"] | ["namespaces", _]:

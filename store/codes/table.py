@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from store.codes.audit.boot import AUDIT_BOOT_CODES
 from store.codes.audit.failover import AUDIT_FAILOVER_CODES
 from store.codes.audit.files import AUDIT_FILES_CODES
+from store.codes.audit.mounts import AUDIT_MOUNTS_CODES
 from store.codes.audit.paths import AUDIT_PATHS_CODES
 from store.codes.audit.peers import AUDIT_PEERS_CODES
 from store.codes.audit.usable import AUDIT_USABLE_CODES
@@ -42,6 +43,7 @@ CONDITION_GROUPS = (
     AUDIT_PEERS_CODES,
     AUDIT_FILES_CODES,
     AUDIT_BOOT_CODES,
+    AUDIT_MOUNTS_CODES,
     AUDIT_FAILOVER_CODES,
     AUDIT_PATHS_CODES,
     AUDIT_USABLE_CODES,

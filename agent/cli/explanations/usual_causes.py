@@ -5,12 +5,13 @@ Only `pathmesh explain` may import this module. The texts are kept out of the co
 
 from collections.abc import Mapping
 
-from agent.cli.explanations.audit import boot, failover, files, paths, peers, usable
+from agent.cli.explanations.audit import boot, failover, files, mounts, paths, peers, usable
 
 USUAL_CAUSES: Mapping[str, str] = {
     **peers.CAUSES,
     **files.CAUSES,
     **boot.CAUSES,
+    **mounts.CAUSES,
     **failover.CAUSES,
     **paths.CAUSES,
     **usable.CAUSES,

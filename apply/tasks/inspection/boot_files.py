@@ -1,7 +1,7 @@
-"""The references to a LUN in the files that a host boots with: fstab, crypttab and the kernel command line."""
+"""The references to a LUN in the files that a host boots with: fstab, mount units, crypttab and the kernel command line."""
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -9,6 +9,7 @@ from typing import NamedTuple
 from apply.host.sysfs import read_or_empty
 from apply.host.udev_database import udev_properties
 from apply.tasks.inspection.stack import LunStack, label
+from apply.volumes.boot.mount_units import mount_units
 from apply.volumes.in_use import device_of, refers_to_lun
 from apply.volumes.inventory.files import kernel_name
 from apply.volumes.inventory.mounts import unescaped
@@ -26,6 +27,29 @@ _WORD = re.compile(r"""[^\s,="']+""")
 _HEX_ESCAPE = re.compile(r"\\x([0-7][0-9a-f])")
 
 
+class BootEntry(NamedTuple):
+    """A line of fstab or crypttab, or a mount unit. `source` is as written. `target` is the mount point, or the name of the mapping."""
+
+    file: str
+    source: str
+    target: str
+    kind: str = ""
+    """The type of the file system."""
+    options: frozenset[str] = frozenset()
+    has_own_order: bool = False
+    """Whether the admin has replaced systemd's rules for when the entry starts."""
+
+    @property
+    def is_automount(self) -> bool:
+        """Whether the file system is mounted on the first access."""
+        return "x-systemd.automount" in self.options
+
+    @property
+    def starts_at_boot(self) -> bool:
+        """Whether the host sets the entry up without an admin."""
+        return "noauto" not in self.options or self.is_automount
+
+
 class Reference(NamedTuple):
     """One entry that names a device. `device` is the path in /dev that the entry stands for, and `text` describes the entry."""
 
@@ -38,6 +62,8 @@ class Reference(NamedTuple):
     """Whether the host does not need the device until an admin asks for it."""
     creates: str = ""
     """The name in /dev/mapper that the entry sets up."""
+    entry: BootEntry | None = None
+    """The entry whose source the device is."""
 
 
 @dataclass(frozen=True)
@@ -54,14 +80,14 @@ class LunNames:
 def read_references(root: Path) -> list[Reference]:
     """Return the entries of the host's files. This call blocks."""
     references = []
-    for spec, where, *rest in _entries(root / "etc" / "fstab"):
-        options = rest[1].split(",") if len(rest) > 1 else []
-        extra = [option.partition("=")[2] for option in options if option.startswith(("device=", "logdev=", "rtdev="))]
-        text = f"/etc/fstab ({spec} on {unescaped(where)})"
-        boot, on_demand = (where.rstrip("/") or "/") in SYSTEM_MOUNTS, "noauto" in options and "x-systemd.automount" not in options
-        references += [Reference(_path(device), text, boot, on_demand=on_demand) for device in (spec, *extra)]
-    for name, spec, *_ in _entries(root / "etc" / "crypttab"):
-        references.append(Reference(_path(spec), f"/etc/crypttab ({spec} as {name})", creates=name))
+    for entry in _mount_entries(root):
+        text = f"{entry.file} ({entry.source} on {entry.target})"
+        reference = Reference(_path(entry.source), text, entry.target in SYSTEM_MOUNTS, on_demand=not entry.starts_at_boot)
+        extra = sorted(option.partition("=")[2] for option in entry.options if option.startswith(("device=", "logdev=", "rtdev=")))
+        references += [reference._replace(entry=entry), *(reference._replace(device=_path(device)) for device in extra)]
+    for name, spec, *rest in _entries(root / "etc" / "crypttab"):
+        entry = BootEntry("/etc/crypttab", spec, name, options=_options(rest))
+        references.append(Reference(_path(spec), f"/etc/crypttab ({spec} as {name})", creates=name, entry=entry))
     for file in ("proc/cmdline", "etc/kernel/cmdline"):
         arguments = (argument for argument in read_or_empty(root / file).split() if argument.startswith("root="))
         references += [Reference(_path(argument.removeprefix("root=")), f"/{file} ({argument})", True) for argument in arguments]
@@ -124,6 +150,24 @@ def iscsi_links(address: str, root: Path) -> Iterator[str]:
 def _through_other_portals(device: str, root: Path) -> Iterator[str]:
     """Yield the links to the same iSCSI target and LUN number. The entry's own portal may have no session now."""
     return iscsi_links(re.sub(r"-part[0-9]+$", "", device.partition("-iscsi-")[2]), root)
+
+
+def _mount_entries(root: Path) -> Iterator[BootEntry]:
+    for spec, where, *rest in _entries(root / "etc" / "fstab"):
+        options = _options(rest)
+        has_own_order = any(option.startswith(("x-systemd.wanted-by=", "x-systemd.required-by=")) for option in options)
+        yield BootEntry("/etc/fstab", spec, unescaped(where).rstrip("/") or "/", rest[0] if rest else "", options, has_own_order)
+    for unit in mount_units(root):
+        # In a unit, `noauto` has no effect.
+        options = frozenset(unit.options.split(",")) - {"noauto", "x-systemd.automount"}
+        if unit.is_automount:
+            options |= {"x-systemd.automount"}
+        yield BootEntry(unit.file, unit.what, unit.where.rstrip("/") or "/", unit.kind, options, unit.has_own_order)
+
+
+def _options(fields: Sequence[str]) -> frozenset[str]:
+    """Return the options of a line of fstab or crypttab, given its fields from the third on."""
+    return frozenset(fields[1].split(",") if len(fields) > 1 else ())
 
 
 def _path(spec: str) -> str:

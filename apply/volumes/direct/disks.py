@@ -68,6 +68,11 @@ class HostDisks:
         self._cache = {key: disk for key, disk in disks.items() if disk is None or disk.is_identified}  # udev may need more time
         return [disk for disk in disks.values() if disk is not None]
 
+    def fabric_wwid(self, dev: str) -> str:
+        """Return the WWID of a disk in a fabric, or an empty string for any other device."""
+        disk = self._read(dev) if _DISK.fullmatch(dev) else None
+        return disk.wwid if disk is not None and disk.transport is Transport.FABRIC else ""
+
     def path_count(self, disk: Disk, same_wwid: Iterable[Disk], used: Collection[str]) -> int:
         """Return the number of paths to a disk, given the devices with its WWID and the names of the devices in use.
 

@@ -149,6 +149,19 @@ class Inventory:
         """The mount points of all file systems in the agent's namespace."""
         return frozenset(mount.where for mount in self._mounts)
 
+    def mount_sources(self) -> dict[str, str]:
+        """Return the kernel name of the block device that is mounted at each mount point of the agent's namespace."""
+        sources = {}
+        for mount in self._mounts:
+            if mount.source.startswith("/dev/"):
+                # The source's name is outdated after a rename, but Btrfs has no device's number.
+                link = self.root / "sys/dev/block" / mount.number
+                sources[mount.where] = link.resolve().name if link.exists() else kernel_name(mount.source, self.root)
+        for device in self.mapper_devices() if self._pools else ():
+            if self.pool(device):
+                sources |= dict.fromkeys(self.mount_points(device), device.kernel)
+        return sources
+
     @property
     def mounted(self) -> frozenset[str]:
         """The numbers of the devices that are mounted in the agent's namespace."""

@@ -26,6 +26,7 @@ from agent.features.audit.san.weaknesses import Weakness
 from agent.features.audit.san_report import all_weaknesses
 from agent.features.audit.table import CHECKS
 from store.codes.audit.files import HOST_PROBLEM
+from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import (
@@ -50,6 +51,8 @@ _ABOUT_PATHS = PATH_CODES | FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | OVERRULES_PAT
 _CHECK_CODES = frozenset(check.code for check in CHECKS) - {SINGLE_POINT_OF_FAILURE}
 _IN_STATUS = frozenset(check.code for check in CHECKS if check.in_status)
 """The checks whose warnings the status repeats word for word."""
+_MAY_BE_INTENDED = frozenset({LUN_MISSING_AFTER_BOOT})
+"""The errors that only an admin can tell from a planned change."""
 
 
 class PathTarget(NamedTuple):
@@ -150,7 +153,7 @@ class _Resolver:
             has_text = code not in _IN_STATUS or any(message.endswith(item.warning.evidence) for message in messages)
             if code == problem.code and item.acceptance is None and has_text and not own.isdisjoint(places):
                 repeated.append(item)
-        if repeated and problem.severity is Severity.ERROR:
+        if repeated and problem.severity is Severity.ERROR and problem.code not in _MAY_BE_INTENDED:
             command = shell_command("pathmesh", "audit", "accept", *(item.id for item in repeated), "--reason", "TEXT")
             raise _cannot_be_intended(problem, f"To silence the error although it may be true, run `{command}`")
         if repeated:

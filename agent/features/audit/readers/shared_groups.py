@@ -11,6 +11,7 @@ from collections.abc import Collection, Sequence
 from agent.cluster.view.matrix.cell_json import blocks_io, map_problem_codes
 from agent.host.readers.source import AuditHost
 from apply.cells.audit.boot import SharedGroup, SharedGroupFacts
+from apply.host.run_command import ProgramRunner
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.storage_lock import read_storage_cfg_text, storage_lock_in
 from apply.volumes.lvm import Lvm
@@ -34,7 +35,7 @@ class SharedGroupReader:
 
     async def read(self, requested: bool) -> SharedGroupFacts:
         """Return the current facts."""
-        text = await self._storage_cfg()
+        text = await storage_cfg_text(self._host, self._programs)
         cfg = await run_in_thread(read_storage_cfg, text)
         if cfg.truncated:
             raise UnavailableError("storage.cfg is too large", code=PROGRAM_FAILED)
@@ -42,7 +43,7 @@ class SharedGroupReader:
         shared = [storage for storage in cfg.storages if storage.type == "lvm" and storage.vgname and is_shared_storage(storage)]
         if not shared:
             return SharedGroupFacts()
-        self._require_usable_lvm()
+        require_usable_lvm(self._host)
         lvm = Lvm(self._programs)
         visible = {row["vg_name"] for row in await lvm.rows("vgs", ("vg_name",), "--readonly", only=())}
         automatic = await lvm.autoactivated()
@@ -52,22 +53,24 @@ class SharedGroupReader:
         groups += await run_in_thread(_autoactivated_groups, text, {storage.vgname for storage in shared}, automatic)
         return SharedGroupFacts(groups, await lvm.supports_autoactivation_flag(), len(visible & {storage.vgname for storage in shared}))
 
-    async def _storage_cfg(self) -> str:
-        """Return the text of storage.cfg, which is empty on a host without Proxmox VE."""
-        try:
-            return await read_storage_cfg_text(self._programs, self._host.settings.storage_cfg)
-        except UnavailableError:
-            if self._host.access.is_proxmox_host:
-                raise
-            return ""
 
-    def _require_usable_lvm(self) -> None:
-        """Raise UnavailableError if LVM must not run. It reads every map, and would hang on one that blocks I/O."""
-        if not self._host.access.has_tools:
-            raise UnavailableError("the storage tools are disabled on this node", code=PROGRAM_FAILED)
-        maps = self._host.cells.cells_of(self._host.node, MULTIPATH_MAP).values()
-        if any(codes is None or blocks_io(codes) for codes in map(map_problem_codes, maps)):
-            raise UnavailableError("LVM is not queried while a map may block I/O", code=PROGRAM_FAILED)
+async def storage_cfg_text(host: AuditHost, programs: ProgramRunner) -> str:
+    """Return the text of storage.cfg, which is empty on a host without Proxmox VE."""
+    try:
+        return await read_storage_cfg_text(programs, host.settings.storage_cfg)
+    except UnavailableError:
+        if host.access.is_proxmox_host:
+            raise
+        return ""
+
+
+def require_usable_lvm(host: AuditHost) -> None:
+    """Raise UnavailableError if LVM must not run. It reads every map, and would hang on one that blocks I/O."""
+    if not host.access.has_tools:
+        raise UnavailableError("the storage tools are disabled on this node", code=PROGRAM_FAILED)
+    maps = host.cells.cells_of(host.node, MULTIPATH_MAP).values()
+    if any(codes is None or blocks_io(codes) for codes in map(map_problem_codes, maps)):
+        raise UnavailableError("LVM is not queried while a map may block I/O", code=PROGRAM_FAILED)
 
 
 def _autoactivated_groups(storage_cfg: str, shared: Collection[str], automatic: Collection[str]) -> Sequence[SharedGroup]:

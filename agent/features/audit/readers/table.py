@@ -1,6 +1,20 @@
 """The table of all sources of the audit's facts."""
 
-from agent.features.audit.readers import boot, boot_disks, boot_network, failover, files, iscsid, names, paths, peers, usable
+from agent.features.audit.readers import (
+    boot,
+    boot_disks,
+    boot_network,
+    failover,
+    files,
+    hidden_groups,
+    iscsid,
+    mounts,
+    names,
+    needed,
+    paths,
+    peers,
+    usable,
+)
 from agent.host.readers.source import Source
 
 SOURCES: tuple[Source, ...] = (
@@ -8,6 +22,9 @@ SOURCES: tuple[Source, ...] = (
     *files.SOURCES,
     *names.SOURCES,
     *boot.SOURCES,
+    *mounts.SOURCES,
+    *hidden_groups.SOURCES,
+    *needed.SOURCES,
     *boot_disks.SOURCES,
     *boot_network.SOURCES,
     *iscsid.SOURCES,

@@ -1,0 +1,8 @@
+"""The usual causes of the codes in `store.codes.audit.mounts`."""
+
+CAUSES: dict[str, str] = {
+    "mount-without-netdev": "The entry was written like one for a local disk, and was tested with `mount`, but not with a reboot.",
+    "mount-source-wrong": "The entry is older than the map, the file system was recreated or renamed, or a copy of the LUN has its UUID.",
+    "vg-hidden": "A filter was added to hide the disks of guests, or the devices file was enabled or copied from another host.",
+    "lun-missing-after-boot": "The iSCSI login is manual or was refused, the array no longer exports the LUN, or multipathd ignores it.",
+}

@@ -1,0 +1,181 @@
+"""The checks that file systems and volume groups return after a reboot, and that the needed LUNs have returned."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+
+from agent.features.audit.check import Check, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.mounts import (
+    ELSEWHERE,
+    KERNEL_NAME,
+    MISSING,
+    NO_NETDEV,
+    PATH_DEVICE,
+    AbsentLun,
+    MountEntry,
+    MountFacts,
+    NeededGroupFacts,
+    NeededLunFacts,
+)
+from apply.cells.audit.names import NameFacts
+from store.codes.audit import mounts as codes
+from store.codes.table import STOPS_IO
+from store.errors import abbreviate_list
+from store.health.cells import MULTIPATH_MAP
+
+NO_WORKING_PATH = "the LUN has no working path"
+_RELOAD = "Then run `systemctl daemon-reload`"
+_SOURCE_FAULTS = {
+    PATH_DEVICE: "is one path of a multipath map",
+    KERNEL_NAME: "is a name that the kernel assigns again at each boot",
+    MISSING: "does not exist",
+    ELSEWHERE: "leads to another device than the one that is mounted there",
+}
+
+
+def _lacks_paths(evidence: AuditEvidence, node: str, luns: Iterable[str]) -> bool:
+    cells = (evidence.cells.cell(node, MULTIPATH_MAP, wwid) for wwid in luns)
+    return any(cell is not None and not STOPS_IO.isdisjoint(cell.reasons) for cell in cells)
+
+
+def _totals(node: str, examined: int, unknown: str) -> Iterator[Result]:
+    if examined:
+        yield Examined(node, examined)
+    if unknown:
+        yield NotChecked(node, unknown)
+
+
+def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(MountFacts).items():
+        examined = 0
+        for entry in facts.entries:
+            problem = f"the entry for {entry.target} in {entry.file} is on iSCSI, but lacks the option _netdev"
+            if entry.order_fault == NO_NETDEV:
+                yield Warn(node, problem, f"Add `_netdev` to the entry's options. {_RELOAD}", entry.luns, entry.target)
+            elif entry.order_doubt:
+                yield NotChecked(node, f"{entry.target}: {entry.order_doubt}", entry.luns)
+                continue
+            elif not entry.is_iscsi:
+                continue
+            elif _lacks_paths(evidence, node, entry.luns):
+                yield NotChecked(node, NO_WORKING_PATH, entry.luns)
+                continue
+            elif entry.order_fault:
+                yield Note(node, f"{problem}. The boot continues, but nothing orders the entry after the iSCSI login", entry.luns)
+            examined += 1
+        yield from _totals(node, examined, facts.unknown)
+
+
+def _sources(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(MountFacts).items():
+        names = evidence.reading(node, NameFacts).facts or NameFacts()
+        without_map = {f"/dev/mapper/{used.name}" for used in names.names if not used.map and not used.doubt}
+        examined = 0
+        for entry in facts.entries:
+            if entry.source in without_map:
+                yield NotChecked(node, f"{entry.target}: see the warning name-without-map", entry.luns)
+            elif entry.source_fault:
+                fault = _SOURCE_FAULTS.get(entry.source_fault, "has a fault that this version of Pathmesh does not know")
+                problem = f"the source of {entry.target} in {entry.file}, {entry.source}, {fault}"
+                yield Warn(node, problem, _source_cure(entry), entry.luns, f"{entry.target} {entry.source_fault}")
+                examined += 1
+            elif entry.source_doubt:
+                yield NotChecked(node, f"{entry.target}: {entry.source_doubt}", entry.luns)
+            elif _lacks_paths(evidence, node, entry.luns):
+                yield NotChecked(node, NO_WORKING_PATH, entry.luns)
+            else:
+                examined += 1
+        yield from _totals(node, examined, facts.unknown)
+
+
+def _source_cure(entry: MountEntry) -> str:
+    if entry.stable_source:
+        return f"To keep the device that is mounted now, replace the source with {entry.stable_source}. {_RELOAD}"
+    if entry.source_fault == MISSING:
+        return f"Restore the device, correct the source, or remove the entry. {_RELOAD}"
+    # The name may already belong to another LUN, so its present map is no safe replacement.
+    return f"Replace the source with the UUID of the intended file system, which `lsblk --fs` shows. {_RELOAD}"
+
+
+def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(NeededGroupFacts).items():
+        for group in facts.groups:
+            if group.doubt:
+                yield NotChecked(node, f"volume group {group.name}: {group.doubt}", group.luns)
+            elif group.hidden:
+                cure = (
+                    "Make `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf accept the group's devices, for example with "
+                    f'"a|^/dev/disk/by-id/dm-uuid-.*mpath-{"".join(group.luns[:1])}$|" as the first pattern. If LVM uses a devices file, '
+                    "add the devices with lvmdevices instead. Then check that `vgs --readonly` lists the group without a warning"
+                )
+                problem = f"volume group {group.name} is active, but LVM does not find all of its devices"
+                yield Warn(node, problem, cure, group.luns, group.name)
+        yield from _totals(node, sum(not group.doubt for group in facts.groups), facts.unknown)
+
+
+def _missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(NeededLunFacts).items():
+        # An acceptance is stored with the last boot that had the LUN, so it does not cover a later loss.
+        alike: dict[tuple[str, bool], list[AbsentLun]] = defaultdict(list)
+        for lun in facts.absent:
+            if lun.doubt:
+                yield NotChecked(node, lun.doubt, [lun.wwid])
+            else:
+                alike[lun.last_boot, not _has_other_problem(evidence, node, lun.wwid)].append(lun)
+        for (last_boot, broken), luns in alike.items():
+            users = abbreviate_list(sorted({user for lun in luns for user in lun.users}), 4)
+            problem = f"the {'LUN' if len(luns) == 1 else 'LUNs'} of {users} did not come back after the boot"
+            yield Warn(node, problem, luns=[lun.wwid for lun in luns], key=last_boot, broken=broken)
+        yield from _totals(node, facts.present + sum(map(len, alike.values())), facts.unknown)
+
+
+def _has_other_problem(evidence: AuditEvidence, node: str, wwid: str) -> bool:
+    """Return whether the status already reports the LUN as lost on the node, or reports the stopped multipathd that explains it."""
+    if evidence.cells.node_facts(node).daemon == "down":
+        return True
+    cell = evidence.cells.cell(node, MULTIPATH_MAP, wwid)
+    if cell is None or cell.state != "missing":
+        return cell is not None
+    expected = evidence.config.expected.get(wwid) if evidence.config is not None else None
+    return expected is not None and node in expected.nodes
+
+
+CHECKS: tuple[Check, ...] = (
+    Check(
+        codes.MOUNT_WITHOUT_NETDEV,
+        "File systems on iSCSI are mounted after the network has started",
+        "Dateisysteme auf iSCSI werden nach dem Start des Netzwerks eingehängt",
+        "The boot waits for the device before it starts the network. The mount fails, and the host can end in emergency mode",
+        _netdev,
+        needs=(MountFacts,),
+        about_boot=True,
+    ),
+    Check(
+        codes.MOUNT_SOURCE_WRONG,
+        "The sources of the mounts on LUNs stay the same after a reboot",
+        "Die Quellen der Mounts auf LUNs bleiben nach einem Neustart gleich",
+        "After a reboot, the file system is not mounted, or another one is mounted in its place",
+        _sources,
+        needs=(MountFacts,),
+        about_boot=True,
+    ),
+    Check(
+        codes.VG_HIDDEN,
+        "LVM finds the volume groups that the host needs",
+        "LVM findet die Volume Groups, die der Host benötigt",
+        "After a reboot, the group's volumes are not activated",
+        _hidden_groups,
+        needs=(NeededGroupFacts,),
+        about_boot=True,
+    ),
+    Check(
+        codes.LUN_MISSING_AFTER_BOOT,
+        "The LUNs that the host needs came back after the last boot",
+        "Die LUNs, die der Host benötigt, sind nach dem letzten Booten zurückgekehrt",
+        "The guest cannot start or the file system is not mounted, so programs may write into the empty mount point",
+        _missing_luns,
+        needs=(NeededLunFacts,),
+        compares_nodes=True,
+        in_status=True,
+    ),
+)

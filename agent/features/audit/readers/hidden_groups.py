@@ -1,0 +1,99 @@
+"""The reader of whether LVM still finds the active volume groups that the host needs.
+
+It asks LVM instead of interpreting filters and the devices file. Other groups are left out, because oVirt hides its groups on purpose.
+"""
+
+import os
+import socket
+from collections.abc import Collection
+
+from msgspec.structs import replace
+
+from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts
+from agent.features.audit.readers.shared_groups import require_usable_lvm, storage_cfg_text
+from agent.host.readers.source import AuditHost, Source, root_of
+from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts
+from apply.cells.multipath_map import MapDetail
+from apply.cells.storage import BaseVolumeGroupDetail
+from apply.health.identify_paths import identify_path
+from apply.multipathd.topology import sanitize
+from apply.syntax.storage_cfg import read_storage_cfg
+from apply.volumes.boot.backing import Backings
+from apply.volumes.boot.guest_groups import active_groups
+from apply.volumes.inventory.files import kernel_name
+from apply.volumes.inventory.model import vg_in_dm_name
+from apply.volumes.inventory.reader import Inventory, describe_unread
+from apply.volumes.lvm import Lvm
+from store.codes.host import PROGRAM_FAILED
+from store.errors import UnavailableError
+from store.health.cells import MULTIPATH_MAP, STORAGE
+from store.threads import run_in_thread
+
+UNREADABLE = "a LUN of the group is not known to have a working path"
+TOO_MANY = "there are more volume groups than the node can report"
+_GROUP_UUID = slice(len("LVM-"), len("LVM-") + 32)
+
+
+class NeededGroupReader:
+    """The reader of the groups. It runs LVM only on a host that has such a group."""
+
+    def __init__(self, host: AuditHost) -> None:
+        self._host = host
+        self._root = root_of(host)
+        self._programs = host.access.programs.sibling()
+
+    async def read(self, requested: bool) -> NeededGroupFacts:
+        """Return the current facts."""
+        host = self._host
+        has_lvm = host.access.is_real or host.access.has_tools  # a simulated host shows volumes, but has no LVM
+        if not has_lvm or not shows_mounts(host):
+            return NeededGroupFacts()
+        groups, gaps = await run_in_thread(self._needed_groups, await self._groups_of_storages())
+        # LVM does not find a group that it cannot read, whatever its settings are.
+        readable = {uuid for uuid, group in groups.items() if all(map(self._is_readable, group.luns))}
+        complete = await self._complete_groups() if readable else set()
+        judged = []
+        for uuid, group in sorted(groups.items()):
+            judged.append(replace(group, hidden=uuid not in complete) if uuid in readable else replace(group, doubt=UNREADABLE))
+        listed = fit_into_cell(judged, lambda group: group.hidden)
+        if len(listed) < len(judged):
+            gaps.append(TOO_MANY)
+        return NeededGroupFacts(listed, sanitize(gaps[0]) if gaps else "")
+
+    async def _groups_of_storages(self) -> set[str]:
+        host = self._host
+        names = {cell.read(BaseVolumeGroupDetail).vg for cell in host.cells.cells_of(host.node, STORAGE).values()}
+        if host.access.is_proxmox_host:
+            own_names = (host.node, socket.gethostname().partition(".")[0])
+            cfg = await run_in_thread(read_storage_cfg, await storage_cfg_text(host, self._programs))
+            names.update(storage.vgname for storage in cfg.storages if storage.is_enabled_on(own_names))
+        return names
+
+    def _needed_groups(self, of_storages: Collection[str]) -> tuple[dict[str, NeededGroup], list[str]]:
+        """Return the needed groups by UUID, and the reasons why there may be more. This call blocks."""
+        inventory = Inventory(self._root)
+        references, unread = read_boot_entries(self._root)
+        used = {kernel_name(item.device, self._root) for item in references if item.entry and item.entry.starts_at_boot}
+        used.update(Backings(inventory, identify_path).own_mounts())
+        groups = {}
+        for group in active_groups(inventory):
+            name = vg_in_dm_name(group.volumes[0].name)
+            if name in of_storages or any(device.kernel in used for device in (*group.volumes, *inventory.above(group.volumes))):
+                luns = sorted({sanitize(device.wwid) for device in group.below if device.wwid})
+                groups[group.volumes[0].uuid[_GROUP_UUID]] = NeededGroup(sanitize(name), luns)
+        return groups, describe_unread([*unread, *inventory.unread])
+
+    def _is_readable(self, wwid: str) -> bool:
+        cell = self._host.cells.cell(self._host.node, MULTIPATH_MAP, wwid)
+        return cell is not None and cell.state != "unknown" and cell.read(MapDetail).paths["usable"] > 0
+
+    async def _complete_groups(self) -> set[str]:
+        """Return the UUIDs of the groups of which LVM finds every physical volume. Raises UnavailableError."""
+        require_usable_lvm(self._host)
+        if self._host.access.is_real and os.geteuid():
+            raise UnavailableError("LVM shows its volume groups only to root", code=PROGRAM_FAILED)
+        rows = await Lvm(self._programs).rows("vgs", ("vg_uuid", "vg_missing_pv_count"), "--readonly", "--foreign", "--shared", only=())
+        return {row["vg_uuid"].replace("-", "") for row in rows if row["vg_missing_pv_count"] == "0"}
+
+
+SOURCES: tuple[Source, ...] = (Source(NeededGroupFacts, NeededGroupReader),)

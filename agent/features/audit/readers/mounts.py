@@ -1,0 +1,210 @@
+"""The reader of the entries of fstab and crypttab, and of the mount units, whose sources are or were on a LUN."""
+
+import os
+import re
+from collections.abc import Callable, Collection, Iterable, Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from agent.host.readers.source import AuditHost, Source, root_of
+from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, NO_NETDEV, OPTIONAL_NO_NETDEV, PATH_DEVICE, MountEntry, MountFacts
+from apply.health.identify_paths import identify_path
+from apply.host.iscsi.sessions import SessionDetail, session_details
+from apply.host.sysfs import read_or_empty
+from apply.multipathd.topology import sanitize
+from apply.tasks.inspection.boot_files import BootEntry, Reference, read_references
+from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS, Backing, Backings, whole_disk
+from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
+from apply.volumes.boot.login_owners import firmware_portals
+from apply.volumes.boot.logins import FIRMWARE_DRIVER
+from apply.volumes.boot.mount_units import UNIT_DIRECTORY
+from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
+from apply.volumes.inventory.files import KernelFiles, kernel_name
+from apply.volumes.inventory.reader import Inventory, describe_unread
+from store.limits import limit
+from store.threads import run_in_thread
+
+TOO_MANY = "there are more entries than the node can report"
+NATIVE_NVME = "this check does not cover native NVMe multipath"
+NO_PATH = "the LUN has no path"
+NO_SOURCE = "the source does not exist"
+ON_ACCESS = "the source does not exist, but may be set up on the first access"
+OWN_ORDER = "the entry sets its own place in the order of the boot"
+INITRAMFS = "the initramfs may log in to the target"
+_KERNEL_NAME = re.compile(r"/dev/(?:sd[a-z]+[0-9]*|nvme[0-9]+n[0-9]+(?:p[0-9]+)?|dm-[0-9]+)")
+_BY_PATH = "/dev/disk/by-path/"
+_FABRIC_PATH = re.compile(r"/dev/disk/by-path/.*-(?:iscsi|fc)-")
+_MAP_LINK = re.compile(r"/dev/disk/by-id/dm-uuid-(?:part[0-9]+-)?mpath-(.+)")
+_Item = TypeVar("_Item")
+
+
+class MountReader:
+    """The reader of the entries. The record of needed LUNs shows which of the missing sources were on a LUN."""
+
+    def __init__(self, host: AuditHost) -> None:
+        self._host = host
+        self._root = root_of(host)
+        self._programs = host.access.programs.sibling()
+        self._kernel_options: Sequence[str] | None = None
+
+    async def read(self, requested: bool) -> MountFacts:
+        """Return the current facts."""
+        if not shows_mounts(self._host):
+            return MountFacts()
+        if self._kernel_options is None:
+            self._kernel_options = await read_kernel_options(self._root, self._programs)
+        needs = decode_needs((await self._host.records.load(NEEDS_RECORD_KIND)).get(NEEDS_RECORD, b""))
+        return await run_in_thread(self._facts, needs, any(option in ISCSI_BOOT_OPTIONS for option in self._kernel_options))
+
+    def _facts(self, needs: Sequence[Need], has_iscsi_option: bool) -> MountFacts:
+        references, unread = read_boot_entries(self._root)
+        scan = _EntryScan(self._root, references, needs, has_iscsi_option)
+        entries = [entry for reference in references if (entry := scan.judge(reference)) is not None]
+        listed = fit_into_cell(entries, lambda entry: bool(entry.source_fault or entry.order_fault))
+        gaps = [*describe_unread([*unread, *scan.unread]), *([TOO_MANY] if len(listed) < len(entries) else [])]
+        return MountFacts(listed, sanitize(gaps[0]) if gaps else "")
+
+
+def shows_mounts(host: AuditHost) -> bool:
+    """Return whether the host has a mount table. A simulated host has one only after a LUN has had a user."""
+    return host.access.is_real or (root_of(host) / "proc/self/mountinfo").exists()
+
+
+def read_boot_entries(root: Path) -> tuple[list[Reference], list[str]]:
+    """Return the references of all entries that name a block device, and the files that cannot be read. This call blocks."""
+    files = KernelFiles(root)
+    units = [f"{UNIT_DIRECTORY}/{name}" for name in files.names(UNIT_DIRECTORY) if name.endswith(".mount")]
+    for file in ("etc/fstab", "etc/crypttab", *units):
+        files.text(file)  # `read_references` takes an unreadable file for an empty one
+    references = [item for item in read_references(root) if item.entry and item.entry.kind != "swap" and item.device.startswith("/dev/")]
+    return references, sorted(files.unread)
+
+
+def fit_into_cell(items: Iterable[_Item], is_urgent: Callable[[_Item], bool], share: float = 0.75) -> list[_Item]:
+    """Return as many items as fit into this share of a cell, beginning with the urgent ones."""
+    listed, room = [], limit("cell_bytes") * share
+    for item in sorted(items, key=is_urgent, reverse=True):
+        size = len(msgspec.msgpack.encode(item))
+        if size <= room:
+            listed.append(item)
+            room -= size
+    return listed
+
+
+class _EntryScan:
+    """The rules for the entries of one host. All calls block."""
+
+    def __init__(self, root: Path, references: Collection[Reference], needs: Collection[Need], has_iscsi_option: bool) -> None:
+        self._root = root
+        self._inventory = Inventory(root)
+        self._backings = Backings(self._inventory, identify_path)
+        self._encrypted = {f"/dev/mapper/{item.creates}": item.device for item in references if item.creates}
+        self._earlier_luns: dict[str, set[str]] = {}
+        for need in needs:
+            if need.kind is NeedKind.ENTRY:
+                self._earlier_luns.setdefault(need.source, set()).add(need.wwid)
+        self._initramfs_logs_in = has_iscsi_option or os.path.lexists(root / "etc/iscsi/iscsi.initramfs")
+
+    @property
+    def unread(self) -> Sequence[str]:
+        return self._inventory.unread
+
+    def judge(self, reference: Reference) -> MountEntry | None:
+        """Return the facts of an entry, or None if it does not start at boot or has nothing to do with a LUN."""
+        entry, device = reference.entry, reference.device
+        if entry is None or not entry.starts_at_boot:
+            return None
+        source, mounted = self._resolve(device), self._backings.mounts.get(entry.target, "")
+        of_source, of_mount = self._backings.of(source), self._backings.of(mounted)
+        backing, luns = of_source if source else of_mount, of_source.luns | of_mount.luns
+        facts = MountEntry(sanitize(entry.file), sanitize(entry.source), sanitize(entry.target), sorted(luns))
+        if not source and not luns:
+            return self._judge_missing(facts, entry, device)
+        if not luns:
+            is_nvme = any(map(self._is_fabric_namespace, backing.disks))
+            return replace(facts, source_doubt=NATIVE_NVME, order_doubt=NATIVE_NVME) if is_nvme else None
+        fault = "" if source else MISSING
+        if of_source.luns:
+            fault = self._fault_of_name(device, source)
+        # udev can point a lasting name at a path for a moment, and a file system that is mounted through a path has its own problem.
+        is_same_lun = of_source.luns == of_mount.luns and not (source.startswith("dm-") and mounted.startswith("dm-"))
+        is_opened = bool(kernel_name(device, self._root))
+        if not fault and mounted and is_opened and not is_same_lun and source not in self._members(mounted):
+            fault = ELSEWHERE
+        if fault:
+            facts = replace(facts, source_fault=fault, stable_source=self._stable_name(mounted) if of_mount.luns else "")
+        return self._judge_order(facts, entry, backing)
+
+    def _resolve(self, device: str) -> str:
+        """Return the kernel name of a source. A closed LUKS mapping stands for its encrypted device."""
+        return kernel_name(device, self._root) or kernel_name(self._encrypted.get(device, ""), self._root)
+
+    def _members(self, kernel: str) -> list[str]:
+        return self._inventory.members(self._inventory.device(kernel))
+
+    def _judge_missing(self, facts: MountEntry, entry: BootEntry, device: str) -> MountEntry | None:
+        """Judge a source that does not exist, if its name or an earlier scan shows that it was on a LUN."""
+        luns = self._earlier_luns.get(device, set())
+        if link := _MAP_LINK.fullmatch(device):
+            luns = {sanitize(link[1])}
+        facts = replace(facts, luns=sorted(luns), order_doubt="" if "_netdev" in entry.options else NO_SOURCE)
+        # multipathd's udev rules delete the partitions of a path.
+        disk = kernel_name(re.sub(r"-part[0-9]+$", "", device) if device.startswith(_BY_PATH) else _whole_node(device), self._root)
+        if disk and (mpath := self._backings.map_of_path(disk)):
+            return replace(facts, luns=[sanitize(mpath.wwid)], source_fault=PATH_DEVICE)
+        if not luns and not _FABRIC_PATH.match(device):
+            return None
+        return replace(facts, source_doubt=ON_ACCESS) if entry.is_automount else replace(facts, source_fault=MISSING)
+
+    def _fault_of_name(self, device: str, source: str) -> str:
+        is_kernel_name = _KERNEL_NAME.fullmatch(device) is not None
+        if (is_kernel_name or device.startswith(_BY_PATH)) and self._backings.map_of_path(source):
+            return PATH_DEVICE
+        return KERNEL_NAME if is_kernel_name else ""
+
+    def _stable_name(self, kernel: str) -> str:
+        device = self._inventory.device(kernel)
+        if device.wwid:
+            return sanitize(f"/dev/disk/by-id/dm-uuid-{device.uuid}")
+        return sanitize(f"/dev/mapper/{device.name}") if device.name else ""
+
+    def _judge_order(self, facts: MountEntry, entry: BootEntry, backing: Backing) -> MountEntry:
+        """Add whether the boot would wait for the source before it starts the network."""
+        if not backing.disks:
+            return replace(facts, order_doubt=NO_PATH)
+        sessions = [self._sessions[disk] for disk in backing.disks if disk in self._sessions]
+        facts = replace(facts, is_iscsi=bool(sessions))
+        if "_netdev" in entry.options or entry.kind in CLUSTER_FILE_SYSTEMS or all(map(self._is_attached_early, sessions)):
+            return facts
+        if entry.has_own_order or self._initramfs_logs_in:
+            return replace(facts, order_doubt=OWN_ORDER if entry.has_own_order else INITRAMFS)
+        return replace(facts, order_fault=OPTIONAL_NO_NETDEV if "nofail" in entry.options or entry.is_automount else NO_NETDEV)
+
+    def _is_attached_early(self, session: SessionDetail) -> bool:
+        return session.driver == FIRMWARE_DRIVER or session.target.lower() in self._early_targets
+
+    def _is_fabric_namespace(self, disk: str) -> bool:
+        transports = self._root.glob(f"sys/block/{disk}/device/nvme*/transport") if disk.startswith("nvme") else ()
+        return any(read_or_empty(file) != "pcie" for file in transports)
+
+    @cached_property
+    def _sessions(self) -> dict[str, SessionDetail]:
+        """The session of each iSCSI disk."""
+        return {disk: session for session in session_details(self._root / "sys") for disk in session.disks}
+
+    @cached_property
+    def _early_targets(self) -> set[str]:
+        """The lower-case targets of the firmware, and those of the file systems that the initramfs has mounted."""
+        disks = [disk for where in ("/", "/usr") for disk in self._backings.of(self._backings.mounts.get(where, "")).disks]
+        return {*firmware_portals(self._root), *(self._sessions[disk].target.lower() for disk in disks if disk in self._sessions)}
+
+
+def _whole_node(device: str) -> str:
+    return f"/dev/{whole_disk(device.removeprefix('/dev/'))}"
+
+
+SOURCES: tuple[Source, ...] = (Source(MountFacts, MountReader),)

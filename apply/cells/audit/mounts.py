@@ -1,0 +1,80 @@
+"""The facts that show whether a node's file systems and volume groups return after a reboot, and which of its LUNs did not."""
+
+from collections.abc import Sequence
+
+from apply.cells.audit.facts import Facts
+from store.health.detail import Detail
+
+NO_NETDEV, OPTIONAL_NO_NETDEV = "no-netdev", "optional-no-netdev"
+"""The faults of an entry on iSCSI. The boot does not wait for an optional one."""
+PATH_DEVICE, KERNEL_NAME, MISSING, ELSEWHERE = "path-device", "kernel-name", "missing", "elsewhere"
+"""The faults of an entry's source."""
+
+
+class MountEntry(Detail, frozen=True):
+    """An entry of fstab or crypttab, or a mount unit, whose source is or was on a LUN."""
+
+    file: str = ""
+    source: str = ""
+    target: str = ""
+    luns: Sequence[str] = ()
+    source_fault: str = ""
+    stable_source: str = ""
+    """A lasting name of the device that is mounted at the target, if the source has a fault."""
+    is_iscsi: bool = False
+    order_fault: str = ""
+    source_doubt: str = ""
+    order_doubt: str = ""
+    """The reasons why the source, or the need for `_netdev`, cannot be judged."""
+
+
+class MountFacts(Facts, frozen=True):
+    """The entries that a node sets up at boot."""
+
+    SUBJECT = "mounts"
+
+    entries: Sequence[MountEntry] = ()
+    unknown: str = ""
+    """The reason why there may be further entries."""
+
+
+class NeededGroup(Detail, frozen=True):
+    """An active volume group that the host mounts, or that a storage names."""
+
+    name: str = ""
+    luns: Sequence[str] = ()
+    hidden: bool = False
+    """Whether LVM does not find all of the group's physical volumes."""
+    doubt: str = ""
+
+
+class NeededGroupFacts(Facts, frozen=True):
+    """The volume groups that a node must find again."""
+
+    SUBJECT = "needed-groups"
+
+    groups: Sequence[NeededGroup] = ()
+    unknown: str = ""
+
+
+class AbsentLun(Detail, frozen=True):
+    """A LUN that the host needed in the earlier boot `last_boot`, and has not had since."""
+
+    wwid: str = ""
+    users: Sequence[str] = ()
+    last_boot: str = ""
+    doubt: str = ""
+    """Why the LUN may still appear, or may no longer be needed."""
+
+
+class NeededLunFacts(Facts, frozen=True):
+    """The LUNs that a node needs after a boot."""
+
+    SUBJECT = "needed-luns"
+
+    present: int = 0
+    """The number of needed LUNs that the host has."""
+    absent: Sequence[AbsentLun] = ()
+    mounted: Sequence[tuple[str, str]] = ()
+    """The LUN and the mount point of each mount that no entry starts at boot. They show a peer that its mount has moved here."""
+    unknown: str = ""

@@ -1,0 +1,96 @@
+"""The LUNs below a block device, through partitions, LVM, LUKS and RAID, and the file systems that the host has mounted from them."""
+
+import re
+from collections.abc import Iterator
+from functools import cached_property
+from typing import NamedTuple
+
+from apply.multipathd.topology import sanitize
+from apply.volumes.direct.disks import HostDisks, IdentifyPath
+from apply.volumes.inventory.model import BlockDevice
+from apply.volumes.inventory.reader import Inventory
+
+CLUSTER_FILE_SYSTEMS = frozenset({"gfs", "gfs2", "ocfs2", "lustre"})
+"""The file systems on block devices that several hosts mount at once. systemd treats them as network file systems."""
+_PARTITION = re.compile(r"(sd[a-z]+)[0-9]+|((?:md[0-9]+|nvme[0-9]+n[0-9]+))p[0-9]+")
+_PLUGIN_MOUNT = re.compile(
+    r"/(?:kubelet|kubernetes\.io|csi|docker/plugins|docker/volumes|docker-volumes|rexray|lib/nova/mnt|lib/lxc|storage-pools)/|^/(?:rhev|run)/"
+)
+"""The places where platforms and volume plugins mount the volumes that they attach."""
+
+
+class Backing(NamedTuple):
+    """The LUNs below a device, and their path devices."""
+
+    luns: frozenset[str] = frozenset()
+    disks: frozenset[str] = frozenset()
+
+
+class Backings:
+    """One scan of a host. It opens no device. All calls block."""
+
+    def __init__(self, inventory: Inventory, identify: IdentifyPath) -> None:
+        self.inventory = inventory
+        self._disks = HostDisks(inventory.root, identify)
+
+    def of(self, kernel: str) -> Backing:
+        """Return the backing of the device with this kernel name. It has no LUN if the device is local or does not exist."""
+        luns, disks = set(), set()
+        for device in self._lowest(kernel):
+            if device.is_map:
+                luns.add(sanitize(device.wwid))
+                disks.update(self.inventory.below(device.kernel))
+                continue
+            disks.add(device.kernel)
+            mpath = self.map_of_path(device.kernel)
+            if wwid := mpath.wwid if mpath else self._disks.fabric_wwid(device.kernel):
+                luns.add(sanitize(wwid))
+        return Backing(frozenset(luns), frozenset(disks))
+
+    def map_of_path(self, kernel: str) -> BlockDevice | None:
+        """Return the map that holds a disk, given the name of the disk or of one of its partitions."""
+        holders = self.inventory.holders(self.inventory.device(whole_disk(kernel)))
+        return next((holder for holder in holders if holder.is_map), None)
+
+    def visible_luns(self) -> set[str]:
+        """Return the LUNs to which the host has a path, with or without a map. Raises OSError."""
+        return {disk.wwid for disk in self._disks.possible_paths()}
+
+    @cached_property
+    def mapped_luns(self) -> frozenset[str]:
+        """The LUNs that have a map."""
+        return frozenset(sanitize(device.wwid) for device in self.inventory.mapper_devices() if device.is_map)
+
+    @cached_property
+    def mounts(self) -> dict[str, str]:
+        """The kernel name of the device at each mount point."""
+        return self.inventory.mount_sources()
+
+    def own_mounts(self) -> dict[str, str]:
+        """Return the first mount point of each device that the host has mounted for itself, and not as a volume of a plugin."""
+        of_plugins = {kernel for where, kernel in self.mounts.items() if _PLUGIN_MOUNT.search(where)}
+        places: dict[str, str] = {}
+        for where, kernel in self.mounts.items():
+            if kernel and kernel not in of_plugins:
+                places.setdefault(kernel, where)
+        return places
+
+    def _lowest(self, kernel: str) -> Iterator[BlockDevice]:
+        """Yield the maps and the disks on which a device is stacked, or the device itself."""
+        seen, pending = set(), self.inventory.members(BlockDevice(kernel, "")).copy() if kernel else []
+        while pending:
+            name = whole_disk(pending.pop())
+            if name in seen:
+                continue
+            seen.add(name)
+            device = self.inventory.device(name)
+            below = [] if device.is_map else self.inventory.below(name)
+            pending += below
+            if not below:
+                yield device
+
+
+def whole_disk(kernel: str) -> str:
+    """Return the name of the disk that has a partition, or else the given name."""
+    match = _PARTITION.fullmatch(kernel)
+    return match[1] or match[2] if match else kernel

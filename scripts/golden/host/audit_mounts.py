@@ -1,0 +1,45 @@
+"""The cells with a node's mounts, volume groups and needed LUNs, and the record of those LUNs."""
+
+from collections.abc import Iterator
+
+import msgspec
+
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.mounts import (
+    NO_NETDEV,
+    PATH_DEVICE,
+    AbsentLun,
+    MountEntry,
+    MountFacts,
+    NeededGroup,
+    NeededGroupFacts,
+    NeededLunFacts,
+)
+from apply.volumes.boot.needs import Need, NeedKind
+
+_LUN, _OTHER = "36001405000000000000000000000000a", "36001405000000000000000000000000b"
+_BOOT = "0b5e3c52-6f0a-4c56-9d0e-3a1f6f6d2c11"
+FACTS = (
+    MountFacts(
+        [
+            MountEntry("/etc/fstab", "/dev/sda", "/srv", [_LUN], PATH_DEVICE, f"/dev/disk/by-id/dm-uuid-mpath-{_LUN}", True, NO_NETDEV),
+            MountEntry("/etc/fstab", "LABEL=old", "/old", [_OTHER], source_doubt="a reason", order_doubt="another reason"),
+        ],
+        "/etc/crypttab (Permission denied) cannot be read",
+    ),
+    NeededGroupFacts([NeededGroup("data", [_LUN], hidden=True), NeededGroup("old", [_OTHER], doubt="a reason")], "another reason"),
+    NeededLunFacts(1, [AbsentLun(_OTHER, ["/old", "VM 150"], _BOOT, "a reason")], [(_LUN, "/srv")], "another reason"),
+)
+NEEDS = [
+    Need(_LUN, NeedKind.MOUNT, "/srv", _BOOT, was_retired=True),
+    Need(_LUN, NeedKind.SHARED_MOUNT, "/shared", _BOOT),
+    Need(_OTHER, NeedKind.ENTRY, "/old", _BOOT, "/dev/disk/by-label/old", had_map=True, reported=True),
+    Need(_OTHER, NeedKind.GUEST, "VM 150", _BOOT, "/dev/mapper/old"),
+]
+
+
+def mount_fact_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of each file."""
+    for facts in FACTS:
+        yield f"{facts.SUBJECT}.cell", msgspec.msgpack.encode(facts_cell(facts.SUBJECT, facts))
+    yield "needs.record", msgspec.json.encode(NEEDS)

@@ -1,0 +1,31 @@
+"""The codes of the checks that file systems and volume groups return after a reboot."""
+
+from store.codes.entry import CodeGroup
+
+AUDIT_MOUNTS_CODES = CodeGroup("Audit: file systems and volume groups return after a reboot")
+
+MOUNT_WITHOUT_NETDEV = AUDIT_MOUNTS_CODES.warning(
+    "mount-without-netdev",
+    "a file system on iSCSI lacks the option _netdev",
+    "einem Dateisystem auf iSCSI fehlt die Option _netdev",
+    "Add `_netdev` to the entry's options, then run `systemctl daemon-reload`",
+)
+MOUNT_SOURCE_WRONG = AUDIT_MOUNTS_CODES.warning(
+    "mount-source-wrong",
+    "the source of a mount would be missing or another device after a reboot",
+    "die Quelle eines Mounts würde nach einem Neustart fehlen oder ein anderes Gerät sein",
+    "Use the map or the UUID of the file system as the entry's source, then run `systemctl daemon-reload`",
+)
+VG_HIDDEN = AUDIT_MOUNTS_CODES.warning(
+    "vg-hidden",
+    "LVM no longer finds an active volume group",
+    "LVM findet eine aktive Volume Group nicht mehr",
+    "Make `filter` and `global_filter` in /etc/lvm/lvm.conf accept the group's maps, or add them to LVM's devices file",
+)
+LUN_MISSING_AFTER_BOOT = AUDIT_MOUNTS_CODES.error(
+    "lun-missing-after-boot",
+    "a LUN that the host needs did not come back after the boot",
+    "eine LUN, die der Host benötigt, ist nach dem Booten nicht zurückgekehrt",
+    "Check the host's logins or links, the LUN masking on the array, and multipath's allow-list and blacklist. "
+    "If the LUN was removed on purpose, run `pathmesh accept ID --reason TEXT`",
+)

@@ -1,0 +1,182 @@
+"""The checks of fstab, crypttab and mount units, from the host's files to the results."""
+
+import shutil
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from agent.features.audit.check import Examined
+from agent.features.audit.readers.mounts import MountReader
+from apply.cells.audit.facts import read_facts
+from apply.cells.audit.names import NameFacts, UsedName
+from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
+from scripts.golden.host.audit_mounts import FACTS, NEEDS
+from store.codes.audit.mounts import MOUNT_SOURCE_WRONG, MOUNT_WITHOUT_NETDEV
+from store.health.cells import Cell
+from store.limits import limit
+from tests.agent.features.audit.boot_host import WWID
+from tests.agent.features.audit.mount_host import DEAD, OTHER, MountHost, verdict
+from tests.apply.host.iscsi_tree import TARGET
+
+pytestmark = pytest.mark.anyio
+
+MAP, UNIT = "/dev/mapper/data", "etc/systemd/system/srv.mount"
+BY_PATH = f"/dev/disk/by-path/ip-10.0.1.10:3260-iscsi-{TARGET}-lun-0"
+
+
+@pytest.fixture
+def host(tmp_path):
+    host = MountHost(tmp_path)
+    host.add_volume()
+    host.device(3, "opened", "CRYPT-LUKS2-0123-opened", "dm-2")
+    host.change({BY_PATH[1:]: Path("dev/sda")})
+    return host
+
+
+def fstab(source=MAP, options="defaults", kind="ext4"):
+    return {"etc/fstab": f"{source} /srv/ {kind} {options} 0 0"}
+
+
+def unit(*lines, enabled="srv.mount"):
+    files = {UNIT: "\n".join(["[Mount]", f"What={MAP}", "Where=/srv", *lines]), "etc/systemd/system/srv.automount": ""}
+    return files | {f"etc/systemd/system/multi-user.target.wants/{enabled}": ""}
+
+
+async def results(host, code, *facts):
+    return host.run_check(code, await MountReader(host.audit_host()).read(True), *facts)
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        *((fstab(source), "Warn") for source in (MAP, "UUID=u1", "/dev/mapper/data-part1", "/dev/vg/lv", "/dev/mapper/opened")),
+        ({"etc/fstab": f"{MAP} /srv ext4"}, "Warn"),
+        (fstab(options="noatime,_netdev"), "passed"),
+        (fstab(kind="ocfs2"), "passed"),
+        (fstab(options="nofail"), "Note"),
+        (fstab(options="noauto,x-systemd.automount"), "Note"),
+        (fstab(options="noauto"), ""),
+        (fstab(kind="swap"), ""),
+        (fstab("/dev/mapper/other"), ""),
+        (fstab("/dev/sdz1"), ""),
+        (fstab("server:/export", kind="nfs"), ""),
+        (fstab(options="x-systemd.wanted-by=app.service"), "NotChecked"),
+        (fstab() | {"sys/firmware/ibft/target0/target-name": TARGET}, "passed"),
+        (fstab() | {"sys/firmware/ibft/target0/target-name": TARGET + "2"}, "Warn"),
+        (fstab() | {"etc/iscsi/iscsi.initramfs": ""}, "NotChecked"),
+        (fstab() | {"proc/cmdline": "ro iscsi_auto"}, "NotChecked"),
+        (fstab() | {"proc/self/mountinfo": "1 1 0:1 / / rw - ext4 /dev/dm-2 rw"}, "passed"),
+        (fstab(options="_netdev") | {"sys/block/dm-0/slaves/sda": None}, "NotChecked"),
+        ({"etc/crypttab": f"closed {MAP} none luks"} | fstab("/dev/mapper/closed", "_netdev"), "Warn"),
+        ({"etc/crypttab": f"closed {MAP} none luks,_netdev"} | fstab("/dev/mapper/closed"), "Warn"),
+        ({"etc/crypttab": f"closed {MAP} none luks,_netdev"} | fstab("/dev/mapper/closed", "_netdev"), "passed"),
+        (unit(), "Warn"),
+        (unit("Options=noauto"), "Warn"),
+        (unit("Options = _netdev"), "passed"),
+        (unit() | {f"{UNIT}.d/net.conf": "[Mount]\nOptions=_netdev"}, "passed"),
+        (unit(enabled="srv.automount"), "Note"),
+        (unit(enabled="other.mount"), ""),
+        (unit("[Unit]", "DefaultDependencies=no"), "NotChecked"),
+        ({"etc/fstab/unreadable": ""}, "NotChecked"),
+        (fstab("/dev/nvme0n1") | {"dev/nvme0n1": "", "sys/block/nvme0n1/device/nvme0/transport": "tcp"}, "NotChecked"),
+        (fstab("/dev/nvme0n1") | {"dev/nvme0n1": "", "sys/block/nvme0n1/device/nvme0/transport": "pcie"}, ""),
+    ],
+)
+async def test_an_entry_on_iscsi_needs_netdev(host, files, expected):
+    host.change(files)
+    assert verdict(await results(host, MOUNT_WITHOUT_NETDEV)) == expected
+
+
+@pytest.mark.parametrize(
+    ("source", "mounted", "fault"),
+    [
+        ("/dev/sda", "dm-0", "one path"),
+        ("/dev/sda", None, "one path"),
+        ("/dev/sda1", None, "one path"),
+        (BY_PATH, None, "one path"),
+        (f"{BY_PATH}-part1", None, "one path"),
+        ("/dev/dm-0", "dm-0", "assigns again"),
+        ("LABEL=old", "dm-0", "does not exist"),
+        (f"/dev/disk/by-id/dm-uuid-mpath-{OTHER}0", None, "does not exist"),
+        (f"{BY_PATH}7", None, "does not exist"),
+        ("UUID=u1", "dm-9", "another device"),
+        ("/dev/mapper/data-part1", "dm-2", "another device"),
+        ("/dev/sdz1", "dm-0", "another device"),
+        (MAP, "sdz1", "another device"),
+    ],
+)
+async def test_a_source_that_would_not_return_warns(host, source, mounted, fault):
+    host.change(fstab(source, "_netdev"))
+    host.mount({"/srv": mounted} if mounted else {})
+    warning, examined = await results(host, MOUNT_SOURCE_WRONG)
+    assert fault in warning.evidence and examined == Examined("n1", 1)
+    # A name may lead to another LUN by now, so only the mounted device is offered.
+    assert ("with /dev/" in warning.cure) == (mounted or "").startswith("dm-")
+    assert (f"dm-uuid-mpath-{WWID}" in warning.cure) == (mounted == "dm-0")
+
+
+@pytest.mark.parametrize(
+    ("files", "mounted", "expected"),
+    [
+        (fstab("UUID=u1"), "dm-0", "passed"),
+        (fstab("UUID=u1"), None, "passed"),
+        (fstab("UUID=u1") | {"dev/disk/by-uuid/u1": Path("dev/sda")}, "dm-0", "passed"),
+        (fstab("UUID=u1") | {"sys/fs/btrfs/u1/devices/dm-0": "", "sys/fs/btrfs/u1/devices/dm-9": ""}, "dm-9", "passed"),
+        (fstab("/dev/mapper/closed") | {"etc/crypttab": "closed /dev/vg/lv none luks"}, "dm-3", "passed"),
+        (fstab("/dev/sda", "noauto"), None, ""),
+        (fstab("/dev/sdz1"), "sdz1", ""),
+        (fstab("LABEL=usb"), None, ""),
+    ],
+)
+async def test_other_sources_do_not_warn(host, files, mounted, expected):
+    host.change(files)
+    host.mount({"/srv": mounted} if mounted else {})
+    assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == expected
+
+
+async def test_a_lun_without_a_map_may_use_its_path_link_but_not_its_kernel_name(host):
+    shutil.rmtree(host.root / "sys/block/sda/holders")
+    host.write("sys/devices/platform/host1/session1/target1:0:0/1:0:0:0", wwid="naa.6001")
+    host.change({"sys/block/sda/device": Path("sys/devices/platform/host1/session1/target1:0:0/1:0:0:0")})
+    for source, expected in ((BY_PATH, "passed"), ("/dev/sda", "Warn")):
+        host.change(fstab(source))
+        assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == expected
+        assert verdict(await results(host, MOUNT_WITHOUT_NETDEV)) == "Warn"
+
+
+@pytest.mark.parametrize(("options", "expected"), [("_netdev", "Warn"), ("x-systemd.automount", "NotChecked")])
+async def test_a_missing_source_is_judged_if_it_was_on_a_lun(host, options, expected):
+    need = Need(WWID, NeedKind.ENTRY, "/srv", "boot-1", "/dev/disk/by-label/old")
+    await host.records.change(NEEDS_RECORD_KIND, {NEEDS_RECORD: msgspec.json.encode([need])})
+    host.change(fstab("LABEL=old", options))
+    assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == expected
+
+
+async def test_a_name_without_a_map_is_one_warning(host):
+    host.change(fstab("/dev/mapper/old"))
+    host.mount({"/srv": "dm-0"})
+    assert verdict(await results(host, MOUNT_SOURCE_WRONG, NameFacts([UsedName("old")]))) == "NotChecked"
+
+
+@pytest.mark.parametrize("code", [MOUNT_SOURCE_WRONG, MOUNT_WITHOUT_NETDEV])
+async def test_a_lun_without_a_working_path_does_not_pass(host, code):
+    host.change(fstab(options="_netdev"))
+    host.cells["n1"] = [DEAD]
+    assert [type(result).__name__ for result in await results(host, code)] == ["NotChecked"]
+
+
+async def test_the_facts_of_many_entries_fit_into_a_cell_and_keep_the_faults(host):
+    lines = [f"{MAP} /srv/{'x' * 200}{number} ext4 _netdev" for number in range(250)]
+    host.change({"etc/fstab": "\n".join([*lines, f"{MAP} /last ext4 defaults"])})
+    facts = await MountReader(host.audit_host()).read(True)
+    assert facts.entries[0].target == "/last" and facts.unknown and len(msgspec.msgpack.encode(facts)) < limit("cell_bytes")
+
+
+def test_the_released_formats_are_read():
+    directory = Path(__file__).parents[3] / "data/golden/audit_mounts-1"
+    for facts in FACTS:
+        cell = msgspec.msgpack.decode((directory / f"{facts.SUBJECT}.cell").read_bytes(), type=Cell)
+        assert read_facts(cell, type(facts)) == (facts, "")
+    assert decode_needs((directory / "needs.record").read_bytes()) == NEEDS
+    assert decode_needs(b"\xff{") == []

@@ -1,0 +1,289 @@
+"""The error for a needed LUN that did not come back after a boot."""
+
+import shutil
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from agent.cluster.view.expiry.timers import ClockReading
+from agent.features.audit.accept.plan import accept
+from agent.features.audit.check import Warn
+from agent.features.audit.readers import needed
+from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.mounts import AbsentLun, NeededLunFacts
+from scripts.cluster.sample import LUN_A, LUN_B
+from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT
+from store.codes.maps import MAP_VANISHED, NOT_VISIBLE
+from store.errors import UnavailableError
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
+from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
+from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS, virtual_cluster
+from tests.agent.features.audit.boot_host import WWID
+from tests.agent.features.audit.mount_host import OTHER, MountHost, verdict
+from tests.agent.features.audit.test_sound_hosts import attach
+
+pytestmark = pytest.mark.anyio
+
+FSTAB = {"etc/fstab": "UUID=u1 /srv ext4 _netdev,nofail"}
+VM, DISK = "etc/pve/nodes/n1/qemu-server/150.conf", "scsi1: /dev/mapper/data"
+DOMAIN = {"etc/libvirt/qemu/db.xml": "<domain><devices><disk><source dev='/dev/mapper/data'/></disk></devices></domain>"}
+
+
+class Host(MountHost):
+    """A host with an agent, whose clocks the test sets."""
+
+    def __init__(self, root):
+        super().__init__(root)
+        self.change({VM: "", "etc/pve/local": Path("etc/pve/nodes/n1")})
+        self.cells, self.boot, self.uptime = {"n1": []}, 1, 1000.0
+        self.restart_agent()
+
+    def restart_agent(self):
+        self.reader = needed.NeededLunReader(self.audit_host())
+
+    def remove_lun(self):
+        shutil.rmtree(self.root / "sys/block/dm-0")
+        self.change({"dev/dm-0": None})
+        self.mount({})
+
+    async def reboot(self):
+        """Boot, and wait until nothing is late any longer."""
+        self.boot, self.uptime = self.boot + 1, 60.0
+        self.mount({})
+        self.restart_agent()
+        await self.result()
+        self.uptime = 200.0
+
+    async def reboot_without_lun(self):
+        await self.result()
+        self.remove_lun()
+        await self.reboot()
+
+    async def result(self, requested=True, config=None):
+        """Return the verdict, or `error` for a warning that is also a problem of the status."""
+        self.last = self.run_check(LUN_MISSING_AFTER_BOOT, await self.reader.read(requested), config=config)
+        return "error" if any(isinstance(result, Warn) and result.broken for result in self.last) else verdict(self.last)
+
+
+@pytest.fixture
+def host(tmp_path, monkeypatch):
+    host = Host(tmp_path)
+    monkeypatch.setattr(needed, "read_clocks", lambda: ClockReading(f"boot-{host.boot}", host.uptime, 0.0))
+    monkeypatch.setattr(needed, "time", SimpleNamespace(monotonic=lambda: host.uptime))
+    return host
+
+
+@pytest.mark.parametrize(
+    ("files", "places", "user"),
+    [
+        (FSTAB, {}, "/srv"),
+        ({}, {"/srv": "dm-0"}, "/srv"),
+        ({VM: f"onboot: 1\n{DISK}\n[old]\nonboot: 0"}, {}, "VM 150"),
+        (DOMAIN | {"etc/libvirt/qemu/autostart/db.xml": Path("etc/libvirt/qemu/db.xml")}, {}, "libvirt guest db"),
+        ({}, {}, None),
+        ({"etc/fstab": "UUID=u1 /srv ext4 noauto"}, {}, None),
+        ({}, {"/mnt/bound": "dm-0", "/var/lib/kubelet/pods/1/volumes/mount": "dm-0"}, None),
+        ({VM: f"onboot: 0\n{DISK}\n[old]\nonboot: 1"}, {}, None),
+        ({VM: f"onboot: 1\n[old]\n{DISK}"}, {}, None),
+        ({VM: "onboot: 1\nunused0: /dev/mapper/data"}, {}, None),
+        (DOMAIN, {}, None),
+    ],
+)
+async def test_only_a_needed_lun_is_an_error(host, files, places, user):
+    host.change(files)
+    host.mount(places)
+    await host.reboot_without_lun()
+    assert await host.result(requested=False) == ("error" if user else "")
+    assert user is None or (user in host.last[0].evidence and host.last[0].luns == [WWID])
+
+
+@pytest.mark.parametrize(("had_map", "expected"), [(True, "error"), (False, "")])
+async def test_paths_without_a_map_are_enough_only_for_a_lun_that_had_none(host, had_map, expected):
+    for number, (disk, wwid) in enumerate({"sda": WWID[1:], "sdq": "6001"}.items()):
+        device = f"sys/devices/platform/host1/session1/target1:0:0/1:0:0:{number}"
+        host.write(device, wwid=f"naa.{wwid}")
+        host.change({f"sys/block/{disk}/device": Path(device), f"dev/{disk}": ""})
+    if not had_map:
+        host.change({"sys/block/sda/holders/dm-0": None, "sys/block/dm-0/dm/uuid": ""})
+    host.mount({"/srv": "dm-0" if had_map else "sda", "/single-path": "sdq"})
+    await host.reboot_without_lun()
+    assert await host.result() == expected
+
+
+async def test_an_upgrade_alone_raises_nothing(host):
+    host.change({"etc/fstab": f"/dev/disk/by-id/dm-uuid-mpath-{WWID} /srv ext4 _netdev"})
+    host.remove_lun()
+    await host.reboot()
+    assert await host.result() == ""
+
+
+@pytest.mark.parametrize(("files", "expected"), [({}, ""), (FSTAB, "error")])
+async def test_a_lun_that_was_removed_before_the_shutdown_is_needed_only_by_an_entry(host, files, expected):
+    host.change(files)
+    host.mount({"/srv": "dm-0"})
+    await host.result()
+    host.remove_lun()
+    assert await host.result() == ""
+    await host.reboot()
+    assert await host.result() == expected
+
+
+async def test_a_lun_is_late_until_the_boot_udev_and_the_logins_have_had_their_time(host):
+    host.change(FSTAB)
+    await host.reboot_without_lun()
+    host.uptime = needed.BOOT_SECONDS - 1
+    assert await host.result() == "NotChecked"
+    host.uptime += 100
+    host.change({"run/udev/queue": ""})
+    assert await host.result() == "NotChecked"
+    host.uptime = needed.BUSY_BOOT_SECONDS
+    host.restart_agent()
+    assert await host.result() == "NotChecked"
+    host.uptime += needed.LOGIN_SECONDS
+    assert await host.result() == "error"
+
+
+async def test_the_error_lasts_across_restarts_and_boots_until_the_lun_returns(host):
+    host.mount({"/srv": "dm-0"})
+    await host.reboot_without_lun()
+    assert await host.result() == "error"
+    host.restart_agent()
+    assert await host.result() == "error"
+    await host.reboot()
+    assert await host.result() == "error" and host.last[0].key == "boot-1"
+    host.device(0, "data", f"mpath-{WWID}", "sda")
+    host.uptime += needed.SCAN_SECONDS
+    assert await host.result(requested=False) == ""
+
+
+@pytest.mark.parametrize(("files", "removed"), [(FSTAB, {"etc/fstab": ""}), ({VM: f"onboot: 1\n{DISK}"}, {VM: None})])
+async def test_the_error_ends_with_its_user(host, files, removed):
+    host.change(files)
+    await host.reboot_without_lun()
+    assert await host.result() == "error"
+    host.change(removed)
+    assert await host.result(requested=False) == "error"  # the host is not scanned at each tick
+    host.uptime += needed.SCAN_SECONDS
+    assert await host.result(requested=False) == ""
+
+
+async def test_unreadable_guests_neither_raise_nor_forget_a_need(host):
+    host.change({VM: f"onboot: 1\n{DISK}"})
+    await host.reboot_without_lun()
+    host.change({"usr/bin/pmxcfs": "", "etc/pve/local": None})
+    assert await host.result() == "NotChecked"
+    host.change({"etc/pve/local": Path("etc/pve/nodes/n1")})
+    assert await host.result() == "error"
+
+
+async def test_an_unreadable_mount_table_forgets_no_need(host):
+    host.mount({"/srv": "dm-0"})
+    await host.result()
+    host.change({"proc/self/mountinfo": None, "proc/self/mountinfo/unreadable": ""})
+    with pytest.raises(UnavailableError):
+        await host.result()
+
+
+@pytest.mark.parametrize(("before_boot", "expected"), [(True, "passed"), (False, "error")])
+async def test_another_lun_replaces_a_source_only_while_the_agent_watches(host, before_boot, expected):
+    host.change(FSTAB)
+    await host.result()
+    host.change({"dev/disk/by-uuid/u1": Path("dev/dm-9")})
+    if before_boot:
+        await host.result()
+    host.remove_lun()
+    await host.reboot()
+    assert await host.result() == expected
+
+
+@pytest.mark.parametrize(("used_again", "expected"), [(False, ""), (True, "error")])
+async def test_a_retired_lun_is_silent_unless_it_was_used_again(host, used_again, expected):
+    host.mount({"/srv": "dm-0"})
+    await host.result()
+    await host.records.change(TASKS_KIND, {RETIRED_PREFIX + WWID: b""})
+    if used_again:
+        await host.result()
+    host.remove_lun()
+    await host.reboot()
+    assert await host.result() == expected
+
+
+def peer(where):
+    return facts_cell(NeededLunFacts.SUBJECT, NeededLunFacts(mounted=[(WWID, where)]))
+
+
+@pytest.mark.parametrize(
+    ("kind", "cell", "expected"),
+    [
+        ("ext4", peer("/srv"), ""),
+        ("ext4", peer("/own-volume"), "error"),
+        ("ocfs2", peer("/srv"), "error"),
+        ("ext4", Cell(MULTIPATH_MAP, WWID, "healthy", (), {"used_by": ["pv:vg"]}), ""),
+        ("ext4", Cell(MULTIPATH_MAP, WWID, "healthy", (), {"used_by": []}), "error"),
+    ],
+)
+async def test_a_mount_that_has_moved_to_another_node_is_silent(host, kind, cell, expected):
+    host.mount({"/srv": "dm-0"}, kind)
+    host.change({f"sys/fs/{kind}/dm-0": ""})
+    assert list((await host.reader.read(True)).mounted) == [(WWID, "/srv")] * (kind == "ext4")
+    host.cells["n2"] = [cell]
+    await host.reboot_without_lun()
+    assert await host.result() == expected
+
+
+@pytest.mark.parametrize(
+    ("cell", "nodes", "expected"),
+    [
+        (Cell(MULTIPATH_MAP, WWID, "failed", (MAP_VANISHED,), {}), [], "Warn"),
+        (Cell(MULTIPATH_MAP, WWID, "missing", (NOT_VISIBLE,), {}), ["n1"], "Warn"),
+        (Cell(MULTIPATH_MAP, WWID, "missing", (NOT_VISIBLE,), {}), ["n2"], "error"),
+        (Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "down"}), [], "Warn"),
+    ],
+)
+async def test_a_loss_that_the_status_already_reports_is_no_second_problem(host, cell, nodes, expected):
+    host.change(FSTAB)
+    await host.reboot_without_lun()
+    host.cells["n1"] = [cell]
+    assert await host.result(config=SimpleNamespace(expected={WWID: SimpleNamespace(nodes=nodes)})) == expected
+
+
+async def test_missing_luns_are_one_problem_that_accept_ends_until_they_are_lost_again(memory_cluster):
+    node = memory_cluster("n1")["n1"]
+    await node.writer.record({LEVEL_KEY: level_value(SAN_LEVEL)})
+
+    def problems(last_boot):
+        facts = NeededLunFacts(absent=[AbsentLun(WWID, ["/srv"], last_boot), AbsentLun(OTHER, ["VM 150"], last_boot)])
+        node.runner.observe([facts_cell(facts.SUBJECT, facts), Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})])
+        return node.status()["problems"]
+
+    [problem] = problems("boot-1")
+    assert (problem["code"], problem["severity"]) == (LUN_MISSING_AFTER_BOOT, "error")
+    await accept(node.shown().problems, node.writer, [problem["id"]], reason="x", expires_seconds=None, shown=None, dry_run=False)
+    assert problems("boot-1") == [] and len(problems("boot-5")) == 1
+
+
+@pytest.mark.slow
+def test_the_peers_show_the_missing_lun_as_one_problem(monkeypatch):
+    first, boot = NODES[-1], ["boot-1"]
+    monkeypatch.setattr(needed, "read_clocks", lambda: ClockReading(boot[0], 1000.0, 0.0))
+    monkeypatch.setattr("agent.host.health.poll.boot_id", lambda: boot[0])
+    with virtual_cluster() as cluster:
+        for name in NODES:
+            (cluster.directory / name / "etc/wwids").write_text(f"/{LUN_A}/\n/{LUN_B}/\n")
+            attach(cluster, name, 'mount = "/srv"' if name == first else "open = false")
+        with cluster.running():
+            cluster.wait(2 * POLL_SECONDS)
+            for process in ("agent", "host"):
+                cluster.stop(first, process)
+            attach(cluster, first)
+            boot[0] = "boot-2"
+            for process in ("host", "agent"):
+                cluster.start(first, process)
+            cluster.wait(needed.LOGIN_SECONDS + 2 * needed.TICK_SECONDS)
+            [problem] = cluster.get("/v1/status")["problems"]
+            assert (problem["code"], problem["nodes"]) == (LUN_MISSING_AFTER_BOOT, [first])
+            cluster.run("accept", problem["id"], "--reason", "removed")
+            cluster.wait(POLL_SECONDS)
+            assert cluster.get("/v1/status")["problems"] == []
