@@ -53,8 +53,7 @@ class AuditNoteJson(AuditPlaceJson):
 class AuditCheckJson(TypedDict):
     """One check. Its status is the first that applies to any node: warning, not-checked, accepted or passed.
 
-    `examined` is the number of objects of the kind `unit` that it has judged, or null if that is unknown. A check that has passed
-    with 0 is not applicable.
+    `examined` is the number of objects of the kind `unit` that it has judged. A check that has passed with 0 is not applicable.
     """
 
     code: str
@@ -64,7 +63,7 @@ class AuditCheckJson(TypedDict):
     warnings: list[AuditWarningJson]
     not_checked: list[AuditGapJson]
     notes: list[AuditNoteJson]
-    examined: NotRequired[int | None]
+    examined: NotRequired[int]
     unit: NotRequired[str]
 
 

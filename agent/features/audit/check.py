@@ -43,7 +43,7 @@ class Note(NamedTuple):
 
 
 class DetailNote(Note):
-    """A note that describes a sound setup, so that a terminal shows it only with `-v`. All notes of an `info` code count as such."""
+    """A note that describes a sound setup, so that a terminal shows it only with `-v`."""
 
 
 class Examined(NamedTuple):

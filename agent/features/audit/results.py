@@ -7,9 +7,9 @@ from typing import NamedTuple, TypeVar
 import structlog
 
 from agent.features.audit.acceptances import Acceptance, Acceptances, Place, warning_id
-from agent.features.audit.check import Check, DetailNote, NotChecked, Note, Result, Warn
+from agent.features.audit.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import count_examined, unjudged_luns
+from agent.features.audit.objects import unjudged_luns
 
 NEEDS_CLUSTER = "this check needs the agents of a cluster"
 _Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])
@@ -33,8 +33,8 @@ class Outcome(NamedTuple):
     warnings: list[FoldedWarning]
     not_checked: dict[str, list[Place]]
     notes: dict[str, list[Place]]
-    examined: int | None
-    """The number of objects that the check has judged, or None if it is unknown."""
+    examined: int
+    """The number of objects that the check has judged."""
     details: frozenset[str]
     """The texts of the notes that are a `DetailNote`."""
 
@@ -57,7 +57,7 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
         sorted(warnings, key=lambda item: item.acceptance is not None),
         _fold((result.reason, result.node, result.luns) for result in results if isinstance(result, NotChecked)),
         _fold((result.text, result.node, result.luns) for result in results if isinstance(result, Note)),
-        count_examined(check, evidence, results, unchecked_nodes),
+        sum(result.objects for result in results if isinstance(result, Examined) and result.node not in unchecked_nodes),
         frozenset(result.text for result in results if isinstance(result, DetailNote)),
     )
 

@@ -2,9 +2,11 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit.check import Check, Examined, Note, Result, Warn
+from agent.features.audit.check import Check, Examined, Result, Warn
 from agent.features.audit.checks.boot_disks import is_initramfs_warning
+from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.objects import attached_luns
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity
 from store.codes.finding import Subject
@@ -24,8 +26,11 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
                 yield Warn(node, text, cure, luns, key, broken=True, cause=problem.code)
     for node in evidence.nodes:
         yield Examined(node, 1)
-        if unmapped := [wwid for wwid, paths in evidence.unmapped_luns(node).items() if paths > 1]:
-            yield Note(node, "the LUN has several paths but no multipath map, so it has no failover", unmapped)
+
+
+def _attachments(evidence: AuditEvidence) -> Iterator[Result]:
+    for node in evidence.nodes:
+        yield from examined_luns(evidence, node, attached_luns(evidence, node))
 
 
 DOCTOR_CHECK = Check(
@@ -41,7 +46,7 @@ SAN_CHECK = Check(
     "No single point of failure needs attention",
     "Kein Single Point of Failure erfordert Aufmerksamkeit",
     "One failure can cut these nodes off from the LUNs",
-    lambda _: (),  # its findings have their own IDs and acceptances, so `agent.features.audit.report.cluster` adds them
+    _attachments,  # its findings have their own IDs and acceptances, so `agent.features.audit.report.cluster` adds them
     needs_maps=True,
     compares_nodes=True,
     fault=("LUNs depend on a single point of failure", "LUNs hängen von einem Single Point of Failure ab"),

@@ -1,9 +1,12 @@
-"""The counts of the objects that the checks of a reboot have judged."""
+"""The counts of the objects that the checks have judged."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from agent.features.audit.check import Examined, NotChecked, Result
+from agent.features.audit.checks.peers.compare import is_working
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.objects import unusable_luns
+from store.codes.maps import DETACHING
 
 
 def examined(node: str, objects: int) -> Iterator[Examined]:
@@ -13,12 +16,24 @@ def examined(node: str, objects: int) -> Iterator[Examined]:
 
 
 def examined_luns(evidence: AuditEvidence, node: str, wwids: Iterable[str]) -> Iterator[Result]:
-    """Count the LUNs. Those whose maps have no working path are not checked."""
-    luns, dead = set(wwids), set[str]()
+    """Count the LUNs. Those without a working path are not checked, and those that are being detached are left out."""
+    luns = set(wwids)
+    for reason, members in unusable_luns(evidence, node):
+        if affected := luns.intersection(members):
+            yield NotChecked(node, reason, sorted(affected))
+            luns -= affected
     for situation, members in evidence.cells.maps(node).groups.items():
-        has_map = situation.fields.state not in ("missing", "unknown")
-        if has_map and not situation.detail.paths["usable"]:
-            dead |= luns.intersection(members)
-    if dead:
-        yield NotChecked(node, "the LUN has no working path", sorted(dead))
-    yield from examined(node, len(luns - dead))
+        if DETACHING in situation.fields.reasons:
+            luns.difference_update(members)
+    yield from examined(node, len(luns))
+
+
+def examined_maps(evidence: AuditEvidence, node: str, unchecked: Collection[Collection[str]] = ()) -> Iterator[Examined]:
+    """Count a node's maps that have a working path and are in none of the `unchecked` groups. An empty group stands for all maps."""
+    if not all(unchecked):
+        return
+    excluded, count = set[str]().union(*unchecked), 0
+    for situation, wwids in evidence.cells.maps(node).groups.items():
+        if is_working(situation):
+            count += len(wwids) - (len(excluded.intersection(wwids)) if excluded else 0)
+    yield from examined(node, count)

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
 from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.files import FileFacts, FileFault
 from apply.cells.audit.names import NameFacts
@@ -21,7 +22,9 @@ def _results(
             yield from (NotChecked(node, reason) for reason in facts.unread)
         if facts.daemon_error:
             yield NotChecked(node, facts.daemon_error)
-        elif reads_files and not facts.unread:
+        elif not reads_files:
+            yield from examined_maps(evidence, node)
+        elif not facts.unread:
             yield Examined(node, 1)
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from agent.features.audit.check import Check, NotChecked, Result, Warn
+from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.usable import FailedFileSystem, UsableFacts
 from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
@@ -17,6 +18,7 @@ def _failing_io(evidence: AuditEvidence) -> Iterator[Result]:
             yield Warn(node, text, _io_cure(luns), luns, broken=True)
         for reason, luns in facts.unchecked_io.items():
             yield NotChecked(node, reason, luns)
+        yield from examined_maps(evidence, node, facts.unchecked_io.values())
 
 
 def _io_cure(luns: Sequence[str]) -> str:
@@ -37,6 +39,7 @@ def _file_system_errors(evidence: AuditEvidence) -> Iterator[Result]:
             yield Warn(node, text, _file_system_cure(failed), failed.luns, failed.device, broken=True)
         for reason, luns in facts.unchecked_file_systems.items():
             yield NotChecked(node, reason, luns)
+        yield from examined_maps(evidence, node, facts.unchecked_file_systems.values())
 
 
 def _file_system_cure(failed: FailedFileSystem) -> str:

@@ -6,9 +6,11 @@ from typing import NamedTuple
 from agent.features.audit.evidence import AuditEvidence
 from agent.responses.audit import AuditBlindSpotJson
 from apply.cells.audit.boot import BootFacts
+from apply.cells.audit.boot_disks import InitramfsFacts
 from store.health.cells import NVME_SUBSYSTEM
 
 _ALWAYS, _ISCSI, _FIBRE_CHANNEL, _NVME_OVER_IP, _NATIVE_NVME, _GUESTS = "always", "iscsi", "fc", "nvme", "native-nvme", "guests"
+_BOOT_LUN = "boot-lun"
 
 
 class BlindSpot(NamedTuple):
@@ -28,6 +30,12 @@ BLIND_SPOTS = (
         "Den Zustand des Arrays selbst: Controller, Datenträger, Pools und Replikation sowie Änderungen am LUN-Masking.",
     ),
     BlindSpot(
+        "vendor",
+        [_ALWAYS],
+        "Whether the settings are those that the array's vendor recommends, and how long the array takes to move a LUN.",
+        "Ob die Einstellungen den Empfehlungen des Herstellers entsprechen und wie lange das Array zum Verlagern einer LUN braucht.",
+    ),
+    BlindSpot(
         "switches",
         [_ISCSI, _FIBRE_CHANNEL, _NVME_OVER_IP],
         "The switches: whether their configuration is saved, and whether two paths share a switch, an uplink or a power supply.",
@@ -44,6 +52,12 @@ BLIND_SPOTS = (
         [_ISCSI, _NVME_OVER_IP],
         "The firewall rules and routes that a host loads at its next boot.",
         "Die Firewall-Regeln und Routen, die ein Host beim nächsten Start lädt.",
+    ),
+    BlindSpot(
+        "boot-lun",
+        [_BOOT_LUN],
+        "The boot firmware, the boot loader, and the initramfs of any kernel other than the running one.",
+        "Die Boot-Firmware, den Bootloader und das initramfs aller Kernel außer dem laufenden.",
     ),
     BlindSpot(
         "nvme",
@@ -77,6 +91,8 @@ def blind_spots_json(evidence: AuditEvidence, *, has_guests: bool) -> list[Audit
             present.add(_NATIVE_NVME)
     if any(facts.logins or facts.platform or facts.iscsi_unknown for facts in evidence.facts(BootFacts).values()):
         present.add(_ISCSI)
+    if any(facts.boots_from_map for facts in evidence.facts(InitramfsFacts).values()):
+        present.add(_BOOT_LUN)
     return [
         {"topic": spot.topic, "text": spot.text, "text_de": spot.german} for spot in BLIND_SPOTS if not present.isdisjoint(spot.applies_to)
     ]

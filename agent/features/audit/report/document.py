@@ -112,7 +112,6 @@ def status_of(outcome: Outcome) -> CheckStatus:
 
 def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
     check = outcome.check
-    only_informs = CONDITIONS[check.code].severity is Severity.INFO
     return {
         "code": check.code,
         "title": check.title,
@@ -123,7 +122,7 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
             {"reason": evidence.label_ports(text), **_place_json(places, evidence)} for text, places in outcome.not_checked.items()
         ],
         "notes": [
-            {"text": evidence.label_ports(text), **_place_json(places, evidence), "detail": only_informs or text in outcome.details}
+            {"text": evidence.label_ports(text), **_place_json(places, evidence), "detail": text in outcome.details}
             for text, places in outcome.notes.items()
         ],
         "examined": outcome.examined,

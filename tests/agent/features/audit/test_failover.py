@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import Examined, NotChecked, Note, Warn
+from agent.features.audit.check import DetailNote, Examined, NotChecked, Note, Warn
 from agent.features.audit.readers.failover import failover_facts
 from agent.features.audit.readers.peers import peer_facts
 from agent.features.audit.results import run_check
@@ -256,6 +256,17 @@ def test_pure_has_a_note_unless_detection_is_off(tmp_path, detect, count):
     host.map = replace(host.map, vend="PURE", prod="FlashArray")
     host.loaded += device(f"detect_prio {detect}", "failback immediate", model=host.map.device)
     assert len(host.results(SETTINGS, Note)) == count and host.verdict(SETTINGS) == {Examined}
+
+
+@pytest.mark.parametrize(
+    ("setting", "words"), [("detect_prio yes", "detect_prio is on"), ("failback manual", "failback is manual"), ("failback immediate", "")]
+)
+def test_only_unusual_settings_are_shown_without_verbose(tmp_path, setting, words):
+    host = Host(tmp_path)
+    host.map = replace(host.map, vend="PURE", prod="FlashArray")
+    host.loaded += device("detect_prio no", "failback immediate", model=host.map.device) + device(setting, model=host.map.device)
+    notes = [*host.results(SETTINGS, Note), *host.results(TIMES, Note)]
+    assert [note.text[: len(words)] for note in notes if not isinstance(note, DetailNote)] == ([words] if words else [])
 
 
 def test_a_lun_that_multipathd_ignores_is_named_unless_the_kernel_has_its_map(tmp_path):

@@ -20,19 +20,27 @@ from agent.features.audit.readers.files import FileReader
 from agent.features.audit.report.document import report_json
 from agent.features.audit.results import run_check
 from agent.features.audit.table import CHECKS
-from apply.cells.audit.boot import BootFacts, Login, Logins
+from apply.cells.audit.boot import BootFacts, BootLunFacts, Login, Logins, LunGroup
+from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
+from apply.cells.audit.failover import FailoverFacts
+from apply.cells.audit.files import FileFacts
 from apply.cells.audit.names import NameFacts, UsedName
+from apply.cells.audit.peers import PeerFacts
+from apply.cells.audit.proxmox import ProxmoxFacts
+from apply.cells.audit.usable import UsableFacts
 from apply.cells.multipath_map import no_paths
 from scripts.cluster.san import SimulatedSan
-from store.codes.audit.boot import MAP_NOT_PERSISTENT, OUTAGE_TOLERANCE, PROXMOX_AUTOACTIVATION, SESSION_NOT_PERSISTENT
+from store.codes.audit.boot import MAP_NOT_PERSISTENT, OUTAGE_TOLERANCE, RECORD_WITHOUT_SESSION, SESSION_NOT_PERSISTENT
+from store.codes.audit.failover import ARRAY_SETTINGS
 from store.codes.audit.files import NAME_WITHOUT_MAP
-from store.codes.audit.usable import IO_FAILING
+from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
 from store.codes.maps import PATH_FAILED
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, virtual_cluster
 from tests.agent.features.audit.evidence import evidence_of
 
+BY_CODE = {item.code: item for item in CHECKS}
 SESSION = BootFacts(logins=[Logins("192.0.2.1:3260", "default", Login.AUTOMATIC, targets=["iqn.a", "iqn.b"])])
 
 
@@ -41,8 +49,8 @@ def host(*cells, daemon="running", boot=BootFacts(), **facts):  # noqa: B008
 
 
 def lun(wwid, state="healthy", usable=1):
-    paths = {**no_paths(), "usable": usable, "visible": 2}
-    return Cell(MULTIPATH_MAP, wwid, state, (), {"paths": paths, "path_list": [{"id": "fc:1>a", "class": "active"}]})
+    paths, path = {**no_paths(), "usable": usable, "visible": 2}, {"id": "fc:1>a", "class": "active" if usable else "failed"}
+    return Cell(MULTIPATH_MAP, wwid, state, (), {"paths": paths, "path_list": [path]})
 
 
 def check(code, *results, **fields):
@@ -70,30 +78,32 @@ def test_each_check_declares_its_objects():
 
 
 def test_a_check_without_an_object_is_not_applicable():
-    sessions = check(SESSION_NOT_PERSISTENT, needs=(BootFacts,))
-    assert result_of(sessions, n1=host(lun("a")), n2=host(boot=SESSION)) == ("passed", 2)
+    sessions = BY_CODE[SESSION_NOT_PERSISTENT]
+    assert result_of(BY_CODE[RECORD_WITHOUT_SESSION], n1=host(lun("a")), n2=host(boot=SESSION)) == ("passed", 2)
     report = report_of(evidence_of(n1=host(lun("a"))), sessions)
     assert "1 check not applicable" in screen(report) and "check passed" not in screen(report)
     assert next(records(report))[:2] == [SESSION_NOT_PERSISTENT, "passed"]
 
 
-@pytest.mark.parametrize(
-    ("code", "daemon"), [(PATH_FAILED, "running"), (PROXMOX_AUTOACTIVATION, "running"), (MAP_NOT_PERSISTENT, "timeout")]
-)
-def test_an_unknown_number_is_never_shown_as_not_applicable(code, daemon):
-    report = report_of(evidence_of(n1=host(boot=SESSION, daemon=daemon)), check(code))
-    assert report["checks"][0]["examined"] is None
+def test_the_missing_number_of_an_older_agent_is_not_shown_as_not_applicable():
+    report = report_of(evidence_of(n1=host(boot=SESSION)), check(MAP_NOT_PERSISTENT))
+    del report["checks"][0]["examined"]
     assert "objects not counted" in screen(report, verbose=True) and "not applicable" not in screen(report, verbose=True)
 
 
 def test_a_check_counts_only_the_objects_that_it_has_judged():
-    nodes = {"n1": host(lun("a"), lun("b"), lun("c", "missing", 0)), "n2": host(lun("a"))}
-    assert result_of(check(MAP_NOT_PERSISTENT), **nodes) == ("passed", 3)
-    assert result_of(check(MAP_NOT_PERSISTENT, NotChecked("n1", "x", "a")), **nodes) == ("not-checked", 2)
-    assert result_of(check(MAP_NOT_PERSISTENT, NotChecked("n1", "x")), **nodes) == ("not-checked", 1)
+    nodes = {"n1": host(lun("a"), lun("b")), "n2": host(lun("a"))}
+    assert result_of(check(MAP_NOT_PERSISTENT), **nodes) == ("passed", 0)
     counted = check(MAP_NOT_PERSISTENT, Examined("n1", 5), Examined("n2", 7))
     assert result_of(counted, **nodes) == ("passed", 12)
     assert report_of(replace(evidence_of(**nodes), skipped={"n2": "late"}), counted)["checks"][0]["examined"] == 5
+
+
+@pytest.mark.parametrize(("code", "field"), [(IO_FAILING, "unchecked_io"), (FILE_SYSTEM_ERRORS, "unchecked_file_systems")])
+@pytest.mark.parametrize(("unchecked", "count"), [({}, 2), ({"x": ["a"]}, 1), ({"x": []}, 0)])
+def test_an_unchecked_map_is_not_counted(code, field, unchecked, count):
+    cells = host(lun("a"), lun("b"), UsableFacts(**{field: unchecked}))
+    assert result_of(BY_CODE[code], n1=cells) == ("not-checked" if unchecked else "passed", count)
 
 
 def test_a_doubtful_name_is_not_counted():
@@ -103,10 +113,13 @@ def test_a_doubtful_name_is_not_counted():
 
 
 @pytest.mark.parametrize(("state", "reason"), [("failed", NO_WORKING_PATH), ("unknown", "the state of the map is unknown")])
-def test_no_check_passes_for_a_lun_without_a_working_path(state, reason):
-    [result] = report_of(evidence_of(n1=host(lun("a"), lun("b", state, 0))), check(IO_FAILING))["checks"]
-    assert (result["status"], result["examined"]) == ("not-checked", 1)
-    assert [(gap["reason"], gap["luns"]) for gap in result["not_checked"]] == [(reason, ["b"])]
+@pytest.mark.parametrize("code", [code for code, objects in OBJECTS.items() if objects.noun in ("map", "LUN attachment", "disk")])
+def test_no_check_passes_for_a_lun_without_a_working_path(code, state, reason):
+    facts = (BootLunFacts([LunGroup(60, luns=["b"])]), DiskClaimFacts(examined=["b"]), ProxmoxFacts())
+    cells = host(lun("b", state, 0), *facts, FailoverFacts(), FileFacts(), PeerFacts(), UsableFacts())
+    [result] = report_of(evidence_of(n1=cells), BY_CODE[code]._replace(compares_nodes=False))["checks"]
+    assert (result["status"], result["examined"]) == ("not-checked", 0)
+    assert (reason, ["b"]) in [(gap["reason"], gap["luns"]) for gap in result["not_checked"]]
 
 
 @pytest.mark.parametrize(
@@ -137,9 +150,9 @@ def test_the_worst_finding_is_first_and_is_titled_as_the_fault():
 
 def test_only_notes_on_a_sound_setup_need_verbose():
     visible = [{"wwid": "unmapped", "paths": 2}, {"wwid": "single", "paths": 1}, {"wwid": "a", "paths": 2}]
-    checks = (DOCTOR_CHECK, check(OUTAGE_TOLERANCE, Note("n1", "60 s")), check(IO_FAILING, DetailNote("n1", "a setting")))
-    report = report_of(evidence_of(n1=host(lun("a"), visible=visible)), *checks)
-    assert re.findall(r"note {9}(.*?):", screen(report)) == ["unmapped on n1"]
+    details = check(OUTAGE_TOLERANCE, DetailNote("n1", "60 s")), check(ARRAY_SETTINGS, DetailNote("n1", "a setting"), Note("n1", "odd"))
+    report = report_of(evidence_of(n1=host(lun("a"), visible=visible)), *CHECKS, *details)
+    assert re.findall(r"note {9}(.*?):", screen(report)) == ["unmapped on n1", "n1"]
     assert all(text in form for text in ("60 s", "a setting") for form in (screen(report, verbose=True), report_page(report)))
 
 
@@ -149,6 +162,12 @@ def test_every_form_ends_with_the_blind_spots_that_apply(boot):
     assert ("chap" in [spot["topic"] for spot in report["cannot_see"]]) == (boot is SESSION)
     last = report["cannot_see"][-1]["text"]
     assert screen(report).endswith(last) and last in list(records(report))[-1] and last in report_page(report)[-200:]
+
+
+@pytest.mark.parametrize("boots_from_map", [False, True])
+def test_other_kernels_are_a_blind_spot_of_a_host_that_boots_from_a_lun(boots_from_map):
+    report = report_of(evidence_of(n1=host(lun("a"), InitramfsFacts(boots_from_map))), check(IO_FAILING))
+    assert ("boot-lun" in [spot["topic"] for spot in report["cannot_see"]]) == boots_from_map
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.check import DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.failover.groups import judged_groups
 from agent.features.audit.checks.peers.compare import up_priorities
 from agent.features.audit.evidence import AuditEvidence
@@ -44,9 +44,9 @@ def array_settings(evidence: AuditEvidence) -> Iterator[Result]:
         array, cells = group.array, evidence.cells.maps(node).cells
         model, values = f"{array.vendor} {array.product}", {setting.keyword: setting.value for setting in array.settings}
         yield Examined(node, len(luns))
-        yield Note(node, f"{model}: " + "; ".join(f"{item.keyword} {item.value} ({item.origin})" for item in array.settings), luns)
+        yield DetailNote(node, f"{model}: " + "; ".join(f"{item.keyword} {item.value} ({item.origin})" for item in array.settings), luns)
         if not array.has_entry:
-            yield Note(node, f"no built-in or local device section matches {model}", luns)
+            yield DetailNote(node, f"no built-in or local device section matches {model}", luns)
         if (array.vendor, array.product) == _PURE and values.get("detect_prio") == "yes":
             yield Note(node, _PURE_NOTE, luns)
         if values.get("failback") == "manual" and (uneven := [wwid for wwid in luns if len(up_priorities(cells[wwid].situation)) > 1]):

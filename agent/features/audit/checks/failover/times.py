@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.check import DetailNote, Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.failover.groups import Judged, judged_groups
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts
@@ -73,7 +73,7 @@ def outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
     for node in sorted(boot_facts.keys() - evidence.facts(FailoverFacts).keys()):
         for group in boot_facts[node].groups:
             if group.queue_seconds is not None:
-                yield Note(node, _describe_queueing(group.queue_seconds), group.luns)
+                yield DetailNote(node, _describe_queueing(group.queue_seconds), group.luns)
 
 
 def _times(judged: Judged, queueing: dict[str, int | None]) -> Iterator[Result]:
@@ -82,10 +82,10 @@ def _times(judged: Judged, queueing: dict[str, int | None]) -> Iterator[Result]:
     if not is_known and not facts.simulated:
         yield NotChecked(node, _UNREADABLE, luns)
     if is_known and group.has_failover:
-        yield Note(node, _describe_stall(group.timeouts), luns)
+        yield DetailNote(node, _describe_stall(group.timeouts), luns)
     if group.is_native:
         if is_known:
-            yield Note(node, _describe_native_outage(group.timeouts), luns)
+            yield DetailNote(node, _describe_native_outage(group.timeouts), luns)
             yield Examined(node, len(luns))
         return
     by_seconds: dict[int | None, list[str]] = {}
@@ -95,7 +95,7 @@ def _times(judged: Judged, queueing: dict[str, int | None]) -> Iterator[Result]:
         if seconds is None:
             yield NotChecked(node, "multipathd does not report the queueing time yet, or all paths were down", wwids)
             continue
-        yield Note(node, _describe_outage(seconds, group.timeouts) if is_known else _describe_queueing(seconds), wwids)
+        yield DetailNote(node, _describe_outage(seconds, group.timeouts) if is_known else _describe_queueing(seconds), wwids)
         if is_known or facts.simulated:
             yield Examined(node, len(wwids))
 
