@@ -74,8 +74,8 @@ INTERFACE_NOT_STARTED = AUDIT_BOOT_CODES.warning(
 )
 DISK_CLAIMED_AT_BOOT = AUDIT_BOOT_CODES.warning(
     "disk-claimed-at-boot",
-    "multipathd would claim a disk that is used directly at boot, or LVM would race it for a path",
-    "multipathd würde beim Booten eine direkt verwendete Disk belegen, oder LVM würde mit ihm um einen Pfad konkurrieren",
+    "at boot, multipathd would claim a disk in direct use, or LVM would take a path",
+    "beim Booten würde multipathd eine direkt verwendete Disk oder LVM einen Pfad belegen",
     "List a WWID in /etc/multipath/wwids exactly if its disk is used through a map",
 )
 INITRAMFS_NOT_READY = AUDIT_BOOT_CODES.warning(
