@@ -1,6 +1,7 @@
 """The table of setups: the audit's verdict on each, and the probe that shows what a real reboot or a cut link does to it."""
 
 from tests.host.reboots import mounts
+from tests.host.reboots.failover import TIMEOUTS
 from tests.host.reboots.setup import Event, Kind, Setup, SharedBoot
 
 MOUNTED = 'attach; mount_at_boot "$MAP"'
@@ -93,4 +94,5 @@ BOOTS = (
     SharedBoot(name="maps-and-links", setups=(*MAPS, *LINKS), mode="monitor"),
     SharedBoot(name="initiator-name", setups=(INITIATOR_NAME,)),
     *mounts.BOOTS,
+    TIMEOUTS,
 )
