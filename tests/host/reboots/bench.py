@@ -109,6 +109,8 @@ class Bench:
         by_owner = {}
         for check in report["checks"]:
             for warning in check["warnings"]:
+                if warning["accepted"]:
+                    continue
                 for owner in self._owners(check["code"], warning):
                     by_owner.setdefault(owner, []).append({**warning, "code": check["code"]})
         return by_owner

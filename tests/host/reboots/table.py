@@ -2,6 +2,7 @@
 
 from tests.host.reboots import mounts
 from tests.host.reboots.failover import TIMEOUTS
+from tests.host.reboots.sessions import SESSIONS_BOOT
 from tests.host.reboots.setup import Event, Kind, Setup, SharedBoot
 
 MOUNTED = 'attach; mount_at_boot "$MAP"'
@@ -94,5 +95,6 @@ BOOTS = (
     SharedBoot(name="maps-and-links", setups=(*MAPS, *LINKS), mode="monitor"),
     SharedBoot(name="initiator-name", setups=(INITIATOR_NAME,)),
     *mounts.BOOTS,
+    SESSIONS_BOOT,
     TIMEOUTS,
 )
