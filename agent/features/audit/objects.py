@@ -9,7 +9,7 @@ from typing import NamedTuple
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.situations import split_cell
-from store.codes.audit import boot, failover, files, paths, peers, usable
+from store.codes.audit import boot, failover, files, mounts, paths, peers, usable
 from store.codes.entry import Code
 from store.codes.host import LOCAL_FILE_BROKEN
 from store.codes.maps import DETACHING, SINGLE_POINT_OF_FAILURE
@@ -88,6 +88,10 @@ OBJECTS: Mapping[Code, Objects] = {
     paths.LINK_ERRORS_GROWING: LINKS,
     usable.IO_FAILING: MAPS,
     usable.FILE_SYSTEM_ERRORS: MAPS,
+    mounts.MOUNT_WITHOUT_NETDEV: Objects("mount"),
+    mounts.MOUNT_SOURCE_WRONG: Objects("mount"),
+    mounts.VG_HIDDEN: Objects("volume group"),
+    mounts.LUN_MISSING_AFTER_BOOT: Objects("needed LUN"),
     SINGLE_POINT_OF_FAILURE: ATTACHMENTS,
     files.HOST_PROBLEM: HOSTS,
 }
