@@ -40,7 +40,9 @@ class Processes:
 
     def openers(self, number: str) -> list[Process]:
         """Return the processes that have this block device open, or its generic SCSI device."""
-        return [self._describe(pid) for pid in sorted(self._pids_by_device.get(number, ()))]
+        found = (self._describe(pid) for pid in sorted(self._pids_by_device.get(number, ())))
+        # A probe such as blkid can end between the scan and the reading of its name. Without a name, it would count as a guest.
+        return [process for process in found if process.name or not self._has_ended(process.pid)]
 
     def file_users(self, places: Collection[str]) -> dict[str, set[Process]]:
         """Return the processes with open files below these mount points, by the innermost mount point."""
@@ -141,6 +143,14 @@ class Processes:
     def _disk_of(self, generic: str) -> str:
         disks = self._files.names(f"{generic}/device/block")
         return self._files.text(f"sys/block/{disks[0]}/dev") if disks else ""
+
+    def _has_ended(self, pid: int) -> bool:
+        """Return whether a process is known to be gone. Any other error leaves that open."""
+        try:
+            (self._files.root / f"proc/{pid}").lstat()
+        except OSError as error:
+            return error.errno in (errno.ENOENT, errno.ESRCH)
+        return False
 
     def _describe(self, pid: str) -> Process:
         if pid not in self._described:

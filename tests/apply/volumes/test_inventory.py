@@ -21,6 +21,7 @@ from apply.volumes.direct_use import direct_use
 from apply.volumes.in_use import HostUsageCheck
 from apply.volumes.inventory.claims import kernel_claims
 from apply.volumes.inventory.files import KernelFiles
+from apply.volumes.inventory.processes import Processes
 from apply.volumes.usage import scan_usage
 from tests.apply.volumes.test_direct_scan import Host
 
@@ -187,3 +188,15 @@ def test_a_loop_device_that_cannot_be_queried_is_unread(tmp_path: Path) -> None:
     files = KernelFiles(tmp_path)
     assert [device for device, _ in kernel_claims(files, ["loop0"], [])] == [""]
     assert any(source.startswith("/dev/loop0 ") for source in files.unread)
+
+
+def test_an_opener_that_has_ended_is_no_user_but_one_without_a_name_is(tmp_path: Path) -> None:
+    host = Host(tmp_path)
+    host.disks("sdb")
+    for pid in (10, 11):
+        host.process(pid, "blkid", "sdb")
+    processes = Processes(KernelFiles(tmp_path))
+    assert processes.openers("8:99") == []  # this scans the open files
+    shutil.rmtree(tmp_path / "proc/10")
+    (tmp_path / "proc/11/comm").unlink()
+    assert [(process.pid, process.may_be_guest) for process in processes.openers("8:16")] == [(11, True)]
