@@ -78,7 +78,7 @@ class Cause(NamedTuple):
     truncated: bool = False
     """Whether an affected LUN has more paths than its node reports, so that the numbers of paths are not exact."""
     summary: str = ""
-    """The first sentence of `message` without its full stop."""
+    """The first sentence of `message` without its full stop, if the cause names a part."""
     flapping: bool = False
     """Whether the part fails repeatedly. It may be up or down now."""
     own: Harm | None = None
@@ -376,6 +376,5 @@ def _lun_cause(cause_id: str, subject: str, paths: Mapping[str, Mapping[str, int
     total = sum(sum(by_node.values()) for by_node in paths.values())
     where = nodes[0] if len(nodes) == 1 else amount(len(nodes), "node")
     verb = "has" if len(paths) == 1 else "have"
-    summary = f"{subject} {verb} no path left on {where} ({total} paths down)"
-    message, counts = f"{summary}. Other LUNs still work through the same ports.", (total, len(paths), len(nodes), 0)
-    return Cause(cause_id, CauseKind.LUN, (), (), frozenset(), frozenset(), affected, *counts, message, summary=summary)
+    message = f"{subject} {verb} no path left on {where} ({total} paths down). Other LUNs still work through the same ports."
+    return Cause(cause_id, CauseKind.LUN, (), (), frozenset(), frozenset(), affected, total, len(paths), len(nodes), 0, message)
