@@ -119,7 +119,8 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
     hanging = page.locator(".banner[data-state=failed]")
     expect(hanging).to_contain_text(["LUN vm-03 has no path on n1, n2, n3. I/O is waiting."], timeout=SLOW_MS)
     expect(hanging).to_have_count(1)
-    expect(hanging).to_contain_text(re.compile(r"Since .*Guest: VM 103 \(mail1\) on n3.*What to do"))
+    # In a cluster that has just started, the problem may be older, so its duration appears only after 10 s.
+    expect(hanging).to_contain_text(re.compile(r"Since .*Guest: VM 103 \(mail1\) on n3.*What to do"), timeout=SLOW_MS)
     shown = [problem["id"] for problem in n1.get("/v1/status")["problems"]]
     expect(page.locator(".banner code")).to_have_text(shown)
     assert len(shown) == 2, "the controller and the LUN"
