@@ -81,6 +81,8 @@ class Evidence:
     """A function that replaces the path identities in a text with their labels."""
     learning_nodes: Set[str] = frozenset()
     """The nodes that learn the paths of every map, which they do in monitor mode. They do not report that they are still learning."""
+    undecided_nodes: Set[str] = frozenset()
+    """The nodes that may have a problem which is not confirmed yet, such as a needed LUN that is late after a boot."""
     whole: ProblemIds | None = None
     """The grouped problems of the evidence before it was narrowed. They provide the IDs, which must not depend on a filter."""
 

@@ -164,6 +164,7 @@ class Problems:
             san_errors=san_errors(view, _fresh(found.reporters)),
             distributions=other_distributions(view),
             learning_nodes=_learning_nodes(view),
+            undecided_nodes={node for contribution in found.contributions for node in contribution.undecided_nodes},
         )
 
 

@@ -1,6 +1,6 @@
 """The interface by which a feature adds its problems to the list. `agent.main` registers the sources."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.accepted_setups import NO_SETUPS, Setups
@@ -30,6 +30,8 @@ class Contribution(NamedTuple):
     """By WWID, the hint that replaces those of the LUN's own findings, because following them would do harm."""
     weaknesses: Callable[[], Iterable[Finding]] = tuple
     """Returns lasting problems of the setup, which have no `ids`. It may be slow, because only the whole list includes them."""
+    undecided_nodes: Collection[str] = ()
+    """The nodes that may have a problem which the source cannot confirm yet."""
 
 
 ProblemSource = Callable[[Scope], Contribution]

@@ -4,7 +4,7 @@ The split ensures that one node's problems do not change when another node becom
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -39,6 +39,7 @@ class ProblemScan(NamedTuple):
     problems: list[AlertProblem]
     epochs: dict[str, int | None]
     healthy: bool
+    undecided: Collection[str] = ()
 
 
 class ProblemCollector:
@@ -75,7 +76,7 @@ class ProblemCollector:
         # One problem for each LUN, so that an error that affects fewer LUNs than before does not count as new.
         problems += [AlertProblem(item._replace(ids=(name,))) for item in _split_by_node(rowless_findings(evidence)) for name in item.ids]
         state = diagnose_current(evidence).state if evidence.outages.maintenance else diagnosis.state
-        return ProblemScan([*_with_outages(problems, evidence.outages)], epochs, state in _HEALTHY_STATES)
+        return ProblemScan([*_with_outages(problems, evidence.outages)], epochs, state in _HEALTHY_STATES, evidence.undecided_nodes)
 
     def _rows_with_findings(self, evidence: Evidence) -> list[Row]:
         """Return the rows, and mark their cached problems as outdated if another input has changed."""

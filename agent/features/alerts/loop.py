@@ -146,7 +146,9 @@ class Alerts:
     async def _check(self, group: asyncio.TaskGroup) -> bool:
         """Start sending the alerts that are due. Return whether a change is still pending."""
         scan, now = await self._collector.collect(), time.monotonic()
-        snapshot = self._tracker.update(scan.problems, scan.epochs, now, healthy=scan.healthy, maintenance=self._view.maintenance())
+        snapshot = self._tracker.update(
+            scan.problems, scan.epochs, now, healthy=scan.healthy, maintenance=self._view.maintenance(), undecided=scan.undecided
+        )
         codes = {finding.code for finding in self._problems.own().persistent if finding.severity is not Severity.INFO}
         self._agent_findings = AgentFindings(sorted(codes))
         reachable = {name for name, freshness in self._view.freshness_by_node().items() if freshness in _REACHABLE}

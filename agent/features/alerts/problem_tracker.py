@@ -152,11 +152,12 @@ class ProblemTracker:
         *,
         healthy: bool,
         maintenance: Collection[str] = (),
+        undecided: Collection[str] = (),
     ) -> ProblemSnapshot:
         """Record the current problems and return a snapshot.
 
         `epochs` maps each counted node to its boot epoch, or to None while the state of its LUNs is unknown. `healthy` is the state
-        of the cluster.
+        of the cluster. The `undecided` nodes may have a problem that is not confirmed yet.
         """
         by_key: dict[str, list[AlertProblem]] = {}
         for problem in problems:
@@ -171,7 +172,7 @@ class ProblemTracker:
             return frozenset(key for key, since in self._since.items() if now - since >= seconds or _skips_grace(by_key[key][0], settling))
 
         hashes = {key: _hash(sorted({_fingerprint_fields(problem) for problem in group})) for key, group in by_key.items()}
-        uncertain = frozenset(settling).union(node for node, epoch in epochs.items() if epoch is None)
+        uncertain = frozenset(settling).union(undecided, (node for node, epoch in epochs.items() if epoch is None))
         return ProblemSnapshot(
             by_key, hashes, lasted(self._grace), lasted(self._grace / 2), uncertain, healthy and not by_key, frozenset(maintenance)
         )

@@ -32,6 +32,8 @@ class NotChecked(NamedTuple):
     node: str
     reason: str
     luns: Collection[str] = ()
+    pending: bool = False
+    """Whether the answer follows within minutes, and may be `broken`. Until then, no alert reports the node's problems as resolved."""
 
 
 class Note(NamedTuple):

@@ -10,7 +10,7 @@ from agent.cluster.problems.sources import Contribution, Scope
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import Warn
+from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.results import own_results
 from agent.features.audit.san_report import audit_findings, current_setups
@@ -51,17 +51,21 @@ def _find_problems(view: ClusterView, nodes: list[str], rows: Mapping[str, Row])
     acceptances = Acceptances(view.config.san)
     problems: list[Finding] = []
     accepted: dict[tuple[Code, str, str], str] = {}  # an acceptance also ends a row's own finding with the check's code
+    undecided: set[str] = set()
     for check in CHECKS:
         if not check.in_status and check.code not in acceptances.codes:
             continue
-        warnings = [result for result in own_results(check, evidence) if isinstance(result, Warn)]
+        results = list(own_results(check, evidence))
+        undecided.update(result.node for result in results if isinstance(result, NotChecked) and result.pending)
+        warnings = [result for result in results if isinstance(result, Warn)]
         for warning, acceptance in (part for whole in warnings for part in acceptances.split(check.code, whole)):
             if acceptance is not None and not check.in_status:
                 accepted |= {(check.code, warning.node, lun): acceptance.id for lun in warning.luns}
             elif acceptance is None and check.in_status and warning.broken:
                 problems += _findings(finding(check.code, warning.evidence, warning.cure, nodes=[warning.node]), warning, rows)
     of_nodes = group_findings((problem for problem in problems if not problem.ids), str, node_count=len(view.node_names()))
-    return Contribution([*(problem for problem in problems if problem.ids), *of_nodes], Setups(accepted, set(accepted.values())))
+    of_luns = (problem for problem in problems if problem.ids)
+    return Contribution([*of_luns, *of_nodes], Setups(accepted, set(accepted.values())), undecided_nodes=undecided)
 
 
 def _findings(problem: Finding, warning: Warn, rows: Mapping[str, Row]) -> Iterator[Finding]:

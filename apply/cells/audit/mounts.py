@@ -9,6 +9,8 @@ NO_NETDEV, OPTIONAL_NO_NETDEV = "no-netdev", "optional-no-netdev"
 """The faults of an entry on iSCSI. The boot does not wait for an optional one."""
 PATH_DEVICE, KERNEL_NAME, MISSING, ELSEWHERE = "path-device", "kernel-name", "missing", "elsewhere"
 """The faults of an entry's source."""
+STARTING = "the host is still starting"
+"""The doubt about a LUN that may only be late."""
 
 
 class MountEntry(Detail, frozen=True):

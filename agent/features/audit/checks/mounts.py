@@ -11,6 +11,7 @@ from apply.cells.audit.mounts import (
     MISSING,
     NO_NETDEV,
     PATH_DEVICE,
+    STARTING,
     AbsentLun,
     MountEntry,
     MountFacts,
@@ -119,7 +120,7 @@ def _missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
         alike: dict[tuple[str, bool], list[AbsentLun]] = defaultdict(list)
         for lun in facts.absent:
             if lun.doubt:
-                yield NotChecked(node, lun.doubt, [lun.wwid])
+                yield NotChecked(node, lun.doubt, [lun.wwid], pending=lun.doubt == STARTING)
             else:
                 alike[lun.last_boot, not _has_other_problem(evidence, node, lun.wwid)].append(lun)
         for (last_boot, broken), luns in alike.items():

@@ -17,7 +17,7 @@ from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries
 from agent.host.readers.source import READ_INTERVAL_SECONDS, AuditHost, Source, root_of
 from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND
 from apply.cells.audit.facts import read_facts
-from apply.cells.audit.mounts import AbsentLun, NeededLunFacts
+from apply.cells.audit.mounts import STARTING, AbsentLun, NeededLunFacts
 from apply.health.identify_paths import identify_path
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference
@@ -41,7 +41,6 @@ BUSY_BOOT_SECONDS = 600.0
 LOGIN_SECONDS = 20.0
 """How long after the agent's start a LUN is only late, because the agent itself may log in."""
 MAX_USERS = 3
-STARTING = "the host is still starting"
 TOO_MANY = "more LUNs are missing than the node can report"
 
 log = structlog.get_logger("host")

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from agent.cluster.view.expiry.timers import ClockReading
+from agent.features.alerts.problem_tracker import ProblemTracker
 from agent.features.audit.accept.plan import accept
 from agent.features.audit.check import Warn
 from agent.features.audit.readers import needed
@@ -19,7 +20,8 @@ from store.codes.maps import MAP_VANISHED, NOT_VISIBLE
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from store.replica.feature_level import LEVEL_KEY, SAN_LEVEL, level_value
-from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS, virtual_cluster
+from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.mount_host import OTHER, MountHost, verdict
 from tests.agent.features.audit.test_sound_hosts import attach
@@ -266,10 +268,13 @@ async def test_missing_luns_are_one_problem_that_accept_ends_until_they_are_lost
 
 @pytest.mark.slow
 def test_the_peers_show_the_missing_lun_as_one_problem(monkeypatch):
-    first, boot = NODES[-1], ["boot-1"]
-    monkeypatch.setattr(needed, "read_clocks", lambda: ClockReading(boot[0], 1000.0, 0.0))
+    first, boot, uptime, snapshots = NODES[-1], ["boot-1"], [1000.0], []
+    update = ProblemTracker.update
+    monkeypatch.setattr(ProblemTracker, "update", lambda *args, **options: snapshots.append(update(*args, **options)) or snapshots[-1])
+    monkeypatch.setattr(needed, "read_clocks", lambda: ClockReading(boot[0], uptime[0], 0.0))
     monkeypatch.setattr("agent.host.health.poll.boot_id", lambda: boot[0])
-    with virtual_cluster() as cluster:
+    monkeypatch.setattr("agent.features.alerts.loop.configured_destinations", lambda *_: [])
+    with virtual_nodes(len(NODES), {"alerts": {"program": "/bin/true"}}) as cluster:
         for name in NODES:
             (cluster.directory / name / "etc/wwids").write_text(f"/{LUN_A}/\n/{LUN_B}/\n")
             attach(cluster, name, 'mount = "/srv"' if name == first else "open = false")
@@ -278,10 +283,15 @@ def test_the_peers_show_the_missing_lun_as_one_problem(monkeypatch):
             for process in ("agent", "host"):
                 cluster.stop(first, process)
             attach(cluster, first)
-            boot[0] = "boot-2"
+            boot[0], uptime[0] = "boot-2", 100.0
             for process in ("host", "agent"):
                 cluster.start(first, process)
-            cluster.wait(needed.LOGIN_SECONDS + 2 * needed.TICK_SECONDS)
+            cluster.wait(90)
+            assert cluster.get("/v1/status")["problems"] == []
+            assert snapshots[-1].uncertain_nodes == {first}, "no alert may report the reboot as resolved"
+            uptime[0] = 200.0
+            cluster.wait(2 * needed.TICK_SECONDS)
+            assert not snapshots[-1].uncertain_nodes
             [problem] = cluster.get("/v1/status")["problems"]
             assert (problem["code"], problem["nodes"]) == (LUN_MISSING_AFTER_BOOT, [first])
             cluster.run("accept", problem["id"], "--reason", "removed")
