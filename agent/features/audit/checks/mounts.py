@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from agent.features.audit.check import Check, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.mounts import (
     ELSEWHERE,
@@ -25,7 +26,6 @@ from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP
 
 NO_WORKING_PATH = "the LUN has no working path"
-_RELOAD = "Then run `systemctl daemon-reload`"
 _SOURCE_FAULTS = {
     PATH_DEVICE: "is one path of a multipath map",
     KERNEL_NAME: "is a name that the kernel assigns again at each boot",
@@ -52,7 +52,7 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
         for entry in facts.entries:
             problem = f"the entry for {entry.target} in {entry.file} is on iSCSI, but lacks the option _netdev"
             if entry.order_fault == NO_NETDEV:
-                yield Warn(node, problem, f"Add `_netdev` to the entry's options. {_RELOAD}", entry.luns, entry.target)
+                yield Warn(node, problem, _edit("Add `_netdev` to the entry's options", add_netdev(entry)), entry.luns, entry.target)
             elif entry.order_doubt:
                 yield NotChecked(node, f"{entry.target}: {entry.order_doubt}", entry.luns)
                 continue
@@ -91,11 +91,16 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
 
 def _source_cure(entry: MountEntry) -> str:
     if entry.stable_source:
-        return f"To keep the device that is mounted now, replace the source with {entry.stable_source}. {_RELOAD}"
+        return _edit(f"To keep the device that is mounted now, replace the source with {entry.stable_source}", use_stable_source(entry))
     if entry.source_fault == MISSING:
-        return f"Restore the device, correct the source, or remove the entry. {_RELOAD}"
+        return _edit("Restore the device, correct the source, or remove the entry")
     # The name may already belong to another LUN, so its present map is no safe replacement.
-    return f"Replace the source with the UUID of the intended file system, which `lsblk --fs` shows. {_RELOAD}"
+    return _edit("Replace the source with the UUID of the intended file system, which `lsblk --fs` shows")
+
+
+def _edit(change: str, command: str = "") -> str:
+    example = f", as with `{command}`" if command else ""
+    return f"{change}{example}. Then run `systemctl daemon-reload`"
 
 
 def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:

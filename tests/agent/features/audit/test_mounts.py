@@ -1,12 +1,13 @@
 """The checks of fstab, crypttab and mount units, from the host's files to the results."""
 
 import shutil
+import subprocess
 from pathlib import Path
 
 import msgspec
 import pytest
 
-from agent.features.audit.check import Examined
+from agent.features.audit.check import Examined, Warn
 from agent.features.audit.readers.mounts import MountReader
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts, UsedName
@@ -17,6 +18,7 @@ from store.health.cells import Cell
 from store.limits import limit
 from tests.agent.features.audit.boot_host import WWID
 from tests.agent.features.audit.mount_host import DEAD, OTHER, MountHost, verdict
+from tests.agent.pasting import commands_in
 from tests.apply.host.iscsi_tree import TARGET
 
 pytestmark = pytest.mark.anyio
@@ -133,6 +135,41 @@ async def test_other_sources_do_not_warn(host, files, mounted, expected):
     host.change(files)
     host.mount({"/srv": mounted} if mounted else {})
     assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == expected
+
+
+async def paste_cures(host, codes):
+    """Run the commands that edit fstab, on the host's copy of it."""
+    cures = [result.cure for code in codes for result in await results(host, code) if isinstance(result, Warn)]
+    for words in (words for cure in cures for words in commands_in(cure) if words[0] == "sed"):
+        assert words.pop() == "/etc/fstab"
+        subprocess.run([*words, host.root / "etc/fstab"], check=True)
+
+
+@pytest.mark.parametrize("codes", [(MOUNT_SOURCE_WRONG, MOUNT_WITHOUT_NETDEV), (MOUNT_WITHOUT_NETDEV, MOUNT_SOURCE_WRONG)])
+@pytest.mark.parametrize(
+    ("line", "rest"),
+    [
+        ("/dev/sda /srv.1 ext4 defaults 0 2", " /srv.1 ext4 _netdev,defaults 0 2"),
+        ('  LABEL="old"\t/srv.1/\text4\tnoatime', "\t/srv.1/\text4 _netdev,noatime"),
+        (f"{BY_PATH} /srv.1 ext4", " /srv.1 ext4 _netdev,"),
+    ],
+)
+async def test_the_cures_change_only_the_wrong_line(host, codes, line, rest):
+    others = f"#{line.strip()}\n# {line}\n/dev/sda /srv-1 ext4 noauto\n/dev/sda /srv.1/below ext4 noauto\n"
+    host.change({"etc/fstab": ""})
+    (host.root / "etc/fstab").write_text(f"{others}{line}\n")
+    host.mount({"/srv.1": "dm-0"})
+    await paste_cures(host, codes)
+    assert (host.root / "etc/fstab").read_text() == f"{others}/dev/disk/by-id/dm-uuid-mpath-{WWID}{rest}\n"
+
+
+@pytest.mark.parametrize("files", [{"etc/fstab": r"/dev/sda /srv|e\040x ext4"}, unit("What=/dev/sda")])
+async def test_there_is_no_command_for_a_unit_or_an_unusual_name(host, files):
+    host.change(files)
+    host.mount({"/srv": "dm-0", r"/srv|e\040x": "dm-0"})
+    for code in (MOUNT_SOURCE_WRONG, MOUNT_WITHOUT_NETDEV):
+        warning, _ = await results(host, code)
+        assert commands_in(warning.cure) == [["systemctl", "daemon-reload"]]
 
 
 async def test_a_lun_without_a_map_may_use_its_path_link_but_not_its_kernel_name(host):
