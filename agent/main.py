@@ -197,6 +197,8 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
         _subscribe(node, health_writeback, state.watermark_file)
         if settings.alerts.enabled:
             node = await _with_alerts(node, DatabaseRecords(state.database))
+        else:
+            node.event_producer.after_comparison.append(node.problems.watch_starts)
         server, page = _build_servers(node, listeners)
 
         node.event_producer.on_start()

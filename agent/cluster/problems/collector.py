@@ -88,6 +88,11 @@ class Problems:
         self.starts.observe(diagnosis.findings, whole.outages.all_causes, whole.reporters, time.monotonic())
         return diagnosis
 
+    def watch_starts(self) -> None:
+        """Record the starts of new findings, unless that was done recently. It stands in for the alerts on a node that has none."""
+        if self.starts.is_due(time.monotonic()):
+            self.diagnose(self.snapshot())
+
     async def current(self, *, including: str = "") -> Evidence:
         """Return all problems. The result is valid until the caller yields to the event loop."""
         await self.view.prepare_diagnosis()

@@ -16,6 +16,8 @@ from store.health.matrix import Freshness
 
 SETTLE_SECONDS = 30.0
 """How long after it has appeared a node may still report problems that it had all along. It is also the longest pause that is ignored."""
+WATCH_SECONDS = 9.0
+"""The pause between two observations that only record starts. A list of all problems is too costly to build after every change."""
 _WATCHED = (Freshness.FRESH, Freshness.SUSPECT)
 _NONE = ("",)
 """Stands for the nodes or the resources of a finding that has none."""
@@ -52,6 +54,10 @@ class ProblemStarts:
         self._of_causes = {cause.id: self._of_causes.get(cause.id) or self._new_start(cause.nodes, now) for cause in causes}
         watched = ["", *(node for node, freshness in reporters.items() if freshness in _WATCHED)]
         self._watched_since = {node: self._watched_since.get(node, now) for node in watched}
+
+    def is_due(self, now: float) -> bool:
+        """Return whether the last observation is so old that a new finding would get a late start."""
+        return self._observed_at is None or now - self._observed_at >= WATCH_SECONDS
 
     def of(self, problem: Problem, now: float) -> Start:
         """Return the earliest start of a problem's cause or of its leading findings."""

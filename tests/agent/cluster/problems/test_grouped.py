@@ -5,6 +5,7 @@ from itertools import combinations
 
 import pytest
 
+from agent.cluster.problems.starts import SETTLE_SECONDS
 from agent.demo.setups.catalogue import SETUPS
 from tests.agent.cluster.problems.test_one_list import running
 from tests.agent.cluster.san.setups import cluster as virtual
@@ -104,16 +105,14 @@ def test_a_dead_lun_and_a_failed_port_each_have_their_own_harm():
 
 def test_the_id_is_equal_on_all_nodes_and_the_start_stays():
     with running(guests=True) as night:
-        for _ in range(4):
-            problems(night)  # these agents run no alerts, which otherwise watch the list
-            night.cluster.wait(POLL_SECONDS)
+        night.cluster.wait(2 * SETTLE_SECONDS)  # without alerts, and without a request
         night.fail("CT0.FC0")
         [first] = problems(night)
         night.fail(LUN)
         dead, port = problems(night)
         assert (port["id"], port["since"], port["since_before"]) == (first["id"], first["since"], False) and dead["since"] > port["since"]
         on_n2 = night.cluster.run("--socket", str(night.cluster._settings["n2"].api.socket), "status", "--json").stdout
-        assert [(item["id"], item["since_before"]) for item in json.loads(on_n2)["problems"]] == [(dead["id"], False), (port["id"], True)]
+        assert [(item["id"], item["since_before"]) for item in json.loads(on_n2)["problems"]] == [(dead["id"], False), (port["id"], False)]
 
 
 def test_a_name_takes_precedence_over_an_id_and_an_old_id_is_explained():
