@@ -110,7 +110,7 @@ def _short_status(cell: _Json, lun_state: object) -> str:
     state, paths = str(cell.get("state", "unknown")), format_paths(cell)
     words = [format_cell_state(cell)] if isinstance(cell.get("last"), Mapping) else [state] if state != lun_state or not paths else []
     if paths:
-        words.append(f"{LAST_PATH_LABEL} ({paths})" if on_last_path(cell) else f"{paths} paths")
+        words.append(f"{LAST_PATH_LABEL} ({paths})" if on_last_path(cell) else _with_unit(paths))
     if _is_queueing(cell):
         words.append("I/O is queued")
     if isinstance(acked := cell.get("acked"), Mapping):
@@ -161,7 +161,7 @@ def _cell_details(console: Console, cell: _Json) -> Iterator[str]:
     elif paths and redundancy in ("single", "none"):
         yield console.paint(f"redundancy {redundancy},", redundancy)
     if paths:
-        yield f"{paths} paths"
+        yield _with_unit(paths)
     reasons = [printable(code_in_sentence(str(reason))) for reason in cell.get("reasons") or ()]
     if reasons:
         yield f"({', '.join(reasons)})"
@@ -189,6 +189,10 @@ def format_acceptance(cell: _Json) -> str:
     until = f" until {acked['expires']}" if acked.get("expires") else ""
     reason = f": {acked['reason']}" if acked.get("reason") else ""
     return printable_line(f"accepted by {format_author(acked.get('by') or '?', acked.get('person'))}{until}{reason}")
+
+
+def _with_unit(paths: str) -> str:
+    return "1 path" if paths == "1" else f"{paths} paths"
 
 
 def format_paths(cell: _Json) -> str:

@@ -168,5 +168,5 @@ class SharedGroupFacts(Facts, frozen=True):
     groups: Sequence[SharedGroup] = ()
     has_flag: bool = True
     """Whether the node's LVM can turn off autoactivation in a group's metadata."""
-    examined: int = 0
+    examined: int | None = None
     """The number of shared groups that LVM has found. An older version lists only the `groups`."""

@@ -75,7 +75,9 @@ def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
 def _shared_groups(evidence: AuditEvidence) -> Iterator[Result]:
     first_node: dict[str, str] = {}  # one node runs the command for all, so that their warnings are folded
     for node, facts in evidence.facts(SharedGroupFacts).items():
-        yield from examined(node, max(facts.examined, sum(not group.unknown for group in facts.groups)))
+        if facts.examined is None and not facts.groups:
+            yield NotChecked(node, "the node runs an older version of Pathmesh, which does not report whether it has shared groups")
+        yield from examined(node, max(facts.examined or 0, sum(not group.unknown for group in facts.groups)))
         for group in facts.groups:
             if group.unknown:
                 yield NotChecked(node, group.unknown)

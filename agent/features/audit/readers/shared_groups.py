@@ -42,7 +42,7 @@ class SharedGroupReader:
         # LVM also activates the group of a storage that is disabled or meant for other nodes.
         shared = [storage for storage in cfg.storages if storage.type == "lvm" and storage.vgname and is_shared_storage(storage)]
         if not shared:
-            return SharedGroupFacts()
+            return SharedGroupFacts(examined=0)
         require_usable_lvm(self._host)
         lvm = Lvm(self._programs)
         visible = {row["vg_name"] for row in await lvm.rows("vgs", ("vg_name",), "--readonly", only=())}
