@@ -53,7 +53,7 @@ class AuditNoteJson(AuditPlaceJson):
 class AuditCheckJson(TypedDict):
     """One check. Its status is the first that applies to any node: warning, not-checked, accepted or passed.
 
-    `examined` is the number of objects of the kind `unit` that it has judged. A check that has passed with 0 is not applicable.
+    `examined` is the number of objects of the kind `unit` that it has examined. A check that has passed with 0 is not applicable.
     """
 
     code: str

@@ -49,7 +49,7 @@ class DetailNote(Note):
 
 
 class Examined(NamedTuple):
-    """The number of objects, such as maps, sessions or mounts, that a check has judged on one node, with or without a warning."""
+    """The number of objects, such as maps, sessions or mounts, that a check has examined on one node, with or without a warning."""
 
     node: str
     objects: int

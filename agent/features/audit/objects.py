@@ -104,7 +104,7 @@ def objects_of(check: Check) -> Objects:
     return OBJECTS.get(check.code, _UNDECLARED)
 
 
-def unjudged_luns(check: Check, evidence: AuditEvidence, results: Sequence[Result]) -> Iterator[NotChecked]:
+def unchecked_luns(check: Check, evidence: AuditEvidence, results: Sequence[Result]) -> Iterator[NotChecked]:
     """Yield the LUNs for which the check must not pass, although its `results` do not mention them."""
     luns_of = objects_of(check).luns
     if luns_of is None:
@@ -121,7 +121,7 @@ def unjudged_luns(check: Check, evidence: AuditEvidence, results: Sequence[Resul
 
 
 def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[str, Sequence[str]]]:
-    """Yield the maps and NVMe subsystems of a node that no check can judge, each group with the reason."""
+    """Yield the maps and NVMe subsystems of a node that no check can examine, each group with the reason."""
     subsystems = [(split_cell(cell).situation, [nqn]) for nqn, cell in evidence.cells.cells_of(node, NVME_SUBSYSTEM).items()]
     for situation, luns in (*evidence.cells.maps(node).groups.items(), *subsystems):
         state, has_path = situation.fields.state, situation.detail.paths["usable"] > 0

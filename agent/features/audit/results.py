@@ -9,7 +9,7 @@ import structlog
 from agent.features.audit.acceptances import Acceptance, Acceptances, Place, warning_id
 from agent.features.audit.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import unjudged_luns
+from agent.features.audit.objects import unchecked_luns
 
 NEEDS_CLUSTER = "this check needs the agents of a cluster"
 _Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])
@@ -34,7 +34,7 @@ class Outcome(NamedTuple):
     not_checked: dict[str, list[Place]]
     notes: dict[str, list[Place]]
     examined: int
-    """The number of objects that the check has judged."""
+    """The number of objects that the check has examined."""
     details: frozenset[str]
     """The texts of the notes that are a `DetailNote`."""
 
@@ -45,7 +45,7 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
     unchecked_nodes = {gap.node for gap in unchecked}
     results = [*own_results(check, evidence), *unchecked]
     if _can_run(check, evidence):
-        results += [gap for gap in unjudged_luns(check, evidence, results) if gap.node not in unchecked_nodes]
+        results += [gap for gap in unchecked_luns(check, evidence, results) if gap.node not in unchecked_nodes]
     parts = (part for result in results if isinstance(result, Warn) for part in acceptances.split(check.code, result))
     folded = _fold(((part._replace(node="", luns=()), acceptance), part.node, part.luns) for part, acceptance in parts)
     warnings = [

@@ -27,7 +27,7 @@ class MountEntry(Detail, frozen=True):
     order_fault: str = ""
     source_doubt: str = ""
     order_doubt: str = ""
-    """The reasons why the source, or the need for `_netdev`, cannot be judged."""
+    """The reasons why the source, or the need for `_netdev`, cannot be checked."""
 
 
 class MountFacts(Facts, frozen=True):

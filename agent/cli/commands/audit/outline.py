@@ -117,7 +117,7 @@ def passed(report: AuditReportJson) -> list[AuditCheckJson]:
 
 
 def extent(check: AuditCheckJson) -> str:
-    """Return the number and the kind of the objects that a check has judged."""
+    """Return the number and the kind of the objects that a check has examined."""
     count = check.get("examined")
     return "objects not counted" if count is None else amount(count, check.get("unit", "object"))
 

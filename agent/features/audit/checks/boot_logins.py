@@ -22,7 +22,7 @@ _OWNERS = {PROXMOX: "Proxmox VE", LIBVIRT: "libvirt"}
 def services(evidence: AuditEvidence) -> Iterator[Result]:
     """Report the needed daemons that would not start."""
     for node, facts in evidence.facts(BootFacts).items():
-        judged = 0
+        checked = 0
         for daemon in facts.daemons:
             if daemon.start is Start.UNKNOWN:
                 yield NotChecked(node, f"the host has no systemd unit {daemon.unit}")
@@ -30,12 +30,12 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
             if daemon.start is Start.DISABLED and daemon.unit == "iscsid.service" and facts.iscsi_unknown:
                 yield NotChecked(node, facts.iscsi_unknown)
                 continue
-            judged += 1
+            checked += 1
             if daemon.start is Start.ON_DEMAND:
                 yield Note(node, f"{daemon.unit} is disabled, but iscsiadm starts it through `iscsid.startup` in iscsid.conf")
             elif daemon.stays_stopped:
                 yield service_warning(node, daemon)
-        yield from examined(node, judged)
+        yield from examined(node, checked)
 
 
 def service_warning(node: str, service: Service, role: str = "") -> Warn:
@@ -61,7 +61,7 @@ def sessions(evidence: AuditEvidence) -> Iterator[Result]:
         if facts.platform:
             yield Note(node, f"{facts.platform} is assumed to log in again, except for file systems that the host itself has mounted")
         logins = _NodeLogins(evidence, node, facts)
-        verdicts = [list(logins.judge(entry, target)) for entry, target in _each_target(facts) if entry.has_session]
+        verdicts = [list(logins.examine(entry, target)) for entry, target in _each_target(facts) if entry.has_session]
         yield from dict.fromkeys(result for verdict in verdicts for result in verdict)
         yield from examined(node, sum(not any(isinstance(result, NotChecked) for result in verdict) for verdict in verdicts))
 
@@ -78,7 +78,7 @@ class _NodeLogins:
         if evidence.config is None and facts.agent is not None:
             self._unknown = "the Pathmesh agent may log in, which only `pathmesh audit` without `--local` can check"
 
-    def judge(self, logins: Logins, target: str) -> Iterator[Result]:
+    def examine(self, logins: Logins, target: str) -> Iterator[Result]:
         """Yield the results of one session. There are none if it returns in time."""
         node, facts = self._node, self._facts
         is_configured = (target.lower(), logins.portal, logins.interface) in self._configured

@@ -17,12 +17,12 @@ _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.:-]+")
 
 def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(BootNetworkFacts).items():
-        judged = [source for source in facts.addresses if not source.unknown]
+        checked = [source for source in facts.addresses if not source.unknown]
         yield from (NotChecked(node, source.unknown) for source in facts.addresses if source.unknown)
-        yield from examined(node, sum(source.sessions for source in judged))
-        if facts.service.stays_stopped and any(source.file for source in judged):
+        yield from examined(node, sum(source.sessions for source in checked))
+        if facts.service.stays_stopped and any(source.file for source in checked):
             yield service_warning(node, facts.service, ", which brings up the interfaces of the iSCSI sessions,")
-        for source in judged:
+        for source in checked:
             if not source.starts:
                 problem = f"iSCSI sessions use {source.interface}, which {source.file} defines, but nothing brings it up at boot"
                 yield Warn(node, problem, _cure(source), key=source.interface)

@@ -1,4 +1,4 @@
-"""The counts of the objects that the checks have judged."""
+"""The counts of the objects that the checks have examined."""
 
 from collections.abc import Collection, Iterable, Iterator
 
@@ -10,7 +10,7 @@ from store.codes.maps import DETACHING
 
 
 def examined(node: str, objects: int) -> Iterator[Examined]:
-    """Yield the number of objects that a check has judged, unless the node has none."""
+    """Yield the number of objects that a check has examined, unless the node has none."""
     if objects:
         yield Examined(node, objects)
 

@@ -54,7 +54,9 @@ class BootNetworkReader:
     def _facts(self, sessions: Counter[str], interfaces: Interfaces, options: list[str]) -> BootNetworkFacts:
         holders = dict(port_sysfs(None if self._is_real else self._root).addresses())
         boot = _NextBoot(self._root, interfaces, holders, has_early_login=initramfs_may_log_in(self._root, options))
-        return BootNetworkFacts([replace(boot.judge(address), sessions=count) for address, count in sorted(sessions.items())], boot.service)
+        return BootNetworkFacts(
+            [replace(boot.examine(address), sessions=count) for address, count in sorted(sessions.items())], boot.service
+        )
 
 
 class _NextBoot:
@@ -68,7 +70,7 @@ class _NextBoot:
         self._units = Units(root)
         self.service = self._units.service("networking.service")
 
-    def judge(self, address: str) -> SourceAddress:
+    def examine(self, address: str) -> SourceAddress:
         """Return whether the address returns, or why that is unknown."""
         if not address:
             return SourceAddress(unknown="a session is not connected, or does not show its address")

@@ -52,11 +52,11 @@ class NeededGroupReader:
         # LVM does not find a group that it cannot read, whatever its settings are.
         readable = {uuid for uuid, group in groups.items() if all(map(self._is_readable, group.luns))}
         complete = await self._complete_groups() if readable else set()
-        judged = []
+        checked = []
         for uuid, group in sorted(groups.items()):
-            judged.append(replace(group, hidden=uuid not in complete) if uuid in readable else replace(group, doubt=UNREADABLE))
-        listed = fit_into_cell(judged, lambda group: group.hidden)
-        if len(listed) < len(judged):
+            checked.append(replace(group, hidden=uuid not in complete) if uuid in readable else replace(group, doubt=UNREADABLE))
+        listed = fit_into_cell(checked, lambda group: group.hidden)
+        if len(listed) < len(checked):
             gaps.append(TOO_MANY)
         return NeededGroupFacts(listed, sanitize(gaps[0]) if gaps else "")
 

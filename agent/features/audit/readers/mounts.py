@@ -63,7 +63,7 @@ class MountReader:
     def _facts(self, needs: Sequence[Need], has_iscsi_option: bool) -> MountFacts:
         references, unread = read_boot_entries(self._root)
         scan = _EntryScan(self._root, references, needs, has_iscsi_option)
-        entries = [entry for reference in references if (entry := scan.judge(reference)) is not None]
+        entries = [entry for reference in references if (entry := scan.examine(reference)) is not None]
         listed = fit_into_cell(entries, lambda entry: bool(entry.source_fault or entry.order_fault))
         gaps = [*describe_unread([*unread, *scan.unread]), *([TOO_MANY] if len(listed) < len(entries) else [])]
         return MountFacts(listed, sanitize(gaps[0]) if gaps else "")
@@ -113,7 +113,7 @@ class _EntryScan:
     def unread(self) -> Sequence[str]:
         return self._inventory.unread
 
-    def judge(self, reference: Reference) -> MountEntry | None:
+    def examine(self, reference: Reference) -> MountEntry | None:
         """Return the facts of an entry, or None if it does not start at boot or has nothing to do with a LUN."""
         entry, device = reference.entry, reference.device
         if entry is None or not entry.starts_at_boot:
@@ -123,7 +123,7 @@ class _EntryScan:
         backing, luns = of_source if source else of_mount, of_source.luns | of_mount.luns
         facts = MountEntry(sanitize(entry.file), sanitize(entry.source), sanitize(entry.target), sorted(luns))
         if not source and not luns:
-            return self._judge_missing(facts, entry, device)
+            return self._examine_missing(facts, entry, device)
         if not luns:
             is_nvme = any(map(self._is_fabric_namespace, backing.disks))
             return replace(facts, source_doubt=NATIVE_NVME, order_doubt=NATIVE_NVME) if is_nvme else None
@@ -137,7 +137,7 @@ class _EntryScan:
             fault = ELSEWHERE
         if fault:
             facts = replace(facts, source_fault=fault, stable_source=self._stable_name(mounted) if of_mount.luns else "")
-        return self._judge_order(facts, entry, backing)
+        return self._examine_order(facts, entry, backing)
 
     def _resolve(self, device: str) -> str:
         """Return the kernel name of a source. A closed LUKS mapping stands for its encrypted device."""
@@ -146,8 +146,8 @@ class _EntryScan:
     def _members(self, kernel: str) -> list[str]:
         return self._inventory.members(self._inventory.device(kernel))
 
-    def _judge_missing(self, facts: MountEntry, entry: BootEntry, device: str) -> MountEntry | None:
-        """Judge a source that does not exist, if its name or an earlier scan shows that it was on a LUN."""
+    def _examine_missing(self, facts: MountEntry, entry: BootEntry, device: str) -> MountEntry | None:
+        """Examine a source that does not exist, if its name or an earlier scan shows that it was on a LUN."""
         luns = self._earlier_luns.get(device, set())
         if link := _MAP_LINK.fullmatch(device):
             luns = {sanitize(link[1])}
@@ -172,7 +172,7 @@ class _EntryScan:
             return sanitize(f"/dev/disk/by-id/dm-uuid-{device.uuid}")
         return sanitize(f"/dev/mapper/{device.name}") if device.name else ""
 
-    def _judge_order(self, facts: MountEntry, entry: BootEntry, backing: Backing) -> MountEntry:
+    def _examine_order(self, facts: MountEntry, entry: BootEntry, backing: Backing) -> MountEntry:
         """Add whether the boot would wait for the source before it starts the network."""
         if not backing.disks:
             return replace(facts, order_doubt=NO_PATH)

@@ -125,7 +125,7 @@ async def test_pathmesh_logs_in_only_if_it_is_told_to_and_starts(host):
 
 
 @pytest.mark.parametrize(("usable", "other_paths"), [(2, []), (2, ["sdc"]), (0, [])])
-async def test_each_check_counts_what_it_has_judged(host, usable, other_paths):
+async def test_each_check_counts_what_it_has_examined(host, usable, other_paths):
     host.disks += other_paths
     lun = Cell(MULTIPATH_MAP, WWID, "healthy" if usable else "failed", (), {"paths": {**no_paths(), "usable": usable}})
     evidence = evidence_of(n1=[*await host.facts(), lun])

@@ -47,7 +47,7 @@ async def test_lvm_must_find_the_whole_group(host, groups, expected):
         ({}, {"etc/pve/storage.cfg": "lvm: vms\n\tvgname vg\n\tnodes elsewhere"}, ""),
     ],
 )
-async def test_only_a_needed_group_is_judged(host, places, files, expected):
+async def test_only_a_needed_group_is_checked(host, places, files, expected):
     host.device(3, "opened", "CRYPT-LUKS2-0123-opened", "dm-2")
     host.mount(places)
     host.change(files)

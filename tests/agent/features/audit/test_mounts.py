@@ -183,7 +183,7 @@ async def test_a_lun_without_a_map_may_use_its_path_link_but_not_its_kernel_name
 
 
 @pytest.mark.parametrize(("options", "expected"), [("_netdev", "Warn"), ("x-systemd.automount", "NotChecked")])
-async def test_a_missing_source_is_judged_if_it_was_on_a_lun(host, options, expected):
+async def test_a_missing_source_is_checked_if_it_was_on_a_lun(host, options, expected):
     need = Need(WWID, NeedKind.ENTRY, "/srv", "boot-1", "/dev/disk/by-label/old")
     await host.records.change(NEEDS_RECORD_KIND, {NEEDS_RECORD: msgspec.json.encode([need])})
     host.change(fstab("LABEL=old", options))

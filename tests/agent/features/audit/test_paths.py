@@ -38,7 +38,7 @@ def results(**nodes):
     return [result for check in CHECKS for result in check.run(evidence) if not isinstance(result, Examined)]
 
 
-def test_only_judged_links_are_counted():
+def test_only_examined_links_are_counted():
     def counts(**nodes):
         evidence = evidence_of(**nodes)
         return [sum(result.objects for result in check.run(evidence) if isinstance(result, Examined)) for check in CHECKS]

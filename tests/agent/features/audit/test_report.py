@@ -91,7 +91,7 @@ def test_the_missing_number_of_an_older_agent_is_not_shown_as_not_applicable():
     assert "objects not counted" in screen(report, verbose=True) and "not applicable" not in screen(report, verbose=True)
 
 
-def test_a_check_counts_only_the_objects_that_it_has_judged():
+def test_a_check_counts_only_the_objects_that_it_has_examined():
     nodes = {"n1": host(lun("a"), lun("b")), "n2": host(lun("a"))}
     assert result_of(check(MAP_NOT_PERSISTENT), **nodes) == ("passed", 0)
     counted = check(MAP_NOT_PERSISTENT, Examined("n1", 5), Examined("n2", 7))

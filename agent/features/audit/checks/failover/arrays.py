@@ -1,9 +1,9 @@
-"""The checks that the settings fit the array. They judge the effect, and know no values that a vendor recommends."""
+"""The checks that the settings fit the array. They examine the effect, and know no values that a vendor recommends."""
 
 from collections.abc import Iterator
 
 from agent.features.audit.check import DetailNote, Examined, NotChecked, Note, Result, Warn
-from agent.features.audit.checks.failover.groups import judged_groups
+from agent.features.audit.checks.failover.groups import checkable_groups
 from agent.features.audit.checks.peers.compare import up_priorities
 from agent.features.audit.evidence import AuditEvidence
 
@@ -17,9 +17,9 @@ _PURE_NOTE = (
 
 def request_sizes(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the maps that accept larger requests than one of their paths does. The kernel fails such a request, and the path with it."""
-    judged, gaps = judged_groups(evidence)
+    checked, gaps = checkable_groups(evidence)
     yield from gaps
-    for node, facts, group, luns in judged:
+    for node, facts, group, luns in checked:
         if not group.map_request_kb or not group.path_request_kb:
             if not facts.simulated:
                 yield NotChecked(node, "the request size of the map or of a path cannot be read", luns)
@@ -36,9 +36,9 @@ def request_sizes(evidence: AuditEvidence) -> Iterator[Result]:
 
 def array_settings(evidence: AuditEvidence) -> Iterator[Result]:
     """State the settings of each array model with their origins, and those that are usually unintended."""
-    judged, gaps = judged_groups(evidence)
+    checked, gaps = checkable_groups(evidence)
     yield from gaps
-    for node, _, group, luns in judged:
+    for node, _, group, luns in checked:
         if group.array is None or not group.has_failover:
             continue
         array, cells = group.array, evidence.cells.maps(node).cells

@@ -11,7 +11,7 @@ from agent.cluster.san.arrays.identity import Array, Arrays
 from agent.cluster.san.ports import path_ends
 from agent.features.audit.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.paths import identify_arrays
-from agent.features.audit.checks.peers.compare import is_working, unjudged_maps, up_priorities
+from agent.features.audit.checks.peers.compare import is_working, unchecked_maps, up_priorities
 from agent.features.audit.checks.peers.presence import without_volumes
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.situations import Situation
@@ -23,7 +23,7 @@ _Ports = frozenset[str]
 
 def single_controllers(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the LUNs whose paths lead to one controller or ALUA port group, while another LUN of the array has two."""
-    yield from unjudged_maps(evidence)
+    yield from unchecked_maps(evidence)
     arrays = identify_arrays(evidence)
     controllers = assign(arrays, evidence.config.port_labels if evidence.config is not None else {}).controllers
     for node in evidence.nodes:

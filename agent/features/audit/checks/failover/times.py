@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from agent.features.audit.check import DetailNote, Examined, NotChecked, Result, Warn
-from agent.features.audit.checks.failover.groups import Judged, judged_groups
+from agent.features.audit.checks.failover.groups import CheckableGroup, checkable_groups
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts
 from apply.cells.audit.failover import FC, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
@@ -21,9 +21,9 @@ _SHORTEN_KEEP_ALIVE = "Connect the controllers again, one at a time, with a keep
 
 def slow_failovers(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the LUNs with several paths whose transport takes too long to give one of them up."""
-    judged, gaps = judged_groups(evidence, with_native=True)
+    checked, gaps = checkable_groups(evidence, with_native=True)
     yield from gaps
-    for node, facts, group, luns in judged:
+    for node, facts, group, luns in checked:
         if not group.has_failover or facts.simulated:
             continue
         for path in group.timeouts:
@@ -64,11 +64,11 @@ def _ping_cure(targets: Sequence[str]) -> str:
 
 def outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
     """State both times for each LUN. A node of an older version reports only how long its maps queue."""
-    judged, gaps = judged_groups(evidence, with_native=True)
+    checked, gaps = checkable_groups(evidence, with_native=True)
     yield from gaps
     boot_facts = evidence.facts(BootLunFacts)
     queueing = {node: {lun: group.queue_seconds for group in facts.groups for lun in group.luns} for node, facts in boot_facts.items()}
-    for item in judged:
+    for item in checked:
         yield from _times(item, queueing.get(item.node, {}))
     for node in sorted(boot_facts.keys() - evidence.facts(FailoverFacts).keys()):
         for group in boot_facts[node].groups:
@@ -76,8 +76,8 @@ def outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
                 yield DetailNote(node, _describe_queueing(group.queue_seconds), group.luns)
 
 
-def _times(judged: Judged, queueing: dict[str, int | None]) -> Iterator[Result]:
-    node, facts, group, luns = judged
+def _times(item: CheckableGroup, queueing: dict[str, int | None]) -> Iterator[Result]:
+    node, facts, group, luns = item
     is_known = bool(group.timeouts) and all(path.transport for path in group.timeouts)
     if not is_known and not facts.simulated:
         yield NotChecked(node, _UNREADABLE, luns)

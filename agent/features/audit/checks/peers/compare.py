@@ -55,7 +55,7 @@ def working_luns(evidence: AuditEvidence, node: str, kind: str = MULTIPATH_MAP) 
     return {name for situation, names in _groups(evidence, node, kind) if is_working(situation) for name in names}
 
 
-def unjudged_maps(evidence: AuditEvidence, *, with_native: bool = False) -> Iterator[NotChecked]:
+def unchecked_maps(evidence: AuditEvidence, *, with_native: bool = False) -> Iterator[NotChecked]:
     """Yield the maps that have no working path, or an unknown state. `Check.needs_maps` covers the nodes without multipathd."""
     for node in evidence.nodes:
         groups = list(_groups(evidence, node, NVME_SUBSYSTEM)) if with_native else []
@@ -69,9 +69,9 @@ def unjudged_maps(evidence: AuditEvidence, *, with_native: bool = False) -> Iter
                 yield NotChecked(node, "the LUN has no working path", luns)
 
 
-def count_examined(evidence: AuditEvidence, judged: Mapping[str, Collection[str]], *, with_native: bool = False) -> Iterator[Examined]:
-    """Count those of each node's `judged` LUNs that have a working path."""
-    for node, luns in judged.items():
+def count_examined(evidence: AuditEvidence, checked: Mapping[str, Collection[str]], *, with_native: bool = False) -> Iterator[Examined]:
+    """Count those of each node's `checked` LUNs that have a working path."""
+    for node, luns in checked.items():
         working = working_luns(evidence, node) | (working_luns(evidence, node, NVME_SUBSYSTEM) if with_native else set())
         if count := len(working.intersection(luns)):
             yield Examined(node, count)

@@ -13,7 +13,7 @@ from agent.features.audit.checks.peers.compare import (
     shared_by_config,
     shared_luns,
     situations,
-    unjudged_maps,
+    unchecked_maps,
     values_by_node,
 )
 from agent.features.audit.checks.peers.settings import settings_positions
@@ -56,8 +56,8 @@ def ignored_alua(evidence: AuditEvidence) -> Iterator[Result]:
             yield Note(node, "all paths have priority 1, which fits only while all ALUA port groups have the same state", uniform)
         if unknown := constant - reported.keys():
             yield NotChecked(node, failover.error or "the node has not read yet whether the LUN reports ALUA", sorted(unknown))
-        judged = {wwid for situation, luns in evidence.cells.maps(node).groups.items() if _has_priorities(situation) for wwid in luns}
-        yield from count_examined(evidence, {node: judged.intersection(column) - unknown})
+        checked = {wwid for situation, luns in evidence.cells.maps(node).groups.items() if _has_priorities(situation) for wwid in luns}
+        yield from count_examined(evidence, {node: checked.intersection(column) - unknown})
 
 
 def mixed_groups(evidence: AuditEvidence) -> Iterator[Result]:
@@ -95,7 +95,7 @@ def _has_priorities(situation: Situation) -> bool:
 
 
 def _unknown_priorities(evidence: AuditEvidence) -> Iterator[NotChecked]:
-    yield from unjudged_maps(evidence)
+    yield from unchecked_maps(evidence)
     for node, situation, luns in situations(evidence):
         if is_working(situation) and not _has_priorities(situation):
             yield NotChecked(node, "a path is down or has no priority", luns)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec import UNSET
 
 from agent.features.audit.check import Examined, NotChecked, Result, Warn
-from agent.features.audit.checks.peers.compare import has_map, unjudged_maps, values_by_node, working_luns
+from agent.features.audit.checks.peers.compare import has_map, unchecked_maps, values_by_node, working_luns
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.names import NameFacts
 from apply.cells.audit.peers import PeerFacts
@@ -41,7 +41,7 @@ class _Node:
 
 def ambiguous_names(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the names that mean different LUNs on two nodes that both see both LUNs."""
-    yield from unjudged_maps(evidence)
+    yield from unchecked_maps(evidence)
     nodes = [_Node(evidence, node, set(mapped)) for node, mapped in values_by_node(evidence, has_map).items()]
     meanings: dict[str, dict[str, list[_Node]]] = defaultdict(lambda: defaultdict(list))
     for own in nodes:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
-from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unjudged_maps, values_by_node
+from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unchecked_maps, values_by_node
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.results import NEEDS_CLUSTER
 from apply.cells.audit.failover import FailoverFacts
@@ -32,7 +32,7 @@ class _Paths(NamedTuple):
 
 def missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the LUNs that a storage or the configuration needs on a node that does not have them."""
-    yield from unjudged_maps(evidence)
+    yield from unchecked_maps(evidence)
     reported: set[tuple[str, str]] = set()
     wanted: dict[str, set[str]] = defaultdict(set)
     for node in evidence.nodes:
@@ -61,7 +61,7 @@ def missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
 
 def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the nodes that see a LUN and have no map for it, although another node has one. Name the other unmapped LUNs."""
-    yield from unjudged_maps(evidence)
+    yield from unchecked_maps(evidence)
     columns = values_by_node(evidence, has_map)
     yield from count_examined(evidence, columns)
     mapped = set[str]().union(*columns.values())
@@ -105,7 +105,7 @@ def _unmapped_luns(evidence: AuditEvidence, node: str) -> set[str]:
 
 def fewer_paths(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the nodes that have fewer paths to a LUN or an NVMe subsystem than another node has."""
-    yield from unjudged_maps(evidence, with_native=True)
+    yield from unchecked_maps(evidence, with_native=True)
     compared: dict[str, set[str]] = defaultdict(set)
     columns = values_by_node(evidence, _paths)
     for node in evidence.nodes:

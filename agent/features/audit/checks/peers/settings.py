@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from msgspec import UNSET
 
 from agent.features.audit.check import NotChecked, Result, Warn
-from agent.features.audit.checks.peers.compare import count_examined, has_map, outliers, shared_by_config, unjudged_maps, values_by_node
+from agent.features.audit.checks.peers.compare import count_examined, has_map, outliers, shared_by_config, unchecked_maps, values_by_node
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.peers import QUEUEING_DISABLED, MapSettings, PeerFacts
 from apply.cells.node_maps import NodeMaps
@@ -26,7 +26,7 @@ def settings_positions(facts: PeerFacts, maps: NodeMaps) -> dict[str, int | None
 
 def different_settings(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the nodes on which a setting differs from that of most nodes."""
-    yield from unjudged_maps(evidence)
+    yield from unchecked_maps(evidence)
     facts, mapped = evidence.facts(PeerFacts), values_by_node(evidence, has_map)
     columns = {}
     for node, own in facts.items():
