@@ -8,7 +8,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from ipaddress import ip_interface
+from ipaddress import IPv4Network, IPv6Network, ip_interface
 from pathlib import Path
 from typing import NamedTuple
 
@@ -25,21 +25,26 @@ _UPPER = ("bond-master", "ovs-bridge", "vrf")
 """The options that name the interfaces which a stanza brings up with itself."""
 _OPTIONS = "|".join(option.replace("-", "[-_]") for option in (*_LOWER, *_UPPER))
 _WANTED = (
-    rf"^\s*(auto|allow-\S+|iface|interface|source|source-directory|address|{_OPTIONS})\s.*"
+    rf"^\s*(auto|allow-\S+|iface|interface|source|source-directory|address|netmask|{_OPTIONS})\s.*"
     r"|^\s*(mapping|rename|template|%|<%)"
     r"|^\s*(CONFIGURE_INTERFACES=.?no|EXCLUDE_INTERFACES=.?[[:alnum:]])"
     r"|^\s*#|\bifup\b"
 )
 """Of a command, only the word `ifup` is selected. The start of a comment is selected so that the word can be ignored there."""
 _PLAIN_NAME = re.compile(r"[\w.:@-]+")
+_METHODS = frozenset(
+    {"static", "manual", "dhcp", "loopback", "auto", "bootp", "tunnel", "v4tunnel", "6to4", "ppp", "wvdial", "ipv4ll", "dynamic"}
+)
 _NAME_PATTERNS = frozenset({"all", "regex", "glob"})
 
 
 class Stanza(NamedTuple):
-    """The name of an `iface` stanza, and the absolute path of its file on the host."""
+    """The name of an `iface` stanza, the absolute path of its file on the host, and its method, such as `static`."""
 
     name: str
     file: str
+    line: str = ""
+    method: str = ""
 
 
 @dataclass
@@ -47,6 +52,10 @@ class Interfaces:
     """The contents of all files."""
 
     by_address: dict[str, list[Stanza]] = field(default_factory=lambda: defaultdict(list))
+    masks: dict[Stanza, dict[str, str]] = field(default_factory=lambda: defaultdict(dict))
+    """The prefix length of each address of a stanza. The key of the option `netmask` is an empty string."""
+    without_method: list[Stanza] = field(default_factory=list)
+    """The stanzas with no known method. ifupdown2 needs none, but ifupdown then rejects all files."""
     dynamic: set[str] = field(default_factory=set)
     """The interfaces that get an address from DHCP or from a router."""
     classes: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
@@ -56,6 +65,14 @@ class Interfaces:
     """A construct that may bring up further interfaces."""
     has_exclusions: bool = False
     """Whether /etc/default/networking keeps the service from bringing up some interfaces."""
+
+    def network_of(self, address: str, stanza: Stanza) -> IPv4Network | IPv6Network | None:
+        """Return the subnet that a stanza gives to an address, or None if it names no valid one."""
+        masks = self.masks[stanza]
+        try:
+            return ip_interface(f"{address}/{masks.get(address) or masks.get('', '')}").network
+        except ValueError:
+            return None
 
     def started_by(self, names: set[str]) -> set[str]:
         """Return these interfaces, and all that they bring up."""
@@ -112,7 +129,9 @@ class _Parser:
             if keyword in ("source", "source-directory"):
                 included.update(self._included(file, keyword, words))
             elif keyword in ("iface", "interface") and words:
-                current[file] = Stanza(words[0], f"/{file.relative_to(self._root)}")
+                stanza = current[file] = Stanza(words[0], f"/{file.relative_to(self._root)}", number, "".join(words[2:3]))
+                if stanza.method not in _METHODS and "inherits" not in words:
+                    self.interfaces.without_method.append(stanza)
                 if {"dhcp", "auto"}.intersection(words[2:]):
                     self.interfaces.dynamic.add(words[0])
             else:
@@ -125,8 +144,12 @@ class _Parser:
             interfaces.classes[keyword.removeprefix("allow-")].update(self._names(words))
         elif keyword == "address":
             if stanza is not None:
-                for address in _addresses(words):
+                for address, prefix in _addresses(words):
                     interfaces.by_address[address].append(stanza)
+                    interfaces.masks[stanza][address] = prefix
+        elif keyword == "netmask":
+            if stanza is not None:
+                interfaces.masks[stanza][""] = "".join(words[:1])
         elif keyword.replace("_", "-") in (*_LOWER, *_UPPER):
             if stanza is not None:
                 interfaces.dependencies[stanza.name].update(self._names(words))
@@ -152,9 +175,9 @@ class _Parser:
             yield from (path for path in paths if path.is_file() and not path.name.startswith("."))
 
 
-def _addresses(words: list[str]) -> Iterator[str]:
+def _addresses(words: list[str]) -> Iterator[tuple[str, str]]:
     for word in words:
         try:
-            yield str(ip_interface(word).ip)
+            yield str(ip_interface(word).ip), word.partition("/")[2]
         except ValueError:
             continue

@@ -2,10 +2,11 @@
 
 import os
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv4Network, ip_address
 from pathlib import Path
+from socket import ntohl
 
 from msgspec.structs import replace
 
@@ -14,8 +15,9 @@ from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Start
 from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.host.iscsi.sessions import session_details
+from apply.host.sysfs import read_or_empty
 from apply.multipathd.topology import sanitize
-from apply.volumes.boot.ifupdown import Interfaces, read_interfaces
+from apply.volumes.boot.ifupdown import Interfaces, Stanza, read_interfaces
 from apply.volumes.boot.iscsi_settings import initramfs_may_log_in, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.logins import is_from_firmware
@@ -84,12 +86,36 @@ class _NextBoot:
         names = [stanza.name for stanza in stanzas] or ([holder] if holder in self._interfaces.dynamic else [])
         started = next((name for name in names if name in self._started), "")
         if started and not self.service.stays_stopped:
+            if doubt := self._doubt(address, [stanza for stanza in stanzas if stanza.name in self._started]):
+                return SourceAddress(address, unknown=sanitize(doubt))
             return SourceAddress(address, interface=sanitize(started), starts=True)
         if not stanzas:
             return SourceAddress(address, unknown=f"no file of ifupdown defines the address {address}")
-        name, file = stanzas[0]
+        name, file = stanzas[0].name, stanzas[0].file
         unknown = sanitize(self._other_starter(name))
         return SourceAddress(address, interface=sanitize(name), file=sanitize(file), starts=bool(started), unknown=unknown)
+
+    def _doubt(self, address: str, stanzas: Sequence[Stanza]) -> str:
+        """Return why the files are not known to work. Only the running configuration shows that an address reaches its portal."""
+        holder = self._holders.get(address, "").partition(":")[0]
+        if self._interfaces.without_method and not self._has_ifupdown2:
+            stanza = self._interfaces.without_method[0]
+            return f"the `iface` line at {stanza.file}:{stanza.line} has no known method, so ifupdown may reject all files"
+        for stanza in stanzas:
+            defines = f"{stanza.file} gives {address} to {stanza.name}"
+            if stanza.method != "static" and not self._has_ifupdown2:
+                return f"{defines}, but not with the method `static`"
+            if holder and stanza.name.partition(":")[0] != holder:
+                return f"{defines}, but {holder} has it now"
+            network = self._interfaces.network_of(address, stanza)
+            current = [subnet for subnet in _direct_subnets(self._root, holder) if ip_address(address) in subnet]
+            if network is not None and current and network not in current:
+                return f"{defines} in the subnet {network}, but it is in {current[0]} now"
+        return ""
+
+    @cached_property
+    def _has_ifupdown2(self) -> bool:
+        return (self._root / "usr/share/ifupdown2").exists()
 
     @cached_property
     def _started(self) -> set[str]:
@@ -112,9 +138,18 @@ class _NextBoot:
         of_other_classes = {member for group, members in interfaces.classes.items() if group != "auto" for member in members}
         if name in interfaces.started_by(of_units | of_other_classes):
             return f"{name} is not marked `auto`, but another service may bring it up"
-        if ":" in name and name.partition(":")[0] in self._started and (self._root / "usr/share/ifupdown2").exists():
+        if ":" in name and name.partition(":")[0] in self._started and self._has_ifupdown2:
             return f"ifupdown2 may bring up {name} together with its interface"
         return ""
+
+
+def _direct_subnets(root: Path, interface: str) -> Iterator[IPv4Network]:
+    """Yield the IPv4 subnets that an interface reaches without a gateway."""
+    for line in read_or_empty(root / "proc/net/route").splitlines()[1:]:
+        name, destination, gateway, *_, mask, _, _, _ = line.split()
+        subnet, netmask = (str(IPv4Address(ntohl(int(number, 16)))) for number in (destination, mask))
+        if name == interface and not int(gateway, 16) and int(mask, 16):
+            yield IPv4Network(f"{subnet}/{netmask}")
 
 
 SOURCES: tuple[Source, ...] = (Source(BootNetworkFacts, BootNetworkReader),)

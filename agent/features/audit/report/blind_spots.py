@@ -50,8 +50,8 @@ BLIND_SPOTS = (
     BlindSpot(
         "firewall",
         [_ISCSI, _NVME_OVER_IP],
-        "The firewall rules and routes that a host loads at its next boot.",
-        "Die Firewall-Regeln und Routen, die ein Host beim nächsten Start lädt.",
+        "The firewall rules and routes that a host loads at its next boot, and whether the commands in its network files succeed.",
+        "Die Firewall-Regeln und Routen, die ein Host beim nächsten Start lädt, und ob die Befehle in seinen Netzwerkdateien gelingen.",
     ),
     BlindSpot(
         "boot-lun",

@@ -20,6 +20,11 @@ MAIN = "etc/network/interfaces"
 FIRST = f"source interfaces.d/*\nauto eth1\niface eth1 inet static\n  address 10.0.1.11/24\n  up wg set {SECRET}\n  # ifup eth2 {SECRET}\n"
 ADDRESS = "\n  address 10.0.2.11/24\n"
 SECOND = f"iface eth2 inet static{ADDRESS}"
+IFUPDOWN2 = {"usr/share/ifupdown2/__main__.py": ""}
+ROUTES = {
+    "proc/net/route": "Iface Destination Gateway Flags RefCnt Use Metric Mask MTU Window IRTT\n"
+    "eth2 0002000A 00000000 0001 0 0 0 00FFFFFF 0 0 0\neth2 0000000A 0102000A 0003 0 0 0 0000FFFF 0 0 0"
+}
 PASSES, WARNS, UNKNOWN = [Examined], [Examined, Warn], [NotChecked, Examined]
 
 
@@ -27,7 +32,8 @@ PASSES, WARNS, UNKNOWN = [Examined], [Examined, Warn], [NotChecked, Examined]
 def host(tmp_path, monkeypatch):
     host = BootHost(tmp_path)
     host.change({f"{UNITS}/networking.service": "", f"{WANTS}/networking.service": ""})
-    monkeypatch.setattr(boot_network, "port_sysfs", lambda root: PortSysfs(root, lambda: [("10.0.2.11", "eth2")]))
+    host.holder = "eth2"
+    monkeypatch.setattr(boot_network, "port_sysfs", lambda root: PortSysfs(root, lambda: [("10.0.2.11", host.holder)]))
     return host
 
 
@@ -48,8 +54,8 @@ async def results(host):
         (SECOND, {f"{MAIN}.d/san": f"auto eth2\nsource /{MAIN}"}, PASSES),
         ("source-directory /etc/san", {"etc/san/b": SECOND, "etc/san/b.old": "auto eth2"}, WARNS),
         (f"auto eth2.5\niface eth2.5 inet manual\n{SECOND}", {}, PASSES),
-        (f"auto br0\niface br0\n ovs_ports bond0\niface bond0\n bond-slaves eth2 eth3\n{SECOND}", {}, PASSES),
-        (f"iface br0\n bridge-ports eth2\n{SECOND}", {}, WARNS),
+        (f"auto br0\niface br0\n ovs_ports bond0\niface bond0\n bond-slaves eth2 eth3\n{SECOND}", IFUPDOWN2, PASSES),
+        (f"iface br0\n bridge-ports eth2\n{SECOND}", IFUPDOWN2, WARNS),
         (f"auto eth2\niface eth2 inet manual\n bond-master bond0\niface bond0 inet static{ADDRESS}", {}, PASSES),
         (f"auto eth2\niface eth2 inet manual\niface eth2.5 inet static{ADDRESS}", {}, WARNS),
         ("auto eth2\niface eth2 inet dhcp", {}, PASSES),
@@ -77,13 +83,38 @@ async def results(host):
 )
 async def test_an_interface_must_be_started(host, text, files, kinds):
     host.change({MAIN: FIRST + text, **files})
+    host.holder = "bond0" if f"bond0 inet static{ADDRESS}" in text else "eth2"
     assert list(map(type, await results(host))) == kinds
     assert SECRET not in host.programs.output
 
 
+@pytest.mark.parametrize(
+    ("stanza", "files", "kinds"),
+    [
+        (SECOND, ROUTES, PASSES),
+        (SECOND.replace("eth2", "eth2:1"), ROUTES, PASSES),
+        (SECOND.replace("eth2", "eth3"), {}, UNKNOWN),
+        (SECOND.replace("/24", "/25"), ROUTES, UNKNOWN),
+        (SECOND.replace("/24", "/16"), ROUTES, UNKNOWN),
+        (SECOND.replace("/24", "\n netmask 255.255.255.0"), ROUTES, PASSES),
+        (SECOND.replace("/24", "\n netmask 255.255.255.255"), ROUTES, UNKNOWN),
+        (SECOND.replace("static", "manual"), {}, UNKNOWN),
+        (SECOND.replace("static", "manual"), IFUPDOWN2, PASSES),
+        (f"{SECOND}iface eth9", {}, [NotChecked, NotChecked]),
+        (f"{SECOND}iface eth9 inet statik", {}, [NotChecked, NotChecked]),
+        (f"{SECOND}iface eth9", IFUPDOWN2, PASSES),
+        (f"{SECOND}iface eth9 inherits eth8", {}, PASSES),
+    ],
+)
+async def test_only_files_that_describe_the_running_interface_pass(host, stanza, files, kinds):
+    host.change({MAIN: f"{FIRST}auto {stanza.split()[1]}\n{stanza}", **files})
+    assert list(map(type, await results(host))) == kinds
+
+
 async def test_the_cure_marks_the_interface_before_its_stanza(host):
     stanzas = f"iface eth2.50\niface eth2.5{ADDRESS}iface eth2.5 inet6 manual"
-    host.change({MAIN: FIRST, "etc/san": stanzas, f"{MAIN}.d/san": Path("etc/san")})
+    host.change({MAIN: FIRST, "etc/san": stanzas, f"{MAIN}.d/san": Path("etc/san"), **IFUPDOWN2})
+    host.holder = "eth2.5"
     _, warning = await results(host)
     [command] = re.findall(r"`(.*)`", warning.cure)
     subprocess.run(["sh", "-c", command.replace(" /etc/", f" {host.root}/etc/")], check=True)
