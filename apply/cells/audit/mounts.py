@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 
+from apply.cells.audit.boot import Service
 from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
 
-NO_NETDEV, OPTIONAL_NO_NETDEV = "no-netdev", "optional-no-netdev"
-"""The faults of an entry on iSCSI. The boot does not wait for an optional one."""
+NO_NETDEV, OPTIONAL_NO_NETDEV, EARLY_SWAP = "no-netdev", "optional-no-netdev", "early-swap"
+"""The faults of an entry on iSCSI. The boot does not wait for an optional one. For swap, older versions of systemd ignore `_netdev`."""
 PATH_DEVICE, KERNEL_NAME, MISSING, ELSEWHERE = "path-device", "kernel-name", "missing", "elsewhere"
 """The faults of an entry's source."""
 STARTING = "the host is still starting"
@@ -28,6 +29,8 @@ class MountEntry(Detail, frozen=True):
     source_doubt: str = ""
     order_doubt: str = ""
     """The reasons why the source, or the need for `_netdev`, cannot be checked."""
+    depends_on: str = ""
+    """The mount point above the entry's source or target, if the entry is listed only because that is mounted after the network."""
 
 
 class MountFacts(Facts, frozen=True):
@@ -38,6 +41,8 @@ class MountFacts(Facts, frozen=True):
     entries: Sequence[MountEntry] = ()
     unknown: str = ""
     """The reason why there may be further entries."""
+    starter: Service = Service()
+    """The unit that mounts the entries with `_netdev`, if fstab has such an entry on a LUN."""
 
 
 class NeededGroup(Detail, frozen=True):

@@ -9,6 +9,7 @@ from agent.features.audit.check import NotChecked, Note, Result, Warn
 from agent.features.audit.checks.examined import examined
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, Service, Start
+from apply.cells.audit.mounts import MountFacts
 from apply.config.expected_portals import is_enabled_on, target_of
 from apply.options.portals import DEFAULT_INTERFACE, TARGET_NAME
 from apply.volumes.boot.iscsi_settings import DEVICE_SETTING, STARTUP_SETTINGS
@@ -36,6 +37,9 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
             elif daemon.stays_stopped:
                 yield service_warning(node, daemon)
         yield from examined(node, checked)
+    for node, mounts in evidence.facts(MountFacts).items():
+        if mounts.starter.stays_stopped:
+            yield service_warning(node, mounts.starter, ", which mounts the file systems with the option _netdev,")
 
 
 def service_warning(node: str, service: Service, role: str = "") -> Warn:

@@ -7,6 +7,7 @@ from agent.features.audit.check import Check, Examined, NotChecked, Note, Result
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.mounts import (
+    EARLY_SWAP,
     ELSEWHERE,
     KERNEL_NAME,
     MISSING,
@@ -26,6 +27,7 @@ from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP
 
 NO_WORKING_PATH = "the LUN has no working path"
+_SWAP_CONSEQUENCE = "The boot waits 90 seconds for the device before it starts the network, and other mounts on iSCSI can time out"
 _SOURCE_FAULTS = {
     PATH_DEVICE: "is one path of a multipath map",
     KERNEL_NAME: "is a name that the kernel assigns again at each boot",
@@ -50,13 +52,19 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(MountFacts).items():
         examined = 0
         for entry in facts.entries:
-            problem = f"the entry for {entry.target} in {entry.file} is on iSCSI, but lacks the option _netdev"
-            if entry.order_fault == NO_NETDEV:
+            need = f"needs {entry.depends_on}, which is mounted after the network has started" if entry.depends_on else "is on iSCSI"
+            subject = f"the entry for {entry.target} in {entry.file} {need}"
+            problem = f"{subject}, but lacks the option _netdev"
+            if entry.order_fault == EARLY_SWAP:
+                problem = f"{subject}, but this version of systemd enables swap before the network, even with the option _netdev"
+                cure = _edit("Move the swap area to a local disk, or add `noauto` to the entry's options")
+                yield Warn(node, problem, cure, entry.luns, entry.target, consequence=_SWAP_CONSEQUENCE)
+            elif entry.order_fault == NO_NETDEV:
                 yield Warn(node, problem, _edit("Add `_netdev` to the entry's options", add_netdev(entry)), entry.luns, entry.target)
             elif entry.order_doubt:
                 yield NotChecked(node, f"{entry.target}: {entry.order_doubt}", entry.luns)
                 continue
-            elif not entry.is_iscsi:
+            elif not entry.is_iscsi and not entry.depends_on:
                 continue
             elif _lacks_paths(evidence, node, entry.luns):
                 yield NotChecked(node, NO_WORKING_PATH, entry.luns)
@@ -73,6 +81,8 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
         without_map = {f"/dev/mapper/{used.name}" for used in names.names if not used.map and not used.doubt}
         examined = 0
         for entry in facts.entries:
+            if entry.depends_on:
+                continue
             if entry.source in without_map:
                 yield NotChecked(node, f"{entry.target}: see the warning name-without-map", entry.luns)
             elif entry.source_fault:
@@ -93,7 +103,7 @@ def _source_cure(entry: MountEntry) -> str:
     if entry.stable_source:
         return _edit(f"To keep the device that is mounted now, replace the source with {entry.stable_source}", use_stable_source(entry))
     if entry.source_fault == MISSING:
-        return _edit("Restore the device, correct the source, or remove the entry")
+        return _edit("Restore the device, activate it if it is a logical volume, correct the source, or remove the entry")
     # The name may already belong to another LUN, so its present map is no safe replacement.
     return _edit("Replace the source with the UUID of the intended file system, which `lsblk --fs` shows")
 

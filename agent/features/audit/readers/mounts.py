@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import TypeVar
@@ -10,19 +10,22 @@ from typing import TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from agent.features.audit.readers.mount_order import INITRAMFS_MOUNTS, SWAP, dependents, order_verdict, waits_for_network
 from agent.host.readers.source import AuditHost, Source, root_of
-from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, NO_NETDEV, OPTIONAL_NO_NETDEV, PATH_DEVICE, MountEntry, MountFacts
+from apply.cells.audit.boot import Service
+from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, PATH_DEVICE, MountEntry, MountFacts
 from apply.health.identify_paths import identify_path
 from apply.host.iscsi.sessions import SessionDetail, session_details
 from apply.host.sysfs import read_or_empty
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import BootEntry, Reference, read_references
-from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS, Backing, Backings, whole_disk
+from apply.volumes.boot.backing import Backing, Backings, whole_disk
 from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.logins import FIRMWARE_DRIVER
 from apply.volumes.boot.mount_units import UNIT_DIRECTORY
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
+from apply.volumes.boot.units import Units
 from apply.volumes.inventory.files import KernelFiles, kernel_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.limits import limit
@@ -33,7 +36,6 @@ NATIVE_NVME = "this check does not cover native NVMe multipath"
 NO_PATH = "the LUN has no path"
 NO_SOURCE = "the source does not exist"
 ON_ACCESS = "the source does not exist, but may be set up on the first access"
-OWN_ORDER = "the entry sets its own place in the order of the boot"
 INITRAMFS = "the initramfs may log in to the target"
 _KERNEL_NAME = re.compile(r"/dev/(?:sd[a-z]+[0-9]*|nvme[0-9]+n[0-9]+(?:p[0-9]+)?|dm-[0-9]+)")
 _BY_PATH = "/dev/disk/by-path/"
@@ -61,12 +63,13 @@ class MountReader:
         return await run_in_thread(self._facts, needs, any(option in ISCSI_BOOT_OPTIONS for option in self._kernel_options))
 
     def _facts(self, needs: Sequence[Need], has_iscsi_option: bool) -> MountFacts:
-        references, unread = read_boot_entries(self._root)
+        references, unread = _read_all_entries(self._root)
         scan = _EntryScan(self._root, references, needs, has_iscsi_option)
         entries = [entry for reference in references if (entry := scan.examine(reference)) is not None]
+        entries += scan.dependents([item.entry for item in references if item.entry and item.entry.starts_at_boot])
         listed = fit_into_cell(entries, lambda entry: bool(entry.source_fault or entry.order_fault))
         gaps = [*describe_unread([*unread, *scan.unread]), *([TOO_MANY] if len(listed) < len(entries) else [])]
-        return MountFacts(listed, sanitize(gaps[0]) if gaps else "")
+        return MountFacts(listed, sanitize(gaps[0]) if gaps else "", scan.starter())
 
 
 def shows_mounts(host: AuditHost) -> bool:
@@ -75,13 +78,17 @@ def shows_mounts(host: AuditHost) -> bool:
 
 
 def read_boot_entries(root: Path) -> tuple[list[Reference], list[str]]:
-    """Return the references of all entries that name a block device, and the files that cannot be read. This call blocks."""
+    """Return the references of the entries that name a block device and are no swap, and the unreadable files. This call blocks."""
+    references, unread = _read_all_entries(root)
+    return [item for item in references if item.entry and item.entry.kind != SWAP and item.device.startswith("/dev/")], unread
+
+
+def _read_all_entries(root: Path) -> tuple[list[Reference], list[str]]:
     files = KernelFiles(root)
     units = [f"{UNIT_DIRECTORY}/{name}" for name in files.names(UNIT_DIRECTORY) if name.endswith(".mount")]
     for file in ("etc/fstab", "etc/crypttab", *units):
         files.text(file)  # `read_references` takes an unreadable file for an empty one
-    references = [item for item in read_references(root) if item.entry and item.entry.kind != "swap" and item.device.startswith("/dev/")]
-    return references, sorted(files.unread)
+    return read_references(root), sorted(files.unread)
 
 
 def fit_into_cell(items: Iterable[_Item], is_urgent: Callable[[_Item], bool], share: float = 0.75) -> list[_Item]:
@@ -108,6 +115,8 @@ class _EntryScan:
             if need.kind is NeedKind.ENTRY:
                 self._earlier_luns.setdefault(need.source, set()).add(need.wwid)
         self._initramfs_logs_in = has_iscsi_option or os.path.lexists(root / "etc/iscsi/iscsi.initramfs")
+        self._late: dict[BootEntry, Sequence[str]] = {}
+        """The examined entries that start after the network, or must do so, with their LUNs."""
 
     @property
     def unread(self) -> Sequence[str]:
@@ -116,12 +125,12 @@ class _EntryScan:
     def examine(self, reference: Reference) -> MountEntry | None:
         """Return the facts of an entry, or None if it does not start at boot or has nothing to do with a LUN."""
         entry, device = reference.entry, reference.device
-        if entry is None or not entry.starts_at_boot:
+        if entry is None or not entry.starts_at_boot or not device.startswith("/dev/"):
             return None
         source, mounted = self._resolve(device), self._backings.mounts.get(entry.target, "")
         of_source, of_mount = self._backings.of(source), self._backings.of(mounted)
         backing, luns = of_source if source else of_mount, of_source.luns | of_mount.luns
-        facts = MountEntry(sanitize(entry.file), sanitize(entry.source), sanitize(entry.target), sorted(luns))
+        facts = _facts_of(entry, luns)
         if not source and not luns:
             return self._examine_missing(facts, entry, device)
         if not luns:
@@ -138,6 +147,18 @@ class _EntryScan:
         if fault:
             facts = replace(facts, source_fault=fault, stable_source=self._stable_name(mounted) if of_mount.luns else "")
         return self._examine_order(facts, entry, backing)
+
+    def dependents(self, entries: Sequence[BootEntry]) -> Iterator[MountEntry]:
+        """Yield the facts of the entries that need a late mount, such as bind mounts. Call `examine` for all entries first."""
+        for entry, mount in dependents(entries, self._late):
+            fault, doubt = order_verdict(entry, self._root)
+            facts = _facts_of(entry, self._late[mount])
+            yield replace(facts, order_fault=fault, order_doubt=doubt, depends_on=sanitize(mount.target))
+
+    def starter(self) -> Service:
+        """Return the state of the unit that mounts fstab's late entries, if there are any. Call `examine` for all entries first."""
+        is_needed = any(entry.file == "/etc/fstab" and waits_for_network(entry) for entry in self._late)
+        return Units(self._root).service("remote-fs.target") if is_needed else Service()
 
     def _resolve(self, device: str) -> str:
         """Return the kernel name of a source. A closed LUKS mapping stands for its encrypted device."""
@@ -157,7 +178,8 @@ class _EntryScan:
         if disk and (mpath := self._backings.map_of_path(disk)):
             return replace(facts, luns=[sanitize(mpath.wwid)], source_fault=PATH_DEVICE)
         if not luns and not _FABRIC_PATH.match(device):
-            return None
+            delays_boot = "_netdev" in entry.options and "nofail" not in entry.options and not entry.is_automount
+            return replace(facts, source_doubt=NO_SOURCE) if delays_boot else None
         return replace(facts, source_doubt=ON_ACCESS) if entry.is_automount else replace(facts, source_fault=MISSING)
 
     def _fault_of_name(self, device: str, source: str) -> str:
@@ -178,11 +200,17 @@ class _EntryScan:
             return replace(facts, order_doubt=NO_PATH)
         sessions = [self._sessions[disk] for disk in backing.disks if disk in self._sessions]
         facts = replace(facts, is_iscsi=bool(sessions))
-        if "_netdev" in entry.options or entry.kind in CLUSTER_FILE_SYSTEMS or all(map(self._is_attached_early, sessions)):
+        if not waits_for_network(entry):
+            if all(map(self._is_attached_early, sessions)):
+                return facts
+            if self._initramfs_logs_in:
+                return replace(facts, order_doubt=INITRAMFS)
+        fault, doubt = order_verdict(entry, self._root)
+        if entry.kind == SWAP and (self._initramfs_logs_in or all(map(self._is_attached_early, sessions))):
             return facts
-        if entry.has_own_order or self._initramfs_logs_in:
-            return replace(facts, order_doubt=OWN_ORDER if entry.has_own_order else INITRAMFS)
-        return replace(facts, order_fault=OPTIONAL_NO_NETDEV if "nofail" in entry.options or entry.is_automount else NO_NETDEV)
+        if not doubt:
+            self._late[entry] = facts.luns
+        return replace(facts, order_fault=fault, order_doubt=doubt)
 
     def _is_attached_early(self, session: SessionDetail) -> bool:
         return session.driver == FIRMWARE_DRIVER or session.target.lower() in self._early_targets
@@ -199,8 +227,13 @@ class _EntryScan:
     @cached_property
     def _early_targets(self) -> set[str]:
         """The lower-case targets of the firmware, and those of the file systems that the initramfs has mounted."""
-        disks = [disk for where in ("/", "/usr") for disk in self._backings.of(self._backings.mounts.get(where, "")).disks]
+        disks = [disk for where in INITRAMFS_MOUNTS for disk in self._backings.of(self._backings.mounts.get(where, "")).disks]
         return {*firmware_portals(self._root), *(self._sessions[disk].target.lower() for disk in disks if disk in self._sessions)}
+
+
+def _facts_of(entry: BootEntry, luns: Iterable[str]) -> MountEntry:
+    target = f"swap area {entry.source}" if entry.kind == SWAP else entry.target
+    return MountEntry(sanitize(entry.file), sanitize(entry.source), sanitize(target), sorted(luns))
 
 
 def _whole_node(device: str) -> str:

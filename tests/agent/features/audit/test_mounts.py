@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from agent.features.audit.check import Examined, Warn
+from agent.features.audit.checks.boot_logins import services
 from agent.features.audit.readers.mounts import MountReader
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts, UsedName
@@ -16,7 +17,8 @@ from scripts.golden.host.audit_mounts import FACTS, NEEDS
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG, MOUNT_WITHOUT_NETDEV
 from store.health.cells import Cell
 from store.limits import limit
-from tests.agent.features.audit.boot_host import WWID
+from tests.agent.features.audit.boot_host import UNITS, WANTS, WWID
+from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.mount_host import DEAD, OTHER, MountHost, verdict
 from tests.agent.pasting import commands_in
 from tests.apply.host.iscsi_tree import TARGET
@@ -40,6 +42,10 @@ def fstab(source=MAP, options="defaults", kind="ext4"):
     return {"etc/fstab": f"{source} /srv/ {kind} {options} 0 0"}
 
 
+def systemd(version):
+    return {f"usr/lib/x86_64-linux-gnu/systemd/libsystemd-shared-{version}.so": ""}
+
+
 def unit(*lines, enabled="srv.mount"):
     files = {UNIT: "\n".join(["[Mount]", f"What={MAP}", "Where=/srv", *lines]), "etc/systemd/system/srv.automount": ""}
     return files | {f"etc/systemd/system/multi-user.target.wants/{enabled}": ""}
@@ -59,7 +65,13 @@ async def results(host, code, *facts):
         (fstab(options="nofail"), "Note"),
         (fstab(options="noauto,x-systemd.automount"), "Note"),
         (fstab(options="noauto"), ""),
-        (fstab(kind="swap"), ""),
+        (fstab(kind="swap"), "Warn"),
+        (fstab(kind="swap", options="_netdev"), "NotChecked"),
+        (fstab(kind="swap", options="_netdev") | systemd(257), "Warn"),
+        (fstab(kind="swap", options="_netdev") | systemd(261), "passed"),
+        (fstab(kind="swap") | systemd(261), "Warn"),
+        (fstab(kind="swap", options="_netdev") | systemd(257) | {"sys/firmware/ibft/target0/target-name": TARGET}, "passed"),
+        (fstab("/dev/mapper/other", "_netdev", "swap") | systemd(257), ""),
         (fstab("/dev/mapper/other"), ""),
         (fstab("/dev/sdz1"), ""),
         (fstab("server:/export", kind="nfs"), ""),
@@ -88,6 +100,29 @@ async def results(host, code, *facts):
 async def test_an_entry_on_iscsi_needs_netdev(host, files, expected):
     host.change(files)
     assert verdict(await results(host, MOUNT_WITHOUT_NETDEV)) == expected
+
+
+@pytest.mark.parametrize(
+    ("mount", "lines", "warned"),
+    [
+        (f"{MAP} /srv ext4 _netdev", "/srv/x /export none bind", ["/export"]),
+        (f"{MAP} /srv ext4 _netdev", "/srv /export none bind\n/export/y /home none bind", ["/export", "/home"]),
+        (f"{MAP} /srv ext4 _netdev", "tmpfs /srv/tmp tmpfs\n/dev/sdz1 /srv/log ext4", ["/srv/tmp", "/srv/log"]),
+        (f"{MAP} /srv ext4 _netdev", "/srv/file none swap sw", ["swap area /srv/file"]),
+        (f"{MAP} /srv ext4 _netdev", f"{MAP}-part1 /srv/part ext4", ["/srv/part"]),
+        (f"{MAP} /srv ext4 nofail", "/srv/x /export none bind", ["/export"]),
+        ("/dev/mapper/other /srv ext4 _netdev", "/srv/x /export none bind", ["/export"]),
+        ("/dev/mapper/other /srv ext4", "/srv/x /export none bind", []),
+        (f"{MAP} / ext4 _netdev", "/home /export none bind", []),
+        (f"{MAP} /usr ext4 _netdev", "tmpfs /usr/tmp tmpfs", []),
+        (f"{MAP} /srv ext4 _netdev", "/srv/x /a none bind,_netdev\n/srv/x /b none bind,nofail\n/srv/x /c none bind,noauto", []),
+        (f"{MAP} /srv ext4 _netdev", "/srv2 /srv3 none bind\nserver:/export /srv/nfs nfs4", []),
+    ],
+)
+async def test_an_entry_that_needs_a_late_mount_needs_netdev(host, mount, lines, warned):
+    host.change({"etc/fstab": f"{mount}\n{lines}"})
+    assert [result.key for result in await results(host, MOUNT_WITHOUT_NETDEV) if isinstance(result, Warn)] == warned
+    assert await results(host, MOUNT_SOURCE_WRONG) == [Examined("n1", f"{mount}{lines}".count("/dev/mapper"))]
 
 
 @pytest.mark.parametrize(
@@ -123,6 +158,8 @@ async def test_a_source_that_would_not_return_warns(host, source, mounted, fault
     [
         (fstab("UUID=u1"), "dm-0", "passed"),
         (fstab("UUID=u1"), None, "passed"),
+        (fstab("/dev/vg/inactive", "_netdev"), None, "NotChecked"),
+        (fstab("/dev/vg/inactive", "_netdev,nofail"), None, ""),
         (fstab("UUID=u1") | {"dev/disk/by-uuid/u1": Path("dev/sda")}, "dm-0", "passed"),
         (fstab("UUID=u1") | {"sys/fs/btrfs/u1/devices/dm-0": "", "sys/fs/btrfs/u1/devices/dm-9": ""}, "dm-9", "passed"),
         (fstab("/dev/mapper/closed") | {"etc/crypttab": "closed /dev/vg/lv none luks"}, "dm-3", "passed"),
@@ -135,6 +172,21 @@ async def test_other_sources_do_not_warn(host, files, mounted, expected):
     host.change(files)
     host.mount({"/srv": mounted} if mounted else {})
     assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == expected
+
+
+@pytest.mark.parametrize(
+    ("files", "warnings"),
+    [
+        (fstab(options="_netdev"), 1),
+        (fstab(options="_netdev") | {f"{WANTS}/remote-fs.target": ""}, 0),
+        (fstab("server:/export", "_netdev", "nfs"), 0),
+        (unit("Options=_netdev"), 0),
+    ],
+)
+async def test_the_target_of_network_mounts_must_be_enabled(host, files, warnings):
+    host.change(files | {f"{UNITS}/remote-fs.target": ""})
+    facts = await MountReader(host.audit_host()).read(True)
+    assert len(list(services(evidence_of(n1=[facts])))) == warnings
 
 
 async def paste_cures(host, codes):
