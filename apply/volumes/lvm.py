@@ -31,6 +31,9 @@ AUTOACTIVATION_FLAG_VERSION = (2, 3, 12)
 """The first LVM version in which autoactivation can be disabled per volume group."""
 DEVICES_OPTION_VERSION = (2, 3, 12)
 """The first LVM version with the option `--devices`."""
+EVENTS_ONLY_VERSION = (2, 3, 15)
+"""The first LVM version that activates volumes at boot only after udev's events."""
+VOLUME_FLAG, SKIP_FLAG, AUTOMATIC_LIST = "lv_autoactivation", "lv_skip_activation", "auto_activation_volume_list"
 
 _VERSION = re.compile(r"LVM version:\s*(\d+)\.(\d+)\.(\d+)")
 
@@ -102,19 +105,31 @@ class Lvm:
 
     async def autoactivated(self, devices: Sequence[str] = ()) -> set[str]:
         """Return the volumes on these devices, or on all, that the metadata and lvm.conf allow LVM to autoactivate, as `group/volume`."""
-        volume_list = await self._setting("activation/auto_activation_volume_list")
-        listed = set(re.findall(r'"([^"]*)"', volume_list or ""))
-        flags = (AUTOACTIVATION, "lv_autoactivation") if await self.supports_autoactivation_flag() else ()
-        volumes = set()
-        fields = ("vg_name", "lv_name", "vg_tags", "lv_tags", "lv_skip_activation", *flags)
+        obstacles = await self._activation_obstacles(devices, [AUTOMATIC_LIST])
+        return {name for name, of_volume in obstacles.items() if not of_volume}
+
+    async def boot_obstacles(self) -> dict[str, list[str]]:
+        """Return the flags and the settings of lvm.conf that keep the next boot from activating each volume, by `group/volume`."""
+        obstacles = await self._activation_obstacles((), [AUTOMATIC_LIST, "volume_list"])
+        if await self._read_version() >= EVENTS_ONLY_VERSION and await self._setting("global/event_activation") == "0":
+            return {name: [*of_volume, "event_activation"] for name, of_volume in obstacles.items()}
+        return obstacles
+
+    async def _activation_obstacles(self, devices: Sequence[str], lists: Sequence[str]) -> dict[str, list[str]]:
+        """Return the fields of each volume's report, and those of these `lists` in lvm.conf, that forbid its autoactivation."""
+        settings = {name: await self._setting(f"activation/{name}") for name in lists}
+        allowed = {name: set(re.findall(r'"([^"]*)"', text)) for name, text in settings.items() if text is not None}
+        flags = (AUTOACTIVATION, VOLUME_FLAG) if await self.supports_autoactivation_flag() else ()
+        obstacles = {}
+        fields = ("vg_name", "lv_name", "vg_tags", "lv_tags", SKIP_FLAG, *flags)
         for row in await self.rows("lvs", fields, *(() if devices else ("--readonly",)), only=devices):
             name = f"{row['vg_name']}/{row['lv_name']}"
             tags = [f"@{tag}" for tag in f"{row['vg_tags']},{row['lv_tags']}".split(",") if tag]
-            may_match_host_tag = bool(tags) and "@*" in listed
-            is_allowed = volume_list is None or may_match_host_tag or not listed.isdisjoint((row["vg_name"], name, *tags))
-            if is_allowed and all(row[flag] for flag in flags) and not row["lv_skip_activation"]:
-                volumes.add(name)
-        return volumes
+            names = {row["vg_name"], name, *tags, *(["@*"] if tags else [])}  # `@*` matches if the host has the same tag
+            obstacles[name] = [flag for flag in flags if not row[flag]]
+            obstacles[name] += [SKIP_FLAG] if row[SKIP_FLAG] else []
+            obstacles[name] += [setting for setting, listed in allowed.items() if listed.isdisjoint(names)]
+        return obstacles
 
     async def _setting(self, name: str) -> str | None:
         """Return a value from this host's lvm.conf, or None if it is not set."""

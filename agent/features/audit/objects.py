@@ -91,6 +91,7 @@ OBJECTS: Mapping[Code, Objects] = {
     mounts.MOUNT_WITHOUT_NETDEV: Objects("mount"),
     mounts.MOUNT_SOURCE_WRONG: Objects("mount"),
     mounts.VG_HIDDEN: Objects("volume group"),
+    mounts.VOLUME_NOT_ACTIVATED: Objects("logical volume"),
     mounts.LUN_MISSING_AFTER_BOOT: Objects("needed LUN"),
     SINGLE_POINT_OF_FAILURE: ATTACHMENTS,
     files.HOST_PROBLEM: HOSTS,

@@ -45,6 +45,15 @@ class MountFacts(Facts, frozen=True):
     """The unit that mounts the entries with `_netdev`, if fstab has such an entry on a LUN."""
 
 
+class NeededVolume(Detail, frozen=True):
+    """An active logical volume that an entry needs at boot."""
+
+    name: str = ""
+    obstacles: Sequence[str] = ()
+    """The fields of `lvs` and the settings of lvm.conf that keep the next boot from activating it."""
+    doubt: str = ""
+
+
 class NeededGroup(Detail, frozen=True):
     """An active volume group that the host mounts, or that a storage names."""
 
@@ -53,6 +62,9 @@ class NeededGroup(Detail, frozen=True):
     hidden: bool = False
     """Whether LVM does not find all of the group's physical volumes."""
     doubt: str = ""
+    volumes: Sequence[NeededVolume] = ()
+    has_storage: bool = False
+    """Whether a storage names the group, so that another program may manage its metadata. It is set only with `volumes`."""
 
 
 class NeededGroupFacts(Facts, frozen=True):

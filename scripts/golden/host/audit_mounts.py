@@ -4,8 +4,10 @@ from collections.abc import Iterator
 
 import msgspec
 
+from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.mounts import (
+    EARLY_SWAP,
     NO_NETDEV,
     PATH_DEVICE,
     AbsentLun,
@@ -14,6 +16,7 @@ from apply.cells.audit.mounts import (
     NeededGroup,
     NeededGroupFacts,
     NeededLunFacts,
+    NeededVolume,
 )
 from apply.volumes.boot.needs import Need, NeedKind
 
@@ -24,10 +27,19 @@ FACTS = (
         [
             MountEntry("/etc/fstab", "/dev/sda", "/srv", [_LUN], PATH_DEVICE, f"/dev/disk/by-id/dm-uuid-mpath-{_LUN}", True, NO_NETDEV),
             MountEntry("/etc/fstab", "LABEL=old", "/old", [_OTHER], source_doubt="a reason", order_doubt="another reason"),
+            MountEntry("/etc/fstab", "/srv/file", "swap area /srv/file", [_LUN], order_fault=EARLY_SWAP, depends_on="/srv"),
         ],
         "/etc/crypttab (Permission denied) cannot be read",
+        Service("remote-fs.target", Start.DISABLED),
     ),
-    NeededGroupFacts([NeededGroup("data", [_LUN], hidden=True), NeededGroup("old", [_OTHER], doubt="a reason")], "another reason"),
+    NeededGroupFacts(
+        [
+            NeededGroup("data", [_LUN], hidden=True, volumes=[NeededVolume("files", doubt="a reason")]),
+            NeededGroup("old", [_OTHER], doubt="a reason"),
+            NeededGroup("vms", [_LUN], volumes=[NeededVolume("files", ["lv_skip_activation"])], has_storage=True),
+        ],
+        "another reason",
+    ),
     NeededLunFacts(1, [AbsentLun(_OTHER, ["/old", "VM 150"], _BOOT, "a reason")], [(_LUN, "/srv")], "another reason"),
 )
 NEEDS = [

@@ -22,6 +22,12 @@ VG_HIDDEN = AUDIT_MOUNTS_CODES.warning(
     "LVM findet eine aktive Volume Group nicht mehr",
     "Make `filter` and `global_filter` in /etc/lvm/lvm.conf accept the group's maps, or add them to LVM's devices file",
 )
+VOLUME_NOT_ACTIVATED = AUDIT_MOUNTS_CODES.warning(
+    "volume-not-activated",
+    "LVM would not activate a logical volume that the boot needs",
+    "LVM würde ein Logical Volume nicht aktivieren, das beim Booten benötigt wird",
+    "If a service activates the volume, accept this warning. Otherwise allow its autoactivation, but not that of guests' volumes",
+)
 LUN_MISSING_AFTER_BOOT = AUDIT_MOUNTS_CODES.error(
     "lun-missing-after-boot",
     "a LUN that the host needs did not come back after the boot",

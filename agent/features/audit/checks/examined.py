@@ -37,3 +37,10 @@ def examined_maps(evidence: AuditEvidence, node: str, unchecked: Collection[Coll
         if is_working(situation):
             count += len(wwids) - (len(excluded.intersection(wwids)) if excluded else 0)
     yield from examined(node, count)
+
+
+def totals(node: str, objects: int, unknown: str) -> Iterator[Examined | NotChecked]:
+    """Yield the number of examined objects, and the reason why the node may have more."""
+    yield from examined(node, objects)
+    if unknown:
+        yield NotChecked(node, unknown)

@@ -3,7 +3,9 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
-from agent.features.audit.check import Check, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
+from agent.features.audit.checks import volumes
+from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.mounts import (
@@ -17,7 +19,6 @@ from apply.cells.audit.mounts import (
     AbsentLun,
     MountEntry,
     MountFacts,
-    NeededGroupFacts,
     NeededLunFacts,
 )
 from apply.cells.audit.names import NameFacts
@@ -39,13 +40,6 @@ _SOURCE_FAULTS = {
 def _lacks_paths(evidence: AuditEvidence, node: str, luns: Iterable[str]) -> bool:
     cells = (evidence.cells.cell(node, MULTIPATH_MAP, wwid) for wwid in luns)
     return any(cell is not None and not STOPS_IO.isdisjoint(cell.reasons) for cell in cells)
-
-
-def _totals(node: str, examined: int, unknown: str) -> Iterator[Result]:
-    if examined:
-        yield Examined(node, examined)
-    if unknown:
-        yield NotChecked(node, unknown)
 
 
 def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
@@ -72,7 +66,7 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
             elif entry.order_fault:
                 yield Note(node, f"{problem}. The boot continues, but nothing orders the entry after the iSCSI login", entry.luns)
             examined += 1
-        yield from _totals(node, examined, facts.unknown)
+        yield from totals(node, examined, facts.unknown)
 
 
 def _sources(evidence: AuditEvidence) -> Iterator[Result]:
@@ -96,7 +90,7 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
                 yield NotChecked(node, NO_WORKING_PATH, entry.luns)
             else:
                 examined += 1
-        yield from _totals(node, examined, facts.unknown)
+        yield from totals(node, examined, facts.unknown)
 
 
 def _source_cure(entry: MountEntry) -> str:
@@ -113,22 +107,6 @@ def _edit(change: str, command: str = "") -> str:
     return f"{change}{example}. Then run `systemctl daemon-reload`"
 
 
-def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
-    for node, facts in evidence.facts(NeededGroupFacts).items():
-        for group in facts.groups:
-            if group.doubt:
-                yield NotChecked(node, f"volume group {group.name}: {group.doubt}", group.luns)
-            elif group.hidden:
-                cure = (
-                    "Make `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf accept the group's devices, for example with "
-                    f'"a|^/dev/disk/by-id/dm-uuid-.*mpath-{"".join(group.luns[:1])}$|" as the first pattern. If LVM uses a devices file, '
-                    "add the devices with lvmdevices instead. Then check that `vgs --readonly` lists the group without a warning"
-                )
-                problem = f"volume group {group.name} is active, but LVM does not find all of its devices"
-                yield Warn(node, problem, cure, group.luns, group.name)
-        yield from _totals(node, sum(not group.doubt for group in facts.groups), facts.unknown)
-
-
 def _missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(NeededLunFacts).items():
         # An acceptance is stored with the last boot that had the LUN, so it does not cover a later loss.
@@ -142,7 +120,7 @@ def _missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
             users = abbreviate_list(sorted({user for lun in luns for user in lun.users}), 4)
             problem = f"the {'LUN' if len(luns) == 1 else 'LUNs'} of {users} did not come back after the boot"
             yield Warn(node, problem, luns=[lun.wwid for lun in luns], key=last_boot, broken=broken)
-        yield from _totals(node, facts.present + sum(map(len, alike.values())), facts.unknown)
+        yield from totals(node, facts.present + sum(map(len, alike.values())), facts.unknown)
 
 
 def _has_other_problem(evidence: AuditEvidence, node: str, wwid: str) -> bool:
@@ -175,15 +153,7 @@ CHECKS: tuple[Check, ...] = (
         needs=(MountFacts,),
         about_boot=True,
     ),
-    Check(
-        codes.VG_HIDDEN,
-        "LVM finds the volume groups that the host needs",
-        "LVM findet die Volume Groups, die der Host benötigt",
-        "After a reboot, the group's volumes are not activated",
-        _hidden_groups,
-        needs=(NeededGroupFacts,),
-        about_boot=True,
-    ),
+    *volumes.CHECKS,
     Check(
         codes.LUN_MISSING_AFTER_BOOT,
         "The LUNs that the host needs came back after the last boot",

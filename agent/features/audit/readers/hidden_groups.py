@@ -1,18 +1,19 @@
-"""The reader of whether LVM still finds the active volume groups that the host needs.
+"""The reader of whether LVM still finds the active volume groups that the host needs, and would activate their volumes at boot.
 
 It asks LVM instead of interpreting filters and the devices file. Other groups are left out, because oVirt hides its groups on purpose.
 """
 
 import os
 import socket
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
+from agent.features.audit.readers.mount_order import INITRAMFS_MOUNTS
 from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts
 from agent.features.audit.readers.shared_groups import require_usable_lvm, storage_cfg_text
 from agent.host.readers.source import AuditHost, Source, root_of
-from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts
+from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import BaseVolumeGroupDetail
 from apply.health.identify_paths import identify_path
@@ -21,7 +22,7 @@ from apply.syntax.storage_cfg import read_storage_cfg
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.guest_groups import active_groups
 from apply.volumes.inventory.files import kernel_name
-from apply.volumes.inventory.model import vg_in_dm_name
+from apply.volumes.inventory.model import BlockDevice, lv_in_dm_name, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.lvm import Lvm
 from store.codes.host import PROGRAM_FAILED
@@ -30,6 +31,7 @@ from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.threads import run_in_thread
 
 UNREADABLE = "a LUN of the group is not known to have a working path"
+UNLISTED = "LVM does not list the volume"
 TOO_MANY = "there are more volume groups than the node can report"
 _GROUP_UUID = slice(len("LVM-"), len("LVM-") + 32)
 
@@ -52,10 +54,13 @@ class NeededGroupReader:
         # LVM does not find a group that it cannot read, whatever its settings are.
         readable = {uuid for uuid, group in groups.items() if all(map(self._is_readable, group.luns))}
         complete = await self._complete_groups() if readable else set()
+        obstacles = await Lvm(self._programs).boot_obstacles() if any(groups[uuid].volumes for uuid in readable & complete) else {}
         checked = []
         for uuid, group in sorted(groups.items()):
-            checked.append(replace(group, hidden=uuid not in complete) if uuid in readable else replace(group, doubt=UNREADABLE))
-        listed = fit_into_cell(checked, lambda group: group.hidden)
+            volumes = [_with_obstacles(volume, obstacles.get(f"{group.name}/{volume.name}")) for volume in group.volumes]
+            verdict = replace(group, hidden=uuid not in complete) if uuid in readable else replace(group, doubt=UNREADABLE)
+            checked.append(replace(verdict, volumes=volumes))
+        listed = fit_into_cell(checked, lambda group: group.hidden or any(volume.obstacles for volume in group.volumes))
         if len(listed) < len(checked):
             gaps.append(TOO_MANY)
         return NeededGroupFacts(listed, sanitize(gaps[0]) if gaps else "")
@@ -73,14 +78,19 @@ class NeededGroupReader:
         """Return the needed groups by UUID, and the reasons why there may be more. This call blocks."""
         inventory = Inventory(self._root)
         references, unread = read_boot_entries(self._root)
-        used = {kernel_name(item.device, self._root) for item in references if item.entry and item.entry.starts_at_boot}
-        used.update(Backings(inventory, identify_path).own_mounts())
+        backings = Backings(inventory, identify_path)
+        of_entries = {kernel_name(item.device, self._root) for item in references if item.entry and item.entry.starts_at_boot}
+        used = of_entries.union(backings.own_mounts())
+        of_entries -= {backings.mounts.get(where, "") for where in INITRAMFS_MOUNTS}  # the initramfs has its own rules
         groups = {}
         for group in active_groups(inventory):
             name = vg_in_dm_name(group.volumes[0].name)
             if name in of_storages or any(device.kernel in used for device in (*group.volumes, *inventory.above(group.volumes))):
                 luns = sorted({sanitize(device.wwid) for device in group.below if device.wwid})
-                groups[group.volumes[0].uuid[_GROUP_UUID]] = NeededGroup(sanitize(name), luns)
+                needed = [volume for volume in group.volumes if _carries(inventory, volume, of_entries)]
+                volumes = [NeededVolume(sanitize(lv_in_dm_name(volume.name))) for volume in needed]
+                has_storage = bool(volumes) and name in of_storages
+                groups[group.volumes[0].uuid[_GROUP_UUID]] = NeededGroup(sanitize(name), luns, volumes=volumes, has_storage=has_storage)
         return groups, describe_unread([*unread, *inventory.unread])
 
     def _is_readable(self, wwid: str) -> bool:
@@ -94,6 +104,17 @@ class NeededGroupReader:
             raise UnavailableError("LVM shows its volume groups only to root", code=PROGRAM_FAILED)
         rows = await Lvm(self._programs).rows("vgs", ("vg_uuid", "vg_missing_pv_count"), "--readonly", "--foreign", "--shared", only=())
         return {row["vg_uuid"].replace("-", "") for row in rows if row["vg_missing_pv_count"] == "0"}
+
+
+def _carries(inventory: Inventory, device: BlockDevice, sources: Collection[str]) -> bool:
+    """Return whether a device is one of the `sources`, or lies below one. LVM itself activates the volumes below a volume."""
+    return device.kernel in sources or any(
+        not holder.volume and _carries(inventory, holder, sources) for holder in inventory.holders(device)
+    )
+
+
+def _with_obstacles(volume: NeededVolume, obstacles: Sequence[str] | None) -> NeededVolume:
+    return replace(volume, doubt=UNLISTED) if obstacles is None else replace(volume, obstacles=obstacles)
 
 
 SOURCES: tuple[Source, ...] = (Source(NeededGroupFacts, NeededGroupReader),)

@@ -22,13 +22,14 @@ DEAD = Cell(MULTIPATH_MAP, WWID, "failed", (NO_PATHS,), {"paths": no_paths()})
 
 
 class MountHost(BootHost):
-    """It is also its own runner of programs, with an LVM that lists `groups`."""
+    """It is also its own runner of programs, with an LVM that lists `groups` and `volumes`."""
 
     def __init__(self, root):
         super().__init__(root)
         self.device(9, "other", f"mpath-{OTHER}", "sdc")
         self.change({"dev/sda": "", "dev/sdz1": "", "dev/disk/by-uuid/u1": Path("dev/dm-0")})
         self.records, self.cells, self.groups, self.ran_lvm = MemoryRecords(), {"n1": [WORKING]}, [], False
+        self.volumes, self.lvm_conf, self.lvm_version = [], {}, "2.03.31"
         self.access = SimpleNamespace(is_real=False, has_tools=True, is_proxmox_host=False, programs=self)
 
     def add_volume(self):
@@ -48,7 +49,13 @@ class MountHost(BootHost):
         if program != "lvm":
             return await HostProgramRunner().run(program, *arguments, seconds=seconds)
         self.ran_lvm = True
+        if arguments[0] == "lvmconfig":
+            return ProgramOutput(0 if arguments[1] in self.lvm_conf else 5, f"name={self.lvm_conf.get(arguments[1])}", "")
+        if arguments[0] == "version":
+            return ProgramOutput(0, f"LVM version: {self.lvm_version}", "")
         assert "--readonly" in arguments
+        if arguments[0] == "lvs":
+            return ProgramOutput(0, json.dumps({"report": [{"lv": self.volumes}]}), "")
         return ProgramOutput(5 if self.groups is None else 0, json.dumps({"report": [{"vg": self.groups}]}), "")
 
     def audit_host(self):

@@ -3,15 +3,20 @@
 import pytest
 
 from agent.features.audit.readers.hidden_groups import NeededGroupReader
-from store.codes.audit.mounts import VG_HIDDEN
+from store.codes.audit.mounts import VG_HIDDEN, VOLUME_NOT_ACTIVATED
 from store.codes.maps import IO_HANGS
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from tests.agent.features.audit.mount_host import DEAD, GROUP_UUID, OTHER, MountHost, verdict
+from tests.agent.pasting import commands_in
 
 pytestmark = pytest.mark.anyio
 
 FOUND = {"vg_uuid": f"{GROUP_UUID[:6]}-{GROUP_UUID[6:]}", "vg_missing_pv_count": "0"}
+
+VOLUME = {"vg_name": "vg", "lv_name": "lv", "vg_autoactivation": "enabled", "lv_autoactivation": "enabled"}
+VOLUME |= {"vg_tags": "", "lv_tags": "", "lv_skip_activation": ""}
+SKIPPED = VOLUME | {"lv_skip_activation": "skip activation"}
 
 
 @pytest.fixture
@@ -86,3 +91,61 @@ async def test_a_report_without_root_is_no_verdict(host, monkeypatch):
     monkeypatch.setattr("os.geteuid", lambda: 1000)
     with pytest.raises(UnavailableError):
         await reader.read(True)
+
+
+async def activation_results(host, volume, source="/dev/vg/lv"):
+    host.groups, host.volumes = [FOUND], [volume]
+    host.change({"etc/fstab": f"{source} /srv ext4 _netdev"})
+    return host.run_check(VOLUME_NOT_ACTIVATED, await NeededGroupReader(host.audit_host()).read(True))
+
+
+@pytest.mark.parametrize(
+    ("volume", "lvm_conf", "expected"),
+    [
+        (VOLUME, {}, "passed"),
+        (SKIPPED, {}, "Warn"),
+        (VOLUME | {"lv_autoactivation": ""}, {}, "Warn"),
+        (VOLUME | {"vg_autoactivation": ""}, {}, "Warn"),
+        (VOLUME, {"activation/auto_activation_volume_list": '["pve"]'}, "Warn"),
+        (VOLUME, {"activation/auto_activation_volume_list": '["vg/lv"]'}, "passed"),
+        (VOLUME, {"activation/volume_list": '["pve"]'}, "Warn"),
+        (VOLUME | {"lv_tags": "n1"}, {"activation/volume_list": '["@*"]'}, "passed"),
+        (VOLUME, {"global/event_activation": "0"}, "Warn"),
+        (VOLUME | {"lv_name": "other"}, {}, "NotChecked"),
+    ],
+)
+async def test_lvm_must_activate_the_volume_of_an_entry(host, volume, lvm_conf, expected):
+    host.lvm_conf = lvm_conf
+    assert verdict(await activation_results(host, volume)) == expected
+
+
+async def test_an_older_lvm_activates_without_events(host):
+    host.lvm_conf, host.lvm_version = {"global/event_activation": "0"}, "2.03.14"
+    assert verdict(await activation_results(host, VOLUME)) == "passed"
+
+
+@pytest.mark.parametrize(("uuid", "expected"), [("CRYPT-LUKS2-0123-upper", "Warn"), (f"LVM-{GROUP_UUID}{'c' * 32}", "NotChecked")])
+async def test_a_volume_below_an_entry_is_needed_unless_lvm_activates_it_itself(host, uuid, expected):
+    host.device(3, "vg-upper", uuid, "dm-2")
+    results = await activation_results(host, SKIPPED, "/dev/mapper/vg-upper")
+    assert [type(result).__name__ for result in results if verdict([result]) != "passed"] == [expected]
+
+
+@pytest.mark.parametrize(("where", "source"), [("/", "/dev/vg/lv"), ("/srv", "/dev/sdz1")])
+async def test_the_root_volume_and_a_volume_without_an_entry_need_no_autoactivation(host, where, source):
+    host.mount({where: "dm-2"})
+    assert await activation_results(host, SKIPPED, source) == []
+
+
+@pytest.mark.parametrize(
+    ("volume", "storages", "commands"),
+    [
+        (SKIPPED, [], [["lvchange", "--setactivationskip", "n", "--", "vg/lv"]]),
+        (SKIPPED | {"vg_autoactivation": ""}, [], []),
+        (SKIPPED, [Cell(STORAGE, "vms", "healthy", (), {"type": "lvm", "vg": "vg"})], []),
+    ],
+)
+async def test_a_command_changes_only_the_volume_and_no_group_of_a_storage(host, volume, storages, commands):
+    host.cells["n1"] += storages
+    warning, _ = await activation_results(host, volume)
+    assert commands_in(warning.cure) == commands

@@ -1,0 +1,80 @@
+"""The checks that LVM finds the host's volume groups after a reboot, and activates the volumes that the boot mounts."""
+
+from collections.abc import Iterator
+
+from agent.features.audit.check import Check, NotChecked, Result, Warn
+from agent.features.audit.checks.examined import totals
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
+from apply.volumes.lvm import SKIP_FLAG, VOLUME_FLAG
+from apply.volumes.vg_report import AUTOACTIVATION
+from store.codes.audit import mounts as codes
+from store.shell import shell_command
+
+_FLAGS = {SKIP_FLAG: "its activation skip flag", VOLUME_FLAG: "its autoactivation flag", AUTOACTIVATION: "its group's autoactivation flag"}
+_VOLUME_OPTIONS = {SKIP_FLAG: ("--setactivationskip", "n"), VOLUME_FLAG: ("--setautoactivation", "y")}
+
+
+def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(NeededGroupFacts).items():
+        for group in facts.groups:
+            if group.doubt:
+                yield NotChecked(node, f"volume group {group.name}: {group.doubt}", group.luns)
+            elif group.hidden:
+                cure = (
+                    "Make `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf accept the group's devices, for example with "
+                    f'"a|^/dev/disk/by-id/dm-uuid-.*mpath-{"".join(group.luns[:1])}$|" as the first pattern. If LVM uses a devices file, '
+                    "add the devices with LVM's command lvmdevices instead. "
+                    "Then check that `vgs --readonly` lists the group without a warning"
+                )
+                problem = f"volume group {group.name} is active, but LVM does not find all of its devices"
+                yield Warn(node, problem, cure, group.luns, group.name)
+        yield from totals(node, sum(not group.doubt for group in facts.groups), facts.unknown)
+
+
+def _inactive_volumes(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(NeededGroupFacts).items():
+        examined = 0
+        needed = [(group, volume) for group in facts.groups for volume in group.volumes]
+        for group, volume in needed:
+            name = f"{group.name}/{volume.name}"
+            if doubt := group.doubt or volume.doubt or ("see the warning vg-hidden" if group.hidden else ""):
+                yield NotChecked(node, f"logical volume {name}: {doubt}", group.luns)
+                continue
+            examined += 1
+            if volume.obstacles:
+                causes = " and ".join(_FLAGS.get(obstacle, f"{obstacle} in lvm.conf") for obstacle in volume.obstacles)
+                problem = f"the boot needs the logical volume {name}, but LVM would not activate it because of {causes}"
+                yield Warn(node, problem, _activation_cure(group, volume), group.luns, name)
+        yield from totals(node, examined, facts.unknown)
+
+
+def _activation_cure(group: NeededGroup, volume: NeededVolume) -> str:
+    """Return a cure. It has no command that would activate other volumes, or change a storage's metadata without its lock."""
+    if group.has_storage or not _VOLUME_OPTIONS.keys() >= set(volume.obstacles):
+        return ""
+    commands = [shell_command("lvchange", *_VOLUME_OPTIONS[flag], "--", f"{group.name}/{volume.name}") for flag in volume.obstacles]
+    steps = " and ".join(f"`{command}`" for command in commands)
+    return f"If a service activates it, accept this warning. Otherwise run {steps}. Every host that sees the group then activates it"
+
+
+CHECKS: tuple[Check, ...] = (
+    Check(
+        codes.VG_HIDDEN,
+        "LVM finds the volume groups that the host needs",
+        "LVM findet die Volume Groups, die der Host benötigt",
+        "After a reboot, the group's volumes are not activated",
+        _hidden_groups,
+        needs=(NeededGroupFacts,),
+        about_boot=True,
+    ),
+    Check(
+        codes.VOLUME_NOT_ACTIVATED,
+        "LVM activates the logical volumes that the boot mounts",
+        "LVM aktiviert die Logical Volumes, die beim Booten eingehängt werden",
+        "After a reboot, the file system is not mounted, and the boot waits for it",
+        _inactive_volumes,
+        needs=(NeededGroupFacts,),
+        about_boot=True,
+    ),
+)
