@@ -13,6 +13,7 @@ from store.health.detail import Detail
 UNLIMITED = -1
 NOT_ALLOWED = "wwids"
 RENAMED = "renamed"
+NO_PARTITIONS = "skip_kpartx"
 FIRMWARE, PROXMOX, LIBVIRT = "firmware", "proxmox", "libvirt"
 
 
@@ -122,7 +123,7 @@ class LunGroup(Detail, frozen=True):
     queue_seconds: int | None = None
     """How long I/O is queued without a path: 0, a number of seconds, `UNLIMITED`, or None if that is unknown."""
     obstacle: str = ""
-    """Why a map in use would not be created again as it is: `NOT_ALLOWED`, `RENAMED`, or the file and line of a blacklist rule."""
+    """Why a map in use would not return as it is: `NOT_ALLOWED`, `RENAMED`, `NO_PARTITIONS`, or the file and line of a blacklist rule."""
     uplink: Uplink | None = None
     luns: Sequence[str] = ()
     only_iscsi: bool | None = None

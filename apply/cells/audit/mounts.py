@@ -8,7 +8,8 @@ from store.health.detail import Detail
 
 NO_NETDEV, OPTIONAL_NO_NETDEV, EARLY_SWAP = "no-netdev", "optional-no-netdev", "early-swap"
 """The faults of an entry on iSCSI. The boot does not wait for an optional one. For swap, older versions of systemd ignore `_netdev`."""
-PATH_DEVICE, KERNEL_NAME, MISSING, ELSEWHERE = "path-device", "kernel-name", "missing", "elsewhere"
+PATH_DEVICE, KERNEL_NAME, MISSING, ELSEWHERE, OTHER_TYPE = "path-device", "kernel-name", "missing", "elsewhere", "other-type"
+NOT_OPENED = "not-opened"
 """The faults of an entry's source."""
 STARTING = "the host is still starting"
 """The doubt about a LUN that may only be late."""
@@ -43,6 +44,9 @@ class MountFacts(Facts, frozen=True):
     """The reason why there may be further entries."""
     starter: Service = Service()
     """The unit that mounts the entries with `_netdev`, if fstab has such an entry on a LUN."""
+    guest_disks: Sequence[MountEntry] = ()
+    """The disks on LUNs of the guests that start at boot. The `target` of each is its guest."""
+    guests_unknown: str = ""
 
 
 class NeededVolume(Detail, frozen=True):
@@ -63,6 +67,8 @@ class NeededGroup(Detail, frozen=True):
     """Whether LVM does not find all of the group's physical volumes."""
     doubt: str = ""
     volumes: Sequence[NeededVolume] = ()
+    devices: Sequence[str] = ()
+    """The lasting names of the physical volumes with active logical volumes, if the group is hidden."""
     has_storage: bool = False
     """Whether a storage names the group, so that another program may manage its metadata. It is set only with `volumes`."""
 

@@ -4,7 +4,7 @@ import errno
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, UNLIMITED
+from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED, UNLIMITED
 from apply.config.checks.blacklist import blacklisted_unmanaged_maps
 from apply.config.host_facts import ReportedLun
 from apply.files.allow_list_file import read_allow_list
@@ -30,7 +30,10 @@ def map_obstacles(snapshot: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
     }
     statements = {file: read_conf(text).children for file, text in files.items()}
     everything = [statement for of_file in statements.values() for statement in of_file]
-    obstacles = dict.fromkeys(_renamed_maps(snapshot, Statement("", None, children=everything), paths), RENAMED)
+    merged = Statement("", None, children=everything)
+    settings = _settings_by_lun(snapshot, merged)
+    obstacles = {wwid: NO_PARTITIONS for wwid, of_lun in settings.items() if of_lun.get("skip_kpartx") in ("yes", "1")}
+    obstacles |= dict.fromkeys(_renamed_maps(snapshot, merged, settings, paths), RENAMED)
     if mode not in ("no", "off", "greedy"):
         for wwid in reports.keys() - read_allow_list(paths.wwids).active:
             if mode == "strict" or len(reports[wwid][0].devnodes) == 1:
@@ -48,22 +51,27 @@ def next_find_multipaths(snapshot: DaemonSnapshot, files: Mapping[str, str]) -> 
     return host_value(files)[0] or snapshot.config.merged("defaults").get("find_multipaths", "strict")
 
 
-def _renamed_maps(snapshot: DaemonSnapshot, files: Statement, paths: HostPaths) -> Iterator[str]:
-    """Yield the WWIDs of the maps whose current names the files do not assign. `files` has the sections of all files."""
-    defaults, sections = files.merged("defaults"), files.luns()
-    if Path(defaults.get("config_dir") or paths.conf_dir) != paths.conf_dir:
-        raise OSError(errno.ENOTSUP, "the audit does not read a custom config_dir", defaults["config_dir"])
-    by_model = {}
+def _settings_by_lun(snapshot: DaemonSnapshot, files: Statement) -> dict[str, Mapping[str, str]]:
+    """Return the settings that each map gets after a reboot. `files` has the sections of all files."""
+    by_model, sections = {}, files.luns()
     for model in {mpath.device for mpath in snapshot.maps.values()}:
         # Only multipathd knows the built-in entries, some of which turn friendly names off.
         by_model[model] = effective_lun_settings(files, array_settings(snapshot.config, *model) | array_settings(files, *model), {})
+    return {wwid: {**by_model[mpath.device], **sections.get(wwid, {})} for wwid, mpath in snapshot.maps.items()}
+
+
+def _renamed_maps(snapshot: DaemonSnapshot, files: Statement, settings: Mapping[str, Mapping[str, str]], paths: HostPaths) -> Iterator[str]:
+    """Yield the WWIDs of the maps whose current names the files do not assign."""
+    defaults, sections = files.merged("defaults"), files.luns()
+    if Path(defaults.get("config_dir") or paths.conf_dir) != paths.conf_dir:
+        raise OSError(errno.ENOTSUP, "the audit does not read a custom config_dir", defaults["config_dir"])
     bindings: dict[str, str] | None = None
-    for wwid, mpath in snapshot.maps.items():
+    for wwid in snapshot.maps:
         own, name = sections.get(wwid, {}), snapshot.names[wwid]
         if "alias" in own:
             # If multipathd has read the alias and could not use it, the same happens after a reboot.
             keeps_name = own["alias"] in (name, snapshot.luns.get(wwid, {}).get("alias"))
-        elif uses_friendly_names({**by_model[mpath.device], **own}):
+        elif uses_friendly_names(settings[wwid]):
             if bindings is None:
                 bindings = _read_bindings(paths, snapshot.config.merged("defaults").get("bindings_file", ""))
             keeps_name = bindings.get(wwid) == name
@@ -94,6 +102,13 @@ def has_users(inventory: Inventory, mpath: BlockDevice) -> bool:
     if any(not device.wwid or inventory.uses(device, ()) for device in devices):
         return True
     return any(not process.is_probe for device in devices for process in inventory.processes.openers(device.number))
+
+
+def has_mounted_partition(inventory: Inventory, mpath: BlockDevice) -> bool:
+    """Return whether the host has mounted a partition of a map, or a device above one. A guest's partitions are not mounted."""
+    partitions = [holder for holder in inventory.holders(mpath) if holder.wwid]
+    mounted = set(inventory.mount_sources().values())
+    return any(device.kernel in mounted for device in (*partitions, *inventory.above(partitions)))
 
 
 def queue_seconds(snapshot: DaemonSnapshot) -> dict[str, int | None]:

@@ -8,6 +8,7 @@ from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.mounts import (
     EARLY_SWAP,
+    KERNEL_NAME,
     NO_NETDEV,
     PATH_DEVICE,
     AbsentLun,
@@ -31,10 +32,12 @@ FACTS = (
         ],
         "/etc/crypttab (Permission denied) cannot be read",
         Service("remote-fs.target", Start.DISABLED),
+        [MountEntry(source="/dev/dm-3", target="VM 150", luns=[_LUN], source_fault=KERNEL_NAME)],
+        "a reason",
     ),
     NeededGroupFacts(
         [
-            NeededGroup("data", [_LUN], hidden=True, volumes=[NeededVolume("files", doubt="a reason")]),
+            NeededGroup("data", [_LUN], hidden=True, volumes=[NeededVolume("files", [], doubt="a reason")], devices=["/dev/mapper/opened"]),
             NeededGroup("old", [_OTHER], doubt="a reason"),
             NeededGroup("vms", [_LUN], volumes=[NeededVolume("files", ["lv_skip_activation"])], has_storage=True),
         ],

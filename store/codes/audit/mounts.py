@@ -16,6 +16,13 @@ MOUNT_SOURCE_WRONG = AUDIT_MOUNTS_CODES.warning(
     "die Quelle eines Mounts würde nach einem Neustart fehlen oder ein anderes Gerät sein",
     "Use the map or the UUID of the file system as the entry's source, then run `systemctl daemon-reload`",
 )
+GUEST_DISK_UNSTABLE = AUDIT_MOUNTS_CODES.warning(
+    "guest-disk-unstable",
+    "a guest's disk has a name that does not last, or that is one path of a map",
+    "der Name des Datenträgers eines Gasts ist nicht dauerhaft oder nur ein Pfad einer Map",
+    "In the guest's configuration, use the intended LUN's name in /dev/disk/by-id that begins with dm-uuid. "
+    "The present name may already lead to another LUN",
+)
 VG_HIDDEN = AUDIT_MOUNTS_CODES.warning(
     "vg-hidden",
     "LVM no longer finds an active volume group",

@@ -57,7 +57,7 @@ def every_change_is_sent_immediately(patch: Patch) -> None:
 
 def maintenance_resolves_problems(patch: Patch) -> None:
     update = ProblemTracker.update
-    patch.setattr(ProblemTracker, "update", lambda *arguments, healthy, maintenance: update(*arguments, healthy=healthy))
+    patch.setattr(ProblemTracker, "update", lambda *arguments, maintenance, **options: update(*arguments, **options))
 
 
 def risk_ends_with_the_agent(patch: Patch) -> None:

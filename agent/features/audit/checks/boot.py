@@ -6,7 +6,7 @@ from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks import boot_logins
 from agent.features.audit.checks.examined import examined, examined_luns
 from agent.features.audit.evidence import AuditEvidence
-from apply.cells.audit.boot import NOT_ALLOWED, RENAMED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
+from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
 from apply.volumes.vg_commands import change_advice, stop_autoactivation
 from store.codes.audit import boot as codes
 from store.shell import shell_command
@@ -47,6 +47,10 @@ def _maps(evidence: AuditEvidence) -> Iterator[Result]:
                 "name",
                 consequence="After a reboot, users that refer to the map by this name may not start",
             )
+        elif group.obstacle == NO_PARTITIONS:
+            problem = "a partition of the map is mounted, but the files on disk set skip_kpartx for the map"
+            cure = "Set skip_kpartx to no for these LUNs, for example in their `multipath` sections"
+            yield Warn(node, problem, cure, group.luns, "partitions", consequence="After a reboot, the map has no partitions")
         elif group.obstacle:
             cure = "Narrow the rule, or add a rule of the same kind to `blacklist_exceptions`. Do not reconfigure multipathd before that"
             yield Warn(node, f"the map is in use, but the rule at {group.obstacle} blacklists its paths", cure, group.luns, "blacklist")

@@ -14,6 +14,8 @@ from apply.cells.audit.mounts import (
     KERNEL_NAME,
     MISSING,
     NO_NETDEV,
+    NOT_OPENED,
+    OTHER_TYPE,
     PATH_DEVICE,
     STARTING,
     AbsentLun,
@@ -34,6 +36,8 @@ _SOURCE_FAULTS = {
     KERNEL_NAME: "is a name that the kernel assigns again at each boot",
     MISSING: "does not exist",
     ELSEWHERE: "leads to another device than the one that is mounted there",
+    OTHER_TYPE: "has another type of file system than the entry names",
+    NOT_OPENED: "needs an encrypted volume that has no line in /etc/crypttab",
 }
 
 
@@ -80,8 +84,7 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
             if entry.source in without_map:
                 yield NotChecked(node, f"{entry.target}: see the warning name-without-map", entry.luns)
             elif entry.source_fault:
-                fault = _SOURCE_FAULTS.get(entry.source_fault, "has a fault that this version of Pathmesh does not know")
-                problem = f"the source of {entry.target} in {entry.file}, {entry.source}, {fault}"
+                problem = f"the source of {entry.target} in {entry.file}, {entry.source}, {_describe_fault(entry)}"
                 yield Warn(node, problem, _source_cure(entry), entry.luns, f"{entry.target} {entry.source_fault}")
                 examined += 1
             elif entry.source_doubt:
@@ -93,9 +96,31 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
         yield from totals(node, examined, facts.unknown)
 
 
+def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(MountFacts).items():
+        examined = 0
+        for disk in facts.guest_disks:
+            if disk.source_fault:
+                problem = f"{disk.target} starts at boot, and its disk {disk.source} {_describe_fault(disk)}"
+                yield Warn(node, problem, luns=disk.luns, key=f"{disk.target} {disk.source}")
+            elif _lacks_paths(evidence, node, disk.luns):
+                yield NotChecked(node, NO_WORKING_PATH, disk.luns)
+                continue
+            examined += 1
+        yield from totals(node, examined, facts.guests_unknown)
+
+
+def _describe_fault(entry: MountEntry) -> str:
+    return _SOURCE_FAULTS.get(entry.source_fault, "has a fault that this version of Pathmesh does not know")
+
+
 def _source_cure(entry: MountEntry) -> str:
     if entry.stable_source:
         return _edit(f"To keep the device that is mounted now, replace the source with {entry.stable_source}", use_stable_source(entry))
+    if entry.source_fault == OTHER_TYPE:
+        return _edit("Replace the entry's type with the one that `lsblk --fs` shows")
+    if entry.source_fault == NOT_OPENED:
+        return _edit("Add the volume to /etc/crypttab, with `_netdev` if it is on iSCSI. If you open it by hand, add `noauto` to the entry")
     if entry.source_fault == MISSING:
         return _edit("Restore the device, activate it if it is a logical volume, correct the source, or remove the entry")
     # The name may already belong to another LUN, so its present map is no safe replacement.
@@ -150,6 +175,15 @@ CHECKS: tuple[Check, ...] = (
         "Die Quellen der Mounts auf LUNs bleiben nach einem Neustart gleich",
         "After a reboot, the file system is not mounted, or another one is mounted in its place",
         _sources,
+        needs=(MountFacts,),
+        about_boot=True,
+    ),
+    Check(
+        codes.GUEST_DISK_UNSTABLE,
+        "The guests that start at boot use lasting names for their LUNs",
+        "Die Gäste, die beim Booten starten, verwenden dauerhafte Namen für ihre LUNs",
+        "After a reboot, the guest does not start, has no failover, or writes to another LUN",
+        _guest_disks,
         needs=(MountFacts,),
         about_boot=True,
     ),

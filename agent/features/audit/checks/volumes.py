@@ -21,15 +21,22 @@ def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
             if group.doubt:
                 yield NotChecked(node, f"volume group {group.name}: {group.doubt}", group.luns)
             elif group.hidden:
-                cure = (
-                    "Make `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf accept the group's devices, for example with "
-                    f'"a|^/dev/disk/by-id/dm-uuid-.*mpath-{"".join(group.luns[:1])}$|" as the first pattern. If LVM uses a devices file, '
-                    "add the devices with LVM's command lvmdevices instead. "
-                    "Then check that `vgs --readonly` lists the group without a warning"
-                )
                 problem = f"volume group {group.name} is active, but LVM does not find all of its devices"
-                yield Warn(node, problem, cure, group.luns, group.name)
+                yield Warn(node, problem, _visibility_cure(group), group.luns, group.name)
         yield from totals(node, sum(not group.doubt for group in facts.groups), facts.unknown)
+
+
+def _visibility_cure(group: NeededGroup) -> str:
+    """Return the cures for filters and for the devices file. Unlike vgimportdevices, lvmdevices does not write the group's metadata."""
+    if not group.devices:
+        return ""
+    patterns = ", ".join(f'"a|^{device}$|"' for device in group.devices)
+    additions = " and ".join(f"`{shell_command('lvm', 'lvmdevices', '--adddev', device)}`" for device in group.devices)
+    return (
+        f"If LVM uses the devices file /etc/lvm/devices/system.devices, run {additions}. "
+        f"Otherwise, add {patterns} at the start of `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf. "
+        "Then check that `vgs --readonly` lists the group without a warning"
+    )
 
 
 def _inactive_volumes(evidence: AuditEvidence) -> Iterator[Result]:

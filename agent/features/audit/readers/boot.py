@@ -12,12 +12,12 @@ from msgspec.structs import replace
 from agent.features.audit.readers.shared_groups import SharedGroupReader
 from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
-from apply.cells.audit.boot import BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
+from apply.cells.audit.boot import NO_PARTITIONS, BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
 from apply.files.allow_list_file import WwidsError
 from apply.host.iscsi.sessions import SessionDetail, session_details
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
-from apply.reconcile.maps.persistence import has_users, map_obstacles, queue_seconds
+from apply.reconcile.maps.persistence import has_mounted_partition, has_users, map_obstacles, queue_seconds
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.inspection.boot_files import read_references
 from apply.volumes.boot.guest_groups import active_groups, guest_groups
@@ -198,7 +198,11 @@ class BootLunReader:
             return {}, error.message
         inventory = Inventory(self._root)
         maps = [device for device in inventory.mapper_devices() if device.is_map and device.wwid in obstacles] if obstacles else []
-        in_use = {device.wwid: obstacles[device.wwid] for device in maps if has_users(inventory, device)}
+        in_use = {}
+        for device in maps:
+            is_affected = has_mounted_partition if obstacles[device.wwid] == NO_PARTITIONS else has_users
+            if is_affected(inventory, device):
+                in_use[device.wwid] = obstacles[device.wwid]
         return in_use, ", ".join(describe_unread(inventory.unread))
 
     async def _guest_groups(self, requested: bool) -> tuple[list[GuestGroup], str]:

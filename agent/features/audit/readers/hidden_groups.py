@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from msgspec.structs import replace
 
 from agent.features.audit.readers.mount_order import INITRAMFS_MOUNTS
-from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts
+from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts, stable_name
 from agent.features.audit.readers.shared_groups import require_usable_lvm, storage_cfg_text
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
@@ -59,7 +59,7 @@ class NeededGroupReader:
         for uuid, group in sorted(groups.items()):
             volumes = [_with_obstacles(volume, obstacles.get(f"{group.name}/{volume.name}")) for volume in group.volumes]
             verdict = replace(group, hidden=uuid not in complete) if uuid in readable else replace(group, doubt=UNREADABLE)
-            checked.append(replace(verdict, volumes=volumes))
+            checked.append(replace(verdict, volumes=volumes, devices=group.devices if verdict.hidden else ()))
         listed = fit_into_cell(checked, lambda group: group.hidden or any(volume.obstacles for volume in group.volumes))
         if len(listed) < len(checked):
             gaps.append(TOO_MANY)
@@ -90,7 +90,10 @@ class NeededGroupReader:
                 needed = [volume for volume in group.volumes if _carries(inventory, volume, of_entries)]
                 volumes = [NeededVolume(sanitize(lv_in_dm_name(volume.name))) for volume in needed]
                 has_storage = bool(volumes) and name in of_storages
-                groups[group.volumes[0].uuid[_GROUP_UUID]] = NeededGroup(sanitize(name), luns, volumes=volumes, has_storage=has_storage)
+                lower = {kernel for volume in group.volumes for kernel in inventory.below(volume.kernel)}
+                devices = [stable_name(device) for device in group.below if device.kernel in lower]
+                entry = NeededGroup(sanitize(name), luns, volumes=volumes, devices=sorted(filter(None, devices)), has_storage=has_storage)
+                groups[group.volumes[0].uuid[_GROUP_UUID]] = entry
         return groups, describe_unread([*unread, *inventory.unread])
 
     def _is_readable(self, wwid: str) -> bool:

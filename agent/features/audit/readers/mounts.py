@@ -10,10 +10,11 @@ from typing import TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from agent.features.audit.readers.boot_guests import read_boot_guests
 from agent.features.audit.readers.mount_order import INITRAMFS_MOUNTS, SWAP, dependents, order_verdict, waits_for_network
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Service
-from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, PATH_DEVICE, MountEntry, MountFacts
+from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, NOT_OPENED, OTHER_TYPE, PATH_DEVICE, MountEntry, MountFacts
 from apply.health.identify_paths import identify_path
 from apply.host.iscsi.sessions import SessionDetail, session_details
 from apply.host.sysfs import read_or_empty
@@ -27,6 +28,7 @@ from apply.volumes.boot.mount_units import UNIT_DIRECTORY
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.files import KernelFiles, kernel_name
+from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.limits import limit
 from store.threads import run_in_thread
@@ -41,6 +43,7 @@ _KERNEL_NAME = re.compile(r"/dev/(?:sd[a-z]+[0-9]*|nvme[0-9]+n[0-9]+(?:p[0-9]+)?
 _BY_PATH = "/dev/disk/by-path/"
 _FABRIC_PATH = re.compile(r"/dev/disk/by-path/.*-(?:iscsi|fc)-")
 _MAP_LINK = re.compile(r"/dev/disk/by-id/dm-uuid-(?:part[0-9]+-)?mpath-(.+)")
+_DRIVERS = {"ext2": "ext4", "ext3": "ext4"} | {kind: kind for kind in ("ext4", "xfs", "btrfs", "gfs2", "ocfs2")}
 _Item = TypeVar("_Item")
 
 
@@ -60,16 +63,23 @@ class MountReader:
         if self._kernel_options is None:
             self._kernel_options = await read_kernel_options(self._root, self._programs)
         needs = decode_needs((await self._host.records.load(NEEDS_RECORD_KIND)).get(NEEDS_RECORD, b""))
-        return await run_in_thread(self._facts, needs, any(option in ISCSI_BOOT_OPTIONS for option in self._kernel_options))
+        guests, guests_unknown = await read_boot_guests(self._host, self._programs)
+        facts = await run_in_thread(self._facts, needs, guests, any(option in ISCSI_BOOT_OPTIONS for option in self._kernel_options))
+        return replace(facts, guests_unknown=sanitize(guests_unknown) or facts.guests_unknown)
 
-    def _facts(self, needs: Sequence[Need], has_iscsi_option: bool) -> MountFacts:
+    def _facts(self, needs: Sequence[Need], guests: Sequence[Reference], has_iscsi_option: bool) -> MountFacts:
         references, unread = _read_all_entries(self._root)
         scan = _EntryScan(self._root, references, needs, has_iscsi_option)
         entries = [entry for reference in references if (entry := scan.examine(reference)) is not None]
         entries += scan.dependents([item.entry for item in references if item.entry and item.entry.starts_at_boot])
-        listed = fit_into_cell(entries, lambda entry: bool(entry.source_fault or entry.order_fault))
+        disks = [disk for reference in guests if (disk := scan.examine_guest_disk(reference)) is not None]
+        listed = fit_into_cell(entries, lambda entry: bool(entry.source_fault or entry.order_fault), share=0.5)
+        listed_disks = fit_into_cell(disks, lambda disk: bool(disk.source_fault), share=0.25)
         gaps = [*describe_unread([*unread, *scan.unread]), *([TOO_MANY] if len(listed) < len(entries) else [])]
-        return MountFacts(listed, sanitize(gaps[0]) if gaps else "", scan.starter())
+        omits_fault = any(disk.source_fault and disk not in listed_disks for disk in disks)
+        guest_gaps = [*describe_unread(scan.unread), *([TOO_MANY] if omits_fault else [])] if guests else []
+        unknown, guests_unknown = (sanitize(next(iter(reasons), "")) for reasons in (gaps, guest_gaps))
+        return MountFacts(listed, unknown, scan.starter(), listed_disks, guests_unknown)
 
 
 def shows_mounts(host: AuditHost) -> bool:
@@ -89,6 +99,13 @@ def _read_all_entries(root: Path) -> tuple[list[Reference], list[str]]:
     for file in ("etc/fstab", "etc/crypttab", *units):
         files.text(file)  # `read_references` takes an unreadable file for an empty one
     return read_references(root), sorted(files.unread)
+
+
+def stable_name(device: BlockDevice) -> str:
+    """Return a name of a device of the device mapper that survives a reboot, or an empty string for any other device."""
+    if device.wwid:
+        return sanitize(f"/dev/disk/by-id/dm-uuid-{device.uuid}")
+    return sanitize(f"/dev/mapper/{device.name}") if device.name else ""
 
 
 def fit_into_cell(items: Iterable[_Item], is_urgent: Callable[[_Item], bool], share: float = 0.75) -> list[_Item]:
@@ -145,8 +162,21 @@ class _EntryScan:
         if not fault and mounted and is_opened and not is_same_lun and source not in self._members(mounted):
             fault = ELSEWHERE
         if fault:
-            facts = replace(facts, source_fault=fault, stable_source=self._stable_name(mounted) if of_mount.luns else "")
+            facts = replace(facts, source_fault=fault, stable_source=stable_name(self._inventory.device(mounted)) if of_mount.luns else "")
+        elif mounted and _types_differ(entry.kind, self._inventory.file_system_type(self._inventory.device(mounted))):
+            facts = replace(facts, source_fault=OTHER_TYPE)
+        elif "nofail" not in entry.options and not entry.is_automount and self._stays_encrypted(source):
+            facts = replace(facts, source_fault=NOT_OPENED)
         return self._examine_order(facts, entry, backing)
+
+    def examine_guest_disk(self, disk: Reference) -> MountEntry | None:
+        """Return the facts of a guest's disk, or None if its name does not lead to a LUN."""
+        kernel = kernel_name(disk.device, self._root)
+        luns = sorted(self._backings.of(kernel).luns)
+        if not luns:
+            return None
+        fault = self._fault_of_name(disk.device, kernel)
+        return MountEntry(source=sanitize(disk.device), target=sanitize(disk.guest), luns=luns, source_fault=fault)
 
     def dependents(self, entries: Sequence[BootEntry]) -> Iterator[MountEntry]:
         """Yield the facts of the entries that need a late mount, such as bind mounts. Call `examine` for all entries first."""
@@ -163,6 +193,19 @@ class _EntryScan:
     def _resolve(self, device: str) -> str:
         """Return the kernel name of a source. A closed LUKS mapping stands for its encrypted device."""
         return kernel_name(device, self._root) or kernel_name(self._encrypted.get(device, ""), self._root)
+
+    def _stays_encrypted(self, kernel: str) -> bool:
+        """Return whether a device needs an encrypted volume that neither crypttab nor the initramfs opens."""
+        of_initramfs = {name for where in INITRAMFS_MOUNTS for name in self._stack(self._backings.mounts.get(where, ""))}
+        devices = map(self._inventory.device, set(self._stack(kernel)) - of_initramfs)
+        return any(device.uuid.startswith("CRYPT-LUKS") and f"/dev/mapper/{device.name}" not in self._encrypted for device in devices)
+
+    def _stack(self, kernel: str) -> Iterator[str]:
+        """Yield a device of the device mapper, and all such devices below it."""
+        if kernel.startswith("dm-"):
+            yield kernel
+            for lower in self._inventory.below(kernel):
+                yield from self._stack(lower)
 
     def _members(self, kernel: str) -> list[str]:
         return self._inventory.members(self._inventory.device(kernel))
@@ -187,12 +230,6 @@ class _EntryScan:
         if (is_kernel_name or device.startswith(_BY_PATH)) and self._backings.map_of_path(source):
             return PATH_DEVICE
         return KERNEL_NAME if is_kernel_name else ""
-
-    def _stable_name(self, kernel: str) -> str:
-        device = self._inventory.device(kernel)
-        if device.wwid:
-            return sanitize(f"/dev/disk/by-id/dm-uuid-{device.uuid}")
-        return sanitize(f"/dev/mapper/{device.name}") if device.name else ""
 
     def _examine_order(self, facts: MountEntry, entry: BootEntry, backing: Backing) -> MountEntry:
         """Add whether the boot would wait for the source before it starts the network."""
@@ -234,6 +271,11 @@ class _EntryScan:
 def _facts_of(entry: BootEntry, luns: Iterable[str]) -> MountEntry:
     target = f"swap area {entry.source}" if entry.kind == SWAP else entry.target
     return MountEntry(sanitize(entry.file), sanitize(entry.source), sanitize(target), sorted(luns))
+
+
+def _types_differ(listed: str, mounted: str) -> bool:
+    """Return whether no driver mounts both types. Other types, such as `auto` or those of FUSE, have several names."""
+    return listed in _DRIVERS and mounted in _DRIVERS and _DRIVERS[listed] != _DRIVERS[mounted]
 
 
 def _whole_node(device: str) -> str:

@@ -13,6 +13,7 @@ import structlog
 from msgspec.structs import replace
 
 from agent.cluster.view.expiry.timers import read_clocks
+from agent.features.audit.readers.boot_guests import read_boot_guests
 from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts
 from agent.host.readers.source import READ_INTERVAL_SECONDS, AuditHost, Source, root_of
 from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND
@@ -25,7 +26,6 @@ from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS, Backings
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, Scan, decode_needs, updated_needs
 from apply.volumes.inventory.files import kernel_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
-from apply.volumes.usage import can_run_guests
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import AUDIT_FACTS
@@ -78,7 +78,7 @@ class NeededLunReader:
         clocks = read_clocks()
         absent = [need for need in self._needs if need.boot != clocks.boot]
         if requested or any(need.kind is NeedKind.GUEST for need in absent) or now - self._guests_read_at >= READ_INTERVAL_SECONDS:
-            await self._read_guests()
+            self._guests, self._guests_unknown = await read_boot_guests(host, self._programs)
             self._guests_read_at = now
         retired = await self._retired_luns()
         scan, unknown = await run_in_thread(self._scan, clocks.boot, retired, self._mounted_elsewhere() if absent else ())
@@ -92,19 +92,6 @@ class NeededLunReader:
     def _is_starting(self, uptime: float, agent_seconds: float) -> bool:
         is_udev_busy = (self._root / "run/udev/queue").exists()
         return agent_seconds < LOGIN_SECONDS or uptime < (BUSY_BOOT_SECONDS if is_udev_busy else BOOT_SECONDS)
-
-    async def _read_guests(self) -> None:
-        self._guests, self._guests_unknown = (), ""
-        if not await run_in_thread(can_run_guests, self._root):
-            return
-        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
-
-        hypervisors = Hypervisors(self._root, self._programs, follow_links=False)
-        facts = await hypervisors.read()
-        try:
-            self._guests, self._guests_unknown = await hypervisors.boot_disks(facts, self._host.settings.proxmox_dir), facts.unknown
-        except UnavailableError as error:
-            self._guests_unknown = f"the configurations of guests cannot be read: {error.message}"
 
     async def _retired_luns(self) -> set[str]:
         records = await self._host.records.load(TASKS_KIND)

@@ -7,10 +7,11 @@ from agent.features.audit.evidence import AuditEvidence
 from agent.responses.audit import AuditBlindSpotJson
 from apply.cells.audit.boot import BootFacts
 from apply.cells.audit.boot_disks import InitramfsFacts
+from apply.cells.audit.mounts import MountFacts
 from store.health.cells import NVME_SUBSYSTEM
 
 _ALWAYS, _ISCSI, _FIBRE_CHANNEL, _NVME_OVER_IP, _NATIVE_NVME, _GUESTS = "always", "iscsi", "fc", "nvme", "native-nvme", "guests"
-_BOOT_LUN = "boot-lun"
+_BOOT_LUN, _MOUNTS = "boot-lun", "mounts"
 
 
 class BlindSpot(NamedTuple):
@@ -54,6 +55,12 @@ BLIND_SPOTS = (
         "Die Firewall-Regeln und Routen, die ein Host beim nächsten Start lädt, und ob die Befehle in seinen Netzwerkdateien gelingen.",
     ),
     BlindSpot(
+        "mounts",
+        [_MOUNTS],
+        "Whether the file systems accept their mount options and pass their check at boot, and the key files of encrypted volumes.",
+        "Ob die Dateisysteme ihre Mount-Optionen annehmen und die Prüfung beim Start bestehen, und die Schlüssel verschlüsselter Volumes.",
+    ),
+    BlindSpot(
         "boot-lun",
         [_BOOT_LUN],
         "The boot firmware, the boot loader, and the initramfs of any kernel other than the running one.",
@@ -93,6 +100,8 @@ def blind_spots_json(evidence: AuditEvidence, *, has_guests: bool) -> list[Audit
         present.add(_ISCSI)
     if any(facts.boots_from_map for facts in evidence.facts(InitramfsFacts).values()):
         present.add(_BOOT_LUN)
+    if any(facts.entries for facts in evidence.facts(MountFacts).values()):
+        present.add(_MOUNTS)
     return [
         {"topic": spot.topic, "text": spot.text, "text_de": spot.german} for spot in BLIND_SPOTS if not present.isdisjoint(spot.applies_to)
     ]

@@ -1,13 +1,15 @@
 """The check that LVM still finds the active volume groups that the host needs."""
 
 import pytest
+from msgspec.structs import replace
 
 from agent.features.audit.readers.hidden_groups import NeededGroupReader
 from store.codes.audit.mounts import VG_HIDDEN, VOLUME_NOT_ACTIVATED
 from store.codes.maps import IO_HANGS
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
-from tests.agent.features.audit.mount_host import DEAD, GROUP_UUID, OTHER, MountHost, verdict
+from tests.agent.features.audit.boot_host import WWID
+from tests.agent.features.audit.mount_host import DEAD, GROUP_UUID, OTHER, WORKING, MountHost, verdict
 from tests.agent.pasting import commands_in
 
 pytestmark = pytest.mark.anyio
@@ -58,6 +60,15 @@ async def test_only_a_needed_group_is_checked(host, places, files, expected):
     host.change(files)
     host.access.is_proxmox_host = "etc/pve/storage.cfg" in files
     assert (await result(host), host.ran_lvm) == (expected, bool(expected))
+
+
+async def test_the_cure_names_every_device_of_the_group(host):
+    host.device(3, "vg-second", f"LVM-{GROUP_UUID}{'c' * 32}", "dm-9")
+    host.cells["n1"].append(replace(WORKING, id=OTHER))
+    warning, _ = host.run_check(VG_HIDDEN, await NeededGroupReader(host.audit_host()).read(True))
+    devices = [f"/dev/disk/by-id/dm-uuid-{uuid}" for uuid in (f"mpath-{OTHER}", f"part1-mpath-{WWID}")]
+    assert [words[-1] for words in commands_in(warning.cure) if "--adddev" in words] == devices
+    assert all(f'"a|^{device}$|"' in warning.cure for device in devices)
 
 
 async def test_the_group_of_a_storage_is_needed(host):

@@ -9,12 +9,16 @@ import pytest
 
 from agent.features.audit.check import Examined, Warn
 from agent.features.audit.checks.boot_logins import services
+from agent.features.audit.readers.boot import BootLunReader
 from agent.features.audit.readers.mounts import MountReader
+from agent.features.audit.report.blind_spots import blind_spots_json
+from agent.host.readers.source import Source
+from apply.cells.audit.boot import NO_PARTITIONS, BootLunFacts
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
 from scripts.golden.host.audit_mounts import FACTS, NEEDS
-from store.codes.audit.mounts import MOUNT_SOURCE_WRONG, MOUNT_WITHOUT_NETDEV
+from store.codes.audit.mounts import GUEST_DISK_UNSTABLE, MOUNT_SOURCE_WRONG, MOUNT_WITHOUT_NETDEV
 from store.health.cells import Cell
 from store.limits import limit
 from tests.agent.features.audit.boot_host import UNITS, WANTS, WWID
@@ -161,7 +165,7 @@ async def test_a_source_that_would_not_return_warns(host, source, mounted, fault
         (fstab("/dev/vg/inactive", "_netdev"), None, "NotChecked"),
         (fstab("/dev/vg/inactive", "_netdev,nofail"), None, ""),
         (fstab("UUID=u1") | {"dev/disk/by-uuid/u1": Path("dev/sda")}, "dm-0", "passed"),
-        (fstab("UUID=u1") | {"sys/fs/btrfs/u1/devices/dm-0": "", "sys/fs/btrfs/u1/devices/dm-9": ""}, "dm-9", "passed"),
+        (fstab("UUID=u1", kind="btrfs") | {"sys/fs/btrfs/u1/devices/dm-0": "", "sys/fs/btrfs/u1/devices/dm-9": ""}, "dm-9", "passed"),
         (fstab("/dev/mapper/closed") | {"etc/crypttab": "closed /dev/vg/lv none luks"}, "dm-3", "passed"),
         (fstab("/dev/sda", "noauto"), None, ""),
         (fstab("/dev/sdz1"), "sdz1", ""),
@@ -187,6 +191,57 @@ async def test_the_target_of_network_mounts_must_be_enabled(host, files, warning
     host.change(files | {f"{UNITS}/remote-fs.target": ""})
     facts = await MountReader(host.audit_host()).read(True)
     assert len(list(services(evidence_of(n1=[facts])))) == warnings
+
+
+async def test_the_type_must_be_that_of_the_mounted_file_system(host):
+    host.change(fstab(kind="xfs") | {"proc/self/mountinfo": "1 1 253:0 / /srv rw - ext4 /dev/dm-0 rw"})
+    warning, _ = await results(host, MOUNT_SOURCE_WRONG)
+    assert "another type" in warning.evidence and "`sed" not in warning.cure
+    for kind in ("auto", "ext3", "xfs,ext4"):
+        host.change(fstab(kind=kind))
+        assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == "passed"
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        (fstab("/dev/mapper/opened"), "Warn"),
+        (fstab("/dev/mapper/inner-lv"), "Warn"),
+        (fstab("/dev/mapper/opened") | {"etc/crypttab": "opened /dev/vg/lv none luks"}, "passed"),
+        (fstab("/dev/mapper/opened", "nofail"), "passed"),
+        (fstab("/dev/mapper/opened") | {"proc/self/mountinfo": "1 1 0:1 / / rw - ext4 /dev/dm-4 rw"}, "passed"),
+    ],
+)
+async def test_the_boot_must_open_an_encrypted_source(host, files, expected):
+    host.device(4, "inner-lv", f"LVM-{'c' * 64}", "dm-3")
+    host.change(files)
+    assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == expected
+
+
+@pytest.mark.parametrize(
+    ("device", "autostart", "expected"),
+    [
+        ("/dev/dm-0", True, "Warn"),
+        ("/dev/sda", True, "Warn"),
+        (BY_PATH, True, "Warn"),
+        (MAP, True, "passed"),
+        ("/dev/sdz1", True, ""),
+        ("/dev/dm-0", False, ""),  # OpenStack writes such names again at each start
+    ],
+)
+async def test_a_guest_that_starts_at_boot_needs_a_lasting_name(host, device, autostart, expected):
+    domain = "etc/libvirt/qemu/db.xml"
+    host.change({domain: f"<domain><devices><disk><source dev='{device}'/></disk></devices></domain>"})
+    host.change({"etc/libvirt/qemu/autostart/db.xml": Path(domain)} if autostart else {})
+    assert verdict(await results(host, GUEST_DISK_UNSTABLE)) == expected
+
+
+@pytest.mark.parametrize(("value", "mounted", "obstacle"), [("yes", "dm-2", NO_PARTITIONS), ("yes", "dm-0", ""), ("no", "dm-2", "")])
+async def test_a_mounted_partition_needs_kpartx(host, value, mounted, obstacle):
+    host.change({"etc/multipath.conf": f"defaults {{\nskip_kpartx {value}\n}}"})
+    host.mount({"/srv": mounted})
+    [facts] = await host.facts([Source(BootLunFacts, BootLunReader)])
+    assert [group.obstacle for group in facts.groups] == [obstacle]
 
 
 async def paste_cures(host, codes):
@@ -262,10 +317,17 @@ async def test_the_facts_of_many_entries_fit_into_a_cell_and_keep_the_faults(hos
     assert facts.entries[0].target == "/last" and facts.unknown and len(msgspec.msgpack.encode(facts)) < limit("cell_bytes")
 
 
+@pytest.mark.parametrize("files", [fstab(), {}])
+async def test_the_options_of_an_entry_are_named_as_not_examined(host, files):
+    host.change(files)
+    evidence = evidence_of(n1=[await MountReader(host.audit_host()).read(True)])
+    assert ("mounts" in [spot["topic"] for spot in blind_spots_json(evidence, has_guests=False)]) == bool(files)
+
+
 def test_the_released_formats_are_read():
     directory = Path(__file__).parents[3] / "data/golden/audit_mounts-1"
     for facts in FACTS:
         cell = msgspec.msgpack.decode((directory / f"{facts.SUBJECT}.cell").read_bytes(), type=Cell)
-        assert read_facts(cell, type(facts)) == (facts, "")
+        assert msgspec.json.encode(read_facts(cell, type(facts))) == msgspec.json.encode((facts, ""))
     assert decode_needs((directory / "needs.record").read_bytes()) == NEEDS
     assert decode_needs(b"\xff{") == []
