@@ -119,7 +119,7 @@ SESSION_MISSING = ISCSI_SESSION_CODES.warning(
     "session-missing",
     "an iSCSI session is missing",
     "eine iSCSI-Sitzung fehlt",
-    "Log in manually, or run `pathmesh storage set ID login=yes` to make the nodes log in automatically",
+    "Check that the node can reach the portal. Unless logins are automatic, log in manually or run `pathmesh storage set ID login=yes`",
     follows_path_loss=True,
 )
 PORTAL_NOT_ALLOWED = ISCSI_SESSION_CODES.warning(

@@ -24,6 +24,8 @@ from store.health.cells import STORAGE, Cell
 
 DISCOVERY_RETRY_SECONDS = 300.0
 MAX_CONCURRENT_LOGINS = 4
+FIRST_LOGIN_SECONDS = 15.0
+"""How long a first attempt may run before its session counts as missing."""
 
 log = structlog.get_logger("host")
 
@@ -36,6 +38,7 @@ class _Login:
     """The login state of one session. `due` is in monotonic seconds. `retry_now` skips the backoff."""
 
     backoff: Backoff
+    began: float
     due: float = 0.0
     retry_now: bool = False
     error: UnavailableError | None = None
@@ -85,7 +88,7 @@ class IscsiLogins:
             wanted |= {key for key in _session_keys(target) if not _has_session(key, sessions)}
         self._logins = {key: entry for key, entry in self._logins.items() if key in wanted or (entry.task and not entry.task.done())}
         for key in sorted(wanted):
-            entry = self._logins.setdefault(key, _Login(Backoff()))
+            entry = self._logins.setdefault(key, _Login(Backoff(), self._monotonic()))
             if (entry.task is None or entry.task.done()) and (entry.retry_now or self._monotonic() >= entry.due):
                 entry.retry_now = False
                 entry.task = asyncio.create_task(self._login(key, entry, programs, file.path), name="iscsi-login")
@@ -113,7 +116,13 @@ class IscsiLogins:
         )
         state = "healthy" if not missing else "degraded" if len(missing) < len(keys) else "missing"
         reasons = (SESSION_MISSING, *sorted({error.code for error in errors.values()} - {SESSION_MISSING})) if missing else ()
+        if missing and all(map(self._is_first_attempt, missing)):
+            state, reasons = "pending", ()
         return Cell(STORAGE, storage.id, state, reasons, detail.to_plain(), {}, at)
+
+    def _is_first_attempt(self, key: SessionKey) -> bool:
+        entry = self._logins.get(key)
+        return entry is not None and not entry.due and self._monotonic() - entry.began < FIRST_LOGIN_SECONDS
 
     async def stop(self) -> None:
         """Cancel the logins in progress."""

@@ -12,6 +12,7 @@ import pytest
 from agent.base.settings.schema import MultipathSettings
 from agent.host.shared_state import HostState
 from agent.host.storage import poll
+from agent.host.storage.iscsi_logins import FIRST_LOGIN_SECONDS
 from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS
 from agent.host.storage.poll import StorageLoop
 from apply.config.login_portals import PortalPolicy
@@ -522,6 +523,19 @@ async def test_a_node_that_is_no_member_does_not_log_in(rig: Rig) -> None:
     rig.members = frozenset({"n1", "n2"})
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
     await rig.until("it logs in", lambda: rig.calls("iscsiadm"))
+
+
+async def test_a_storage_is_pending_while_its_first_login_is_young(rig: Rig) -> None:
+    rig.program("iscsiadm", f'case "$*" in *login*) until [ -e {rig.programs}/done ]; do sleep 0.05; done;; esac')
+    rig.configure({"storage/tgt": TGT | {"login": "yes", "portals": "10.0.1.10"}})
+    try:
+        await rig.until("it logs in", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
+        await rig.wait_for_scans()
+        assert (rig.cells()["tgt"].state, rig.cells()["tgt"].reasons) == ("pending", ())
+        rig.now = FIRST_LOGIN_SECONDS
+        await rig.until("the session counts as missing", lambda: rig.cells()["tgt"].state == "missing")
+    finally:
+        (rig.programs / "done").touch()
 
 
 async def test_a_failed_login_is_reported_and_retried_later(rig: Rig) -> None:

@@ -36,6 +36,11 @@ def test_a_healthy_storage_has_no_finding(diagnose_row: Any) -> None:
     assert (row.state, row.findings) == (RollUp.HEALTHY, ())
 
 
+def test_a_storage_that_is_logging_in_has_no_finding(diagnose_row: Any) -> None:
+    row = diagnose_row({"n1": storage_cell("pending", type="iscsi", missing=["10.0.1.10:3260"])}, expected=("n1",))
+    assert row.findings == () and row.state is not RollUp.HEALTHY
+
+
 def test_no_hint_recreates_a_volume_group_that_only_one_node_is_missing(diagnose_row: Any) -> None:
     cells = {"n1": storage_cell("healthy", vg="data", size_bytes=1), "n2": storage_cell("missing", VG_MISSING, vg="data")}
     row = diagnose_row(cells, expected=("n1", "n2"))
