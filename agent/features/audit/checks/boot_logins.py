@@ -122,7 +122,9 @@ class _NodeLogins:
             return Warn(node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests may not start")
         if facts.guests_unknown != "":
             return NotChecked(node, facts.guests_unknown or _OLDER_VERSION)
-        return Note(node, f"only Pathmesh logs in to {name}, and remote-fs.target does not wait for that. {cure}")
+        return Note(
+            node, f"only Pathmesh logs in to {name}, and remote-fs.target waits for that only if fstab needs its LUN. {cure}"
+        )
 
     def _obstacles(self, logins: Logins, target: str) -> Iterator[Warn]:
         """Yield the reasons why open-iscsi does not log in a session at boot."""
@@ -176,7 +178,7 @@ def _manual_session(node: str, logins: Logins, target: str) -> Warn:
 
 
 def records(evidence: AuditEvidence) -> Iterator[Result]:
-    """Report the records without a session that start automatically, or whose target other nodes reach at the same portal."""
+    """Report the records without a session that start automatically, or that would add a path which other nodes have."""
     by_node = evidence.facts(BootFacts)
     connected: set[tuple[str, str]] = set()
     for facts in by_node.values():
@@ -185,12 +187,14 @@ def records(evidence: AuditEvidence) -> Iterator[Result]:
         if facts.iscsi_unknown:
             yield NotChecked(node, facts.iscsi_unknown)
         yield from examined(node, sum(len(logins.targets) for logins in facts.logins))
+        # A discovery also leaves manual records of the targets that only other hosts use.
+        used = {target.lower() for logins, target in _each_target(facts) if logins.has_session}
         for logins, target in _each_target(facts):
             if logins.state is Login.IDLE_AUTOMATIC:
                 although = "it starts automatically"
                 values = [word for setting in STARTUP_SETTINGS for word in ("-n", setting, "-v", "manual")]
                 otherwise = f"run `{_iscsiadm(logins, target, '-o', 'update', *values)}`"
-            elif logins.state is Login.IDLE_MANUAL and (target.lower(), logins.portal) in connected:
+            elif logins.state is Login.IDLE_MANUAL and target.lower() in used and (target.lower(), logins.portal) in connected:
                 although, otherwise = "other nodes have one", "accept this warning"
             else:
                 continue

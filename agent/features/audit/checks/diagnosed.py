@@ -10,6 +10,7 @@ from agent.features.audit.objects import attached_luns
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity
 from store.codes.finding import Subject
+from store.codes.host import ALERT_FAILED
 from store.codes.maps import SINGLE_POINT_OF_FAILURE
 
 
@@ -21,9 +22,10 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
         luns, key = problem.ids, str(problem.code)
         if problem.about is Subject.STORAGE:
             luns, key, text = (), " ".join([key, *problem.ids]), f"storage {', '.join(problem.ids)}: {text}"
+        consequence = "You may not learn of the next failure" if problem.code == ALERT_FAILED else ""
         for node in problem.nodes:
             if not is_initramfs_warning(evidence, node, problem.code):
-                yield Warn(node, text, cure, luns, key, broken=True, cause=problem.code)
+                yield Warn(node, text, cure, luns, key, broken=True, consequence=consequence, cause=problem.code)
     for node in evidence.nodes:
         yield Examined(node, 1)
 

@@ -107,6 +107,9 @@ class _NextBoot:
                 return f"{defines}, but not with the method `static`"
             if holder and stanza.name.partition(":")[0] != holder:
                 return f"{defines}, but {holder} has it now"
+            lower = self._interfaces.started_by({stanza.name}) - {stanza.name, "none"}
+            if absent := sorted(name for name in lower if not (self._root / "sys/class/net" / name).exists()):
+                return f"{defines}, which needs {absent[0]}, but there is no such interface now"
             network = self._interfaces.network_of(address, stanza)
             current = [subnet for subnet in _direct_subnets(self._root, holder) if ip_address(address) in subnet]
             if network is not None and current and network not in current:

@@ -19,6 +19,7 @@ from agent.responses.audit import AuditCheckJson, AuditPlaceJson, AuditReportJso
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity
 from store.codes.finding import Subject, finding
+from store.codes.hints import with_problem_ids
 from store.codes.table import CONDITIONS
 from store.errors import abbreviate_list, list_nodes
 from store.shell import shell_command
@@ -133,6 +134,7 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
 def _warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> AuditWarningJson:
     nodes = [node for place in item.places for node in place.nodes]
     advice = finding(check.code, hint=item.warning.cure, about=Subject.LUN, ids=item.places[0].luns, nodes=nodes)
+    cure = with_problem_ids(advice.instructions(), [item.id])
     entry = CONDITIONS.get(item.warning.cause or check.code, CONDITIONS[check.code])  # a newer node may report an unknown code
     title, german = check.fault or (entry.description, entry.german)
     return {
@@ -144,7 +146,7 @@ def _warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) ->
         "evidence": evidence.label_ports(item.warning.evidence),
         **_place_json(item.places, evidence),
         "consequence": item.warning.consequence or check.consequence,
-        "cure": item.warning.cure if check.code == HOST_PROBLEM else advice.instructions(),  # the list has completed its own hints
+        "cure": item.warning.cure if check.code == HOST_PROBLEM else cure,  # the list has completed its own hints
         "accept_command": shell_command("pathmesh", "accept", item.id, "--reason", "TEXT"),
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
     }

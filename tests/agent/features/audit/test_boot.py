@@ -1,5 +1,6 @@
 """The checks that storage returns after a reboot and survives one failure, from the host's files to the warnings."""
 
+import shutil
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -188,6 +189,11 @@ async def test_a_record_needs_a_session_if_it_is_automatic_or_another_node_has_o
     other.session(3)
     other.record(3, "automatic")
     assert await host.verdict(n2=await other.facts()) == RECORD
+    without_sessions = BootHost(tmp_path / "n3")
+    shutil.rmtree(without_sessions.root / "sys/class/iscsi_session")
+    without_sessions.record(1, "manual")
+    without_sessions.record(2, "manual")
+    assert RECORD not in await without_sessions.verdict(n2=await other.facts())
     host.change(KUBERNETES)
     assert await host.verdict(n2=await other.facts()) == ""
 
