@@ -66,6 +66,8 @@ class NodeFacts(Detail, frozen=True):
     """The least number of maps and NVMe subsystems that have no cell, because they exceed a limit or are unreadable."""
     check_interval: int | UnsetType = UNSET
     """The longest time in seconds between two checks of a path by multipathd. UNSET if it is unknown, and in older versions."""
+    clock_corrected_by: int | UnsetType = UNSET
+    """The seconds by which the wall clock was moved forward since the agent started. UNSET for 0, and in older versions."""
 
     @property
     def omits_maps(self) -> bool:

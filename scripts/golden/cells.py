@@ -155,6 +155,8 @@ def node_samples() -> Iterator[tuple[str, Cell]]:
     cell = facts_cell(DaemonFacts("running", 77, "idle", (0, 8, 4)), (), [], WALL)
     facts = msgspec.structs.replace(cell.read(NodeFacts), distribution="redhat", backports=["eh_deadline", "recheck_wwid"])
     yield "facts-backports", msgspec.structs.replace(cell, detail=facts.to_plain())
+    facts = msgspec.structs.replace(cell.read(NodeFacts), clock_corrected_by=-600)
+    yield "facts-clock-corrected", msgspec.structs.replace(cell, detail=facts.to_plain())
     yield "reach", connectivity_cell(Connectivity(frozenset({"n3", "n2"}), frozenset()), WALL)
 
 

@@ -13,7 +13,7 @@ SKEW_CLEAR_SECONDS = 25.0
 """The offset below which the note is cleared (hysteresis)."""
 _BOUND = f"more than {SKEW_CLEAR_SECONDS:g} s"
 CLOCK_TRUST_SECONDS = 1800.0
-"""How long after being set a clock is trusted again if the peers agree. By then all offset samples are newer than the step."""
+"""How long after being set a clock is trusted again if the peers agree."""
 
 
 class ClockCheck:

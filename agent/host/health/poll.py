@@ -12,6 +12,7 @@ import structlog
 from msgspec import UNSET
 
 from agent import __version__
+from agent.base.clock_corrections import ClockCorrections
 from agent.base.debounce import wait_for_event
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
@@ -157,6 +158,7 @@ class PollLoop:
         self._cached_connectivity_cell = connectivity_cell(self._connectivity_filter.connectivity, time.time())
         self._facts_cache: tuple[object, dict[str, Any]] = (None, {})
         """The inputs and the resulting detail of the facts cell. Reusing the same object lets later steps skip it."""
+        self._clock_corrections = ClockCorrections()
         self._peer_path_counts = PeerPathCounts()
         self._format = MapFormat(self._engine, view)
         self._responder = BaselineResponder()
@@ -274,6 +276,7 @@ class PollLoop:
         """Poll the host once and publish the result. If polling fails, maps become unknown instead of keeping their old state."""
         self._last_report = None
         await self._view.prepare_config()
+        corrected_by = self._clock_corrections.reported()  # before `wall`, or peers could take an old time for the corrected one
         started, wall, config = time.perf_counter(), time.time(), self._view.host_config
         if not self._recovery.done:
             await self._recover_baselines()
@@ -299,7 +302,7 @@ class PollLoop:
         if not self._cells:
             return  # no poll has succeeded yet, and a report without maps would mean that the host has none
         cells = self._boot_grace.mask(self._add_storage_cells(self._cells), booting=self.is_booting(self._view.host_config))
-        report = [self._with_agent_facts(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
+        report = [self._with_agent_facts(cell, wall, corrected_by) if cell.kind == NODE_FACTS else cell for cell in cells]
         now = boottime_ms() / 1000
         self.link_ages.record_poll(self._cells if observed else None, now)
         report.append(self.link_ages.cell(requests, now, wall, returned=self._view.san_watch.returns(), simulated=self._has_no_devices()))
@@ -391,7 +394,7 @@ class PollLoop:
         """Return the peers to compare path counts with: those that have fresh reports and are not in maintenance."""
         return frozenset(self._view.fresh_nodes()).difference(self._view.maintenance(), [self._state.name])
 
-    def _with_agent_facts(self, facts: Cell) -> Cell:
+    def _with_agent_facts(self, facts: Cell, wall: float, clock_corrected_by: int) -> Cell:
         """Return the facts cell extended with the agent's own data: notes, feature level, version, initiators and baseline request."""
         uevent_notes = [self._uevents.note] if self._uevents is not None and self._uevents.note else []
         notes = [*self._check_notes(), *uevent_notes, *self._state.extra_notes]
@@ -406,6 +409,7 @@ class PollLoop:
             self._recovery.asking,
             self._state.keeps_find_multipaths,
             feature_level.MAX_LEVEL,
+            clock_corrected_by,
         )
         if inputs != self._facts_cache[0]:
             node_facts = facts.read(NodeFacts)
@@ -421,9 +425,10 @@ class PollLoop:
                 distribution=host_distribution().value,
                 backports=UNSET if backports is None else sorted(backports),
                 check_interval=self._check_interval.seconds or UNSET,
+                clock_corrected_by=clock_corrected_by or UNSET,
             )
             self._facts_cache = (inputs, detail.to_plain())
-        return msgspec.structs.replace(facts, detail=self._facts_cache[1])
+        return msgspec.structs.replace(facts, detail=self._facts_cache[1], observed_at=wall)
 
     def _track_allow_list(self, model: Model) -> None:
         """Track when each LUN entered the allow-list. LUNs that were listed at startup count as listed long ago."""

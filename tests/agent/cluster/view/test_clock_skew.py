@@ -1,5 +1,6 @@
 """Estimation of other hosts' clock offsets from the timestamps in their cells."""
 
+import time
 from types import SimpleNamespace
 from typing import Any
 
@@ -7,73 +8,126 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.cluster.view import clock_skew
-from agent.cluster.view.clock_skew import MAX_SKEW_SAMPLES, MIN_SKEW_SAMPLES, ClockSkew
+from agent.cluster.view.clock_skew import MAX_SKEW_SAMPLES, ClockSkew
 from gossip.events import Publish
+from store.health.cells import NODE_FACTS, STORAGE, Cell
 
 NOW = 1_800_000_000.0
+both_directions = pytest.mark.parametrize("error", [600, -600])
 
 
-def entries(*times: float) -> dict[int, Any]:
-    return {number: SimpleNamespace(cell=SimpleNamespace(observed_at=at)) for number, at in enumerate(times)}
+class Pair:
+    """A fake engine with the peer n2. This node's wall clock is wrong by `own_error` seconds."""
 
-
-class FakeEngine:
-    """A fake engine with one peer, whose newest cell and stream age the test sets."""
-
-    later = 0.0
+    elapsed = own_error = 0.0
 
     def __init__(self) -> None:
-        self.age_ms = 0
-        stream = SimpleNamespace(fresh=True, entries=entries(NOW - 900.0), age_ms=lambda _: self.age_ms)
-        self.streams: dict[str, Any] = {"n2": stream}
+        Pair.elapsed = Pair.own_error = 0.0
+        self.stream = SimpleNamespace(fresh=True, head=SimpleNamespace(actor=b"a", epoch=1, seq=0), entries={}, age_ms=lambda _: 0)
         self.identity = SimpleNamespace(name="n1")
-        self.health = SimpleNamespace(streams=self.streams)
+        self.health = SimpleNamespace(streams={"n2": self.stream})
+        self.skew = ClockSkew(self)  # type: ignore[arg-type]
 
-    def report(self, clocks: ClockSkew, observed_at: float, *, age_ms: int = 0) -> None:
-        self.streams["n2"].entries = entries(observed_at, 0.0)
-        self.age_ms = age_ms
-        clocks.on_change(Publish(health=frozenset({"n1", "n2"})))
+    def report(self, *offsets: float, kind: str = NODE_FACTS, **facts: Any) -> None:
+        """Deliver one update for each offset of its timestamp from the true time."""
+        for offset in offsets:
+            Pair.elapsed += 20
+            self.stream.head.seq += 1
+            cell = Cell(kind, "node", "healthy", (), facts, {}, NOW + Pair.elapsed + offset)
+            self.stream.entries[cell.key] = SimpleNamespace(seq=self.stream.head.seq, cell=cell)
+            self.skew.on_change(Publish(health=frozenset({"n1", "n2"})))
+
+    @property
+    def offset(self) -> float | None:
+        return self.skew.offsets().get("n2")
 
 
 @pytest.fixture(autouse=True)
-def fake_wall_clock(monkeypatch: pytest.MonkeyPatch) -> None:
-    FakeEngine.later = 0.0
-    monkeypatch.setattr(clock_skew.time, "time", lambda: NOW + FakeEngine.later)
+def fake_clocks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(time, "time", lambda: NOW + Pair.elapsed + Pair.own_error)
+    monkeypatch.setattr(time, "clock_gettime_ns", lambda _: int(Pair.elapsed * 1e9))
 
 
-@given(st.floats(-1e6, 1e6), st.lists(st.integers(0, 5000), min_size=3, max_size=12))
-def test_the_offset_estimate_uses_the_least_delayed_sample(offset: float, ages: list[int]) -> None:
-    fake, FakeEngine.later = FakeEngine(), 0.0
-    clocks = ClockSkew(fake)  # type: ignore[arg-type]
-    fake.report(clocks, NOW - 1e7)
-    late = []
-    for number, waited in enumerate(ages):  # each sample is newer, and has a delay that the stream's age does not include
-        FakeEngine.later = 20.0 * number
-        fake.report(clocks, NOW + FakeEngine.later - waited / 1000 + offset)
-        late.append(waited / 1000)
-    assert clocks.offsets()["n2"] == pytest.approx(offset - min(late[-MAX_SKEW_SAMPLES:]), abs=0.01)
+@given(st.floats(-1e6, 1e6), st.lists(st.floats(0, 5), min_size=3, max_size=12))
+def test_the_offset_estimate_uses_the_least_delayed_sample(offset: float, delays: list[float]) -> None:
+    pair = Pair()
+    pair.report(-1e7, *(offset - delay for delay in delays))
+    assert pair.offset == pytest.approx(offset - min(delays[-MAX_SKEW_SAMPLES:]), abs=0.01)
 
 
-def test_the_first_report_is_ignored_and_an_estimate_needs_several_samples() -> None:
-    fake = FakeEngine()
-    clocks = ClockSkew(fake)  # type: ignore[arg-type]
-    fake.report(clocks, NOW - 4000)
-    assert not clocks.offsets(), "the age of the first report is unknown"
-    for number in range(MIN_SKEW_SAMPLES):
-        assert not clocks.offsets()
-        fake.report(clocks, NOW + 100 + number)
-    assert clocks.offsets()["n2"] == pytest.approx(100 + MIN_SKEW_SAMPLES - 1)
-    fake.report(clocks, NOW + 50)
-    assert clocks.offsets()["n2"] == pytest.approx(100 + MIN_SKEW_SAMPLES - 1), "an older cell that arrives late is ignored"
+def test_the_first_report_is_ignored_and_one_sample_shows_only_that_a_clock_is_ahead() -> None:
+    pair = Pair()
+    pair.report(4000, -100)
+    assert pair.offset is None
+    pair.report(-101)
+    assert pair.offset == -100
+    pair = Pair()
+    pair.report(0, 100)
+    assert pair.offset == 100
+
+
+def test_cached_cells_and_updates_of_unknown_age_are_no_samples() -> None:
+    pair = Pair()
+    pair.report(0, 0, 0)
+    pair.report(600, -600, -600, -600, kind=STORAGE)
+    pair.stream.fresh = False
+    pair.report(600)
+    assert pair.offset == 0
+
+
+@both_directions
+def test_a_correction_of_this_clock_needs_no_update(error: int) -> None:
+    pair = Pair()
+    pair.report(error, error, error)
+    Pair.own_error = error
+    assert pair.offset == 0
+    pair.report(error)
+    assert pair.offset == 0
+
+
+@both_directions
+def test_the_update_that_reports_a_correction_replaces_the_estimate(error: int) -> None:
+    pair = Pair()
+    pair.report(error, error, error)
+    pair.report(0, clock_corrected_by=-error)
+    assert pair.offset == 0
+    pair.report(error)
+    assert pair.offset == error
+
+
+@both_directions
+def test_a_delayed_report_of_a_correction_leaves_the_offset_unknown(error: int) -> None:
+    pair = Pair()
+    pair.report(error, error, error)
+    pair.report(-3000, clock_corrected_by=-error)
+    assert pair.offset is None
+    pair.report(0, clock_corrected_by=-error)
+    assert pair.offset == 0
+
+
+@both_directions
+def test_the_correction_of_an_older_agent_is_noticed_after_a_few_updates(error: int) -> None:
+    pair = Pair()
+    pair.report(error, error, error)
+    pair.report(*[0] * MAX_SKEW_SAMPLES)
+    assert pair.offset == 0
+
+
+@both_directions
+def test_a_restart_discards_the_samples(error: int) -> None:
+    pair = Pair()
+    pair.report(error, error, error)
+    pair.stream.head.epoch, pair.stream.head.seq = 2, 0
+    pair.report(0)
+    assert pair.offset is None
+    pair.report(0)
+    assert pair.offset == 0
 
 
 def test_a_node_that_is_gone_is_forgotten() -> None:
-    fake = FakeEngine()
-    clocks = ClockSkew(fake)  # type: ignore[arg-type]
-    for number in range(4):
-        fake.report(clocks, NOW + number)
-    assert clocks.offsets()
-    del fake.streams["n2"]
-    clocks.on_change(Publish(health=frozenset({"n2"})))
-    assert not clocks.offsets()
+    pair = Pair()
+    pair.report(0, 1, 2)
+    assert pair.offset == 2
+    del pair.health.streams["n2"]
+    pair.skew.on_change(Publish(health=frozenset({"n2"})))
+    assert pair.offset is None
