@@ -87,6 +87,7 @@ nav:
       - reference/audit.md
       - reference/san.md
       - reference/link-checks.md
+      - reference/times.md
       - reference/demo-setups.md
       - reference/cluster.md
       - reference/alerts.md

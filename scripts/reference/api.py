@@ -130,7 +130,8 @@ _EVENTS = """
 ## Events
 
 `GET /v1/events` returns the newest `limit` events, or the events after the cursor `since`, oldest first. Continue from the cursor `next`.
-`gap` indicates that events between `since` and the first returned event have been discarded.
+`gap` indicates that events between `since` and the first returned event have been discarded. `from` and `until` are [times](times.md),
+and so are `since` and `until` of the incidents.
 
 To receive events as they happen, send `Accept: text/event-stream`. The response is a stream of server-sent events:
 

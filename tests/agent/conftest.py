@@ -464,3 +464,12 @@ def unavailable() -> Callable[..., Any]:
         return caught.value
 
     return refused
+
+
+@pytest.fixture
+def central_european_time() -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
+        time.tzset()
+        yield
+    time.tzset()

@@ -1,13 +1,14 @@
 """The API operations that read the incidents. The query modules are imported on first use, which saves memory in an idle agent."""
 
 import math
-from datetime import datetime
+import time
 from typing import TYPE_CHECKING
 
 from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, json_response, query_int
 from agent.api.routes import Operation, ParameterKind, QueryParam
+from agent.base.times.parse import parse_time
 from agent.node import Node
 from agent.responses.incidents import IncidentDetailJson, IncidentsJson, IncidentSummaryJson
 from store.errors import UsageError
@@ -24,22 +25,20 @@ def read_query(request: Request, start: str = "since") -> "Query":
     """Return the range and the filters of a request. `start` is the name of the parameter that begins the range."""
     from agent.features.incidents.query import Query
 
-    since, until = _time(request, start, 0.0), _time(request, "until", math.inf)
+    now = time.time()
+    since, until = _time(request, start, now, 0.0), _time(request, "until", now, math.inf)
     if since > until:
         raise UsageError(f"{start} is later than until", code="malformed")
     return Query(since, until, **{name: request.query_params.get(name, "").strip() for name, _ in FILTERS})
 
 
-def _time(request: Request, name: str, default: float) -> float:
+def _time(request: Request, name: str, now: float, default: float) -> float:
     if (text := request.query_params.get(name)) is None:
         return default
     try:
-        moment = datetime.fromisoformat(text)
-    except ValueError:
-        moment = None
-    if moment is None or moment.tzinfo is None:
-        raise UsageError(f"{name}: {text[:40]!r} is not a time with a zone, such as 2026-03-01T02:00:00Z", code="malformed")
-    return max(0.0, moment.timestamp())
+        return max(0.0, parse_time(text, now, is_end=name == "until"))
+    except ValueError as error:
+        raise UsageError(f"{name}: {text[:40]!r}: {error}", code="malformed") from None
 
 
 async def get_incidents(node: Node, request: Request) -> JsonResponse[IncidentsJson]:
@@ -66,7 +65,7 @@ OPERATIONS = (
         "GET",
         "/v1/incidents",
         get_incidents,
-        "The incidents and unobserved periods between two RFC 3339 times",
+        "The incidents and unobserved periods between two times",
         query=(*_RANGE, *FILTERS, QueryParam("limit", ParameterKind.NUMBER)),
     ),
     Operation("GET", "/v1/incidents/summary", get_incident_summary, "The totals for each part and guest", query=(*_RANGE, *FILTERS)),

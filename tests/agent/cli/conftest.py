@@ -8,7 +8,6 @@ import socketserver
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, field
@@ -633,12 +632,3 @@ def spawn(fake_agent: FakeAgent) -> Callable[..., "subprocess.CompletedProcess[s
         return subprocess.run(command, input=input, capture_output=True, text=True, env=environment, timeout=30, check=False)
 
     return start
-
-
-@pytest.fixture
-def central_european_time():
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
-        time.tzset()
-        yield
-    time.tzset()

@@ -26,8 +26,8 @@ INCIDENTS_ROUTE = "/v1/incidents"
 def incidents(ctx: click.Context, /, summary: bool, limit: int, **selection: str | None) -> None:
     """Show past outages and the guests that they affected.
 
-    TIME is a duration (90m, 7d), a local date or time (2026-03-01, 02:00), `today` or `yesterday`. Periods that this node did not observe
-    are listed too. For these, run the command on another node.
+    TIME is a duration (90m, 7d), a local date or time (2026-03-01, 02:00), `today`, `yesterday`, or a timestamp from a log, in quotes.
+    Periods that this node did not observe are listed too. For these, run the command on another node.
 
     \b
     Examples:

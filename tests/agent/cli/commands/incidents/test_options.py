@@ -4,8 +4,9 @@ from datetime import datetime
 
 import pytest
 
+from agent.base.times.parse import parse_time
 from agent.cli.base import CliUsageError
-from agent.cli.commands.incidents.options import parse_time, selection_query
+from agent.cli.commands.incidents.options import selection_query
 
 NOW = datetime.fromisoformat("2025-10-27T09:00+01:00").timestamp()
 """The day after the clocks went back."""
