@@ -163,6 +163,7 @@ def import_file(console: Console, source: str, write: WriteOptions) -> None:
     volume list          An array's table of serial numbers, or the output of
                          pvesm list. LUNs that a node sees are added.
     multipath -ll        The saved output. The maps' names become aliases.
+    lsvdisk              From an IBM array. The volumes' names become aliases.
     multipath.cfg        From Proxmox VE. Its LUNs are added with their options.
     storage.cfg          From Proxmox VE. Volume groups and iSCSI targets
                          become storages.

@@ -1,4 +1,4 @@
-"""Import of LUN lists: a column of WWIDs, a table of names and WWNs, or the output of `multipath -ll`.
+"""Import of LUN lists: a column of WWIDs, a table of names and WWNs, or the output of `multipath -ll` or `lsvdisk`.
 
 Unlike multipathd's state files, such a list is current. Its LUNs are therefore added even if no node sees them yet. The
 exception is a list without WWIDs (`apply.config.importing.volume_lists`).
@@ -8,6 +8,7 @@ import re
 from collections.abc import Collection, Sequence
 
 from apply.config.host_facts import HostFacts
+from apply.config.importing.lsvdisk import is_lsvdisk, is_nvme_row, read_volumes
 from apply.config.importing.multipath_conf import ImportChanges, ImportedFile, Importer, plan_import
 from apply.config.importing.table_columns import Columns, ambiguous_table, choose_columns, is_blank, is_header, is_quantity
 from apply.config.importing.table_rows import GAP, SPACE, Row, find_separator, split_rows
@@ -28,7 +29,12 @@ from store.text_decoding import InvalidText, Issue
 
 _MAP_LINE = re.compile(r"(?:[a-z]+: )?(?:(\S+) \((\S+)\)|(\S+)) (?:dm-[0-9]+|undef)(?: .*)?")
 """The first line of a map: `NAME (WWID) dm-3 VENDOR,PRODUCT`, or `WWID dm-3 VENDOR,PRODUCT` if the map is named after its WWID."""
-_SIZE_LINE = re.compile(r"\[?size=[0-9]")
+_NVME_LINE = re.compile(r"(?:(?:eui|uuid|nvme)\.\S+|(?:nvme-subsys|nqn\.).*) \[nvme\]:")
+"""The first line of a namespace with native NVMe multipath, which `enable_foreign` adds to the listing."""
+_SIZE = re.compile(r"(?:^| |\[)size=[0-9]")
+"""A map's size. multipath prints it on the second line, but vendors' manuals and web pages join the two lines."""
+_HEX = re.compile(r"[0-9a-f]+")
+_HEX_WWID = re.compile(r"36[0-9a-f]{31}|3[235][0-9a-f]{15}|2[0-9a-f]{16}(?:[0-9a-f]{8}){0,2}")
 _SERIAL = re.compile(r"[0-9a-f]{24}", re.IGNORECASE)
 """The serial number of a Pure or ONTAP volume. No hexadecimal WWID has this length."""
 
@@ -37,9 +43,12 @@ def is_topology(content: Sequence[str]) -> bool:
     """Return whether non-empty lines are the output of `multipath -ll`, or only the first lines of its maps."""
     lines = [" ".join(line.split()) for line in content]
     maps = [match for line in lines if (match := _MAP_LINE.fullmatch(line))]
-    if any(map(_SIZE_LINE.match, lines)):
+    with_wwid = [match[0] for match in maps if resembles_wwid(match[2] or match[3])]
+    if any(map(_NVME_LINE.match, lines)) or any(map(_SIZE.search, with_wwid)):
+        return True
+    if any(map(_SIZE.match, lines)):
         return bool(maps)
-    return bool(maps) and len(maps) == len(lines) and all(resembles_wwid(match[2] or match[3]) for match in maps)
+    return bool(maps) and len(with_wwid) == len(lines)
 
 
 def is_table_not_bindings(content: Sequence[str]) -> bool:
@@ -55,23 +64,59 @@ def is_table_not_bindings(content: Sequence[str]) -> bool:
 
 def read_topology(text: str) -> Importer:
     """Return an importer that adds the LUN of each map, with the map's name as its alias."""
-    parsed, luns, after_map = ImportedFile(), [], False
+    parsed, luns, awaits_size = ImportedFile(), [], False
     for number, raw in enumerate(text.split("\n"), start=1):
         line = " ".join(raw.split())
-        match = None if line.startswith("#") else _MAP_LINE.fullmatch(line)
-        if match:
+        if line.startswith("#"):
+            continue
+        match = _MAP_LINE.fullmatch(line)
+        if match and not (number == 1 and _is_cut_off(line.partition(" ")[0], has_alias=bool(match[1]))):
             luns.append(ListedLun(number, match[2] or match[3], match[1] or ""))
+            awaits_size = True
         elif "[nvme]:" in line:
             _note(parsed, "import-row", number, "this device is skipped: it uses native NVMe multipath", severity=Severity.INFO)
-        elif _SIZE_LINE.match(line) and not after_map:
-            _note(parsed, "import-row", number, "this map is skipped: the line with its WWID is missing or incomplete")
-        after_map = bool(match) or "[nvme]:" in line or (after_map and not _SIZE_LINE.match(line))
+            awaits_size = True
+        for _ in _SIZE.finditer(line):
+            if not awaits_size:
+                _note(parsed, "import-row", number, "this map is skipped: the line with its WWID is missing or incomplete")
+                break
+            awaits_size = False
     _check_count(luns)
     return _importer(luns, parsed)
 
 
+def _is_cut_off(word: str, *, has_alias: bool) -> bool:
+    """Return whether the first word of a pasted listing is only the end of a WWID."""
+    return not has_alias and _HEX.fullmatch(word) is not None and _HEX_WWID.fullmatch(word) is None
+
+
+def _read_lsvdisk(text: str) -> Importer:
+    volumes, parsed, luns = read_volumes(text), ImportedFile(), []
+    hint = "Save the output of `lsvdisk -delim :` to a file, so that no line is wrapped or cut off"
+    if not any(volume.uid for volume in volumes):
+        raise InvalidText([Issue(volumes[0].line if volumes else 1, "no row has a volume's name and its complete vdisk_UID")], hint=hint)
+    for volume in volumes:
+        if not volume.uid:
+            _note(parsed, "import-row", volume.line, "this line is skipped: it is incomplete, or its vdisk_UID is not valid", hint)
+        elif volume.is_nvme:
+            _note_nvme_volume(parsed, volume.line, volume.name or volume.uid)
+        else:
+            if not volume.name:
+                _note(parsed, "import-name", volume.line, "this LUN gets no alias: the volume's id or name is missing")
+            luns.append(ListedLun(volume.line, f"3{volume.uid.lower()}", "" if is_quantity(volume.name) else volume.name))
+    _check_count(luns)
+    return _importer(luns, parsed)
+
+
+def _note_nvme_volume(parsed: ImportedFile, line: int, name: str) -> None:
+    message = f"the volume {quote_for_message(name)} is skipped: it is mapped over NVMe, so its vdisk_UID is not its WWID"
+    _note(parsed, "import-row", line, message, severity=Severity.INFO)
+
+
 def read_table(text: str) -> Importer:
     """Return an importer that adds the LUN of each row. Raise InvalidText if the table is ambiguous or too large."""
+    if is_lsvdisk(text):
+        return _read_lsvdisk(text)
     if (listed := find_volume_list(text)) is not None:
         return _read_volumes(listed)
     lines, separator = text.split("\n"), find_separator(text) or SPACE
@@ -92,6 +137,8 @@ def read_table(text: str) -> Importer:
         if row.is_comment:
             if any(map(resembles_wwid, row.cells)):
                 _note(parsed, "import-row", row.line, "this row is skipped: it begins with #", severity=Severity.INFO)
+        elif header is not None and is_nvme_row(header, row, columns.wwid):
+            _note_nvme_volume(parsed, row.line, name or wwid)
         elif resembles_wwid(wwid):
             if is_quantity(name):
                 _note(parsed, "import-name", row.line, f"the name {quote_for_message(name)} is skipped: it is a number or a size")

@@ -9,6 +9,7 @@ from enum import Enum
 from functools import partial
 
 from apply.config.importing.bindings_wwids import read_bindings, read_wwids
+from apply.config.importing.lsvdisk import is_lsvdisk
 from apply.config.importing.lun_lists import is_table_not_bindings, is_topology, read_table, read_topology
 from apply.config.importing.multipath_conf import PARENT_SECTIONS, Importer, is_multipath_conf, plan_import, read_multipath_conf
 from apply.config.importing.own_format import ImportedSections, read_json, read_section_config
@@ -90,6 +91,8 @@ def detect_file_format(text: str) -> FileFormat | None:
         return FileFormat.MULTIPATH_CONF if 2 * known_count >= len(top) and known_count else None  # lvm.conf has `devices`, too
     if is_topology(content):
         return FileFormat.TOPOLOGY
+    if is_lsvdisk(text):
+        return FileFormat.LUN_TABLE
     is_table = find_separator(text) is not None
     if (kind := _detect_section_format([row for row in rows if not (is_table and _WWID_TITLE.fullmatch(row))])) is not None:
         return kind

@@ -129,6 +129,41 @@ def test_the_output_of_a_real_multipath_is_read_and_a_map_without_its_first_line
     assert aliases == {"35000c500a0b00001": None} and (note.line, note.code) == (1, "import-row")
 
 
+NVME = "eui.0025385b71b0a1c2 [nvme]:nvme0n1 NVMe,Lab Array,1.0"
+
+
+@pytest.mark.parametrize("separator", [" ", "\n"])
+def test_the_size_may_be_on_the_first_line_of_a_map(separator):
+    maps = (f"mail ({A}) dm-3 NETAPP,LUN C-Mode", NVME, f"create: {B} dm-4 NETAPP  ,LUN C-Mode")
+    aliases, (note,) = read("multipath -ll\n" + "".join(f"{first}{separator}{PATHS}" for first in maps))
+    assert aliases == {A: "mail", B: None} and "native NVMe" in note.message
+
+
+@pytest.mark.parametrize("text", [f"{NVME}\n{PATHS}", f"{NVME} {PATHS}", NVME])
+def test_a_listing_of_only_native_nvme_devices_gives_the_reason(text):
+    aliases, (note,) = read(text)
+    assert not aliases and note.line == 1 and "skipped: it uses native NVMe multipath" in note.message
+
+
+@pytest.mark.parametrize("comment", [f"was {NVME}", "dm-3 has size=2T"])
+def test_a_comment_does_not_make_a_configuration_a_listing(comment):
+    assert detect_file_format(f"wwid: {A}\n\tcomment {comment}\n") is FileFormat.SECTION_CONFIG
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        (f"{A} dm-3 NETAPP,LUN {PATHS}{PATHS}", 4),
+        (f"{A} dm-3 NETAPP,LUN {PATHS.rstrip()} {B} dm-4 NETAPP,LUN {PATHS}", 3),
+        (f"{A} dm-3 NETAPP,LUN {PATHS}{B} dm-4 NETAPP,LUN {PATHS}".replace("\n", " "), 1),
+        (f"{B[8:]} dm-4 NETAPP,LUN {PATHS}{A} dm-3 NETAPP,LUN {PATHS}", 1),
+    ],
+)
+def test_a_map_that_pasting_has_damaged_is_reported(text, line):
+    aliases, (note,) = read(text)
+    assert aliases == {A: None} and (note.line, note.severity) == (line, "warning")
+
+
 def test_a_text_that_only_mentions_a_wwid_is_not_a_list():
     assert detect_file_format(f"Hello,\nplease check {A} today.\nIt is slow.\nThank you\nKim\n") is None
 
