@@ -19,7 +19,6 @@ from store.codes.maps import (
     BELOW_EXPECTED,
     BELOW_MIN_PATHS,
     FEWER_THAN_PEERS,
-    LUN_UNMAPPED,
     NO_OPTIMIZED,
     NO_PATHS,
     PATH_FAILED,
@@ -76,6 +75,7 @@ class Redundancy(enum.StrEnum):
 _IDLE_STATUSES = frozenset({"idle", "running"})
 """The statuses in `show daemon` that mean that multipathd has read its configuration and created its maps."""
 _FAILED_CHECKS = frozenset({"faulty", "i/o timeout"})
+"""The path of an unmapped LUN is `faulty` too. The checker of 0.14 returns `disconnected` for it, but multipathd never stores that."""
 _SUSPECT_CHECKS = frozenset({"shaky", "delayed"})
 _UNFINISHED_CHECKS = frozenset({"undef", "i/o pending"})
 
@@ -87,8 +87,6 @@ def classify_path(path: DaemonPath) -> tuple[PathClass, MaybeCode]:
     """
     if path.dev in ("", "-") or path.dev_t == "#:#":
         return PathClass.FAILED, PATH_PHANTOM
-    if path.chk_st == "disconnected":
-        return PathClass.FAILED, LUN_UNMAPPED
     if path.dev_st == "offline" or path.dm_st == "failed" or path.chk_st in _FAILED_CHECKS:
         return PathClass.FAILED, PATH_FAILED
     if path.chk_st in _SUSPECT_CHECKS:

@@ -37,7 +37,7 @@ host sees:
     hcil = "0:0:1:1"                # if left out: path number, 0, 0, LUN number
     host_wwpn = "0x10000090fa000001"   # also host_wwnn, target_wwnn, target_wwpn, host_adapter; "[undef]" if left out
     protocol = "scsi:fcp"           # derived from the names if left out
-    state = "ready"                 # ready ghost faulty failed offline shaky pending timeout delayed disconnected
+    state = "ready"                 # ready ghost faulty failed offline shaky pending timeout delayed
     prio = 50                       # if left out: 1, and for ALUA 50 when ready and 1 when ghost
     marginal = false
     port_group = 1                  # the ALUA target port group; none if left out

@@ -18,7 +18,7 @@ MAP_STATISTICS = "%n %0 %1 %2 %3 %4"
 
 Item = TypeVar("Item")
 
-_STATUS_ORDER = ("wild", "down", "up", "shaky", "ghost", "pending", "timeout", "delayed", "disconnected")
+_STATUS_ORDER = ("wild", "down", "up", "shaky", "ghost", "pending", "timeout", "delayed")
 _PROGRESS_WIDTH = 10
 
 

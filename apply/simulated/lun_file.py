@@ -40,7 +40,6 @@ class PathCondition(Enum):
     PENDING = ("i/o pending", "running", "pending", False, True)
     TIMEOUT = ("i/o timeout", "running", "timeout", False, False)
     DELAYED = ("delayed", "running", "delayed", False, False)
-    DISCONNECTED = ("disconnected", "running", "disconnected", False, False)
 
     def __init__(self, checker: str, device: str, status: str, usable: bool, alive: bool) -> None:
         self.checker = checker
@@ -50,7 +49,9 @@ class PathCondition(Enum):
         self.alive = alive
 
 
-STATE_WORDS: Mapping[str, PathCondition] = {s.name.lower(): s for s in PathCondition} | {"failed": PathCondition.FAULTY}
+_FAULTY_WORDS = ("failed", "disconnected")
+"""Other words for `faulty`. multipathd converts the checker's result `disconnected` to that state before it stores it."""
+STATE_WORDS: Mapping[str, PathCondition] = {s.name.lower(): s for s in PathCondition} | dict.fromkeys(_FAULTY_WORDS, PathCondition.FAULTY)
 
 
 @dataclass(frozen=True, slots=True)

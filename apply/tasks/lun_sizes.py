@@ -12,8 +12,8 @@ from apply.multipathd.topology import Map, parse_topology
 from apply.tasks.context import TaskHost
 from apply.tasks.inspection.paths import ANSWERING, Verdict, verdict_before_change
 from store.codes.entry import Code
-from store.codes.maps import LUN_SHRUNK, LUN_UNMAPPED
-from store.codes.resize import RESIZE_MAP_FAILED, RESIZE_OTHER_DISK, RESIZE_PATH_DOWN, RESIZE_SIZES_DIFFER
+from store.codes.maps import LUN_SHRUNK
+from store.codes.resize import LUN_UNMAPPED, RESIZE_MAP_FAILED, RESIZE_OTHER_DISK, RESIZE_PATH_DOWN, RESIZE_SIZES_DIFFER
 from store.codes.table import hint_for
 from store.errors import abbreviate_list, format_precise_size
 

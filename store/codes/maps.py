@@ -74,13 +74,6 @@ PATH_PHANTOM = MAP_CODES.warning(
     "The path usually disappears after a moment. If it stays, run `multipathd reload map MAP` on NODE",
     names_path_fault=True,
 )
-LUN_UNMAPPED = MAP_CODES.warning(
-    "lun-unmapped",
-    "the array no longer presents the LUN",
-    "das Array stellt die LUN nicht mehr bereit",
-    "Check the LUN masking for this host's ports on the array",
-    names_path_fault=True,
-)
 MERGED_LUNS = MAP_CODES.error(
     "merged-luns",
     "data at risk: the paths lead to different disks",

@@ -27,6 +27,12 @@ RESIZE_PATH_DOWN = RESIZE_CODES.warning(
     "die Vergrößerung wartet auf einen ausgefallenen Pfad",
     "Restore the path. The resize continues automatically",
 )
+LUN_UNMAPPED = RESIZE_CODES.warning(
+    "lun-unmapped",
+    "the array no longer presents the LUN",
+    "das Array stellt die LUN nicht mehr bereit",
+    "Check the LUN masking for this host's ports on the array",
+)
 RESIZE_SIZES_DIFFER = RESIZE_CODES.warning(
     "resize-sizes-differ",
     "the resize is waiting for all paths to report the same size",

@@ -30,7 +30,6 @@ USUAL_CAUSES: Mapping[str, str] = {
     "path-errors": "A damaged cable, dirty optics or a faulty port corrupts or drops commands, while the path checks still succeed.",
     "path-marginal": "An unreliable link caused more errors than the `marginal-path-*` or `san-path-err-*` options allow.",
     "path-phantom": "The kernel removed the device, and multipathd has not updated the map yet.",
-    "lun-unmapped": "The LUN was unmapped or deleted on the array before its devices were removed from the host.",
     "merged-luns": (
         "Two LUNs have the same WWID, or the array reused a LUN number for another disk. Some arrays report one serial number per "
         "controller."
@@ -334,6 +333,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     # Rescanning and resizing
     "scsi-failed": "A path stopped responding during the command, or the agent runs with a read-only /sys or without access to /dev.",
     "resize-path-down": "A link, a switch or a controller is down. multipathd cannot resize a map while one path has the old size.",
+    "lun-unmapped": "The LUN was unmapped or deleted on the array before its devices were removed from the host.",
     "resize-sizes-differ": "The array is still growing the LUN, or a path failed during the rescan.",
     "scan-other-disk": "A LUN was unmapped or given a new number on the array, and another LUN has received its former number.",
     "resize-other-disk": "The LUN was unmapped on the array without being retired, and another LUN was mapped with the same number.",

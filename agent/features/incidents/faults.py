@@ -31,7 +31,7 @@ from store.health.cells import MULTIPATH_APPLY, NODE_FACTS, NVME_SUBSYSTEM, STOR
 from store.health.matrix import CellState, Freshness
 
 _UNUSABLE_CODES = STOPS_IO | HANGS_IO | LACKS_DEVICE
-_PATH_CODES = FOLLOWS_PATH_LOSS | {maps.LUN_UNMAPPED, maps.PATH_PHANTOM, maps.ANA_INACCESSIBLE, maps.SESSION_WITHOUT_PATH}
+_PATH_CODES = FOLLOWS_PATH_LOSS | {maps.PATH_PHANTOM, maps.ANA_INACCESSIBLE, maps.SESSION_WITHOUT_PATH}
 _PATH_CODES |= {maps.FEWER_THAN_PEERS, maps.UNLIKE_PEER}
 """The problems that join the incident of a LUN's down paths. The additional ones can have other causes, so the diagnosis keeps them."""
 _PATH_STATES = {maps.PATH_SLOW: PathState.SICK, maps.PATH_ERRORS: PathState.SICK, maps.FLAPPING: PathState.FLAPPING}

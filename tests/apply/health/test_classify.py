@@ -27,7 +27,7 @@ ACTIVE, STANDBY, MARGINAL, TRANSIENT, SUSPECT, FAILED = PathClass
 
 FIELD_VALUES = {
     "dm_st": ["active", "failed", "undef", "", "new word"],
-    "chk_st": ["ready", "ghost", "undef", "i/o pending", "shaky", "delayed", "faulty", "i/o timeout", "disconnected", "down", "", "new"],
+    "chk_st": ["ready", "ghost", "undef", "i/o pending", "shaky", "delayed", "faulty", "i/o timeout", "down", "", "new"],
     "dev_st": ["running", "offline", "unknown", ""],
     "marginal_st": ["normal", "marginal", "new"],
 }
@@ -56,8 +56,6 @@ def path(
         (path(dm="failed", marginal="marginal"), FAILED, "path-failed"),
         (path(chk="faulty"), FAILED, "path-failed"),
         (path(chk="i/o timeout"), FAILED, "path-failed"),
-        (path(chk="disconnected"), FAILED, "lun-unmapped"),
-        (path(dm="failed", chk="disconnected"), FAILED, "lun-unmapped"),
         (path(dev_st="offline"), FAILED, "path-failed"),
         (path(dev="-"), FAILED, "path-phantom"),
         (path(dev_t="#:#"), FAILED, "path-phantom"),

@@ -495,7 +495,7 @@ def test_a_renumbered_device_is_another_path(two: Any) -> None:
         ("pending", "active i/o pending running", 1),
         ("timeout", "failed i/o timeout running", 1),
         ("delayed", "failed delayed running", 1),
-        ("disconnected", "failed disconnected running", 1),
+        ("disconnected", "failed faulty running", 1),
         ("failed", "failed faulty running", 1),
         ("ghost", "active ghost running", 2),
     ],

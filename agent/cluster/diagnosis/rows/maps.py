@@ -28,7 +28,6 @@ from store.codes.maps import (
     FLAPPING,
     IO_HANGS,
     LUN_SHRUNK,
-    LUN_UNMAPPED,
     MAP_NOT_RESIZED,
     MAP_READ_ONLY,
     MERGED_LUNS,
@@ -50,7 +49,7 @@ from store.errors import abbreviate_list, format_precise_size
 from store.health.matrix import CellState, EffectiveCell, Expectation, RollUp, RowDiagnosis, read_state
 
 _LOCAL_SIZE_CODES = frozenset({PATH_SIZES_DIFFER, MAP_NOT_RESIZED})
-_FAILED_PATH_CODES = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_PHANTOM, LUN_UNMAPPED})
+_FAILED_PATH_CODES = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_PHANTOM})
 _VISIBLE_STATES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
 _SHRUNK_AND_NOT_ENABLED = (
     "Restore the LUN's former size on the array before any data is written. "
