@@ -23,7 +23,7 @@ from agent.cluster.view.matrix.rows import VIEW_BATCH_SIZE, Matrix
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.reported_storages import ReportedProxmoxLuns, ReportedProxmoxStorages, ReportedVolumeGroups
 from agent.cluster.view.san.index import SanIndex
-from agent.cluster.view.san.link_ages import LinkAgeArrivals
+from agent.cluster.view.san.link_ages import LinkAgeArrivals, recent_failures
 from agent.cluster.view.san.outages import SanOutages
 from agent.cluster.view.san.watch import MaintenanceWatch
 from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
@@ -181,7 +181,7 @@ class ClusterView(ReportedCells):
 
     def san_causes(self) -> list[Cause]:
         """Return the causes of the failed and lost paths. While all maps are healthy, this builds no snapshot."""
-        return self.san_index.causes()
+        return self.san_index.causes(lambda causes: recent_failures(self, causes))
 
     def outages(self) -> Outages:
         """Return the causes that name a part of the SAN, with the findings that they and the parts in maintenance explain."""

@@ -215,6 +215,9 @@ def _subject(message: AlertMessage, due: DueAlert, origin: Origin) -> str:
 def _cause_subject(status: str, problems: Sequence[AlertProblem], origin: Origin, more: int) -> str:
     outage = min(_explaining_outages(problems, origin), key=lambda item: (item.planned, item.paths_left))
     last = any(problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable) for problem in problems)
+    if outage.unconfirmed:
+        text = f"{LAST_PATH_LABEL if last else 'paths are down'}: {outage.unconfirmed} or {outage.name}"
+        return problem_subject(origin.cluster, status, text, (), (), more)
     text = outage.summary
     text = f"{LAST_PATH_LABEL}, {text[:1].lower()}{text[1:]}" if last else text
     return problem_subject(origin.cluster, status, text, (), (), more)

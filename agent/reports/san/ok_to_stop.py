@@ -20,9 +20,10 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.agentless_nodes import agentless_nodes
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import resolve_lun
+from agent.cluster.view.san.link_ages import node_ages
 from agent.host.new_polls import CONFIRM_SECONDS, poll_all_nodes
 from agent.node import Node
-from agent.reports.san.stop_evidence import UPGRADE_HERE, node_ages, report_doubts, reported_no_guests
+from agent.reports.san.stop_evidence import UPGRADE_HERE, report_doubts, reported_no_guests
 from agent.responses.cells import GuestsJson
 from agent.responses.ok_to_stop import LossJson, OkToStopJson
 from apply.cells.audit.facts import read_facts

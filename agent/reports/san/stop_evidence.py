@@ -1,43 +1,20 @@
 """The evidence about a node that `pathmesh san ok-to-stop` needs in addition to the snapshot of the SAN."""
 
 from collections.abc import Iterator
-from math import inf
 
 from msgspec import UNSET
 
 from agent.cluster.diagnosis.impact.collect import cell_guests_json
 from agent.cluster.san.checks.dependence import WAIT, Doubt
-from agent.cluster.san.checks.question import NodeAges
-from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Attachment, InUse, SanNode
 from agent.cluster.view.cluster_view import ClusterView
-from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAges
-from gossip.runner import boottime_ms
+from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
 from store.codes.maps import TRUNCATED
 from store.errors import abbreviate_list
 from store.health.cells import DIRECT_DISKS, KNOWN_KINDS, MULTIPATH_MAP, NODE_FACTS, SAN_PORTS
 from store.replica.feature_level import ARRAYS_LEVEL
 
 UPGRADE_HERE = "Upgrade Pathmesh on this node, or ask on another node"
-CHECK_MARGIN_SECONDS = 10
-"""The time that is added to multipathd's longest polling interval, for the check itself and for the node's report."""
-NVME_DETECTION_SECONDS = 30
-"""The detection time of a host without multipathd. The kernel sends a keep-alive every five seconds by default."""
-
-
-def node_ages(view: ClusterView, name: str) -> NodeAges | None:
-    """Return the ages of a node's links, or None if the node does not report them."""
-    entry = view.entries(name).get(LINK_AGES_CELL)
-    if entry is None or entry.cell.state != "healthy" or entry.cell.reasons:  # a truncated cell has a reason, and lacks its list
-        return None
-    report, elapsed = entry.cell.read(LinkAges), view.link_age_arrivals.elapsed(name, entry, boottime_ms() / 1000)
-    if len(report.changed) > MAX_CHANGED_LINKS:
-        return None
-    changed = {Link(name, link.host_port, link.array_port): link.seconds + elapsed for link in report.changed}
-    facts = view.node_facts(name)
-    detection = NVME_DETECTION_SECONDS if facts.daemon == "not-installed" else (facts.check_interval or inf) + CHECK_MARGIN_SECONDS
-    new = {Link(name, link.host_port, link.array_port) for link in report.changed if link.new}
-    return NodeAges(report.others + elapsed, changed, detection, new)
 
 
 def report_doubts(view: ClusterView, name: str) -> Iterator[Doubt]:

@@ -4,7 +4,7 @@ A cause states what the hosts see, not what is broken. It depends only on the sn
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -85,6 +85,15 @@ class Cause(NamedTuple):
     """The harm without the LUNs that have also lost their other paths although no part has failed there. None if there are none."""
     others_unmapped: bool = False
     """Whether all LUNs without a path look unmapped, so that they would have none even if the part worked."""
+    unconfirmed: Part | None = None
+    """A part that only other nodes clear, which have not had time to notice a failure (`agent.cluster.san.faults.unconfirmed`)."""
+
+    @property
+    def current_message(self) -> str:
+        """The message with the `unconfirmed` part, which is of no interest in a record of the past."""
+        if self.unconfirmed is None:
+            return self.message
+        return f"{self.message} The other nodes may not have noticed yet, so the cause may also be {self.unconfirmed.title}."
 
     def json(self) -> SanCauseJson:
         """Return the form that the API shows."""
@@ -93,7 +102,7 @@ class Cause(NamedTuple):
             "kind": self.kind.value,
             "parts": [part.id for part in self.parts],
             "alternatives": [[part.id for part in parts] for parts in self.alternatives],
-            "message": self.message,
+            "message": self.current_message,
             "paths": self.paths,
             "luns": self.luns,
             "nodes": self.nodes,
@@ -179,6 +188,11 @@ def failed_on_working_links(san: San, causes: Sequence[Cause]) -> dict[str, froz
         if cause.kind is CauseKind.LUN:
             luns |= {node: wwids.union(luns.get(node, ())) for node, wwids in cause.affected.items()}
     return luns
+
+
+def are_unplugged(san: San, links: Iterable[Link], unplugged: Collection[tuple[str, str]]) -> bool:
+    """Return whether the host port of each link has lost its link to a switch. `unplugged` is the result of `unplugged_ports`."""
+    return all((link.node, link.host_port) in unplugged and san.parts_of(link, PartKind.FABRIC) for link in links)
 
 
 def _observed(san: San) -> list[tuple[str, Group]]:
@@ -301,7 +315,7 @@ class _PartCauses:
         If every host port reports that its link to a switch is down, the fault is not in the array. Without a switch it may well be.
         """
         parts: Sequence[Part] = suspect.parts
-        if all((link.node, link.host_port) in self._unplugged and self._san.parts_of(link, PartKind.FABRIC) for link in suspect.links):
+        if are_unplugged(self._san, suspect.links, self._unplugged):
             parts = [part for part in parts if part.kind not in _ARRAY_SIDE] or parts
         return tuple(sorted(parts, key=lambda part: part.kind in _BETWEEN_PARTS))
 

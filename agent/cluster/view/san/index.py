@@ -5,14 +5,16 @@ all LUNs in its situation, and a node whose reports did not change keeps its gro
 """
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Protocol
 
 from agent.cluster.san.faults.causes import Cause, find_causes
+from agent.cluster.san.faults.unconfirmed import with_unconfirmed_parts
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import San
 from agent.cluster.san.nvme_sources import nvme_sources, with_sources
+from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Group, Pattern, SanNode
 from agent.cluster.san.patterns import direct_pattern, map_pattern, may_have_down_paths, subsystem_patterns, with_direct_ports
 from agent.cluster.view.config_view import ConfigView
@@ -165,6 +167,7 @@ class SanIndex:
         self._min_paths: tuple[ConfigView, _MinPaths] | None = None
         self._san: San | None = None
         self._causes: tuple[San, ConfigView, list[Cause]] | None = None
+        self._with_unconfirmed: tuple[frozenset[Link], list[Cause]] | None = None
 
     def snapshot(self) -> San:
         """Return the current snapshot."""
@@ -204,15 +207,21 @@ class SanIndex:
         freshness = self._note_changes()
         return any(index.may_have_down_paths() and freshness[name] is Freshness.FRESH for name, index in self._nodes.items())
 
-    def causes(self) -> list[Cause]:
-        """Return the current causes. The caller must not change the list."""
+    def causes(self, find_recent: Callable[[list[Cause]], frozenset[Link]] = lambda _causes: frozenset()) -> list[Cause]:
+        """Return the current causes. The caller must not change the list. `find_recent` returns their links that have just failed."""
         if not self.has_down_paths():
-            self._causes = None
+            self._causes = self._with_unconfirmed = None
             return []
         san, config = self.snapshot(), self._view.config
         if self._causes is None or self._causes[0] is not san or self._causes[1] is not config:
             self._causes = (san, config, find_causes(san, config.command_name))
-        return self._causes[2]
+            self._with_unconfirmed = None
+        causes = self._causes[2]
+        if not (recent := find_recent(causes)):
+            return causes
+        if self._with_unconfirmed is None or self._with_unconfirmed[0] != recent:
+            self._with_unconfirmed = (recent, with_unconfirmed_parts(san, causes, recent))
+        return self._with_unconfirmed[1]
 
     def _note_changes(self) -> dict[str, Freshness]:
         """Bring the list of nodes and their cells up to date, and return each node's freshness."""

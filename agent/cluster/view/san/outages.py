@@ -11,7 +11,7 @@ from agent.cluster.san.checks.dependence import Dependence
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.faults.causes import Cause, CauseKind, failed_on_working_links, fully_explained
 from agent.cluster.san.graph import LinkState, San
-from agent.cluster.san.parts import Link, Part
+from agent.cluster.san.parts import NAMED_KINDS, Link, Part
 from agent.cluster.san.ports import normalize_port, path_ends
 from agent.cluster.view.expiry.maintenance import Maintenance
 from agent.cluster.view.matrix.rows import Matrix
@@ -133,7 +133,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
     return Outage(
         cause.id,
         cause.parts[0].title if cause.parts else "",
-        cause.message,
+        cause.current_message,
         tuple(part.id for part in cause.parts),
         cause.paths,
         cause.paths_left,
@@ -147,6 +147,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         subsystems=subsystems,
         harmed={node: _resources(san, node, luns) for node, luns in harmed.items()},
         own_paths_left=paths_left,
+        unconfirmed=cause.unconfirmed.title if cause.unconfirmed and cause.parts[0].kind in NAMED_KINDS else "",
         direct=frozenset((path.link.node, lun) for path in cause.direct for lun in path.luns),
     )
 

@@ -3,11 +3,12 @@
 import pytest
 
 from agent.cluster.view.queries.agentless_nodes import agentless_users
+from agent.cluster.view.san.link_ages import node_ages
 from agent.edits.port_labels import label_ports
 from agent.edits.san_confirmations import change_confirmations
 from agent.edits.san_maintenance import set_part_maintenance
 from agent.reports.san import ok_to_stop
-from agent.reports.san.stop_evidence import node_ages, reported_no_guests
+from agent.reports.san.stop_evidence import reported_no_guests
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.proxmox import ProxmoxFacts, SharedStorage
 from apply.cells.direct_disks import direct_disk_cells
