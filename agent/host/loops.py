@@ -69,6 +69,7 @@ from apply.multipathd.reply_cache import ReplyCache
 from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.reconciler import Reconciler
 from apply.syntax.proxmox_members import Members
+from apply.volumes.direct.disks import HostDisks
 from apply.volumes.direct.scan import DirectDiskScanner
 from gossip.events import Publish
 from gossip.runner import Runner
@@ -176,6 +177,7 @@ class Host:
             storages=self._add_storage_cells,
             usage=self._storage_loop,
             io_counters=access.io_counters(),
+            identify_device=HostDisks(access.guarded_root, identify_path).running_identity,
             notes=access.notes,
             ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
             monitored=self._proxmox.requested.monitored if self._proxmox is not None else None,

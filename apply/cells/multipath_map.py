@@ -4,6 +4,7 @@ Paths are named by their identities (`apply.host.identity.path_identity`).
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from enum import StrEnum
 from typing import Annotated, Any, TypedDict
 
 import msgspec
@@ -73,6 +74,14 @@ class LastMap(LastKnown, frozen=True):
     baseline: Sequence[str] = []
 
 
+class LeftOutObstacle(StrEnum):
+    """The reason why a device that is not in its map cannot simply be added."""
+
+    NONE = "none"
+    SIZE = "size"  # the device is larger than the map
+    RETIREMENT = "retirement"  # the LUN is being retired
+
+
 class MapDetail(Detail, frozen=True):
     """An existing or missing map. The paths of a native NVMe subsystem have the same form and are also read with this type.
 
@@ -125,6 +134,10 @@ class MapDetail(Detail, frozen=True):
     """The path group that I/O should switch to, if it is using a non-optimized group."""
     left_out: Sequence[str] | UnsetType = UNSET
     """The device names of this LUN's paths that exist on the host and that multipathd has not added to the map."""
+    left_out_paths: Sequence[str] | UnsetType = UNSET
+    """The `missing_paths` that are known to be running devices in `left_out`, so that their loss is no fault of the SAN."""
+    left_out_obstacle: str | UnsetType = UNSET
+    """A value of `LeftOutObstacle` if a path is left out. Older versions do not report it."""
     wrong_devices: Sequence[str] | UnsetType = UNSET
     """The device names of the map's paths that lead to another disk."""
     acked: ReportedAcceptance | None = None

@@ -33,6 +33,7 @@ from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
 from apply.health.nvme.sysfs import NvmeScan
 from apply.health.observation import OutsidePaths, PathKey
+from apply.health.outside_paths import identify_outside_paths
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo, SickPathMonitor
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
@@ -85,7 +86,7 @@ class HealthCollector:
     `context` is called once per poll. `monotonic` and `wall` return seconds. `devices` inspects the real host, and `nvme` returns
     its native NVMe subsystems. `conversation` is passed to `DaemonPoller` and defaults to using `client` directly. Without
     `io_counters`, sick paths are not detected. Without `ports`, no facts about ports are reported. Without
-    `wrong_disks`, the WWIDs of paths are not compared with those of their maps.
+    `wrong_disks`, the WWIDs of paths are not compared with those of their maps. `identify_device` is as in `identify_outside_paths`.
     """
 
     def __init__(
@@ -99,6 +100,7 @@ class HealthCollector:
         io_counters: IoCounters | None = None,
         ports: PortCollector | None = None,
         wrong_disks: WrongDiskTracker | None = None,
+        identify_device: Callable[[str], str] = lambda _dev: "",
         notes: Callable[[], tuple[str, ...]] = host_notes,
         conversation: Callable[[], contextlib.AbstractContextManager[CommandClient]] | None = None,
         reply_cache: ReplyCache | None = None,
@@ -115,6 +117,7 @@ class HealthCollector:
         self._nvme = nvme
         self._ports = ports
         self._wrong_disks = wrong_disks
+        self._identify_device = identify_device
         self._subsystems: tuple[Subsystem, ...] = ()
         self._omitted_subsystems = 0
         self._visible: list[VisibleLun] = []
@@ -244,7 +247,7 @@ class HealthCollector:
 
     def _scan_and_derive(self, view: PollInputs, baselines: Mapping[str, Baseline]) -> tuple[PollInputs, DerivedCells]:
         """Do all blocking work of a poll in one call, because switching threads is expensive."""
-        view = self._add_kernel_data(view)
+        view = identify_outside_paths(self._add_kernel_data(view), baselines, self._identify_device)
         monitor = self._sick_paths
         if monitor is not None and monitor.sick:
             view = replace(view, sick=monitor.sick)

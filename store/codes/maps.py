@@ -2,6 +2,9 @@
 
 from store.codes.entry import CodeGroup
 
+ADD_PATH_COMMAND = "/lib/udev/scsi_id -g -u -d /dev/PATH | grep -x WWID && multipathd add path PATH"
+"""multipathd trusts the WWID that udev has cached. The array may have given the LUN's number to another disk, so ask the device."""
+
 MAP_CODES = CodeGroup("Problems of a LUN that has a map", "These codes appear in brackets after the LUN's state.", describes_map=True)
 
 PATH_FAILED = MAP_CODES.warning(
@@ -10,6 +13,13 @@ PATH_FAILED = MAP_CODES.warning(
     "ein Pfad ist ausgefallen",
     "Check the fabric, the array port and the cable. `pathmesh node maps NODE` shows the failed path",
     follows_path_loss=True,
+    names_path_fault=True,
+)
+PATH_LEFT_OUT = MAP_CODES.warning(  # before `path-lost`, which it explains, so that it names the problem
+    "path-left-out",
+    "a path exists on the host but is not in the map",
+    "ein Pfad ist auf dem Host vorhanden, fehlt aber in der Map",
+    f"If the device is larger than the map, run `pathmesh lun resize LUN`. Otherwise run `{ADD_PATH_COMMAND}` on NODE",
     names_path_fault=True,
 )
 PATH_LOST = MAP_CODES.warning(
@@ -27,14 +37,6 @@ PATH_REASSIGNED = MAP_CODES.warning(
     "Do not rescan or reload the map yet. Correct the mapping of this LUN's number on the array for each port of NODE, and only then "
     "rescan the dropped device. If the LUN was removed on purpose, run `pathmesh lun retire LUN --dead`",
     overrules_paths=True,
-)
-PATH_LEFT_OUT = MAP_CODES.warning(
-    "path-left-out",
-    "a path exists on the host but is not in the map",
-    "ein Pfad ist auf dem Host vorhanden, fehlt aber in der Map",
-    "If the LUN has grown, run `pathmesh lun resize LUN`. By hand: if the map still has the old size, "
-    "rescan its paths and run `multipathd resize map MAP` on NODE. Then run `multipathd add path PATH`",
-    names_path_fault=True,
 )
 PATH_SUSPECT = MAP_CODES.warning(
     "path-suspect",

@@ -28,6 +28,12 @@ def paste(node, hint, program):
             assert node.guest.run(shlex.join(words)).out.strip() == "ok", words
 
 
+def add_left_out_path(node, hint):
+    """Run the hint's pipeline, which checks the device before it adds the path."""
+    [command] = [text for text in hint.split("`") if "multipathd add path" in text]
+    assert node.guest.run(command).out.split() == [WWID, "ok"], command
+
+
 def grow_without_a_path(node, mebibytes):
     """Grow the LUN while its second path is away, and return the hint for the path that multipathd then leaves out."""
     node.san.delete(node.san.paths(WWID)[1].device)
@@ -73,4 +79,12 @@ def test_the_commands_in_the_hints_cure_the_problems(guests):
         hint = grow_without_a_path(n1, 128)
         n1.guest.run(f"echo 1 > /sys/block/{optimized}/device/rescan")
         paste(n1, hint, "multipathd")
+        add_left_out_path(n1, hint)
+        check_grown_with_both_paths(n1, 128)
+
+        # A device of the map's size needs no resize.
+        n1.guest.run(f"multipathd del path {optimized}")
+        hint = hint_of(n1, "path-left-out")
+        assert "resize" not in hint
+        add_left_out_path(n1, hint)
         check_grown_with_both_paths(n1, 128)

@@ -24,7 +24,7 @@ USUAL_CAUSES: Mapping[str, str] = {
         "An outage lasted until the kernel removed the device, or the zoning changed. An adapter, a port or a switch may have been "
         "replaced."
     ),
-    "path-left-out": "The LUN was enlarged while this path was absent. Resizing the map does not add the path again.",
+    "path-left-out": "The LUN was enlarged while this path was absent, multipathd missed an event, or the path was deleted by command.",
     "path-suspect": "The link was interrupted and has not timed out yet, or the array responds slowly.",
     "path-slow": "A link loses frames, a port or an inter-switch link is congested, or one controller of the array is overloaded.",
     "path-errors": "A damaged cable, dirty optics or a faulty port corrupts or drops commands, while the path checks still succeed.",

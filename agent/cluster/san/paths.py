@@ -41,6 +41,8 @@ class SanPath(NamedTuple):
     priority: int = 0
     down_again: bool = False
     """Whether the path is flapping and down. While it is up, its state is `FLAPPING`."""
+    left_out: bool = False
+    """Whether the path is lost only because its device is not in the map. It carries no I/O, but shows no fault of its link."""
 
 
 class InUse(StrEnum):

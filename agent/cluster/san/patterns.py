@@ -62,6 +62,9 @@ def map_pattern(cell: CellView) -> Pattern:
     counts = detail.paths
     exact = counts["expected_source"] in _EXACT_SOURCES or not detail.allowed
     paths = _map_paths(detail.path_list[:_MAX_PATHS], missing[:_MAX_PATHS], _impairments(detail), priorities)
+    if detail.left_out_paths:
+        left_out = set(map(path_ends, detail.left_out_paths[:_MAX_PATHS]))
+        paths = tuple(path._replace(left_out=path.state is PathState.LOST and path[:2] in left_out) for path in paths)
     if detail.flapping_paths:
         flapping = set(map(path_ends, detail.flapping_paths[:_MAX_PATHS]))
         paths = tuple(_mark_down_again(path, flapping) for path in paths)

@@ -80,7 +80,7 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
     diagnosis = diagnose_map_paths(
         classes, faults, present, expected, suspended=mpath.suspended, unsafe=on_disk.unsafe, optimized=optimized
     )
-    flags = _flags(inputs, missing, diagnosis, baseline)
+    flags = _flags(inputs, missing.difference(inputs.left_out_paths), diagnosis, baseline)
     reasons = diagnosis.reasons or ((PATHS_NOT_LEARNED,) if _is_learning(inputs, expected) else ())
     if inputs.has_reassigned and not _TOO_FEW_PATHS.isdisjoint(reasons):
         reasons = (*reasons, PATH_REASSIGNED)
@@ -93,6 +93,7 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
         redundancy=diagnosis.redundancy.value,
         paths=count_paths(classes, expected),
         missing_paths=sorted(missing),
+        left_out_paths=sorted(missing.intersection(inputs.left_out_paths)) or UNSET,
         slow_paths=slow or UNSET,
         erring_paths=erring or UNSET,
         queueing=mpath.queueing,
@@ -109,7 +110,7 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
     state = diagnosis.state.value if checked or IO_HANGS in flags else "unexpected"
     if inputs.detaching and not on_disk.unsafe and not mpath.suspended:
         state, reasons = "unexpected", (DETACHING,)
-        detail = replace(detail, missing_paths=[], flags=[], better_group=UNSET, health=UNSET)
+        detail = replace(detail, missing_paths=[], left_out_paths=UNSET, flags=[], better_group=UNSET, health=UNSET)
     return Cell(MULTIPATH_MAP, "", state, reasons, detail.to_plain(), {}, wall)
 
 
@@ -125,7 +126,7 @@ def _is_learning(inputs: PathInputs, expected: PathExpectation) -> bool:
 
 
 def _flags(inputs: PathInputs, missing: Collection[str], diagnosis: MapDiagnosis, baseline: Baseline) -> list[Code]:
-    """Return the informational flags of a map. `missing` are the expected paths that are absent."""
+    """Return the informational flags of a map. `missing` are the expected paths that the host lacks."""
     mpath, on_disk = inputs.mpath, inputs.disk
     flags: list[Code] = []
     if single_failure_domain({path.id for path in mpath.paths}):

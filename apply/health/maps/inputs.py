@@ -25,6 +25,7 @@ from store.document import changed_keys
 
 _NO_MAP = MapView(Map(), (), suspended=False)
 _NO_SIZES: Mapping[str, int] = {}
+_NO_IDENTITIES: Mapping[str, str] = {}
 
 
 class HostRules(Struct, frozen=True):
@@ -103,6 +104,8 @@ class MapInputs(Struct, frozen=True, gc=False):
     sick: SickPaths = _NONE_SICK
     resizing: bool = False
     wrong: WrongPaths = _NONE_WRONG
+    outside_paths: Mapping[str, str] = {}
+    retiring: bool = False
 
     @property
     def enabled_lun(self) -> Lun | None:
@@ -165,6 +168,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
 
     The mappings are keyed by WWID. `sizes` are the map sizes, and `path_sizes` the path sizes by device, where the kernel reported
     them. `outside_map` has the sizes of the path devices that exist on the host and are not part of the LUN's map.
+    `outside_paths` has the identities of those that are running and that the map expects.
     """
 
     now: float
@@ -175,6 +179,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     sizes: Mapping[str, int] = {}
     path_sizes: Mapping[str, Mapping[str, int]] = {}
     outside_map: Mapping[str, Mapping[str, int]] = {}
+    outside_paths: Mapping[str, Mapping[str, str]] = {}
     facts: PathFacts = field(default_factory=NoFacts)
     attached: frozenset[str] = frozenset()
     sessions: frozenset[tuple[str, str]] = frozenset()
@@ -221,6 +226,8 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             self.sick.get(wwid, _NONE_SICK),
             wwid in self.resizing,
             self.wrong.get(wwid, _NONE_WRONG),
+            self.outside_paths.get(wwid, _NO_IDENTITIES),
+            wwid in self.retiring,
         )
 
 

@@ -1,11 +1,11 @@
 """The parts of a map's cell that belong to its LUN: the disk behind it, and its names, devices and counters."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from msgspec import Struct
 
-from apply.cells.multipath_map import MapMeasures, listed_paths
+from apply.cells.multipath_map import LeftOutObstacle, MapMeasures, listed_paths
 from apply.health.baseline import DiskRecord
 from apply.health.maps.disk_risks import DiskAcceptance, disk_faults, pending_size, update_record
 from apply.health.maps.existing_map import MAX_PATHS_LISTED
@@ -73,10 +73,18 @@ def lun_cell(inputs: MapInputs, paths: PathHealth, disk: DerivedDisk) -> Cell:
     left_out = left_out_devices(inputs, path_missing=bool(detail["missing_paths"]))
     if left_out and DETACHING not in paths.raw_reasons:
         detail["left_out"] = left_out[:MAX_PATHS_LISTED]
+        detail["left_out_obstacle"] = _obstacle(inputs, left_out).value
     if disk.observed is not None and not disk.observed.summary.paths_agree:
         pairs = zip(listed_paths(detail), inputs.mpath.paths, strict=False)
         detail["path_list"] = [with_disk(listed, view.path.dev, disk.observed).to_plain() for (listed, _), view in pairs]
     return Cell(shared.kind, inputs.wwid, shared.state, shared.reasons, detail, _measures(inputs.mpath).to_plain(), shared.observed_at)
+
+
+def _obstacle(inputs: MapInputs, left_out: Sequence[str]) -> LeftOutObstacle:
+    if inputs.retiring:
+        return LeftOutObstacle.RETIREMENT
+    sizes_differ = any(inputs.outside_map[dev] != inputs.size for dev in left_out)
+    return LeftOutObstacle.SIZE if sizes_differ else LeftOutObstacle.NONE
 
 
 def _derive_disk(inputs: DiskInputs, record: DiskRecord, before: ObservedDisk | None) -> DerivedDisk:

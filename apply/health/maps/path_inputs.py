@@ -79,6 +79,7 @@ class PathInputs(Struct, frozen=True, gc=False, array_like=True):
 
     `portals` are the configured iSCSI portals by target. `sessions` and `planned_paths` have only the entries that concern this map.
     `has_left_out` and `has_left_out_if_missing` are whether `left_out_devices` finds a device, without and with a missing path.
+    `left_out_paths` are the known identities of these devices.
     """
 
     mpath: MapStatus
@@ -95,6 +96,7 @@ class PathInputs(Struct, frozen=True, gc=False, array_like=True):
     planned_paths: frozenset[str]
     has_left_out: bool
     has_left_out_if_missing: bool
+    left_out_paths: list[str]
     peer_sizes: tuple[int, ...]
     peer_priority: int
     drifted: bool
@@ -119,6 +121,7 @@ class PathInputsBuilder:
         rules = self._rules
         present = [path.id for path in inputs.mpath.paths]
         portals = self._portals.of(inputs.wwid, (*present, *baseline.identities))
+        left_out = left_out_devices(inputs, path_missing=True)
         return PathInputs(
             mpath=_map_status(inputs.mpath),
             lun=_lun_policy(inputs),
@@ -133,7 +136,8 @@ class PathInputsBuilder:
             sessions=self._sessions_for_missing_paths(baseline, present, portals),
             planned_paths=rules.planned_paths & holddown.history.usable if holddown else frozenset(),
             has_left_out=bool(left_out_devices(inputs, path_missing=False)),
-            has_left_out_if_missing=bool(left_out_devices(inputs, path_missing=True)),
+            has_left_out_if_missing=bool(left_out),
+            left_out_paths=[inputs.outside_paths[dev] for dev in left_out if dev in inputs.outside_paths],
             peer_sizes=inputs.peer_sizes,
             peer_priority=inputs.peer_priority,
             drifted=inputs.drifted,

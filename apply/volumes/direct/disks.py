@@ -106,6 +106,10 @@ class HostDisks:
             path = DaemonPath(dev, host_adapter=adapter, target_wwnn=address)
         return sanitize(self._identify(path, self._sysfs).text())
 
+    def running_identity(self, dev: str) -> str:
+        """Return the `identity` of a SCSI device, or "" if the kernel has blocked the device or set it offline."""
+        return self.identity(dev) if read_or_empty(self._block / dev / "device" / "state") == "running" else ""
+
     def model(self, dev: str) -> tuple[str, str]:
         """Return the vendor and the product, each empty if it is unknown."""
         vendor, product = (sanitize(read_or_empty(self._block / dev / "device" / name))[:_MAX_MODEL_CHARS] for name in ("vendor", "model"))

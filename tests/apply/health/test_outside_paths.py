@@ -2,8 +2,15 @@
 
 import pytest
 
+from agent.cluster.diagnosis.grouping import group_findings
+from agent.cluster.diagnosis.rows.builder import diagnosed_rows
+from apply.health.baseline import Baseline
+from apply.health.maps.inputs import WrongPaths
 from apply.health.observation import OUTSIDE_GRACE_SECONDS, OutsidePaths
+from apply.health.outside_paths import identify_outside_paths
 from apply.multipathd.topology import Topology
+from store.health.cells import MULTIPATH_MAP, pack
+from store.health.matrix import Expectation, Freshness, RowInputs
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, only, poll, view
 
 GIB = 2**30
@@ -45,3 +52,62 @@ def test_a_larger_disk_with_the_same_generic_wwid_is_no_path_of_the_map():
     wwid = "360000000000000000e00000000010001"
     [derived] = poll(view([a_map(fc("sda"), wwid=wwid)], sizes={wwid: GIB}, outside_map={wwid: {"sdc": 2 * GIB}}))
     assert "path-left-out" not in cell(derived, wwid).reasons
+
+
+def one_left_out(size=GIB, **changes):
+    return view([a_map(fc("sda"))], sizes={W: GIB}, outside_map={W: {"sdb": size}}, **changes)
+
+
+def hints(reported):
+    """Return the hints for a cell of n1, by code."""
+    inputs = RowInputs({"n1": {W: pack(reported)}}, {"n1": Freshness.FRESH})
+    [row] = diagnosed_rows(MULTIPATH_MAP, inputs, {W: Expectation(frozenset({"n1"}), wanted=True)})
+    return {item.code: item.instructions() for item in group_findings(row.findings, str)}
+
+
+@pytest.mark.parametrize(
+    ("identity", "is_left_out", "paths"),
+    [
+        ("fc:0xb>0xbbbb", True, ["fc:0xb>0xbbbb"]),
+        ("fc:0xc>0xcccc", False, None),
+        ("fc:0xb>-", True, None),
+        ("sas:0000:3b:00.0>0x5000", True, None),
+        ("", True, None),
+    ],
+)
+def test_only_a_device_that_is_certainly_another_path_does_not_explain_a_loss(identity, is_left_out, paths):
+    found = only(identify_outside_paths(one_left_out(), LEARNED, lambda _dev: identity), baselines=LEARNED)
+    assert ("path-left-out" in found.reasons, found.detail.get("left_out_paths")) == (is_left_out, paths)
+
+
+def test_the_devices_outside_a_complete_map_are_not_identified():
+    complete = view([a_map(fc("sda"), fc("sdb"))], sizes={W: GIB}, outside_map={W: {"sdc": GIB}})
+    assert identify_outside_paths(complete, LEARNED, pytest.fail) == complete
+
+
+@pytest.mark.parametrize("is_identified", [True, False])
+def test_a_session_whose_device_is_left_out_provides_a_path(is_identified):
+    path = "iscsi:10.0.0.1>10.0.0.9:3260,1,iqn.2001-05.com.example:a"
+    baselines = {W: Baseline(("fc:0xa>0xaaaa", path))}
+    inputs = one_left_out(sessions=frozenset({("iqn.2001-05.com.example:a", "10.0.0.9:3260")}))
+    found = only(identify_outside_paths(inputs, baselines, lambda _dev: path if is_identified else ""), baselines=baselines)
+    assert ("session-without-path" in found.detail["flags"]) != is_identified
+
+
+@pytest.mark.parametrize("size", [GIB, 2 * GIB])
+@pytest.mark.parametrize(
+    ("changes", "advice"),
+    [({"retiring": frozenset({W})}, "being retired"), ({"wrong": {W: WrongPaths(reassigned=True)}}, "mapping")],
+    ids=["retiring", "another disk"],
+)
+def test_no_hint_brings_back_a_device_that_must_stay_out(changes, advice, size):
+    by_code = hints(only(one_left_out(size, **changes), baselines=LEARNED))
+    assert "path-left-out" in by_code
+    assert all(advice in hint and "add path" not in hint and "resize" not in hint for hint in by_code.values()), by_code
+
+
+def test_an_older_node_gets_the_hint_for_both_sizes():
+    found = only(one_left_out(), baselines=LEARNED)
+    del found.detail["left_out_obstacle"]
+    hint = hints(found)["path-left-out"]
+    assert hint.startswith("If the device is larger") and f"grep -x {W} && multipathd add path sdb` on n1" in hint

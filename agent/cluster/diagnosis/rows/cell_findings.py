@@ -106,7 +106,7 @@ def _needs_arguments(code: Code, hint: str) -> bool:
 
 def lun_arguments(wwid: str, alias: str | None) -> dict[str, str]:
     """Return the values for the placeholders that name a LUN."""
-    return {"DEVICE": device_path(wwid), "MAP": alias or wwid}
+    return {"DEVICE": device_path(wwid), "MAP": alias or wwid, "WWID": wwid}
 
 
 def _hint_arguments(wwid: str, effective: EffectiveCell) -> dict[str, str]:

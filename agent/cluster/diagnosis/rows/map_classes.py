@@ -169,7 +169,7 @@ class MapRowBuilder:
         arguments = []
         for node, placeholder, value in problem.arguments:
             cell = cells[self._positions[node]]
-            names = {"WWID": wwid, **lun_arguments(wwid, cell.inventory.alias if cell else None)}
+            names = lun_arguments(wwid, cell.inventory.alias if cell else None)
             arguments.append((node, placeholder, names.get(placeholder, value)))
         return problem._replace(ids=(wwid,), arguments=tuple(arguments))
 

@@ -14,6 +14,7 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.disks import DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
 from agent.cluster.diagnosis.redundancy import fewer_paths_than_peers
 from agent.cluster.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, with_monitor_hints
+from agent.cluster.diagnosis.rows.left_out_paths import with_left_out_steps
 from agent.cluster.diagnosis.rows.wrong_disks import with_wrong_disk_advice
 from apply.cells.multipath_map import LastMap, MapDetail
 from apply.cells.situations import Situation
@@ -147,6 +148,7 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
     if PATH_FAILED in findings and set(findings[PATH_FAILED].nodes) <= set(without_paths):
         del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
     problems = list(_with_path_names(with_monitor_hints(_without_futile_acceptance(findings.values(), cells), cells), details))
+    problems = list(with_left_out_steps(problems, details))
     return RowDiagnosis(cells, tuple(with_wrong_disk_advice(problems, reports)), RollUp.FAILED if unsafe else min_state)
 
 

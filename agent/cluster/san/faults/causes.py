@@ -203,7 +203,8 @@ def _observed(san: San) -> list[tuple[str, Group]]:
 def _losses(san: San) -> list[_Loss]:
     losses = []
     for node, group in _observed(san):
-        if links := tuple(Link(node, path.host_port, path.array_port) for path in group.pattern.paths if path.state in DOWN_STATES):
+        down = (path for path in group.pattern.paths if path.state in DOWN_STATES and not path.left_out)
+        if links := tuple(Link(node, path.host_port, path.array_port) for path in down):
             losses.append(_Loss(node, group, links))
     return losses
 

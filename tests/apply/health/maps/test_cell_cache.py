@@ -160,6 +160,8 @@ VARIATIONS: dict[str, dict[str, Any]] = {
     "drifted": {"outcome": CHANGES["outcome"][1]},
     "wrong": {"wrong": {W: WrongPaths(("sda",))}},
     "resizing": {"resizing": frozenset({W})},
+    "retiring": {"retiring": frozenset({W})},
+    "outside_paths": {"outside_paths": {W: {"sdc": "fc:0xc>0xcccc"}}},
     "settings": {"model": model(min_paths=3)},
     "storages": {"model": MODELS[-1]},
     "planned_paths": {"planned_paths": CHANGES["planned_paths"][0]},

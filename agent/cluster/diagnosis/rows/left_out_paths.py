@@ -1,0 +1,46 @@
+"""The step for a path device that is not in its LUN's map. This module does no I/O."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+
+from apply.cells.multipath_map import LeftOutObstacle, MapDetail
+from store.codes.finding import Finding
+from store.codes.maps import ADD_PATH_COMMAND, IO_HANGS, NO_PATHS, PATH_LEFT_OUT
+from store.codes.table import FOLLOWS_PATH_LOSS
+
+_STEPS: Mapping[object, str] = {
+    LeftOutObstacle.NONE: f"Run `{ADD_PATH_COMMAND}` on NODE. This adds the device only if it still leads to the LUN",
+    LeftOutObstacle.SIZE: (
+        "The LUN has grown. Run `pathmesh lun resize LUN`, which also adds the path. "
+        f"By hand: rescan the map's paths and run `multipathd resize map MAP` on NODE, then run `{ADD_PATH_COMMAND}`"
+    ),
+    LeftOutObstacle.RETIREMENT: "The LUN is being retired, so do not add its paths to the map. See `pathmesh task ls`",
+}
+
+
+def with_left_out_steps(findings: Sequence[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:
+    """Yield a LUN's findings, split by node where the step depends on what keeps a path out of the map.
+
+    An older node does not report that, and keeps the general hint.
+    """
+    left_out = next((problem for problem in findings if problem.code == PATH_LEFT_OUT), None)
+    if left_out is None:
+        yield from findings
+        return
+    without_paths = {node for problem in findings if problem.code == NO_PATHS for node in problem.nodes}
+
+    def step_on(node: str, problem: Finding) -> str | None:
+        if node not in left_out.nodes or node not in details:
+            return None
+        obstacle = details[node].left_out_obstacle
+        names_the_problem = problem is left_out or (problem.code in (NO_PATHS, IO_HANGS) and node in without_paths)
+        would_restore_paths = obstacle == LeftOutObstacle.RETIREMENT and problem.code in FOLLOWS_PATH_LOSS
+        return _STEPS.get(obstacle) if names_the_problem or would_restore_paths else None
+
+    for problem in findings:
+        nodes_by_step = defaultdict(list)
+        for node in problem.nodes:
+            nodes_by_step[step_on(node, problem)].append(node)
+        for step, nodes in nodes_by_step.items():
+            arguments = tuple(item for item in (left_out if step else problem).arguments if item[0] in nodes)
+            yield problem._replace(hint=step or problem.hint, nodes=tuple(nodes), arguments=arguments)
