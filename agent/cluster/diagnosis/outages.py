@@ -56,6 +56,8 @@ class Outage(NamedTuple):
     """Like `paths_left`, but only of the `harmed` LUNs."""
     direct: frozenset[Location] = frozenset()
     """The disks that are in use without a map, and have lost their path through this cause."""
+    touches_maintenance: bool = False
+    """Whether one of the links may lead through a part in maintenance."""
     unconfirmed: str = ""
     """The name of a second candidate that `summary` lacks, until the other nodes have had time to notice a failure."""
 

@@ -67,11 +67,16 @@ class ProblemList:
         return self._described([*groups, *further])
 
     def with_ids(self, item: Finding) -> Finding:
-        """Return a finding, grouped or not, with the IDs of its problems in its hint."""
+        """Return a finding, grouped or not, with the IDs of those of its problems that can be accepted in its hint."""
         if not needs_problem_id(item.hint):
             return item
-        ids = dict.fromkeys(member.group.id for member in self._members(item)[0])
-        return item._replace(hint=with_problem_ids(item.hint, list(ids)))
+        groups = dict.fromkeys(member.group for member in self._members(item)[0])
+        ids = [group.id for group in groups if not self._problem_of[group].is_passing]
+        return item._replace(hint=with_problem_ids(item.hint, ids))
+
+    @cached_property
+    def _problem_of(self) -> dict[Group, Problem]:
+        return {group: Problem(group, self._evidence) for group in self._groups}
 
     @cached_property
     def _groups(self) -> list[Group]:

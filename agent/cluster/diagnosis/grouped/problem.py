@@ -22,7 +22,7 @@ from apply.cells.multipath_map import MapDetail
 from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
-from store.codes.hints import first_step, with_problem_ids
+from store.codes.hints import first_step, needs_problem_id, with_problem_ids
 from store.codes.maps import COMMON_CAUSE, CONTROLLER_LOST, PATH_LOST, RECOVERING
 from store.codes.table import FOLLOWS_PATH_LOSS, HANGS_IO, NAMES_PATH_FAULT, RISKS_DATA, STOPS_IO, worst_first
 from store.errors import abbreviate_list, amount, list_nodes
@@ -138,8 +138,17 @@ class Problem:
         step = self.outage._replace(planned=False).finding().hint
         may_be_intended = self.severity is Severity.WARNING and not (self.outage.sick or self.outage.flapping)
         has_lost_paths = PATH_LOST in self.codes or CONTROLLER_LOST in self.codes
-        removal = removal_hint(self.outage, self.places, self._evidence.rows) if may_be_intended and has_lost_paths else ""
+        may_be_removed = may_be_intended and has_lost_paths and not self.is_passing
+        removal = removal_hint(self.outage, self.places, self._evidence.rows) if may_be_removed else ""
         return with_problem_ids(f"{step}. {removal}", [self.id]) if removal else step
+
+    @cached_property
+    def is_passing(self) -> bool:
+        """Whether the lost paths have just returned, or may return after a maintenance. No hint then offers to give them up."""
+        if self.group.planned or (self.outage is not None and self.outage.touches_maintenance):
+            return True
+        losses = (item for item in self.findings if item.code in FOLLOWS_PATH_LOSS and needs_problem_id(item.hint))
+        return any(RECOVERING in cell.reasons for cell in self._cells(losses))
 
     def json(self, since: SinceJson) -> ClusterProblemJson:
         """Return the form that the status, alerts and the web page share."""
@@ -210,7 +219,9 @@ class Problem:
         return [self._with_id(item) for item in with_path_labels(grouped, evidence.label_paths)]
 
     def _with_id(self, item: Finding) -> Finding:
-        return item._replace(hint=with_problem_ids(item.hint, [self.id]))
+        if not needs_problem_id(item.hint):
+            return item
+        return item._replace(hint=with_problem_ids(item.hint, [] if self.is_passing else [self.id]))
 
     def _lead_sentence(self) -> str:
         """Return the lead's message. If a LUN has paths with different faults, the message has all of them."""

@@ -1,7 +1,7 @@
 """The causes in the SAN and the parts in maintenance, joined with the rows of the health matrix."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Protocol
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
@@ -36,7 +36,8 @@ class OutageInputs(Protocol):
 class _Blames:
     """The cause and the maintenance behind each link."""
 
-    def __init__(self, san: San, causes: Sequence[Cause], parts: Iterable[Part]) -> None:
+    def __init__(self, san: San, causes: Sequence[Cause], parts: Collection[Part]) -> None:
+        self.in_maintenance = frozenset(link for part in parts for link in part.links)
         exposures = Exposures(san)  # a fabric also contains the links that only may pass through it
         self.planned = frozenset(
             link for part in parts for link in part.links if exposures.of(link, [part]).dependence is Dependence.CERTAIN
@@ -147,6 +148,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         subsystems=subsystems,
         harmed={node: _resources(san, node, luns) for node, luns in harmed.items()},
         own_paths_left=paths_left,
+        touches_maintenance=not links.isdisjoint(blames.in_maintenance),
         unconfirmed=cause.unconfirmed.title if cause.unconfirmed and cause.parts[0].kind in NAMED_KINDS else "",
         direct=frozenset((path.link.node, lun) for path in cause.direct for lun in path.luns),
     )
