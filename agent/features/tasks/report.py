@@ -9,7 +9,7 @@ import msgspec
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.time_format import format_timestamp
-from agent.features.tasks.summary import Summary, found_again, repeat_command, summarize
+from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE, Summary, found_again, repeat_command, summarize
 from agent.host.tasks.history import DONE_BEFORE_RESTORE, reports_lun_added
 from agent.host.tasks.rules import is_expired, known_age
 from agent.responses.tasks import FoundLunJson, TaskJson, TaskNodeJson
@@ -76,7 +76,8 @@ def task_report(view: ClusterView, task_id: str) -> TaskJson:
         reports[name] = NodeReport(freshness is Freshness.FRESH, state, progress, has_left=freshness is Freshness.LEFT)
     entry = view.config.tasks[task_id]
     found_on = _found_by_later_scans(view, entry)
-    return build_report(entry, _with_remembered_results(reports, view.own_name), view.config.model.enabled_wwids, found_on)
+    merged = _with_remembered_results(reports, view.own_name)
+    return build_report(entry, merged, view.config.model.enabled_wwids, found_on, is_repeat=_was_retired_before(view, entry))
 
 
 def _with_remembered_results(reports: Mapping[str, NodeReport], own_name: str) -> Mapping[str, NodeReport]:
@@ -100,12 +101,32 @@ def _found_by_later_scans(view: ClusterView, retirement: TaskEntry) -> list[str]
     return sorted({name for name, cell in cells if cell and any(lun.wwid == wwid and lun.retired for lun in cell.read(TaskProgress).found)})
 
 
+def _was_retired_before(view: ClusterView, retirement: TaskEntry) -> bool:
+    """Return whether all nodes have finished an earlier retirement of the same LUN."""
+    if retirement.task is None or not retirement.task.operation.retires:
+        return False
+    for entry in view.config.tasks.values():
+        task = entry.task
+        if task is None or not task.operation.retires or task.wwid != retirement.task.wwid or entry.rank >= retirement.rank:
+            continue
+        cells = [view.cell(name, TASK_PROGRESS, task.id) for name in task.nodes]
+        if all(cell is not None and cell.state == StepState.DONE for cell in cells):
+            return True
+    return False
+
+
 def build_report(
-    entry: TaskEntry, reports: Mapping[str, NodeReport], configured: Collection[str] = (), found_on: Sequence[str] = ()
+    entry: TaskEntry,
+    reports: Mapping[str, NodeReport],
+    configured: Collection[str] = (),
+    found_on: Sequence[str] = (),
+    *,
+    is_repeat: bool = False,
 ) -> TaskJson:
     """Return a task's report. `reports` has an item for every current node, and `configured` has the WWIDs of the enabled LUNs.
 
-    `found_on` are the nodes on which a later scan has found the LUN that this task retires.
+    `found_on` are the nodes on which a later scan has found the LUN that this task retires. `is_repeat` means that the LUN
+    was retired before, so the admin may have unmapped it.
     """
     if entry.task is not None and entry.task.operation.retires and any(reports_lun_added(report.progress) for report in reports.values()):
         entry = replace(entry, lun_added_again=True)
@@ -119,6 +140,8 @@ def build_report(
             summary = Summary(message, f"Do not unmap the LUN because of this task. To check, run `{repeat_command(task)}` again")
         elif returned_on := [name for name in found_on if name not in _keeping_devices(nodes)]:
             summary = found_again(task, returned_on, len(reports))
+        elif is_repeat and summary.message == RETIRED_EVERYWHERE:
+            summary = summary._replace(message=RETIRED_AGAIN)
     # A restored node has lost the result of its scan, which must not count as 0 paths.
     scanned = [node["node"] for node in nodes if node["state"] == StepState.DONE and node["code"] != TASK_DONE_BEFORE_RESTORE]
     luns = _found_luns({name: reports[name].progress for name in scanned}, configured)

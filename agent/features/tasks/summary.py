@@ -13,6 +13,7 @@ from store.errors import abbreviate_list, format_precise_size, list_nodes
 from store.shell import shell_command
 
 RETIRED_EVERYWHERE = "Retired on all nodes. You can now unmap it on the array."
+RETIRED_AGAIN = "Retired on all nodes. Unmap it on the array, unless you have already done so."
 LEGACY_NOT_GROWN_PREFIXES = ("the map already has", "the LUN has no map")
 """How an older agent, which does not send `grown`, begins its message if no map grew. This is a wire format: never reword it."""
 LEGACY_REUSED_PREFIX = "left alone, because the array has given the LUN's number"

@@ -1,5 +1,6 @@
 """The plans of new tasks, and the refusals that depend on the whole cluster."""
 
+import dataclasses
 from dataclasses import replace
 from typing import Any
 
@@ -10,7 +11,7 @@ from agent.features.tasks.edits import create_task
 from agent.features.tasks.plans import Plan, plan_rescan, plan_resize
 from agent.features.tasks.report import task_report
 from agent.features.tasks.retirement import draft_retirement, plan_retirement
-from agent.features.tasks.summary import RETIRED_EVERYWHERE
+from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE
 from apply.cells.tasks import TASK_PROGRESS, LunInspection
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_LUNS, PROXMOX_STORAGES, STORAGE_GROUPS, Cell
@@ -237,6 +238,17 @@ async def test_unmapping_is_no_longer_advised_after_a_scan_has_found_the_lun_aga
     assert task_report(site.view, ID)["message"] == RETIRED_EVERYWHERE
     await site.report("n2", done, Cell(TASK_PROGRESS, "00000001", "done", (), {"found": [{"wwid": A, "paths": 2, "retired": True}]}))
     assert task_report(site.view, ID)["message"] == "The LUN was retired, but a later scan has found it again on n2."
+
+
+@pytest.mark.parametrize(("first", "message"), [("done", RETIRED_AGAIN), ("failed", RETIRED_EVERYWHERE)])
+async def test_a_repeated_retirement_allows_for_a_lun_that_is_already_unmapped(site: Site, first: str, message: str) -> None:
+    task, repeated = site.retire(free()).task, Cell(TASK_PROGRESS, "00000002", "done")
+    await create_task(site.view, site.writer, task)
+    await site.report("n1", Cell(TASK_PROGRESS, ID, "done"), repeated)
+    await site.report("n2", Cell(TASK_PROGRESS, ID, first), repeated)
+    await create_task(site.view, site.writer, dataclasses.replace(task, id=repeated.id))
+    assert task_report(site.view, repeated.id)["message"] == message
+    assert task_report(site.view, ID)["message"] != RETIRED_AGAIN
 
 
 async def test_a_scan_that_finds_the_kept_devices_does_not_withdraw_the_advice_to_unmap(site: Site) -> None:
