@@ -18,6 +18,7 @@ HERE = Path(__file__).parent
 LONGEST_FIRST = (
     "test_tasks.py",
     "test_manual.py",
+    "test_reboots.py",
     "test_lun_writes.py",
     "test_iscsi.py",
     "test_dead_lun.py",

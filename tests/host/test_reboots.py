@@ -6,12 +6,17 @@ from scripts.hostlab.booting.host import Boot
 from scripts.hostlab.image import RELEASES
 from tests.host.reboots.bench import Bench, codes_of
 from tests.host.reboots.setup import Kind
-from tests.host.reboots.table import BOOTS
+from tests.host.reboots.table import BOOTS, EVERYDAY
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize("release", RELEASES)
-@pytest.mark.parametrize("boot", BOOTS, ids=lambda boot: boot.name)
+def combinations():
+    for boot in BOOTS:
+        for release in RELEASES:
+            is_ordinary = boot is EVERYDAY and release == RELEASES[-1]
+            yield pytest.param(boot, release, id=f"{boot.name}-{release}", marks=() if is_ordinary else pytest.mark.nightly)
+
+
+@pytest.mark.parametrize(("boot", "release"), list(combinations()))
 def test_the_audit_agrees_with_the_real_event(booting, boot):
     with booting("n1") as lab:
         bench = Bench(lab, boot)
@@ -19,6 +24,7 @@ def test_the_audit_agrees_with_the_real_event(booting, boot):
         expected_codes = {setup.name: {setup.code, *setup.also} for setup in boot.setups if setup.code}
         warnings = bench.audit(expected_codes)
         assert codes_of(warnings) == expected_codes
+        assert all(setup.blind_spot in bench.cannot_see() for setup in boot.setups if setup.blind_spot)
 
         works = bench.probe_cut_links()
         assert bench.host.reboot() is boot.ends_in
@@ -26,6 +32,7 @@ def test_the_audit_agrees_with_the_real_event(booting, boot):
         print(f"works after the event: {works}")
         expected = {setup.name: setup.kind is Kind.SOUND for setup in boot.setups if setup.kind is not Kind.RACE}
         assert {name: works[name] for name in expected} == expected
+        bench.wait_for_missing_luns()
 
         if warnings:
             bench.cure(warnings)

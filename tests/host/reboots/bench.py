@@ -6,10 +6,12 @@ import re
 import time
 from pathlib import Path
 
+from agent.features.audit.readers.needed import BOOT_SECONDS
 from scripts.cluster.nodes import NotReached, wait_for
 from scripts.hostlab.booting.array import PORTALS
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import make_cluster
+from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT
 from tests.agent.pasting import commands_in
 from tests.host.reboots.setup import Event
 
@@ -54,7 +56,7 @@ class Bench:
         self.host.wait_ready()
         deadline = time.monotonic() + AUDIT_SECONDS
         while True:
-            report = json.loads(self.host.run("audit", "--refresh", "-o", "json", check=False, seconds=300).out)
+            report = self._report("--refresh")
             warnings = self._warnings(report)
             gaps = [gap["reason"] for check in report["checks"] for gap in check["not_checked"]]
             is_complete = not any(re.search("pending|in time|not yet", reason) for reason in gaps)
@@ -64,6 +66,23 @@ class Bench:
                 print(json.dumps([check for check in report["checks"] if check["status"] != "passed"], indent=1))
                 assert is_complete, gaps
                 return warnings
+
+    def cannot_see(self):
+        """Return the report's sentences on what the audit cannot see."""
+        return json.dumps(self._report("--no-refresh")["cannot_see"])
+
+    def wait_for_missing_luns(self):
+        """Wait until the host reports exactly the LUNs that have not come back, and the status has an error."""
+        expected = {setup.name for setup in self._setups if setup.goes_missing}
+
+        def are_reported():
+            codes = codes_of(self._warnings(self._report("--no-refresh")))
+            return {owner for owner in codes if LUN_MISSING_AFTER_BOOT in codes[owner]} == expected
+
+        if expected:
+            self.host.wait_ready()
+            wait_for(f"the LUNs of {sorted(expected)} are reported as missing", are_reported, BOOT_SECONDS + AUDIT_SECONDS, 5)
+            assert "error" in [problem["severity"] for problem in self.host.get("/v1/status")["problems"]]
 
     def probe_after_boot(self):
         """Return whether each setup with the event REBOOT works, by name."""
@@ -104,6 +123,9 @@ class Bench:
                 assert commands or setup.by_hand, f"{setup.name}: the cure has no command: {warning['cure']}"
                 for position in range(len(commands)) if setup.pasted is None else setup.pasted:
                     self.host.guest.run(commands[position], seconds=180)
+
+    def _report(self, option):
+        return json.loads(self.host.run("audit", option, "-o", "json", check=False, seconds=300).out)
 
     def _warnings(self, report):
         by_owner = {}

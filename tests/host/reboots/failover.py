@@ -26,6 +26,7 @@ TIMEOUTS = SharedBoot(
             by_hand=f"sed -i s/off/5/ {NO_FAST_FAIL}",
         ),
         Setup(name="no-pings", kind=Kind.FAILS, prepare=attach(5, NO_PINGS), code="slow-failover", event=Event.CUT, probe="can_read"),
+        Setup(name="automount", kind=Kind.SOUND, prepare=f'{attach(5)}; mount_at_boot "$MAP" "" noauto,x-systemd.automount,_netdev'),
         Setup(name="short-recovery", kind=Kind.SOUND, prepare=attach(10), event=Event.CUT, probe="can_read"),
     ),
 )

@@ -12,6 +12,7 @@ class Kind(Enum):
     SOUND = "has no warning, and works after the event"
     FAILS = "has a warning, and does not work after the event"
     RACE = "has a warning, and may or may not work after the event"
+    UNSEEN = "has a cause that the report names as not examined, and does not work after the event"
 
 
 class Event(Enum):
@@ -36,6 +37,10 @@ class Setup:
     """The code of the audit check that must warn of the setup, and whose cure is pasted."""
     also: tuple[str, ...] = ()
     """The codes of all other checks that warn of the setup. The same cure must end their warnings."""
+    blind_spot: str = ""
+    """For the kind UNSEEN, a word of the report's sentence on what the audit cannot see."""
+    goes_missing: bool = False
+    """Whether the host needs the LUN but has no map for it after the reboot, which must be an error."""
     event: Event = Event.REBOOT
     probe: str = "is_back"
     """The command that succeeds if the storage really works after the event."""
@@ -50,7 +55,8 @@ class Setup:
 
     def __post_init__(self):
         assert len(self.name) <= 16, f"{self.name}: too long for the label of a file system"
-        assert bool(self.code) == (self.kind is not Kind.SOUND), f"{self.name}: exactly the setups that are not sound need a code"
+        assert bool(self.code) == (self.kind in (Kind.FAILS, Kind.RACE)), f"{self.name}: exactly the setups that warn need a code"
+        assert bool(self.blind_spot) == (self.kind is Kind.UNSEEN), f"{self.name}: exactly the unseen setups need a blind spot"
 
 
 @dataclass(frozen=True, kw_only=True)

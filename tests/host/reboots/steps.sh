@@ -2,6 +2,7 @@
 # The variables are NAME, TARGET, WWID, PORTAL_A and PORTAL_B, and also CHAP_USER and CHAP_SECRET.
 set -e
 MAP=/dev/disk/by-id/dm-uuid-mpath-$WWID
+MAP_PARTITION=/dev/disk/by-id/dm-uuid-part1-mpath-$WWID
 MOUNT=/srv/$NAME
 DROP_IN=/etc/multipath/conf.d/$NAME.conf
 
@@ -26,6 +27,12 @@ set_record() { # SETTING VALUE [OPTION …]: change all records of the target, o
     iscsiadm -m node -T "$TARGET" "$@" -o update -n "$setting" -v "$value"
 }
 
+use_chap() {
+    set_record node.session.auth.authmethod CHAP
+    set_record node.session.auth.username "$CHAP_USER"
+    set_record node.session.auth.password "$CHAP_SECRET"
+}
+
 log_in() { iscsiadm -m node -T "$TARGET" --login; }
 
 allow() { multipath -a "$WWID"; }
@@ -45,6 +52,12 @@ mount_at_boot() { # DEVICE [SOURCE [OPTIONS]]: create a file system, add it to f
     echo "${2:-$1} $MOUNT ext4 ${3:-_netdev} 0 0" >> /etc/fstab
     mount "$1" "$MOUNT"
     echo "$NAME" > "$MOUNT/owner"
+}
+
+add_partition() { # Write an MBR with one partition of 32 MiB, and create its device, $MAP_PARTITION.
+    python3 -c 'import struct, sys; sys.stdout.buffer.write(struct.pack("<446x4xB3xII48xH", 0x83, 2048, 65536, 0xAA55))' > "$MAP"
+    kpartx -a -s -p -part "$MAP"
+    await test -b "$MAP_PARTITION"
 }
 
 uuid() { echo "00000000-0000-4000-8000-0000${WWID#?????????????????????????}"; }
