@@ -122,9 +122,7 @@ class _NodeLogins:
             return Warn(node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests may not start")
         if facts.guests_unknown != "":
             return NotChecked(node, facts.guests_unknown or _OLDER_VERSION)
-        return Note(
-            node, f"only Pathmesh logs in to {name}, and remote-fs.target waits for that only if fstab needs its LUN. {cure}"
-        )
+        return Note(node, f"only Pathmesh logs in to {name}, and remote-fs.target waits for that only if fstab needs its LUN. {cure}")
 
     def _obstacles(self, logins: Logins, target: str) -> Iterator[Warn]:
         """Yield the reasons why open-iscsi does not log in a session at boot."""
