@@ -28,9 +28,11 @@ HOUR = 3600
 
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
-    """Return the wall clock of the watch. It advances only when `now` is set."""
-    clock = SimpleNamespace(now=time.time(), time=lambda: clock.now)
+    """Return the wall clock of the watch. Time passes only when `now` is set, and `error` is added by a step."""
+    clock = SimpleNamespace(now=time.time(), error=0, time=lambda: clock.now + clock.error)
     monkeypatch.setattr("agent.cluster.view.san.watch.time", clock)
+    monkeypatch.setattr("agent.cluster.view.clock_steps.time", clock)
+    monkeypatch.setattr("agent.cluster.view.clock_steps.boottime_ms", lambda: 1000 * clock.now)
     return clock
 
 
@@ -122,6 +124,16 @@ async def test_a_forgotten_maintenance_warns_an_hour_after_the_return_and_does_n
     assert (words, state) == (["pathmesh", "san", "maintenance"], "off")
     await set_part_maintenance(san.n1.view, san.n1.writer, part, on=False)
     assert not warnings(san) and (await san.check()).status == "OK"
+
+
+@pytest.mark.parametrize("error", [-2 * HOUR, 2 * HOUR])
+async def test_a_step_of_the_clock_does_not_change_the_hour(san: San, clock: Any, error: int) -> None:
+    await san.maintain(A0)
+    await restart(san, A0)
+    for clock.error in (error, 0):
+        assert not warnings(san)
+    clock.now += HOUR + 1
+    assert warnings(san)
 
 
 @pytest.mark.parametrize("case", ["never down", "still down", "expires"])

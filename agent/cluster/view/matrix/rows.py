@@ -14,6 +14,7 @@ from typing import Protocol
 from agent.cluster.diagnosis.rows.builder import DIAGNOSERS, diagnosed_rows
 from agent.cluster.diagnosis.rows.layouts import layout_of
 from agent.cluster.diagnosis.rows.map_classes import MapRowBuilder
+from agent.cluster.view.clock_steps import ClockSteps
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.matrix.change_tracking import DirtyRows, RowChanges, RowKey, RowVersions
 from agent.cluster.view.matrix.state_since import RowStateTimes, StateSince
@@ -54,6 +55,7 @@ class Matrix:
         self._rows: dict[str, dict[str, Row]] = {kind: {} for kind in ROW_KINDS}
         self._versions = RowVersions()
         self.state_times = RowStateTimes()
+        self._clock = ClockSteps()
         self._tracker = DirtyRows(view, view.proxmox)
         self._changed_nodes = set(engine.health.streams)
         """The nodes whose health changed since the last `_mark_dirty`."""
@@ -89,7 +91,17 @@ class Matrix:
         if excluded != self._excluded:
             self._excluded, self._all_dirty = excluded, True
             self._version += 1
+        if step := self._clock.take(time.time()):
+            self._follow_clock(step)
         return self._version
+
+    def _follow_clock(self, step: float) -> None:
+        self.state_times.shift(step)
+        self._version += 1
+        keys = [(kind, name) for kind, rows in self._rows.items() for name in rows]
+        self._versions.mark_changed(keys, self._version)
+        for key in keys:
+            self._notify_stale(key)
 
     def rows(self, kind: str) -> Mapping[str, Row]:
         """Return the rows of one kind, keyed and sorted by id."""

@@ -61,6 +61,8 @@ class RowStateTimes:
         self._incidents: dict[RowKey, _Incident] = {}
         """The incidents whose end has not been observed."""
         self._saved: dict[RowKey, _Incident | None] = {}
+        self._loaded: set[StateSince] = set()
+        """The times that an earlier process has stored. A step of the clock does not move them."""
 
     def get(self, key: RowKey) -> StateSince:
         """Return the start time of a row's state, or the current time if the row has been removed."""
@@ -86,6 +88,15 @@ class RowStateTimes:
         if incident is not None:
             self._incidents[key] = incident
 
+    def shift(self, seconds: float) -> None:
+        """Follow a step of the wall clock."""
+
+        def moved(since: StateSince) -> StateSince:
+            return since if since in self._loaded else since._replace(at=since.at + seconds)
+
+        self._since = {key: moved(since) for key, since in self._since.items()}
+        self._incidents = {key: incident._replace(since=moved(incident.since)) for key, incident in self._incidents.items()}
+
     def remove(self, key: RowKey) -> None:
         """Forget a removed row."""
         del self._since[key]
@@ -99,6 +110,7 @@ class RowStateTimes:
             self._saved[kind, resource] = None
             with suppress(msgspec.MsgspecError, UnicodeDecodeError):  # unreadable records are deleted by the next save
                 self._saved[kind, resource] = self._incidents[kind, resource] = msgspec.json.decode(data, type=_Incident)
+        self._loaded = {incident.since for incident in self._incidents.values()}
         async with write_behind(self._save_forever(records), lambda: self._save(records), name="since"):
             yield
 

@@ -18,6 +18,7 @@ from agent.cluster.san.checks.last_paths import with_certain_links
 from agent.cluster.san.checks.maintenance_progress import Phase, Restart, Window, advance, with_return_time
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Part
+from agent.cluster.view.clock_steps import ClockSteps
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.expiry.maintenance import SAN_MAINTENANCE_PREFIX, Maintenance
 from agent.cluster.view.reported_cells import ReportedCells
@@ -61,6 +62,8 @@ class MaintenanceWatch:
         self._restarts: Mapping[Window, Restart] = {}
         self._saved: Mapping[Window, Restart] = {}
         self._debouncer = Debouncer(WATCH_DELAY_SECONDS)
+        self._clock = ClockSteps()
+        self._loaded: Mapping[Window, Restart] = {}
 
     def on_change(self, change: Publish) -> None:
         """Schedule an update, because an outage must be noticed even if no client asks for the status."""
@@ -97,6 +100,8 @@ class MaintenanceWatch:
     def _update(self) -> dict[Window, Part | None]:
         """Advance the states, and return the part of each maintenance."""
         view = self._view
+        if step := round(self._clock.take(time.time())):
+            self._restarts = {window: self._shifted(window, restart, step) for window, restart in self._restarts.items()}
         if not (names := sorted(view.san_maintenance())):
             self._restarts = {}
             return {}
@@ -110,6 +115,12 @@ class MaintenanceWatch:
         self._restarts = {window: with_return_time(restart, now) for window, restart in restarts.items()}
         return parts
 
+    def _shifted(self, window: Window, restart: Restart, step: int) -> Restart:
+        """Return the state after a step of the clock. A time that an earlier process has stored does not move."""
+        if restart.returned_at is msgspec.UNSET or restart.returned_at == self._loaded.get(window, Restart()).returned_at:
+            return restart
+        return msgspec.structs.replace(restart, returned_at=restart.returned_at + step)
+
     def _reported_returns(self) -> set[Window]:
         windows: set[Window] = set()
         for name in self._view.node_names():
@@ -122,7 +133,7 @@ class MaintenanceWatch:
         """Load the stored states, and advance and save them in the background."""
         stored = (await records.load(RESTART_RECORD_KIND)).get(RESTART_RECORD, b"")
         with suppress(msgspec.MsgspecError, UnicodeDecodeError):  # an unreadable record is treated as absent
-            self._restarts = self._saved = dict(msgspec.json.decode(stored, type=list[tuple[Window, Restart]]))
+            self._restarts = self._saved = self._loaded = dict(msgspec.json.decode(stored, type=list[tuple[Window, Restart]]))
         self._debouncer.trigger()
         async with write_behind(self._watch_forever(records), lambda: self._save(records), name="san-watch"):
             yield
