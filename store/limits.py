@@ -318,6 +318,7 @@ LIMITS: dict[str, Limit] = {
     "incident_bytes": Limit(64 * MIB, "bytes", "a node's recorded incidents", "the oldest are deleted, and their time is unobserved"),
     "incident_names": Limit(8192, "names", "the LUNs, and the guests' disks, of one incident", "filters show it as a possible match"),
     "incident_steps": Limit(60, "steps", "the course of one incident", "steps in the middle are only counted"),
+    "incident_spans": Limit(4096, "spans", "the periods of harm in one incident", "the least are dropped, and its times are lower bounds"),
     "incidents_in_memory": Limit(256, "incidents", "ended incidents that are not archived", "they are archived, or shown as unobserved"),
     "receive_ms": Limit(
         5, "ms", "time spent receiving messages before yielding to the event loop", "the rest is received in the next iteration"

@@ -16,7 +16,10 @@ class IncidentSubjectJson(TypedDict):
 class IncidentJson(TypedDict):
     """A cause, or a problem that no cause explains, from its start to its end. `end` is null while it lasts.
 
-    `down_seconds` is `seconds` without the pauses between its `failures`. If it is `partly_observed`, these figures are estimates.
+    `down_seconds` is the observed time in which the subject had failed, without the pauses between its `failures`. `stopped_seconds` is
+    the time in which I/O was queued or failed, or null if that was not recorded. If it is `partly_observed`, both are lower bounds.
+    With the filter `guest`, `lun` or `node`, the severity, the times, `failures` and `fewest_paths` are those of the selection.
+    `estimated` means that the record lacks the detail for that, so that the figures are those of the whole incident, with any gaps.
     `uncertain_match` means that it passed a filter only because its list of LUNs or guests is incomplete.
     """
 
@@ -29,9 +32,11 @@ class IncidentJson(TypedDict):
     end: str | None
     seconds: int
     down_seconds: int
+    stopped_seconds: NotRequired[int | None]
     failures: int
     planned: bool
     partly_observed: bool
+    estimated: NotRequired[bool]
     uncertain_match: bool
     nodes: list[str]
     lun_count: int
@@ -42,13 +47,15 @@ class IncidentJson(TypedDict):
 class UnobservedJson(TypedDict):
     """A period in which incidents may be missing. A null `start` or `end` means that it has none.
 
-    `reason` is `not-recorded`, `stopped`, `cut-off`, `clock-jump` or `store-failed`.
+    `reason` is `not-recorded`, `stopped`, `cut-off`, `clock-jump`, `store-failed`, `node-unreachable` or `no-multipathd`.
+    `nodes` did not report their LUNs. An unreachable node may have its own record of the period.
     """
 
     start: str | None
     end: str | None
     reason: str
     message: str
+    nodes: NotRequired[list[str]]
 
 
 class IncidentRangeJson(TypedDict):
@@ -70,12 +77,20 @@ class IncidentsJson(IncidentRangeJson):
 
 
 class IncidentTotalJson(IncidentSubjectJson):
-    """The incidents of one subject. `seconds` is the time within the range in which at least one of them was open."""
+    """The incidents of one subject. `seconds` is the time within the range in which at least one of them was open.
+
+    `down_seconds` is the time in which the subject was down, or in which a guest lacked a path or its I/O had stopped. The other fields
+    are as in an incident.
+    """
 
     incidents: int
     planned: int
     failures: int
     seconds: int
+    down_seconds: NotRequired[int]
+    stopped_seconds: NotRequired[int | None]
+    partly_observed: NotRequired[bool]
+    estimated: NotRequired[bool]
 
 
 class IncidentSummaryJson(IncidentRangeJson):

@@ -81,7 +81,7 @@ from scripts.golden.host.retirement import retirement_files
 from scripts.golden.host.storage_lock import storage_lock_files
 from scripts.golden.host.task_journal import task_journal_files
 from scripts.golden.host.usable import idle_files, usable_files
-from scripts.golden.incidents import incident_files
+from scripts.golden.incidents import incident_files, incident_span_files
 from scripts.golden.revocation import revocation_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
 from scripts.golden.tasks import task_files
@@ -153,7 +153,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["alerts"] | ["alerts", _]:
             create_files(directory, {"alerts-1": alert_files})
         case ["incidents"] | ["incidents", _]:
-            create_files(directory, {"incidents-1": incident_files})
+            create_files(directory, {"incidents-1": incident_files, "incident_spans-1": incident_span_files})
         case ["attachments"] | ["attachments", _]:
             create_files(directory, {"attachments-1": attachment_files})
         case ["disks"] | ["disks", _]:

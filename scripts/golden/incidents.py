@@ -8,7 +8,8 @@ from pathlib import Path
 import msgspec
 
 from agent.features.incidents.archive import FILE_NAME, Archive
-from agent.features.incidents.model import ACCESS, Episode, Gap, GapReason, GuestDisk, Headline, Incident, Level, Step, TrackerState
+from agent.features.incidents.model import ACCESS, Anchor, Episode, Gap, GapReason, GuestDisk, Headline, Incident, Level, Step, TrackerState
+from agent.features.incidents.spans import Span
 from store.codes.maps import COMMON_CAUSE
 
 START = 1_700_000_000.0
@@ -46,9 +47,28 @@ def golden_records() -> tuple[TrackerState, Incident, Gap]:
     return state, finished, Gap(START + 600, START + 660, GapReason.STOPPED)
 
 
+def golden_span_records() -> tuple[TrackerState, Incident, Gap]:
+    """Return the contents of the archive that has spans, an anchor and the unobserved periods of single nodes."""
+    state, finished, _ = golden_records()
+    finished.spans = [Span(0, 115, "n2", "3", ("102",), 2), Span(115, 180, "n2", "1", ("102",), 0, is_error=True, is_stopped=True)]
+    ongoing = state.episodes[0].incident
+    ongoing.spans, ongoing.anchor = [Span(0, 180, "n1", "3", (), 2, is_open=True, borders_gap=True)], Anchor(ongoing.start, 60)
+    state.silences = {"n3": Gap(ongoing.start, ongoing.start, GapReason.NO_MULTIPATHD, "n3", ("*",))}
+    state.boot_id, state.uptime = "golden", 500
+    return state, finished, Gap(START + 600, START + 660, GapReason.NODE_UNREACHABLE, "n2", ("102", "db1"))
+
+
 def incident_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of the file."""
-    state, incident, gap = golden_records()
+    yield FILE_NAME, _archive(*golden_records())
+
+
+def incident_span_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and content of the file with spans."""
+    yield FILE_NAME, _archive(*golden_span_records())
+
+
+def _archive(state: TrackerState, incident: Incident, gap: Gap) -> bytes:
     with tempfile.TemporaryDirectory() as directory:
         Archive(Path(directory)).save(msgspec.json.encode(state), [incident], [gap])
-        yield FILE_NAME, Path(directory, FILE_NAME).read_bytes()
+        return Path(directory, FILE_NAME).read_bytes()

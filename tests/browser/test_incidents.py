@@ -6,6 +6,7 @@ from typing import Any
 from playwright.sync_api import Page, Route, expect
 
 from agent.cluster.view.time_format import format_timestamp
+from agent.features.incidents.spans import Span
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.san import SimulatedSan
 from tests.agent.features.incidents.seeding import seed_incident
@@ -22,7 +23,7 @@ def from_the_guest_to_the_cause(page: Page, accessible: Any) -> None:
     expect(page.locator(".timeline-label")).to_have_text(["controller CT0"])
     page.locator(".timeline-bar").click()
     entry = page.locator(".incidents .entry")
-    expect(entry.locator(".duration")).to_contain_text("3 min")
+    expect(entry.locator(".duration")).to_contain_text("about 3 min")
     expect(entry.locator("[data-step=began]")).to_contain_text("All paths to controller CT0 are down")
     expect(entry.locator("[data-step=began]")).to_be_in_viewport()
     expect(entry).to_contain_text("queued for 40 sec")
@@ -46,8 +47,9 @@ def test_from_a_guest_to_the_incident_of_last_night(
     state_dir = n1.directory / "state"
     outage = seed_incident(state_dir, hours_ago=8, guests={101: "web1", 102: "db1"}, queued_seconds=40)
     seed_incident(state_dir, hours_ago=20, seconds=5400, part="fabric B", guests={101: "web1"}, planned=True)
+    flaps = [Span(start, start + 4, "n2", "1", ("250",), 3, borders_gap=True) for start in range(6, 660, 130)]
     for hours in (11, 17, 200 * 24):
-        seed_incident(state_dir, hours_ago=hours, seconds=660, part="array port CT1.FC1", guests={250: "old"}, failures=6)
+        seed_incident(state_dir, hours_ago=hours, seconds=660, part="array port CT1.FC1", guests={250: "old"}, failures=6, spans=flaps)
     for options in (PHONE, {}):
         page = visit(n1, loses=True, **options).page
         from_the_guest_to_the_cause(page, accessible)
@@ -71,6 +73,7 @@ def test_from_a_guest_to_the_incident_of_last_night(
         expect(entries).to_have_count(count)
     entries.last.get_by_role("button").press("Enter")
     expect(entries.last.locator(".opened")).to_contain_text("VM 250 (old)")
+    expect(entries.last.locator(".duration")).to_have_text("24 secs")
 
     # A part, and a guest that no longer runs.
     page.locator("#nav a").first.click()
@@ -79,6 +82,9 @@ def test_from_a_guest_to_the_incident_of_last_night(
     page.locator(".multipath .search").fill("250")
     page.get_by_role("link", name="Search past incidents").click()
     expect(page.locator(".timeline-label")).to_have_text(["array port CT1.FC1 2 times"])
+    expect(entries.last.locator(".duration")).to_have_text("at least 24 secs")
+    entries.last.get_by_role("button").press("Enter")
+    expect(entries.last.locator(".facts > div", has_text="Fewest paths left").locator("dd")).to_have_text("3")
     page.get_by_role("searchbox").fill("bd1")
     expect(page.locator(".incidents .panel-head")).to_contain_text("check the spelling")
 

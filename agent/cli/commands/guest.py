@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 GUESTS_ROUTE = "/v1/guests"
 _RECENT = "7d"
-_MAX_INCIDENTS = 5
+_MAX_INCIDENTS, _MAX_PERIODS = 5, 3
 _ANSWERS = {"yes": ColouredCell("yes", "healthy"), "no": ColouredCell("no", "failed")}
 _CANNOT_TELL = ColouredCell("cannot tell", "unknown")
 
@@ -77,7 +77,7 @@ def show(console: Console, guest: str, node: str | None) -> None:
         console.table(("kind", "name", "state", "detail"), list(_records(body, recent)))
     else:
         console.lines([*_guest_lines(console, body), ""])
-        print_incidents(console, recent)
+        print_incidents(console, recent, _MAX_PERIODS)
     if recent["omitted"]:
         command = shell_command("pathmesh", "incidents", "--guest", name)
         console.info(f"earlier incidents are not shown ({recent['omitted']}): run `{command}`")

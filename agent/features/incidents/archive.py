@@ -10,7 +10,7 @@ import hashlib
 import sqlite3
 import time
 import zlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import lru_cache
 from pathlib import Path
@@ -33,6 +33,8 @@ _SCHEMA = (
     "CREATE TABLE incidents (id TEXT PRIMARY KEY, start REAL, stop REAL, lun INT, guest INT, node INT, part INT, body BLOB NOT NULL)",
     "CREATE INDEX by_start ON incidents (start, stop, lun, guest, node, part)",
 )
+_NODE_GAPS = "CREATE TABLE IF NOT EXISTS node_gaps (start REAL, stop REAL, reason TEXT, node TEXT, guests TEXT, PRIMARY KEY (start, node))"
+"""Older versions lack this table, and ignore it."""
 _LISTS: dict[str, tuple[str, Any]] = {
     "lun": ("luns", dict[str, str]),
     "guest": ("guests", set[GuestDisk]),
@@ -58,19 +60,24 @@ class Archive:
             row = db.execute("SELECT body FROM state").fetchone()
             return msgspec.json.decode(zlib.decompress(row[0]), type=TrackerState) if row else TrackerState()
 
-    def save(self, state: bytes | None, incidents: Sequence[Incident], gaps: Sequence[Gap], expired: float = 0.0) -> None:
-        """Store the JSON of the state and the new records durably. Delete the records that ended before `expired` or do not fit."""
+    def save(
+        self, state: bytes | None, incidents: Sequence[Incident], gaps: Sequence[Gap], expired: float = 0.0, moved: Collection[Gap] = ()
+    ) -> None:
+        """Store the JSON of the state and the new records durably.
+
+        Delete the `moved` periods, and the records that ended before `expired` or do not fit.
+        """
         with self._transaction() as db:
             if state is not None:
                 db.execute("REPLACE INTO state VALUES (1, ?)", [zlib.compress(state, 1)])
             for incident in incidents:
                 _insert(db, incident.bounded())
-            for gap in gaps:
-                _insert_gap(db, gap)
+            _replace_gaps(db, moved, gaps)
             if expired:
                 _delete_until(db, expired)
             while _used_bytes(db) > limit("incident_bytes"):
-                ends = db.execute("SELECT stop FROM incidents UNION ALL SELECT stop FROM gaps WHERE start > 0 ORDER BY 1").fetchall()
+                tables = ("incidents", "node_gaps", "gaps WHERE start > 0")
+                ends = db.execute(" UNION ALL ".join(f"SELECT stop FROM {table}" for table in tables) + " ORDER BY 1").fetchall()
                 if not ends:
                     break
                 _delete_until(db, ends[len(ends) // 20][0])
@@ -85,6 +92,8 @@ class Archive:
             values += [field, *(_joined([term]) for term in (*terms, ANY))]
         with self._transaction() as db:
             gaps = [Gap(*row) for row in db.execute("SELECT * FROM gaps WHERE stop >= ? AND start <= ?", [since, until])]
+            for start, stop, reason, node, guests in db.execute("SELECT * FROM node_gaps WHERE stop >= ? AND start <= ?", [since, until]):
+                gaps.append(Gap(start, stop, reason, node, tuple(str(guests).splitlines())))
             rows = db.execute(f"SELECT rowid, start, stop FROM incidents WHERE {condition} ORDER BY start", values).fetchall()
             read = _reader(db)
             for rowid, start, stop in rows[-most:]:
@@ -114,6 +123,7 @@ class Archive:
                     for statement in _SCHEMA:
                         db.execute(statement)
                     _insert_gap(db, Gap(0, time.time(), self._reason_if_new))
+                db.execute(_NODE_GAPS)
                 yield db
         except (sqlite3.Error, OSError, UnicodeError, *_DECODE_ERRORS) as error:
             if getattr(error, "sqlite_errorcode", 0) & 0xFF in _DAMAGE:
@@ -134,6 +144,22 @@ def _insert(db: sqlite3.Connection, incident: Incident) -> None:
         db.execute("REPLACE INTO lists VALUES (?, ?, ?, ?)", [keys[-1], field, terms, zlib.compress(body)])
     body = zlib.compress(msgspec.json.encode(replace(incident, luns={}, guests=set(), nodes=set(), parts=set())))
     db.execute("REPLACE INTO incidents VALUES (?, ?, ?, ?, ?, ?, ?, ?)", [incident.id, incident.start, incident.end, *keys, body])
+
+
+def _replace_gaps(db: sqlite3.Connection, old: Collection[Gap], new: Sequence[Gap]) -> None:
+    for gap in old:
+        if gap.node:
+            db.execute("DELETE FROM node_gaps WHERE start = ? AND node = ?", [gap.start, gap.node])
+        else:  # the period without a beginning keeps its reason
+            db.execute("UPDATE gaps SET stop = start WHERE start = ? AND stop = ?", [gap.start, gap.end])
+    for gap in new:
+        if gap.node:
+            guests = "\n".join(gap.guests).encode(errors="replace").decode()
+            db.execute("REPLACE INTO node_gaps VALUES (?, ?, ?, ?, ?)", [gap.start, gap.end, str(gap.reason), gap.node, guests])
+        else:
+            _insert_gap(db, gap)
+    if old:
+        db.execute("DELETE FROM gaps WHERE stop = start")
 
 
 def _insert_gap(db: sqlite3.Connection, gap: Gap) -> None:
@@ -160,8 +186,8 @@ def _reader(db: sqlite3.Connection) -> Callable[[int], Incident]:
 
 
 def _delete_until(db: sqlite3.Connection, end: float) -> None:
-    db.execute("DELETE FROM incidents WHERE stop <= ?", [end])
-    db.execute("DELETE FROM gaps WHERE stop <= ?", [end])
+    for table in ("incidents", "gaps", "node_gaps"):
+        db.execute(f"DELETE FROM {table} WHERE stop <= ?", [end])
     _insert_gap(db, Gap(0, end, GapReason.NOT_RECORDED))
     for field in _LISTS:
         db.execute(f"DELETE FROM lists WHERE field = ? AND id NOT IN (SELECT {field} FROM incidents)", [field])

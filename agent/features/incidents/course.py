@@ -1,10 +1,11 @@
-"""The course of one episode: its steps, its worst moment, its guests, and the time for which I/O has stopped."""
+"""The course of one episode: its steps, its worst moment, its guests, its spans, and the time for which I/O has stopped."""
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Callable, Mapping, Sequence, Set
 
 from agent.features.incidents.faults import Fault, Observation
-from agent.features.incidents.model import ACCESS, Episode, Incident, Level, Step, fewest
+from agent.features.incidents.model import ACCESS, SILENT, Episode, Incident, Level, Step, fewest
+from agent.features.incidents.timeline import Timeline
 from store.codes.audit.usable import IO_FAILING
 from store.errors import abbreviate_list, amount, list_nodes
 
@@ -23,11 +24,13 @@ class Course:
         self._queued: set[str] = set()
         self._failed: set[str] = set()
         self._stage: object = None
+        self.timeline = Timeline(episode)
         self.nodes = set(episode.incident.nodes)
         """The nodes on which the failure was last seen."""
 
-    def advance(self, seconds: float) -> None:
+    def advance(self, seconds: float, now: float) -> None:
         """Account for the time since the previous observation."""
+        self.timeline.extend(now - self._episode.incident.start)
         for lun in self._queued | self._failed:
             self._episode.incident.add_stopped(lun, seconds * (lun in self._queued), seconds * (lun in self._failed))
         self._queued, self._failed = set(), set()
@@ -40,7 +43,7 @@ class Course:
         """Add the episode's current faults, and return whether they are a new step."""
         incident = self._episode.incident
         main = max(faults, key=lambda fault: fault.headline.rank)
-        relapsed = self._update_headline(main, now)
+        relapsed = self._update_headline(main, seen, now)
         self.nodes = {node for fault in faults for node in fault.affected}
         incident.nodes |= self.nodes
         for fault in faults:
@@ -60,6 +63,40 @@ class Course:
         incident.add_step(now, kind if incident.steps else "began", message)
         return True
 
+    def record_harm(self, faults: Sequence[Fault], seen: Observation, now: float, was_unknown: Callable[[str], bool]) -> None:
+        """Update the spans, after `record` if there are faults. `was_unknown(node)` refers to the previous observation."""
+        incident, stopped = self._episode.incident, dict[str, Set[str]]()
+        if incident.headline.family == ACCESS:
+            stopped = {node: seen.queued[node] | seen.failed[node] for node in incident.nodes}
+        for fault in faults:
+            if fault.headline.code == IO_FAILING:
+                stopped |= {node: {*stopped.get(node, ()), *luns} for node, luns in fault.affected.items()}
+        is_first = incident.spans == []
+        self.timeline.record(
+            now - incident.start,
+            (share for fault in faults for share in fault.shares()),
+            stopped,
+            is_hidden=lambda node: self._is_hidden_on(node, seen),
+            is_unknown=lambda node: self._is_unknown_on(node, seen),
+            was_unknown=lambda node: incident.headline.family != SILENT and was_unknown(node),
+        )
+        if is_first and incident.spans:
+            incident.partly_observed |= all(span.borders_gap for span in incident.spans)
+        for node, luns in self.timeline.stopped().items() if incident.headline.family == ACCESS else ():  # including the hidden ones
+            self._queued |= luns & seen.queued[node]
+            self._failed |= luns & seen.failed[node]
+
+    def _is_unknown_on(self, node: str, seen: Observation) -> bool:
+        incident = self._episode.incident
+        return incident.headline.family != SILENT and seen.is_unknown(node, incident.resources)
+
+    def _is_hidden_on(self, node: str, seen: Observation) -> bool:
+        incident = self._episode.incident
+        if incident.headline.family != ACCESS:
+            return incident.headline.family != SILENT and seen.is_masked(node, incident.resources)
+        links = {link for link in self._episode.links if link[0] == node}
+        return bool(links) and links <= seen.down_links
+
     def record_unknown(self, now: float, message: str) -> None:
         """Note that the failure cannot be observed."""
         incident = self._episode.incident
@@ -67,14 +104,19 @@ class Course:
         if not incident.steps or incident.steps[-1].kind != "unobserved":
             incident.add_step(now, "unobserved", message)
 
-    def _update_headline(self, main: Fault, now: float) -> bool:
+    def _update_headline(self, main: Fault, seen: Observation, now: float) -> bool:
         """Keep the widest form of the failure. Return whether it has come back after a partial recovery."""
         episode, incident, current = self._episode, self._episode.incident, main.headline
         if current.rank > incident.headline.rank:
+            if (current.level, current.id) != (incident.headline.level, incident.headline.id):
+                self.timeline.widen(now - incident.start)
             incident.headline, episode.narrowed_at = current, None
             if current.level is not Level.PROBLEM:
                 incident.parts.clear()  # a host port is not at fault because its node was the first to notice
-        is_smaller_part = current.level is Level.PART and current.id != incident.headline.id and not episode.links <= main.part_links
+        is_other_part = current.level is Level.PART and current.id != incident.headline.id
+        # A part has not recovered just because its links now belong to another cause, or because their node is silent.
+        other_nodes = {link[0] for link in episode.links - main.part_links - seen.down_links} if is_other_part else ()
+        is_smaller_part = any(not seen.is_unknown(node, incident.resources) for node in other_nodes)
         if current.level < incident.headline.level or is_smaller_part:
             episode.narrowed_at = episode.narrowed_at or now
             return False
@@ -104,7 +146,8 @@ class Course:
                 incident.guests_complete = incident.luns_complete = False
             described = self._described[node]
             if luns is not described and (new := luns - described):
-                seen.describe(incident, node, new)
+                disks, is_complete = seen.describe(incident, node, new)
+                self.timeline.note_guests(node, new, disks, is_complete=is_complete)
                 self._described[node] = described.union(new) if described else frozenset(luns)  # shares the set of a cause
         if fault.headline.family == ACCESS:
             self._queued |= _note_stopped(incident, fault, seen.queued)

@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from functools import cached_property
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
 from agent.cluster.diagnosis.impact.collect import bounded_guests
 from agent.cluster.problems.collector import Problems
@@ -15,11 +17,11 @@ from agent.cluster.san.faults.causes import Cause, CauseKind
 from agent.cluster.san.faults.direct_paths import lost_direct_paths
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import NAMED_KINDS, Link, PartKind, host_port_id
-from agent.cluster.san.paths import DOWN_STATES, PathState
+from agent.cluster.san.paths import DOWN_STATES, Attachment, PathState, Pattern
 from agent.cluster.san.ports import normalize_port, port_name
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
-from agent.features.incidents.model import ACCESS, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level, fewest
+from agent.features.incidents.model import ACCESS, ANY, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level, fewest
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import SessionsDetail
 from store.codes import maps
@@ -46,6 +48,15 @@ _Problems = dict[tuple[str, Code, str], set[str]]
 _NO_LINKS: frozenset[Link] = frozenset()
 
 
+class Share(NamedTuple):
+    """The LUNs of one node that a fault harms alike."""
+
+    node: str
+    luns: frozenset[str]
+    paths_left: int | None
+    is_error: bool
+
+
 class Fault(NamedTuple):
     """A cause or a problem at one moment. A `minor` fault also occurs during normal work, so it counts only if it lasts."""
 
@@ -60,10 +71,32 @@ class Fault(NamedTuple):
     is_error: bool = False
     planned: bool = False
     minor: bool = False
+    part_shares: Sequence[Share] = ()
+    """The harm of a failed part, which differs from LUN to LUN."""
 
     @property
     def resources(self) -> set[str]:
         return set().union(*self.affected.values())
+
+    def shares(self) -> Iterator[Share]:
+        """Yield at least one share for each affected node."""
+        yield from self.part_shares
+        for node in self.affected.keys() - {share.node for share in self.part_shares}:
+            luns = frozenset(() if self.headline.kind == "storage" else self.affected[node])
+            yield Share(node, luns, self.paths_left if luns else None, self.is_error and self.headline.level is not Level.PART)
+
+    def without(self, dead: Mapping[str, Set[str]]) -> "Fault":
+        """Return the fault of a part without these LUNs, which are given by node."""
+        if not any(dead.get(node) for node in self.affected):
+            return self
+        rest = (share._replace(luns=share.luns.difference(dead.get(share.node, ()))) for share in self.part_shares)
+        shares = [share for share in rest if share.luns]
+        return self._replace(
+            affected={node: frozenset(luns).difference(dead.get(node, ())) for node, luns in self.affected.items()},
+            part_shares=shares,
+            paths_left=fewest(share.paths_left for share in shares),
+            is_error=any(share.is_error for share in shares),
+        )
 
 
 class Observation:
@@ -118,6 +151,18 @@ class Observation:
         """Return whether this agent has any report of a node, however old."""
         return self._view.cell(node, NODE_FACTS, "node") is not None
 
+    def report_age(self, node: str) -> float:
+        """Return the seconds since a node's last report, or 0 if it has sent none."""
+        return self._view.age_seconds(node) or 0.0
+
+    def guest_terms(self, node: str) -> set[str]:
+        """Return the lower-case IDs and names of the guests that a node has last reported, with `ANY` if it may have others."""
+        luns = self._view.maps(node).cells.keys() | {disk.wwid or disk.dev for disk in self._view.direct_disks(node).disks}
+        disks, is_complete = guest_disks(self._view, node, luns)
+        has_nvme = any(node in row.nodes for row in self._rows[NVME_SUBSYSTEM].values())  # its guests are not reported
+        terms = {name.lower() for disk in disks for name in (disk.id, disk.name) if name}
+        return terms if is_complete and not has_nvme and not self._view.node_facts(node).omits_maps else terms | {ANY}
+
     def have_paths(self, node: str, luns: Set[str]) -> bool:
         """Return whether a node reports a usable path to each of these LUNs. It may be in maintenance."""
         working = (ids for situation, ids in self._view.maps(node).groups.items() if situation.detail.paths["usable"])
@@ -127,10 +172,10 @@ class Observation:
         """Return whether a path failure may hide other problems of these resources."""
         return bool(resources & self._masked[node] or resources & self._recovering[node])
 
-    def describe(self, incident: Incident, node: str, luns: Set[str]) -> None:
-        """Add the current names of these LUNs, and their guests on one node, to the incident."""
+    def describe(self, incident: Incident, node: str, luns: Set[str]) -> tuple[list[GuestDisk], bool]:
+        """Add the current names of these LUNs, and their guests on one node, to the incident. Return the result of `guest_disks`."""
         names = display_names(self._view)
-        incident.luns.update({lun: names.short(lun) for lun in luns if lun not in incident.luns})
+        incident.luns.update({lun: names.short(lun) for lun in sorted(luns - incident.luns.keys())})
         disks, is_complete = guest_disks(self._view, node, luns)
         incident.guests.update(disks)
         omits_maps = self._view.node_facts(node).omits_maps
@@ -138,6 +183,7 @@ class Observation:
         # An incident lists either an NVMe subsystem or its namespaces, and a filter may name the other.
         has_nvme = bool(self._rows[NVME_SUBSYSTEM]) and not luns <= names.rows.keys()
         incident.luns_complete &= not omits_maps and not has_nvme
+        return disks, is_complete
 
     def part_names(self, links: frozenset[Link]) -> Iterator[str]:
         """Yield the IDs and names of the parts that consist of these links, or contain all of them."""
@@ -200,15 +246,38 @@ class Observation:
             # Without the links of other causes, the fault fits into the array port's episode.
             down = down.difference(*(other.links | other.failing_links for other in self._causes if other is not cause)) or down
         links = down or cause.sick_links
-        suspects = _common_ports(links).union(other.id for other in cause.parts)
+        suspects = _common_ports(links)
         if part.kind is PartKind.NODE_CONTROLLER:
             suspects |= {controller.id for controller in self._san.parts_of(min(links), PartKind.CONTROLLER)}
+        suspects = (self._not_working(suspects) if down else suspects).union(other.id for other in cause.parts)
         family, condition = (ACCESS, "failing" if cause.failing_links else "down") if down else (SICK, "slow or erring")
         name = f"all ports of {part.name}" if part.kind is PartKind.HOST else part.title
         weight = (len(links), len(cause.links & links))
         headline = Headline(family, Level.PART, maps.COMMON_CAUSE, condition, "part", part.id, name, weight, suspects)
         planned = bool(self._view.san_maintenance()) and any(item.id == cause.id and item.planned for item in self._view.outages().causes)
-        return Fault(headline, cause.affected, cause.message, links, part.links | links, cause.paths_left, not cause.paths_left, planned)
+        fault = Fault(headline, cause.affected, cause.message, links, part.links | links, cause.paths_left, not cause.paths_left, planned)
+        shares, dead = self._shares(cause)
+        return fault._replace(part_shares=shares).without(dead)
+
+    def _shares(self, cause: Cause) -> tuple[list[Share], dict[str, set[str]]]:
+        """Return the harm of a cause, and by node the LUNs that have no path for a reason of their own. Those have their own fault."""
+        shares = [Share(path.link.node, path.luns, 0, True) for path in cause.direct]
+        dead: dict[str, set[str]] = defaultdict(set)
+        for node, affected in cause.affected.items():
+            for pattern, luns in self._san.nodes[node].groups:
+                common = luns if luns is affected else luns & affected
+                if not common or pattern.attachment is Attachment.DIRECT:
+                    continue
+                paths_left = max(pattern.paths_up, 1) if pattern.truncated else pattern.paths_up
+                shares.append(Share(node, common, paths_left, not paths_left))
+                if not paths_left and not _down_links(node, pattern) <= self.down_links:
+                    dead[node] |= common
+        return shares, dead
+
+    def _not_working(self, part_ids: frozenset[str]) -> frozenset[str]:
+        """Return those of the parts through which no node has a working path."""
+        parts = (self._san.by_id[part_id] for part_id in part_ids if part_id in self._san.by_id)
+        return frozenset(part.id for part in parts if not any(self._san.links[link].paths_up for link in part.links))
 
     def _node_faults(self, problems: _Problems) -> Iterator[Fault]:
         for node, freshness in self._freshness.items():
@@ -240,7 +309,8 @@ class Observation:
             if (code, node) in reported or (kind == "storage" and code in FOLLOWS_LUN):
                 continue
             if code in _PATH_CODES or code in _UNUSABLE_CODES:
-                yield from self._access_faults(kind, code, node, ids)
+                for fault in self._access_faults(kind, code, node, ids):
+                    yield fault._replace(headline=replace(fault.headline, suspects=self._not_working(fault.headline.suspects)))
                 continue
             state, links = _PATH_STATES.get(code), set[Link]()
             for pattern, luns in self._san.nodes[node].groups if state else ():
@@ -292,7 +362,7 @@ class Observation:
             return
         subsystems = self._san.nodes[node].subsystems
         for pattern, luns in self._san.nodes[node].groups:
-            if links := frozenset(Link(node, path.host_port, path.array_port) for path in pattern.paths if path.state in DOWN_STATES):
+            if links := _down_links(node, pattern):
                 ids = frozenset(subsystems.get(lun, lun) for lun in luns) if subsystems else luns
                 yield ids, links, None if pattern.truncated else pattern.paths_up
 
@@ -322,6 +392,10 @@ def guest_disks(view: ClusterView, node: str, luns: Set[str]) -> tuple[list[Gues
     return disks, is_complete
 
 
+def _down_links(node: str, pattern: Pattern) -> frozenset[Link]:
+    return frozenset(Link(node, path.host_port, path.array_port) for path in pattern.paths if path.state in DOWN_STATES)
+
+
 def _joined_ports(faults: Sequence[Fault], names: Sequence[str]) -> Fault:
     """Return one fault for those of several array ports. It names the ports, because their controller is not certain."""
     affected: dict[str, set[str]] = defaultdict(set)
@@ -340,6 +414,7 @@ def _joined_ports(faults: Sequence[Fault], names: Sequence[str]) -> Fault:
         part_links=_NO_LINKS.union(*(fault.part_links for fault in faults)),
         paths_left=fewest(fault.paths_left for fault in faults),
         is_error=any(fault.is_error for fault in faults),
+        part_shares=[share for fault in faults for share in fault.part_shares],
     )
 
 

@@ -1,4 +1,4 @@
-"""The stored form of incidents. Times are Unix times, except that a step counts its seconds from the start of its incident.
+"""The stored form of incidents. Times are Unix times, except that steps and spans count from the start of their incident.
 
 These structs are a stored format: add fields only with defaults.
 """
@@ -9,6 +9,7 @@ from enum import IntEnum, StrEnum
 from msgspec import Struct
 from msgspec.structs import replace
 
+from agent.features.incidents.spans import Span, copied
 from store.limits import limit
 
 ACCESS, SICK, SILENT = "access", "sick", "node"
@@ -42,11 +43,16 @@ class Headline(Struct, frozen=True):
     name: str = ""
     weight: tuple[int, ...] = ()
     suspects: frozenset[str] = frozenset()
-    """The IDs of the parts whose failure can look like this, for example if only one node has noticed it."""
+    """The IDs of the parts whose failure can look like this. No node has a working path through them."""
 
     @property
     def rank(self) -> tuple[int, ...]:
         return (self.level, *self.weight)
+
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether only a node's reports are missing, which does not harm its LUNs or guests."""
+        return self.family == SILENT and self.code.startswith("reporter-")
 
 
 class Step(Struct, frozen=True, array_like=True):
@@ -66,12 +72,23 @@ class GuestDisk(Struct, frozen=True, array_like=True, order=True, gc=False):
     node: str
     lun: str
 
+    @property
+    def key(self) -> str:
+        return self.id or self.name
+
 
 class StoppedIo(Struct, frozen=True, array_like=True, gc=False):
     """The seconds for which I/O to one LUN was queued, and for which it failed."""
 
     queued: float = 0.0
     failed: float = 0.0
+
+
+class Anchor(Struct, frozen=True, array_like=True):
+    """The start of an incident as an earlier run of the agent recorded it, and the seconds from there to the end of that run."""
+
+    start: float
+    seconds: float
 
 
 class Incident(Struct):
@@ -106,6 +123,11 @@ class Incident(Struct):
     omitted_steps: int = 0
     worst: tuple[tuple[int, ...], Step] | None = None
     """The harm at the worst moment, and its description."""
+    spans: list[Span] | None = None
+    """None if a version without spans has recorded a part of the incident."""
+    spans_complete: bool = True
+    anchor: Anchor | None = None
+    """While the clock is behind the anchor, `start` is earlier than the anchor's, so that the incident's own time keeps running."""
 
     @property
     def end(self) -> float:
@@ -130,11 +152,16 @@ class Incident(Struct):
         before = self.stopped.get(lun, StoppedIo())
         self.stopped[lun] = StoppedIo(before.queued + queued, before.failed + failed)
 
+    def anchored(self) -> "Incident":
+        """Return the incident with the start that is shown and archived."""
+        return replace(self, start=self.anchor.start, anchor=None) if self.anchor else self
+
     def bounded(self) -> "Incident":
         """Return the incident for the archive. A list that has to be shortened is marked as incomplete."""
-        result, most = self, limit("incident_names")
-        if len(self.luns) > most:
-            result = replace(result, luns=dict(sorted(self.luns.items())[:most]), luns_complete=False)
+        most = limit("incident_names")
+        luns = dict(sorted(self.luns.items())[:most])  # the archive stores them in this order
+        spans = self.spans and copied(self.spans, list(self.luns), list(luns))
+        result = replace(self, luns=luns, luns_complete=self.luns_complete and len(self.luns) <= most, spans=spans)
         if len(self.guests) > most:
             result = replace(result, guests=set(sorted(self.guests)[:most]), guests_complete=False)
         return result
@@ -142,7 +169,9 @@ class Incident(Struct):
     def terms(self, field: str) -> set[str]:
         """Return the lower-case values for which the filter `lun`, `guest`, `node` or `part` matches."""
         names: Iterable[str]
-        if field == "lun":
+        if field in ("lun", "guest") and self.headline.is_unreachable:
+            names = ()
+        elif field == "lun":
             names = [*self.luns, *self.luns.values(), "" if self.luns_complete else ANY]
         elif field == "guest":
             names = [*(disk.id for disk in self.guests), *(disk.name for disk in self.guests), "" if self.guests_complete else ANY]
@@ -169,7 +198,7 @@ def combined(first: Incident, second: Incident) -> Incident:
         nodes=first.nodes | second.nodes,
         parts=first.parts | second.parts,
         storages=first.storages | second.storages,
-        luns=second.luns | first.luns,
+        luns=first.luns | second.luns | first.luns,  # in the order and with the names of the first
         luns_complete=first.luns_complete and second.luns_complete,
         guests=first.guests | second.guests,
         guests_complete=first.guests_complete and second.guests_complete,
@@ -177,7 +206,11 @@ def combined(first: Incident, second: Incident) -> Incident:
         stopped_on={},
         steps=list(first.steps),
         omitted_steps=first.omitted_steps + second.omitted_steps,
+        spans=None,
+        spans_complete=first.spans_complete and second.spans_complete,
     )
+    if first.spans is not None and second.spans is not None:
+        result.spans = first.spans + copied(second.spans, list(second.luns), list(result.luns), delay)
     if not first.is_open:
         result.failures += second.failures
         result.up_seconds += second.start - first.end
@@ -208,6 +241,8 @@ class GapReason(StrEnum):
     CUT_OFF = "cut-off"
     CLOCK_JUMP = "clock-jump"
     STORE_FAILED = "store-failed"
+    NODE_UNREACHABLE = "node-unreachable"
+    NO_MULTIPATHD = "no-multipathd"
 
 
 class Gap(Struct, frozen=True, order=True):
@@ -216,6 +251,10 @@ class Gap(Struct, frozen=True, order=True):
     start: float
     end: float
     reason: str
+    node: str = ""
+    """The only node that was unobserved, if the others were not."""
+    guests: tuple[str, ...] = ()
+    """The search terms of that node's guests."""
 
 
 class Episode(Struct, eq=False):
@@ -237,3 +276,8 @@ class TrackerState(Struct):
     episodes: list[Episode] = []
     recent: list[Incident] = []
     """The incidents that have ended, but are not archived yet because a further failure may continue them."""
+    silences: dict[str, Gap] = {}
+    """The nodes that do not report the state of their LUNs. The `end` of these periods has no meaning."""
+    boot_id: str = ""
+    uptime: float = 0.0
+    """The host's boot and its uptime at the last observation. They measure a restart of the agent even if the wall clock was set."""

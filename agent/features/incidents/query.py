@@ -19,7 +19,9 @@ from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.incidents.model import ANY, Filters, Gap, GapReason, Incident
 from agent.features.incidents.recorder import IncidentRecorder
-from agent.features.incidents.report import Lines, Totals, detail_json, unobserved_json
+from agent.features.incidents.report import Lines, Totals, detail_json
+from agent.features.incidents.selection import Figures, Selection
+from agent.features.incidents.unobserved import gaps_of_older_version, unobserved_json
 from agent.responses.incidents import IncidentDetailJson, IncidentJson, IncidentRangeJson, IncidentsJson, IncidentSummaryJson
 from store.errors import UnavailableError, UsageError, quote_for_message
 from store.threads import run_uninterrupted
@@ -82,21 +84,21 @@ async def list_incidents(recorder: IncidentRecorder, query: Query, max_incidents
     lines, count = Lines(query.filters(recorder.view)), 0
     listed: deque[IncidentJson] = deque(maxlen=max_incidents)
 
-    def add(incident: Incident) -> None:
+    def add(selection: Selection, figures: Figures) -> None:
         nonlocal count
         count += 1
-        listed.append(lines.json(incident))
+        listed.append(lines.json(selection, figures))
 
-    skipped, period = await scan(recorder, query, add, max_incidents)
+    skipped, period = await scan(recorder, query, _selecting(query, recorder.view, add), max_incidents)
     if not count:
         period["unknown_filters"] = list(query.unknown_filters(recorder.view))
-    return {**period, "incidents": list(listed), "omitted": skipped + count - len(listed)}
+    return {**period, "incidents": sorted(listed, key=lambda item: item["start"]), "omitted": skipped + count - len(listed)}
 
 
 async def summarize_incidents(recorder: IncidentRecorder, query: Query) -> IncidentSummaryJson:
     """Return the totals of all matching incidents."""
     totals = Totals(query.since, query.until)
-    _, period = await scan(recorder, query, totals.add)
+    _, period = await scan(recorder, query, _selecting(query, recorder.view, totals.add))
     rows = totals.json()
     if not rows:
         period["unknown_filters"] = list(query.unknown_filters(recorder.view))
@@ -126,7 +128,13 @@ async def scan(
         matching = sorted((item for item in incidents if _matches(item, query, filters)), key=lambda item: item.start)
         pending = deque(msgspec.json.decode(msgspec.json.encode(matching), type=list[Incident]))  # the thread needs a copy
 
+        moved = {(gap.start, gap.end) for gap in recorder.moved_gaps()}
+        gaps += [gap for incident in incidents for gap in gaps_of_older_version(incident)]
+
         def visit_in_order(archived: Incident) -> None:
+            gaps.extend(gaps_of_older_version(archived))
+            if archived.headline.is_unreachable and not _matches(archived, query, filters):
+                return  # older versions have stored the search terms of its LUNs and guests
             while pending and pending[0].start < archived.start:
                 visit(pending.popleft())
             visit(archived)
@@ -137,13 +145,28 @@ async def scan(
             skipped, stored = 0, [Gap(0, math.inf, GapReason.STORE_FAILED)]
     for incident in pending:
         visit(incident)
-    node = recorder.view.own_name
+    node, now = recorder.view.own_name, time.time()
+    gaps = [gap for gap in gaps if gap.end >= query.since and gap.start <= query.until]
+    gaps += [gap for gap in stored if (gap.start, gap.end) not in moved]
     return skipped, {
         "node": node,
         "since": format_timestamp(query.since) if query.since else None,
-        "until": format_timestamp(min(query.until, time.time())),
-        "unobserved": unobserved_json([*stored, *(gap for gap in gaps if gap.end >= query.since and gap.start <= query.until)], node),
+        "until": format_timestamp(min(query.until, now)),
+        "unobserved": unobserved_json(gaps, filters, node, now),
     }
+
+
+def _selecting(query: Query, view: ClusterView, visit: Callable[[Selection, Figures], None]) -> Callable[[Incident], None]:
+    """Return a visitor of incidents that passes on those that harmed the selection within the range."""
+    filters = query.filters(view)
+
+    def select(incident: Incident) -> None:
+        selection = Selection(incident, filters)
+        figures = selection.figures()
+        if figures is not None and figures.overlaps(query.since, query.until):
+            visit(selection, figures)
+
+    return select
 
 
 async def _current(recorder: IncidentRecorder) -> tuple[list[Incident], list[Gap]]:

@@ -20,6 +20,8 @@ from agent.base.debounce import Debouncer
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.producer import IDLE_COMPARE_SECONDS
 from agent.cluster.problems.collector import Problems
+from agent.cluster.view.clock_steps import ClockSteps
+from agent.cluster.view.expiry.timers import boot_id
 from agent.cluster.view.queries.display_names import display_names
 from agent.features.incidents.archive import Archive
 from agent.features.incidents.faults import Observation
@@ -36,7 +38,6 @@ STARTUP_SECONDS = 10.0
 """How long a starting agent waits for the reports of all nodes."""
 STALL_SECONDS = 2 * IDLE_COMPARE_SECONDS
 """A longer time between two observations means that the process or the host was suspended."""
-JUMP_SECONDS = 2.0
 _DAY = 86400
 _MAX_CHANGES = 10
 _CHANGE_KINDS = {"edit": "change", "late-edit": "change", "snapshot-taken": "change", "task-created": "task", "task-finished": "task"}
@@ -62,6 +63,9 @@ class IncidentRecorder:
         self._expire_at = _uptime() + _DAY
         """When old incidents are deleted next. A clock that is wrong for less than a day deletes nothing."""
         self._unsaved_since: float | None = None
+        self._clock = ClockSteps()
+        self._saved_gaps: set[Gap] = set()
+        """The periods that were stored while a step of the clock could still move them."""
 
     @asynccontextmanager
     async def recording(self) -> AsyncIterator[None]:
@@ -70,7 +74,7 @@ class IncidentRecorder:
             self._tracker = self._new_tracker(await run_uninterrupted(self.archive.load))
         except UnavailableError as error:
             log.warning("failed to load incidents", why=error.message)
-            self._tracker.gaps.append(Gap(0, time.time(), GapReason.STORE_FAILED))
+            self._tracker.gaps.settled.append(Gap(0, time.time(), GapReason.STORE_FAILED))
         saving = asyncio.create_task(self._save_forever(), name="incidents")
         try:
             yield
@@ -90,14 +94,17 @@ class IncidentRecorder:
 
     def unarchived(self) -> tuple[list[Incident], list[Gap]]:
         """Return the incidents and the unobserved periods that are not in the archive. The next observation changes the incidents."""
-        state, gaps = self._tracker.state, list(self._tracker.gaps)
+        state, periods = self._tracker.state, self._tracker.gaps
+        gaps = [gap for gap in (*periods.settled, *periods.recent()) if gap not in self._saved_gaps] + periods.ongoing()
         if not self._is_observing:
             gaps.append(Gap(min(state.seen_at, time.time()), math.inf, GapReason.STOPPED if state.seen_at else GapReason.NOT_RECORDED))
-        if state.cut_off_at is not None:
-            gaps.append(Gap(state.cut_off_at, math.inf, GapReason.CUT_OFF))
         if self._unsaved_since is not None:
             gaps.append(Gap(self._unsaved_since, math.inf, GapReason.STORE_FAILED))
         return self._tracker.incidents(), gaps
+
+    def moved_gaps(self) -> set[Gap]:
+        """Return the periods in the archive that a step of the clock has outdated."""
+        return self._saved_gaps.difference(self._tracker.gaps.settled, self._tracker.gaps.recent())
 
     def _new_tracker(self, state: TrackerState) -> Tracker:
         return Tracker(state, lambda: secrets.token_hex(4), self._changes)
@@ -110,13 +117,18 @@ class IncidentRecorder:
         if not self._is_observing and not seen.is_complete and uptime - self._waiting_since < STARTUP_SECONDS:
             return
         self._follow_clock(now, uptime)
+        state = tracker.state
+        # After a reboot, only the wall clock knows for how long the host was off.
+        stopped_at = state.uptime if state.boot_id == boot_id() else 0.0
+        downtime = max(0.0, uptime - stopped_at) if state.boot_id else 0.0
         for event in self._events.after(self._cursor):
             if kind := _CHANGE_KINDS.get(event.kind):
                 self._changes.append((event.at, kind, self._with_lun_names(str(msgspec.json.decode(event.body).get("message")))))
         self._cursor = self._events.newest
-        tracker.update(seen, now, after_gap=not self._is_observing)
+        tracker.update(seen, now, after_gap=not self._is_observing, downtime=downtime)
+        state.boot_id, state.uptime = boot_id(), uptime
         self._ticked, self._is_observing, self._has_observed = uptime, True, True
-        if tracker.has_news or tracker.gaps or tracker.finished:
+        if tracker.has_news or tracker.finished or tracker.gaps.settled or self._saved_gaps != set(tracker.gaps.recent()):
             self._debouncer.trigger()
 
     def _with_lun_names(self, message: str) -> str:
@@ -124,14 +136,15 @@ class IncidentRecorder:
         return re.sub(rf"{WWID_PREFIX}([^\s,:]+)", lambda key: names.short(key[1]), message)
 
     def _follow_clock(self, now: float, uptime: float) -> None:
-        """Compensate for a jump of the wall clock. Across a restart, only a jump into the past can be detected."""
-        previous = self._tracker.state.seen_at
-        expected = previous + uptime - self._ticked if self._has_observed else max(previous, now)
-        if abs(now - expected) > JUMP_SECONDS or now < previous:
-            self._tracker.shift(now - expected)
-            self._expire_at = uptime + _DAY
-            if now > expected:
-                self._tracker.gaps.append(Gap(expected, now, GapReason.CLOCK_JUMP))
+        """Move the times of this run after a step of the wall clock. Time must not run backwards even by less than a step."""
+        step = self._clock.take(now) or min(0.0, now - self._tracker.state.seen_at)
+        if not step or not self._has_observed:
+            return
+        self._tracker.shift(step)
+        self._expire_at = uptime + _DAY
+        self._unsaved_since = self._unsaved_since and self._unsaved_since + step
+        for index, (at, kind, message) in enumerate(list(self._changes)):
+            self._changes[index] = (at + step, kind, message)
 
     async def _save_forever(self) -> None:
         while True:
@@ -144,24 +157,25 @@ class IncidentRecorder:
             tracker, expired = self._tracker, 0.0
             if _uptime() >= self._expire_at:
                 expired, self._expire_at = max(0.0, tracker.state.seen_at - limit("incident_days") * _DAY), _uptime() + _DAY
-            incidents, gaps, tracker.has_news = list(tracker.finished), list(tracker.gaps), False
+            incidents, settled, recent, tracker.has_news = list(tracker.finished), list(tracker.gaps.settled), tracker.gaps.recent(), False
+            gaps = [gap for gap in (*settled, *recent) if gap not in self._saved_gaps]
             try:
-                await run_uninterrupted(self.archive.save, msgspec.json.encode(tracker.state), incidents, gaps, expired)
+                await run_uninterrupted(self.archive.save, msgspec.json.encode(tracker.state), incidents, gaps, expired, self.moved_gaps())
             except UnavailableError as error:
                 if self._unsaved_since is None:
                     log.warning("failed to save incidents", why=error.message)
                     self._unsaved_since = time.time()
                 self._bound_unsaved()
             else:
-                del tracker.finished[: len(incidents)], tracker.gaps[: len(gaps)]
-                self._unsaved_since = None
+                del tracker.finished[: len(incidents)], tracker.gaps.settled[: len(settled)]
+                self._unsaved_since, self._saved_gaps = None, set(recent)
 
     def _bound_unsaved(self) -> None:
         """Replace too many unsaved records with one unobserved period."""
         tracker = self._tracker
-        unsaved: list[Incident | Gap] = [*tracker.finished, *tracker.gaps]
+        unsaved: list[Incident | Gap] = [*tracker.finished, *tracker.gaps.settled]
         if len(unsaved) > limit("incidents_in_memory"):
-            tracker.gaps = [Gap(min(item.start for item in unsaved), max(item.end for item in unsaved), GapReason.STORE_FAILED)]
+            tracker.gaps.settled = [Gap(min(item.start for item in unsaved), max(item.end for item in unsaved), GapReason.STORE_FAILED)]
             tracker.finished = []
 
 

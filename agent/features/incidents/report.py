@@ -1,12 +1,13 @@
-"""The JSON forms of incidents, of their totals and of unobserved periods. This module does no I/O."""
+"""The JSON forms of incidents and of their totals. This module does no I/O."""
 
-import math
 from collections import defaultdict
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from agent.cluster.view.time_format import format_timestamp
-from agent.features.incidents.model import UNREACHABLE, Filters, Gap, GapReason, GuestDisk, Incident, Level, Step, StoppedIo
+from agent.features.incidents.model import ACCESS, SILENT, UNREACHABLE, Filters, GuestDisk, Incident, Level, Step, StoppedIo
+from agent.features.incidents.selection import Figures, Selection
+from agent.features.incidents.spans import Interval, length
 from agent.responses.cells import GuestJson
 from agent.responses.incidents import (
     IncidentDetailJson,
@@ -15,18 +16,10 @@ from agent.responses.incidents import (
     IncidentSubjectJson,
     IncidentTotalJson,
     StoppedIoJson,
-    UnobservedJson,
 )
 from store.limits import limit
 
 _LISTED_GUESTS = 8
-_GAP_MESSAGES: dict[str, str] = {
-    GapReason.NOT_RECORDED: "{} has no records of this time",
-    GapReason.STOPPED: "the agent on {} was stopped or could not record",
-    GapReason.CUT_OFF: "{} could not reach half or more of the nodes",
-    GapReason.CLOCK_JUMP: "the clock of {} skipped this time",
-    GapReason.STORE_FAILED: "incidents.db on {} was damaged or could not be written",
-}
 
 
 def subject_of(incident: Incident) -> IncidentSubjectJson:
@@ -40,11 +33,16 @@ def subject_of(incident: Incident) -> IncidentSubjectJson:
     return {"kind": headline.kind, "id": ids[0], "name": f"{noun} {incident.luns.get(ids[0], ids[0])}"}
 
 
-def _what(incident: Incident, subject: str) -> str:
-    headline, repeated = incident.headline, incident.failures > 1
+def _whole_seconds(seconds: float) -> int:
+    """Round a duration. Only no time at all gives 0."""
+    return max(1, round(seconds)) if seconds > 0 else 0
+
+
+def _what(incident: Incident, subject: str, failures: int) -> str:
+    headline, repeated = incident.headline, failures > 1
     if headline.level is Level.PART or headline.condition == UNREACHABLE:
-        return f"{subject} {headline.condition}" + (f" {incident.failures} times" if repeated else "")
-    return f"{subject}: {headline.condition}" + (f" ({incident.failures} times)" if repeated else "")
+        return f"{subject} {headline.condition}" + (f" {failures} times" if repeated else "")
+    return f"{subject}: {headline.condition}" + (f" ({failures} times)" if repeated else "")
 
 
 class _GuestOrder:
@@ -58,7 +56,7 @@ class _GuestOrder:
     def of(self, incident: Incident) -> list[GuestDisk]:
         if incident.guests is not self._disks:
             self._disks = incident.guests
-            guests = {disk.id or disk.name: disk for disk in sorted(self._disks, key=lambda disk: disk.name)}.values()
+            guests = {disk.key: disk for disk in sorted(self._disks, key=lambda disk: disk.name)}.values()
             self._guests = sorted(guests, key=lambda disk: (self._wanted.isdisjoint((disk.id, disk.name.lower())), len(disk.id), disk.id))
         return self._guests
 
@@ -67,41 +65,37 @@ class Lines:
     """The builder of the short forms of incidents that have passed these filters."""
 
     def __init__(self, filters: Filters) -> None:
-        self._filters = filters
         self._guests = _GuestOrder(filters.get("guest", frozenset()))
 
-    def json(self, incident: Incident, max_guests: int = _LISTED_GUESTS) -> IncidentJson:
+    def json(self, selection: Selection, figures: Figures, max_guests: int = _LISTED_GUESTS) -> IncidentJson:
         """Return the short form."""
+        incident = selection.incident
         subject, guests = subject_of(incident), self._guests.of(incident)
-        severity = "error" if incident.is_error else "warning"
+        severity = "error" if figures.is_error else "warning"
         listed: list[GuestJson] = [
             {"type": guest.type, "id": int(guest.id) if guest.id else None, "name": guest.name or None} for guest in guests[:max_guests]
         ]
         return {
             "id": incident.id,
-            "what": _what(incident, subject["name"]),
+            "what": _what(incident, subject["name"], figures.failures),
             "code": incident.headline.code,
             "severity": "info" if incident.planned else severity,
             "subject": subject,
-            "start": format_timestamp(incident.start),
-            "end": None if incident.is_open else format_timestamp(incident.end),
-            "seconds": round(incident.seconds),
-            "down_seconds": round(incident.seconds - incident.up_seconds),
-            "failures": incident.failures,
+            "start": format_timestamp(figures.start),
+            "end": None if figures.is_open else format_timestamp(figures.end),
+            "seconds": round(figures.end - figures.start),
+            "down_seconds": round(length(figures.down)),
+            "stopped_seconds": None if figures.stopped is None else _whole_seconds(length(figures.stopped)),
+            "failures": figures.failures,
             "planned": incident.planned,
-            "partly_observed": incident.partly_observed,
-            "uncertain_match": self._is_uncertain(incident),
+            "partly_observed": figures.partly_observed,
+            "estimated": figures.estimated,
+            "uncertain_match": selection.is_uncertain,
             "nodes": sorted(incident.nodes),
             "lun_count": len(incident.luns),
-            "fewest_paths": incident.fewest_paths,
+            "fewest_paths": figures.fewest_paths,
             "guests": {"running": listed, "omitted": len(guests) - len(listed), "complete": incident.guests_complete},
         }
-
-    def _is_uncertain(self, incident: Incident) -> bool:
-        for field, is_complete in (("lun", incident.luns_complete), ("guest", incident.guests_complete)):
-            if field in self._filters and not is_complete and self._filters[field].isdisjoint(incident.terms(field)):
-                return True
-        return False
 
 
 def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
@@ -116,17 +110,17 @@ def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
             "lun": lun,
             "name": incident.luns.get(lun, lun),
             "nodes": sorted(name for name, luns in incident.stopped_on.items() if lun in luns),
-            "queued_seconds": math.ceil(times.queued),
-            "failed_seconds": math.ceil(times.failed),
+            "queued_seconds": _whole_seconds(times.queued),
+            "failed_seconds": _whole_seconds(times.failed),
         }
 
     stopped = sorted(incident.stopped.items(), key=lambda item: (-item[1].failed, -item[1].queued, item[0]))[: limit("incident_names")]
-    course = incident.steps
+    course, whole = incident.steps, Selection(incident, {})
     if incident.worst:
         _, worst = incident.worst
         course = [*(step for step in course if step != Step(worst.offset, "changed", worst.message)), worst]
     return {
-        **Lines({}).json(incident, limit("incident_names")),
+        **Lines({}).json(whole, whole.of_incident(), limit("incident_names")),
         "node": node,
         "before": steps_json(incident.before),
         "course": steps_json(course),
@@ -143,8 +137,12 @@ class _Total:
     incidents: int = 0
     planned: int = 0
     failures: int = 0
-    seconds: float = 0.0
-    counted_until: float = 0.0
+    open: list[Interval] = field(default_factory=list)
+    down: list[Interval] = field(default_factory=list)
+    stopped: list[Interval] = field(default_factory=list)
+    lacks_stopped: bool = False
+    partly_observed: bool = False
+    estimated: bool = False
 
 
 class Totals:
@@ -153,48 +151,56 @@ class Totals:
     def __init__(self, since: float, until: float) -> None:
         self.incomplete_guests = 0
         self._since, self._until = since, until
-        self._guests = _GuestOrder()
         self._totals: defaultdict[tuple[str, str], _Total] = defaultdict(_Total)
 
-    def add(self, incident: Incident) -> None:
-        """Count an incident. Incidents must be added in the order of their start."""
+    def add(self, selection: Selection, figures: Figures) -> None:
+        """Count an incident. Subjects keep the name of the incident that is added last."""
+        incident = selection.incident
+        subject, family = subject_of(incident), incident.headline.family
+        is_old = incident.spans is None
+        figures = figures._replace(estimated=True) if is_old else figures._replace(down=selection.subject_down())
+        self._count(subject["kind"], subject["id"], subject["name"], incident, figures, is_outage=family in (ACCESS, SILENT))
+        if incident.headline.is_unreachable:
+            return
         self.incomplete_guests += not incident.guests_complete
-        start, end, subject = max(incident.start, self._since), min(incident.end, self._until), subject_of(incident)
-        guests = [("guest", guest.id or guest.name, guest.name) for guest in self._guests.of(incident)]
-        for kind, key, name in [(subject["kind"], subject["id"], subject["name"]), *guests]:
-            total = self._totals[kind, key]
-            total.name = name
-            total.incidents += 1
-            total.planned += incident.planned
-            total.failures += incident.failures
-            if end > total.counted_until:
-                total.seconds += max(0.0, end - max(start, total.counted_until))
-                total.counted_until = end
+        for guest, own in selection.by_guest():
+            if own.overlaps(self._since, self._until):
+                self._count("guest", guest.key, guest.name, incident, own, is_outage=family == ACCESS)
+
+    def _count(self, kind: str, key: str, name: str, incident: Incident, figures: Figures, *, is_outage: bool) -> None:
+        """Add to one total. Unless the incident is an outage, such as that of a path, only stopped I/O is down time."""
+        total = self._totals[kind, key]
+        total.name = name
+        total.incidents += 1
+        total.planned += incident.planned
+        total.failures += figures.failures
+        total.open.append((figures.start, figures.end))
+        total.down += figures.down if is_outage or figures.stopped is None else figures.stopped
+        total.stopped += figures.stopped or ()
+        total.lacks_stopped |= figures.stopped is None
+        total.partly_observed |= figures.partly_observed
+        total.estimated |= figures.estimated
 
     def json(self) -> list[IncidentTotalJson]:
         """Return the totals, most incidents first."""
-        rows: list[IncidentTotalJson] = []
-        for (kind, key), total in self._totals.items():
-            subject: IncidentSubjectJson = {"kind": kind, "id": key, "name": total.name}
-            seconds = round(total.seconds)
-            rows.append({**subject, "incidents": total.incidents, "planned": total.planned, "failures": total.failures, "seconds": seconds})
-        return sorted(rows, key=lambda row: (-row["incidents"], -row["failures"], -row["seconds"], row["id"]))
+        rows: list[IncidentTotalJson] = [
+            {
+                "kind": kind,
+                "id": key,
+                "name": total.name,
+                "incidents": total.incidents,
+                "planned": total.planned,
+                "failures": total.failures,
+                "seconds": self._seconds(total.open),
+                "down_seconds": self._seconds(total.down),
+                "stopped_seconds": None if total.lacks_stopped else self._seconds(total.stopped),
+                "partly_observed": total.partly_observed,
+                "estimated": total.estimated,
+            }
+            for (kind, key), total in self._totals.items()
+        ]
+        return sorted(rows, key=lambda row: (-row["incidents"], -row["failures"], -row["down_seconds"], row["id"]))
 
-
-def unobserved_json(gaps: Iterable[Gap], node: str) -> list[UnobservedJson]:
-    """Return the periods in order. Periods with the same reason are joined if they touch."""
-    joined: list[Gap] = []
-    for gap in sorted(gaps):
-        if joined and joined[-1].reason == gap.reason and gap.start <= joined[-1].end:
-            joined[-1] = Gap(joined[-1].start, max(joined[-1].end, gap.end), gap.reason)
-        else:
-            joined.append(gap)
-    return [
-        {
-            "start": format_timestamp(gap.start) if gap.start else None,
-            "end": format_timestamp(gap.end) if gap.end < math.inf else None,
-            "reason": gap.reason,
-            "message": _GAP_MESSAGES.get(gap.reason, "{} did not record").format(node),
-        }
-        for gap in joined
-    ]
+    def _seconds(self, intervals: Iterable[Interval]) -> int:
+        clipped = ((max(start, self._since), min(end, self._until)) for start, end in intervals)
+        return _whole_seconds(length((start, end) for start, end in clipped if start < end))

@@ -5,11 +5,12 @@ An *episode* is one uninterrupted failure. An incident consists of the episodes 
 | state | when | next state |
 |--|--|--|
 | none | a fault belongs to no episode | open |
-| open | a wider fault contains it, within `JOIN_SECONDS` of its last growth | open, under the wider name |
+| open | a wider fault contains it soon after its last growth (`_spread_seconds`) | open, under the wider name |
 | open | a wider fault contains it later, or its nodes do not report | open, unchanged |
 | open | only a remainder of the failure is left | narrowed |
 | narrowed | the whole failure returns | open, with one more failure |
-| narrowed | `JOIN_SECONDS` have passed | recent, and the remainder is a new episode |
+| narrowed | `NOTICE_SECONDS` have passed | recent, and the remainder is a new episode |
+| narrowed | the remainder cannot be observed | recent |
 | open, narrowed | it has no fault | recent, or none if it was minor and brief |
 | recent | an episode of the same subject ends | recent, with one more failure |
 | recent | `RECENT_SECONDS` have passed | finished |
@@ -22,7 +23,9 @@ from collections.abc import Callable, Sequence, Set
 
 from agent.features.incidents.course import Course
 from agent.features.incidents.faults import Fault, Observation
-from agent.features.incidents.model import ACCESS, SICK, SILENT, Episode, Gap, GapReason, Incident, Level, Step, TrackerState, combined
+from agent.features.incidents.gaps import GapTracker
+from agent.features.incidents.model import ACCESS, SICK, SILENT, Episode, Incident, Level, Step, TrackerState, combined
+from agent.features.incidents.moving import anchor, follow_step
 from store.codes.maps import FLAPPING, PATH_MARGINAL, SUSPENDED
 from store.limits import limit
 
@@ -31,22 +34,27 @@ RECENT_SECONDS = 2 * JOIN_SECONDS
 """How long an ended incident stays in memory. It must outlast the `flapping` problems that it has caused."""
 GATHER_SECONDS = 60.0
 """LUNs that get the same problem within this time share an incident."""
+NOTICE_SECONDS = 30.0
+"""Within this time, all nodes notice that a part has returned."""
 MINOR_SECONDS = 30.0
 BEFORE_SECONDS = 1800.0
 """How long before an incident a change or a task is listed with it."""
+_REMAINDER = "The remaining failure is recorded as another incident."
 
 
 class Tracker:
-    """The open and recent incidents. The caller removes items from `finished` and `gaps` once it has stored them."""
+    """The open and recent incidents. The caller removes items from `finished` once it has stored them."""
 
     def __init__(self, state: TrackerState, new_id: Callable[[], str], changes: Sequence[tuple[float, str, str]]) -> None:
         """Create the tracker. The caller keeps `changes` current: the time, kind and message of the latest changes and tasks."""
         self.state = state
         self.finished: list[Incident] = []
-        self.gaps: list[Gap] = []
+        self.gaps = GapTracker(state)
         self.has_news = False
         """Whether more than the time has changed. The caller resets it."""
         self._new_id = new_id
+        self._stopped_by = 0.0
+        """The latest time at which the earlier run can have ended, by the present setting of the clock."""
         self._changes = changes
         self._courses = {episode: Course(episode) for episode in state.episodes}
         self._assigned: dict[Episode, list[Fault]] = defaultdict(list)
@@ -56,63 +64,75 @@ class Tracker:
         recent, ongoing = list(self.state.recent), []
         for episode in filter(_counts, self.state.episodes):
             ongoing.append(_continued(episode.incident, recent))
-        return [*self.finished, *recent, *ongoing]
+        return [incident.anchored() for incident in (*self.finished, *recent, *ongoing)]
 
     def shift(self, seconds: float) -> None:
-        """Move all times after a jump of the clock, so that durations stay right."""
-        state = self.state
-        state.seen_at += seconds
-        state.cut_off_at = state.cut_off_at and state.cut_off_at + seconds
-        for incident in state.recent:
-            incident.start += seconds
-        for episode in state.episodes:
-            episode.incident.start += seconds
-            episode.grew_at += seconds
-            episode.narrowed_at = episode.narrowed_at and episode.narrowed_at + seconds
+        """Follow a step of the clock since the previous observation. The times that an earlier run has recorded do not move."""
+        self.gaps.shift(seconds)
+        self.state.seen_at += seconds
+        self._stopped_by += seconds
+        follow_step(self.state, seconds, self._stopped_by)
 
-    def update(self, seen: Observation, now: float, *, after_gap: bool) -> None:
-        """Process an observation. `now` must not be before the previous one. `after_gap` means that the agent was not running."""
-        state, previous = self.state, self.state.seen_at
+    def update(self, seen: Observation, now: float, *, after_gap: bool, downtime: float = 0.0) -> None:
+        """Process an observation. `after_gap` means that the agent was not running, for at least `downtime` seconds.
+
+        Only after a gap may `now` be before the previous observation.
+        """
+        state, silent = self.state, set(self.state.silences)
         if after_gap:
-            self._resume(now)
+            self._resume(now, downtime)
         for episode in state.episodes:
-            self._courses[episode].advance(now - previous)
+            self._courses[episode].advance(0.0 if after_gap else now - state.seen_at, now)
         self._assigned.clear()
         for fault in sorted(seen.faults, key=lambda fault: fault.headline.rank, reverse=True):
             self._assign(fault, now)
-        for episode in list(state.episodes):
-            episode.incident.seconds = now - episode.incident.start
-            episode.incident.partly_observed |= after_gap
-            if faults := self._assigned.get(episode):
-                self._record(episode, faults, seen, now)
-            elif self._is_hidden(episode, seen, now):
+        # The LUNs that have an incident of their own for their stopped I/O come first, so that the incidents of parts leave them out.
+        dead: dict[str, set[str]] = defaultdict(set)
+        for episode in sorted(state.episodes, key=self._level):
+            incident, course = episode.incident, self._courses[episode]
+            incident.seconds = now - incident.start
+            incident.partly_observed |= after_gap
+            faults = [fault.without(dead) if fault.part_shares else fault for fault in self._assigned.get(episode, ())]
+            if faults:
+                self.has_news |= course.record(faults, seen, now)
+            has_ended = not faults and not self._is_hidden(episode, seen, now)
+            course.record_harm(faults, seen, now, lambda node: after_gap or node in silent)
+            if has_ended:
+                self._recover(episode, now, after_gap=after_gap)
                 continue
-            elif after_gap:
-                self._end(episode, previous, "The failure ended at an unknown time during the unobserved period.")
-            else:
-                self._end(episode, now, "The failure has ended.")
-        self._track_cut_off(now, is_cut_off=seen.is_cut_off)
+            if incident.headline.level is Level.UNUSABLE:
+                for node, luns in course.timeline.stopped().items():
+                    dead[node] |= luns
+            if faults and episode.narrowed_at is not None and now - episode.narrowed_at >= NOTICE_SECONDS:
+                self._split_off(episode, episode.narrowed_at, faults, seen, now)
+        self._track_gaps(seen, now, after_gap=after_gap)
         state.seen_at = now
         self._finish_recent(now)
 
-    def _resume(self, now: float) -> None:
-        previous = self.state.seen_at
-        self._track_cut_off(previous, is_cut_off=False)
-        self.gaps.append(Gap(previous, now, GapReason.STOPPED if previous else GapReason.NOT_RECORDED))
-        for episode in self.state.episodes:
-            self._courses[episode] = Course(episode)
-            self._courses[episode].record_unknown(previous, "The recording agent stopped.")
+    def _level(self, episode: Episode) -> Level:
+        return max([episode.incident.headline.level, *(fault.headline.level for fault in self._assigned.get(episode, ()))])
 
-    def _track_cut_off(self, now: float, *, is_cut_off: bool) -> None:
-        state = self.state
-        of_nodes = [episode for episode in state.episodes if episode.incident.headline.level is Level.NODE]
-        if is_cut_off and state.cut_off_at is None and any(map(_counts, of_nodes)):
+    def _resume(self, now: float, downtime: float) -> None:
+        self.gaps.resume(now, downtime)
+        for episode in list(self.state.episodes):
+            self._courses[episode] = Course(episode)
+            self._courses[episode].record_unknown(self.state.seen_at, "The recording agent stopped.")
+            if episode.narrowed_at is not None:
+                self._end(episode, self.state.seen_at, _REMAINDER)
+        self._stopped_by, self.has_news = now - downtime, True
+        anchor(self.state)
+        follow_step(self.state, 0.0, self._stopped_by)
+
+    def _track_gaps(self, seen: Observation, now: float, *, after_gap: bool) -> None:
+        of_nodes = [episode for episode in self.state.episodes if episode.incident.headline.level is Level.NODE]
+        since = None
+        if seen.is_cut_off and (self.state.cut_off_at is not None or any(map(_counts, of_nodes))):
             # The failure detector needs some time. The period began when the peers were first suspected.
             starts = [episode.incident.start for episode in of_nodes]
-            state.cut_off_at = min((start for start in starts if now - start < GATHER_SECONDS), default=now)
-        elif not is_cut_off and state.cut_off_at is not None:
-            self.gaps.append(Gap(state.cut_off_at, now, GapReason.CUT_OFF))
-            state.cut_off_at = None
+            since = min((start for start in starts if now - start < GATHER_SECONDS), default=now)
+        self.gaps.track_cut_off(now, since)
+        self.gaps.track_nodes(seen, now, after_gap=after_gap)
+        self.gaps.settle(now - RECENT_SECONDS)
 
     # -- finding the episode of a fault -------------------------------------------------------------------------------
 
@@ -131,7 +151,7 @@ class Tracker:
         if not owners or not fault.links <= owners[0].links:
             others = [episode for episode in family if episode not in owners and episode not in self._assigned]
             owners += [episode for episode in others if _has_spread(episode, fault, now)]
-        self._assigned[self._merge(owners) if owners else self._begin(fault, now)].append(fault)
+        self._assigned[self._merge(owners, now) if owners else self._begin(fault, now)].append(fault)
 
     def _assign_known_resources(self, fault: Fault, family: Sequence[Episode]) -> Fault:
         """Assign a problem's resources to the episodes that already have them, and return the problem of the other resources."""
@@ -151,14 +171,19 @@ class Tracker:
 
     def _begin(self, fault: Fault, now: float) -> Episode:
         before = [Step(at - now, kind, message) for at, kind, message in self._changes if 0 <= now - at <= BEFORE_SECONDS]
-        episode = Episode(Incident(self._new_id(), fault.headline, now, planned=fault.planned, before=before), now)
+        episode = Episode(Incident(self._new_id(), fault.headline, now, planned=fault.planned, before=before, spans=[]), now)
         self.state.episodes.append(episode)
         self._courses[episode] = Course(episode)
         return episode
 
-    def _merge(self, episodes: Sequence[Episode]) -> Episode:
+    def _merge(self, episodes: Sequence[Episode], now: float) -> Episode:
         first, *others = sorted(episodes, key=lambda episode: episode.incident.start)
+        widest = max((episode.incident.headline for episode in episodes), key=lambda headline: headline.rank)
+        for episode in episodes:
+            if (episode.incident.headline.level, episode.incident.headline.id) != (widest.level, widest.id):
+                self._courses[episode].timeline.widen(now - episode.incident.start)
         for other in others:
+            self._courses[other].timeline.close()
             first.incident = combined(first.incident, other.incident)
             first.links |= other.links
             self._assigned[first] += self._assigned.pop(other, [])
@@ -167,16 +192,29 @@ class Tracker:
 
     # -- following an episode to its end ------------------------------------------------------------------------------
 
-    def _record(self, episode: Episode, faults: Sequence[Fault], seen: Observation, now: float) -> None:
-        self.has_news |= self._courses[episode].record(faults, seen, now)
-        if (narrowed_at := episode.narrowed_at) is not None and now - narrowed_at >= JOIN_SECONDS:
-            episode.incident.steps = [step for step in episode.incident.steps if step.offset <= narrowed_at - episode.incident.start]
-            self._end(episode, narrowed_at, "The remaining failure is recorded as another incident.")
-            self.finished += self.state.recent[-1:]  # the remainder is not a further failure of it
-            del self.state.recent[-1:]
-            remainder = self._begin(faults[0], narrowed_at)
-            remainder.incident.seconds = now - narrowed_at
-            self._courses[remainder].record(faults, seen, narrowed_at)
+    def _recover(self, episode: Episode, now: float, *, after_gap: bool) -> None:
+        incident = episode.incident
+        if after_gap and incident.anchor is not None:
+            self._end(
+                episode, incident.start + incident.anchor.seconds, "The failure ended at an unknown time during the unobserved period."
+            )
+        else:
+            self._end(episode, now, "The failure has ended.")
+
+    def _split_off(self, episode: Episode, narrowed_at: float, faults: Sequence[Fault], seen: Observation, now: float) -> None:
+        """End an episode of which only a remainder is left, and begin one for the remainder."""
+        incident = episode.incident
+        self._courses[episode].timeline.close()
+        remainder = self._begin(faults[0], narrowed_at)
+        remainder.incident.seconds = now - narrowed_at
+        course = self._courses[remainder]
+        course.record(faults, seen, narrowed_at)
+        course.record_harm(faults, seen, narrowed_at, lambda _: False)
+        course.timeline.inherit(incident)
+        remainder.grew_at -= JOIN_SECONDS  # if the whole failure returns, it is a further failure of the incident that ends here
+        incident.steps = [step for step in incident.steps if step.offset <= narrowed_at - incident.start]
+        end = max([narrowed_at, *(incident.start + span.end for span in incident.spans or ())])
+        self._end(episode, end, _REMAINDER)
 
     def _is_hidden(self, episode: Episode, seen: Observation, now: float) -> bool:
         """Return whether an episode without a fault may still last."""
@@ -186,7 +224,7 @@ class Tracker:
         known = {node for node in course.nodes if not seen.is_unknown(node, resources)}
         if episode.incident.headline.level is Level.UNUSABLE:
             known.update(node for node in course.nodes if seen.have_paths(node, resources))
-        if not known:
+        if not known and episode.narrowed_at is None:
             course.record_unknown(now, "The affected nodes are in maintenance or do not report the state.")
             return True
         if family != ACCESS:
@@ -198,6 +236,7 @@ class Tracker:
         incident = episode.incident
         incident.seconds, incident.is_open = at - incident.start, False
         incident.add_step(at, "recovered", message)
+        self._courses[episode].timeline.close()
         self._remove(episode)
         if _counts(episode):
             self.state.recent.append(_continued(incident, self.state.recent))
@@ -213,7 +252,7 @@ class Tracker:
             is_continued = any(_is_relapse(incident, episode.incident) for episode in self.state.episodes)
             if len(recent) > most or (now - incident.end >= RECENT_SECONDS and not is_continued):
                 recent.remove(incident)
-                self.finished.append(incident)
+                self.finished.append(incident.anchored())
 
 
 def _counts(episode: Episode) -> bool:
@@ -252,7 +291,7 @@ def _gathers(episode: Episode, fault: Fault, now: float) -> bool:
 def _has_spread(episode: Episode, fault: Fault, now: float) -> bool:
     """Return whether the fault is a wider form of the episode's failure."""
     incident = episode.incident
-    if now - episode.grew_at >= JOIN_SECONDS or incident.planned != fault.planned:
+    if now - episode.grew_at >= _spread_seconds(episode, fault) or incident.planned != fault.planned:
         return False
     if fault.headline.level is Level.PART and fault.headline.family == ACCESS:
         return bool(episode.links) and episode.links <= fault.part_links
@@ -261,9 +300,25 @@ def _has_spread(episode: Episode, fault: Fault, now: float) -> bool:
     return incident.headline.level < fault.headline.level and not fault.resources.isdisjoint(incident.luns)
 
 
+def _spread_seconds(episode: Episode, fault: Fault) -> float:
+    """Return for how long after its last growth an episode can become part of a wider fault.
+
+    A part was working while other LUNs or other nodes kept using it, so its incident does not begin with their earlier failure.
+    """
+    headline = episode.incident.headline
+    if fault.headline.level is not Level.PART or fault.headline.family != ACCESS or headline.kind == "storage":
+        return JOIN_SECONDS
+    reaches_other_nodes = len({link[0] for link in episode.links}) == 1 and len(fault.affected) > 1
+    return GATHER_SECONDS if headline.level < Level.PART or reaches_other_nodes else JOIN_SECONDS
+
+
 def _is_relapse(earlier: Incident, later: Incident) -> bool:
     first, second = earlier.headline, later.headline
     if first.family != second.family or earlier.planned != later.planned or not 0 <= later.start - earlier.end < JOIN_SECONDS:
+        return False
+    if earlier.anchor is not None and abs(earlier.start - earlier.anchor.start) > NOTICE_SECONDS:
+        return False  # one of the two was recorded with a wrong clock
+    if len(earlier.spans or ()) > limit("incident_spans") // 2:  # a new incident keeps the figures exact
         return False
     if first.id or second.id:
         return first.id == second.id or first.id in second.suspects or second.id in first.suspects

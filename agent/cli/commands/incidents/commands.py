@@ -20,7 +20,7 @@ INCIDENTS_ROUTE = "/v1/incidents"
 @click.group(cls=CommandGroup, invoke_without_command=True, no_args_is_help=False)
 @click.option("--since", metavar="TIME", help="Start at this time.")
 @selection_options
-@click.option("--summary", is_flag=True, help="Show the count and the total time for each part and guest.")
+@click.option("--summary", is_flag=True, help="Show the count and the down time for each part and guest.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=50, show_default=True, metavar="N", help="List the latest N incidents.")
 @click.pass_context
 def incidents(ctx: click.Context, /, summary: bool, limit: int, **selection: str | None) -> None:

@@ -12,28 +12,47 @@ from store.errors import abbreviate_list, amount
 
 if TYPE_CHECKING:
     from agent.responses.cells import GuestsJson
-    from agent.responses.incidents import IncidentDetailJson, IncidentJson, IncidentRangeJson, IncidentsJson, IncidentSummaryJson
+    from agent.responses.incidents import (
+        IncidentDetailJson,
+        IncidentJson,
+        IncidentRangeJson,
+        IncidentsJson,
+        IncidentSummaryJson,
+        IncidentTotalJson,
+    )
 
 _HEADER = ("ID", "START", "DURATION", "WHAT", "LUNS", "FEWEST PATHS", "GUESTS")
 _FULL_TIME = "%Y-%m-%d %H:%M:%S"
 _WEEKDAY_SECONDS = 6 * 86400
 """Up to this age, a weekday is unambiguous."""
 _MAX_NAMES, _MAX_PERIODS = 20, 10
+_ESTIMATED = (
+    "`about`: the record lacks exact times, for example because an older version wrote it. The figures are those of whole incidents"
+)
 
 
-def print_incidents(console: Console, body: "IncidentsJson") -> None:
-    """Print one line for each incident, and the unobserved periods."""
+def print_incidents(console: Console, body: "IncidentsJson", max_periods: int = _MAX_PERIODS) -> None:
+    """Print one line for each incident, and the latest unobserved periods."""
     console.table(_HEADER, [_row(incident) for incident in body["incidents"]], empty=_none_recorded(body))
-    _print_caveats(console, body)
+    if console.output == "table" and any(incident.get("estimated") for incident in body["incidents"]):
+        console.info(_ESTIMATED)
+    _print_caveats(console, body, max_periods)
 
 
 def print_summary(console: Console, body: "IncidentSummaryJson") -> None:
     """Print the totals of each subject and guest, and the unobserved periods."""
-    rows = []
-    for total in (*body["subjects"], *body["guests"]):
+    totals, rows = [*body["subjects"], *body["guests"]], []
+    # Scripts keep their columns, and an older agent has no others.
+    shows_open_time = console.output == "tsv" or any("down_seconds" not in total for total in totals)
+    for total in totals:
         name = f"guest {_guest(total['id'], total['name'])}" if total["kind"] == "guest" else total["name"]
-        rows.append([name, str(total["incidents"]), str(total["planned"]), str(total["failures"]), _duration(total["seconds"])])
-    console.table(("SUBJECT", "INCIDENTS", "PLANNED", "FAILURES", "TOTAL TIME"), rows, empty=_none_recorded(body))
+        times = [_total_time(total, total.get("down_seconds")), _total_time(total, total.get("stopped_seconds"))]
+        counts = [str(total["incidents"]), str(total["planned"]), str(total["failures"])]
+        rows.append([name, *counts, *([_duration(total["seconds"])] if shows_open_time else times)])
+    time_columns = ("TOTAL TIME",) if shows_open_time else ("DOWN TIME", "I/O STOPPED")
+    console.table(("SUBJECT", "INCIDENTS", "PLANNED", "FAILURES", *time_columns), rows, empty=_none_recorded(body))
+    if not shows_open_time and any(total.get("estimated") for total in totals):
+        console.info(_ESTIMATED)
     if body["incomplete_guests"]:
         console.info(f"{amount(body['incomplete_guests'], 'incident')} may have affected further guests")
     _print_caveats(console, body)
@@ -42,12 +61,13 @@ def print_summary(console: Console, body: "IncidentSummaryJson") -> None:
 def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[str]:
     """Yield the plain text of an incident for a ticket."""
     most = max(len(incident["luns"]), len(incident["guests"]["running"])) if verbose else _MAX_NAMES
-    down = f", down for {_duration(incident['down_seconds'])}" if incident["failures"] > 1 else ""
+    is_all_down = incident["down_seconds"] == incident["seconds"]
+    down = _bounded(incident, incident["down_seconds"])
     yield printable_line(f"Incident {incident['id']}, recorded by {incident['node']}: {_what(incident)}")
     facts = {
         "Start:": _local(incident["start"], f"{_FULL_TIME} %z"),
         "End:": _local(incident["end"], f"{_FULL_TIME} %z") if incident["end"] else "ongoing",
-        "Duration:": _duration(incident["seconds"]) + down,
+        "Duration:": down if is_all_down else f"{_duration(incident['seconds'])}, down for {down}",
         "Nodes:": ", ".join(incident["nodes"]),
         "LUNs:": abbreviate_list([lun["name"] for lun in incident["luns"]], most) or "-",
         "Fewest paths:": format_value(incident["fewest_paths"]),
@@ -68,10 +88,10 @@ def _stopped_lines(incident: "IncidentDetailJson", most: int) -> Iterator[str]:
     if not incident["stopped_io"]:
         is_known = incident["fewest_paths"] and not incident["partly_observed"]
         yield "This failure left each LUN a working path." if is_known else "No queued or failed I/O was seen, but it is not ruled out."
-    alike = defaultdict(list)
+    alike, at_least = defaultdict(list), "at least " if incident["partly_observed"] else ""
     for lun in incident["stopped_io"]:
         times = (("was queued", lun["queued_seconds"]), ("failed", lun["failed_seconds"]))
-        outcome = " and ".join(f"{verb} for {_duration(seconds)}" for verb, seconds in times if seconds)
+        outcome = " and ".join(f"{verb} for {at_least}{_duration(seconds)}" for verb, seconds in times if seconds)
         alike[outcome or "stopped", ", ".join(lun["nodes"])].append(lun["name"])
     for (outcome, nodes), names in alike.items():
         yield printable_line(f"I/O {outcome}: {abbreviate_list(names, most)} on {nodes}")
@@ -84,7 +104,7 @@ def _row(incident: "IncidentJson") -> list[TableCell]:
     return [
         incident["id"],
         _local(incident["start"], "%a %H:%M" if 0 <= age < _WEEKDAY_SECONDS else "%Y-%m-%d %H:%M"),
-        _duration(incident["seconds"]),
+        FormattedValue(_bounded(incident, incident["down_seconds"]), incident["seconds"]),
         ColouredCell(_what(incident), incident["severity"]),
         str(incident["lun_count"]),
         format_value(incident["fewest_paths"]),
@@ -121,11 +141,11 @@ def _none_recorded(body: "IncidentRangeJson") -> str:
     return f"{body['node']} has recorded no matching incidents{since}"
 
 
-def _print_caveats(console: Console, body: "IncidentRangeJson") -> None:
+def _print_caveats(console: Console, body: "IncidentRangeJson", max_periods: int = _MAX_PERIODS) -> None:
     """Print the reasons why incidents may be missing."""
     for name in body.get("unknown_filters", ()):
         console.warn(f"--{name} matches nothing in the cluster now: check the spelling")
-    periods = body["unobserved"] if console.verbose else body["unobserved"][-_MAX_PERIODS:]
+    periods = body["unobserved"] if console.verbose else body["unobserved"][-max_periods:]
     if earlier := len(body["unobserved"]) - len(periods):
         console.warn(f"earlier unobserved periods are not shown ({earlier}): add --verbose")
     for period in periods:
@@ -140,6 +160,22 @@ def _print_caveats(console: Console, body: "IncidentRangeJson") -> None:
 
 def _local(timestamp: str, layout: str) -> str:
     return FormattedValue(datetime.fromisoformat(timestamp).astimezone().strftime(layout), timestamp)
+
+
+def _bounded(figures: "IncidentJson | IncidentTotalJson", seconds: int) -> str:
+    """Format a duration with its accuracy. An older agent counts unobserved time too, so its figures are not lower bounds."""
+    is_partial = figures.get("partly_observed", False)
+    if figures.get("estimated", is_partial):
+        return f"about {_duration(seconds)}"
+    return f"at least {_duration(seconds) if seconds else '0 s'}" if is_partial else _duration(seconds)
+
+
+def _total_time(total: "IncidentTotalJson", seconds: int | None) -> str:
+    if seconds is None:
+        return "not recorded"
+    if not seconds:
+        return "none seen" if total.get("partly_observed") else "-"
+    return _bounded(total, seconds)
 
 
 def _duration(seconds: int) -> str:

@@ -12,6 +12,8 @@ const MAX_LUNS_SHOWN = 12;
 export class IncidentEntry {
   #fingerprint = "";
   #load;
+  /** The incident as it is listed, with the figures of the selected guest, LUN or node. */
+  #listed;
 
   constructor(app, id, onToggle) {
     this.detail = h("div", { class: "opened", id: uniqueId("incident"), hidden: true }, h("p", { class: "muted" }, t("multipath.loading")));
@@ -19,7 +21,7 @@ export class IncidentEntry {
     this.opener.append(stateIcon("unknown"), h("span", { class: "words" }, isolated("", { class: "what", lang: "en" }), isolated("", { class: "why muted" })),
       h("span", { class: "duration" }), h("time", { class: "when muted" }));
     this.element = h("li", { class: "entry", "data-incident": id }, this.opener, this.detail);
-    this.#load = createLoader(async () => fill(this.detail, detailView(app, await get(`/v1/incidents/${segment(id)}`))), app.showError, () => this.detail.checkVisibility());
+    this.#load = createLoader(async () => fill(this.detail, detailView(app, await get(`/v1/incidents/${segment(id)}`), this.#listed)), app.showError, () => this.detail.checkVisibility());
   }
 
   /** Show the incident. Return a promise that resolves once an expanded entry has its course. */
@@ -27,6 +29,7 @@ export class IncidentEntry {
     const fingerprint = JSON.stringify([incident, open]);
     if (fingerprint === this.#fingerprint) return;
     this.#fingerprint = fingerprint;
+    this.#listed = incident;
     const [icon, { children: [what, why] }, duration, when] = this.opener.children;
     const style = incidentStyle(incident);
     attr(icon, "data-state", style);
@@ -46,19 +49,20 @@ export class IncidentEntry {
   }
 }
 
-function detailView(app, incident) {
+function detailView(app, incident, listed) {
   const { subject, luns, stopped_io: stopped } = incident;
   const lunNames = luns.slice(0, MAX_LUNS_SHOWN).map(({ name }) => name);
   const facts = [
     [t("incidents.subject"), subjectLink(app, subject)],
-    [t("incidents.fewest"), incident.fewest_paths],
+    [t("incidents.fewest"), listed.fewest_paths],
     [t("nav.nodes"), incident.nodes.join(", ")],
     [t("incidents.guests"), guestList(incident.guests)],
     [t("san.column.luns"), lunNames.join(", ") + andMore(incident.lun_count - lunNames.length)],
   ].filter(([, value]) => value !== null && value !== "");
   return [
     h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, isolated(value))))),
-    incident.partly_observed && h("p", {}, t("incidents.partly-observed")),
+    listed.partly_observed && h("p", {}, t("incidents.partly-observed")),
+    listed.estimated && h("p", {}, t("incidents.estimated")),
     section(t("incidents.stopped-io"), stopped.map(stoppedIoLine), incident.omitted_stopped_io),
     section(t("incidents.before"), incident.before.map(stepLine)),
     section(t("incidents.course"), incident.course.map(stepLine), incident.omitted_steps),

@@ -8,13 +8,18 @@ export function incidentStyle({ severity, planned }) {
   return planned ? "pending" : "degraded";
 }
 
-export function durationText({ seconds, end, partly_observed: estimated }) {
-  const duration = estimated ? t("incidents.about", { duration: formatAge(seconds) }) : formatAge(seconds);
+/** Return the time for which the subject or the selection was down. An older agent lacks `estimated`, and counts unobserved time too. */
+export function durationText({ down_seconds: seconds, end, partly_observed: partly, estimated = partly }) {
+  const accuracy = (estimated && "incidents.about") || (partly && "incidents.at-least");
+  const duration = accuracy ? t(accuracy, { duration: formatAge(seconds) }) : formatAge(seconds);
   return end === null ? t("incidents.ongoing", { duration }) : duration;
 }
 
-export function unobservedText({ start, end, reason, message }) {
-  const values = { start: formatTime(start), end: formatTime(end), why: tOr(`incidents.reason.${reason}`, message) };
+export function unobservedText({ start, end, reason, message, nodes = [] }) {
+  const names = { nodes: nodes.join(", ") };
+  const key = `incidents.reason.${reason}`;
+  const why = nodes.length > 0 ? t(reason === "no-multipathd" ? key : "incidents.reason.node-unreachable", names) : tOr(key, message);
+  const values = { start: formatTime(start), end: formatTime(end), why };
   if (start === null) return t(end === null ? "incidents.unobserved.always" : "incidents.unobserved.before", values);
   return t(end === null ? "incidents.unobserved.since" : "incidents.unobserved.between", values);
 }

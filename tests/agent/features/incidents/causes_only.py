@@ -26,4 +26,4 @@ class CausesOnly(Observation):
         return {}
 
     def describe(self, incident, node, luns):
-        pass
+        return [], True

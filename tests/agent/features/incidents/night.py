@@ -2,9 +2,13 @@
 
 import contextlib
 import json
+import tempfile
+import time
+from pathlib import Path
+from unittest.mock import patch
 
 from scripts.cluster.san_sample import configure
-from tests.agent.cluster.san.setups.cluster import NODES, POLL_SECONDS, virtual_cluster
+from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, VirtualCluster
 from tests.agent.cluster.san.setups.hosts import Hosts
 
 
@@ -12,15 +16,29 @@ class Night:
     def __init__(self, cluster, hosts):
         self.cluster, self.hosts = cluster, hosts
         self.state_dir = cluster._settings["n1"].node.state_dir
+        self.has_kernel_events = False
+        """Whether the agents notice a fault immediately, instead of at their next poll."""
+        self.clock_error = 0.0
+        """By how many seconds the clocks of all hosts are ahead."""
+
+    def now(self):
+        """Return the true time."""
+        return time.time() - self.clock_error
+
+    def write(self):
+        """Show the faults to the hosts."""
+        self.hosts.write()
+        if self.has_kernel_events:
+            self.cluster.poll()
 
     def fail(self, *parts, seconds=2 * POLL_SECONDS, vanish=False):
         self.hosts.fail(*parts, vanish=vanish)
-        self.hosts.write()
+        self.write()
         self.cluster.wait(seconds)
 
     def restore(self, *parts, seconds=3 * POLL_SECONDS):
         self.hosts.restore(*parts)
-        self.hosts.write()
+        self.write()
         self.cluster.wait(seconds)
 
     @contextlib.contextmanager
@@ -36,6 +54,11 @@ class Night:
     def incidents(self, *options):
         return self.json("incidents", *options)["incidents"]
 
+    def totals(self, *options):
+        """Return the rows of the summary, subjects by their name and guests by their ID."""
+        summary = self.json("incidents", "--summary", *options)
+        return {row["name"]: row for row in summary["subjects"]} | {row["id"]: row for row in summary["guests"]}
+
     def whats(self, *options):
         return [incident["what"] for incident in self.incidents(*options)]
 
@@ -44,12 +67,15 @@ class Night:
 
 
 @contextlib.contextmanager
-def running_night(setup=""):
-    """Yield a healthy cluster. The guests 101 to 104 use the LUNs vm-01 to vm-04, alternately on n1 and n2."""
-    with virtual_cluster() as cluster:
-        hosts = Hosts(cluster.directory, len(NODES), 4, guests=True, setup=setup)
+def running_night(setup="", nodes=2):
+    """Yield a healthy cluster. The guests 101 to 104 use the LUNs vm-01 to vm-04, on the nodes in turn."""
+    with tempfile.TemporaryDirectory(prefix="san-") as directory:
+        cluster = VirtualCluster(Path(directory), nodes)
+        hosts = Hosts(cluster.directory, nodes, 4, guests=True, setup=setup)
         hosts.write()
         with cluster.running():
             configure(cluster.run, hosts)
             cluster.wait(4 * POLL_SECONDS)
-            yield Night(cluster, hosts)
+            night, clock = Night(cluster, hosts), time.time
+            with patch("time.time", lambda: clock() + night.clock_error):
+                yield night

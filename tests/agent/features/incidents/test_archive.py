@@ -12,9 +12,12 @@ import pytest
 from msgspec.structs import astuple
 
 from agent.features.incidents.archive import FILE_NAME, Archive
-from agent.features.incidents.model import Gap
-from agent.features.incidents.report import Lines, Totals
-from scripts.golden.incidents import golden_records, sample_incident
+from agent.features.incidents.model import SILENT, Gap, Headline, Level
+from agent.features.incidents.report import Totals
+from agent.features.incidents.selection import Selection
+from agent.features.incidents.spans import Span
+from agent.features.incidents.unobserved import gaps_of_older_version, unobserved_json
+from scripts.golden.incidents import golden_records, golden_span_records, sample_incident
 from store.errors import UnavailableError
 from store.limits import KIB, LIMITS
 
@@ -53,7 +56,7 @@ def test_a_shortened_list_is_a_possible_match(tmp_path, monkeypatch, field, list
     archive.save(None, [complete, sample_incident(LATER + 1, 60, "port P", {101: "a", 102: "b", 103: "c"})], [])
     for name, expected in ((listed, [False, False]), (dropped, [True])):
         filters = {field: frozenset({name})}
-        assert [Lines(filters).json(incident)["uncertain_match"] for incident in scan(archive, **filters)[0]] == expected
+        assert [Selection(incident, filters).is_uncertain for incident in scan(archive, **filters)[0]] == expected
 
 
 def test_damage_is_unobserved_time(tmp_path):
@@ -73,7 +76,8 @@ def test_damage_is_unobserved_time(tmp_path):
 def test_totals_count_only_the_range_and_overlapping_time_once():
     totals = Totals(110, 1000)
     for start, part in ((100, "port A"), (130, "port B"), (990, "port A")):
-        totals.add(sample_incident(start, 60, part, {102: "db1"}))
+        selection = Selection(sample_incident(start, 60, part, {102: "db1"}), {})
+        totals.add(selection, selection.figures())
     assert [(row["name"], row["incidents"], row["seconds"]) for row in totals.json()] == [
         ("db1", 3, 90),
         ("port A", 2, 60),
@@ -81,10 +85,35 @@ def test_totals_count_only_the_range_and_overlapping_time_once():
     ]
 
 
-def test_the_golden_archive_is_read(tmp_path):
-    shutil.copy(Path(__file__).parents[3] / "data/golden/incidents-1" / FILE_NAME, tmp_path)
-    archive, (state, incident, gap) = Archive(tmp_path), golden_records()
+def test_spans_keep_their_luns_in_the_archive(tmp_path):
+    archive, incident = Archive(tmp_path), sample_incident(LATER, 60, "port P", {}, luns=3)
+    incident.luns = dict(reversed(incident.luns.items()))
+    incident.spans = [Span(0, 10, "n1", "1"), Span(0, 60, "n1", "6")]
+    archive.save(None, [incident], [])
+    (stored,), _ = scan(archive)
+    figures = [Selection(stored, {"lun": frozenset({name})}).figures() for name in ("vm-01", "vm-02", "vm-03")]
+    assert [item.end - item.start for item in figures] == [60, 60, 10]
+
+
+def test_an_unreachable_node_of_an_older_version_is_unobserved_time():
+    incident = sample_incident(LATER, 60, "node n2", {102: "db1"})
+    incident.headline = Headline(SILENT, Level.NODE, "reporter-offline", "unreachable", "node", "n2", "node n2")
+    for guest, nodes in (("db1", [["n2"]]), ("101", [])):
+        periods = unobserved_json(gaps_of_older_version(incident), {"guest": frozenset({guest})}, "n1", math.inf)
+        assert [period["nodes"] for period in periods] == nodes
+
+
+def test_no_period_ends_in_the_future():
+    periods = unobserved_json([Gap(10, 120, "stopped"), Gap(130, 140, "stopped")], {}, "n1", 60)
+    assert [period["end"] for period in periods] == ["1970-01-01T00:01:00Z"]
+
+
+@pytest.mark.parametrize(("name", "records"), [("incidents-1", golden_records), ("incident_spans-1", golden_span_records)])
+def test_the_golden_archive_is_read(tmp_path, name, records):
+    shutil.copy(Path(__file__).parents[3] / "data/golden" / name / FILE_NAME, tmp_path)
+    archive, (state, incident, gap) = Archive(tmp_path), records()
     incidents, gaps = scan(archive, guest=frozenset({"db1"}))
     assert incidents == [incident] and gap in gaps
     loaded = archive.load()
     assert (loaded.seen_at, astuple(loaded.episodes[0])) == (state.seen_at, astuple(state.episodes[0]))
+    assert (loaded.silences, loaded.boot_id, loaded.uptime) == (state.silences, state.boot_id, state.uptime)

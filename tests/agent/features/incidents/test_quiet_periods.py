@@ -33,7 +33,8 @@ def test_an_agent_that_starts_alone_is_cut_off(night):
         night.cluster.stop("n2", "agent")
     night.cluster.wait(60)
     assert night.unobserved("--since=10s") == ["cut-off"]
-    assert [incident["uncertain_match"] for incident in night.incidents("--guest=102")] == [True]
+    answer = night.json("incidents", "--since=10s", "--guest=102")
+    assert (answer["incidents"], [period["nodes"] for period in answer["unobserved"]]) == ([], [["n2"]])
 
 
 def test_the_incident_of_an_offline_node_survives_a_restart(night):

@@ -39,6 +39,7 @@ def test_only_close_failures_of_one_part_are_one_incident(night):
     assert second["what"] == f"{PORT} down"
     total = night.json("incidents", "--summary")["subjects"][0]
     assert (total["name"], total["incidents"], total["failures"], total["seconds"]) == (PORT, 2, 3, about(80))
+    assert total["down_seconds"] == about(60)
     assert night.whats("--part", "21000024ff4c0100") == night.whats("--part", "21000024ff4c0200") == []
     for part, count in {"CT0": 2, "52:4a:93:7c:5a:1e:00:00": 2, "CT1": 0}.items():
         assert len(night.incidents("--part", part)) == count
@@ -102,12 +103,13 @@ def test_an_open_incident_survives_restarts_and_clock_jumps(night):
     for jump in (-7200, 7200):
         with patch("time.time", lambda jump=jump: clock() + jump):
             night.cluster.wait(10)
-            assert 60 <= night.incidents()[0]["seconds"] < 90
+            (during,) = night.incidents()
+            assert during["start"] == before["start"] and 30 <= during["down_seconds"] < 70
     with night.stopped("n1"):
         night.restore()
     (after,) = night.incidents()
     assert (after["id"], after["seconds"], after["partly_observed"]) == (before["id"], about(80), True) and after["end"]
-    assert sorted(night.unobserved()) == ["clock-jump", "not-recorded", "stopped", "stopped"]
+    assert sorted(night.unobserved()) == ["not-recorded", "stopped", "stopped"]
 
 
 def test_a_silent_node_does_not_end_its_incidents(night):

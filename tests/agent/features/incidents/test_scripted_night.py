@@ -73,5 +73,6 @@ def test_each_fault_is_one_incident(site):
     ]
     for incident, (failed, seen, restored, recovered) in zip(night["incidents"], times.values(), strict=True):
         assert restored - seen - 0.5 <= incident["seconds"] <= recovered - failed + 0.5, incident
-    (period,) = night["unobserved"]
+    *of_nodes, period = night["unobserved"]
+    assert ["n3"] in [earlier["nodes"] for earlier in of_nodes]
     assert period["reason"] == "stopped" and datetime.fromisoformat(period["start"]).timestamp() > stopped - 2

@@ -50,6 +50,10 @@ class VirtualCluster:
         self._settings = {"n1": self._prepare("n1")}
         self._tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
         self._loop: asyncio.AbstractEventLoop
+        self._nodes: dict[str, Any] = {}
+        self._network: MemoryNetwork
+        self._mesh_keys: dict[str, str] = {}
+        """The key of each agent's transport, by its endpoint."""
         init_cluster(self._settings["n1"], "n1", "san")
         for number in range(2, count + 1):
             asyncio.run(self._join(f"n{number}"))
@@ -59,8 +63,10 @@ class VirtualCluster:
         """Run the hosts and the agents. The LUN files must exist."""
         with virtual_loop() as self._loop, capture_logs() as logs:
             network, receive = MemoryNetwork(later=self._loop.call_later), _ResponseReader._receive
+            self._network = network
 
             def open_transport(keys: Any, listen: str, allowed: Any, sink: Any, **_: Any) -> MemoryTransport:
+                self._mesh_keys[listen] = keys.mesh_public
                 return MemoryTransport(network, keys.mesh_public, listen, allowed, sink)
 
             def serve_and_receive(reader: _ResponseReader) -> bool:
@@ -102,6 +108,18 @@ class VirtualCluster:
         with contextlib.suppress(asyncio.CancelledError):
             self._loop.run_until_complete(task)
 
+    def poll(self) -> None:
+        """Make the running agents poll their hosts, as a kernel event does."""
+        for node in self._nodes.values():
+            node.host._state.poll.set()
+
+    def isolate(self, node: str | None) -> None:
+        """Cut one node off from the others, or none."""
+        self._network.heal_all()
+        own = self._mesh_keys[self._settings[node].gossip.listen] if node else None
+        for key in set(self._mesh_keys.values()) - {own} if own else ():
+            self._network.cut(own, key)
+
     def get(self, path: str, *, on: str = "n1") -> Any:
         """Send a GET request and return its JSON body."""
         return json.loads(AgentClient(str(self._settings[on].api.socket), 60).request("GET", path).body)
@@ -138,7 +156,7 @@ class VirtualCluster:
 
     async def _run_agent(self, settings: Settings) -> None:
         async with open_agent(settings) as agent:
-            node = agent.node
+            node = self._nodes[settings.node.name] = agent.node
             if settings.node.name == self.plain_node:
                 node.host._poll_loop._format.encode = list
             serving = asyncio.create_task(agent.server.serve(sockets=[agent.local_socket]))

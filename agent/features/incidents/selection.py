@@ -1,0 +1,142 @@
+"""The harm that an incident did to a selection of guests, LUNs and nodes. This module does no I/O."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from agent.features.incidents.model import Filters, GuestDisk, Incident, fewest
+from agent.features.incidents.spans import Interval, Span, mask_of, positions, times
+
+
+class Figures(NamedTuple):
+    """An incident's figures for a selection. All times are Unix times. `stopped` is None if it was not recorded."""
+
+    start: float
+    end: float
+    is_open: bool
+    is_error: bool
+    fewest_paths: int | None
+    failures: int
+    down: list[Interval]
+    stopped: list[Interval] | None
+    partly_observed: bool
+    estimated: bool = False
+
+    def overlaps(self, since: float, until: float) -> bool:
+        """Return whether the harm began or lasted within a range."""
+        return self.start <= until and (self.is_open or self.end >= since)
+
+
+class Selection:
+    """The spans of an incident that pass the filters. A filter that matches only because a list is incomplete selects everything."""
+
+    def __init__(self, incident: Incident, filters: Filters) -> None:
+        self.incident = incident
+        self.is_uncertain = False
+        self._is_narrowed = not filters.keys().isdisjoint(("guest", "lun", "node"))
+        self._nodes, self._luns, self._guests = filters.get("node"), self._certain(filters, "lun"), self._certain(filters, "guest")
+        self._spans = list(self._matching_spans()) if self._is_narrowed else incident.spans or []
+
+    def figures(self) -> Figures | None:
+        """Return the figures, or None if the incident did not affect the selection."""
+        if not self._is_narrowed:
+            return self.of_incident()
+        if self._spans:
+            return self._of_spans(self._spans)
+        is_known = self.incident.spans is not None and self.incident.spans_complete
+        return None if is_known else self._without_spans(estimated=True)
+
+    def of_incident(self) -> Figures:
+        """Return the figures of an unfiltered incident. Its down time is that of its subject."""
+        incident = self.incident
+        if incident.spans is None:
+            return self._without_spans(estimated=incident.partly_observed)
+        return self._without_spans(estimated=False)._replace(
+            down=self.subject_down(),
+            stopped=self._absolute([span for span in incident.spans if span.is_stopped]),
+            partly_observed=incident.partly_observed or not incident.spans_complete,
+        )
+
+    def subject_down(self) -> list[Interval]:
+        """Return the time in which the subject itself was down. The incident must have spans."""
+        return self._absolute([span for span in self._spans if span.of_subject])
+
+    def by_guest(self) -> Iterator[tuple[GuestDisk, Figures]]:
+        """Yield one disk and the figures of each selected guest."""
+        guests = {disk.key: disk for disk in sorted(self._disks(), key=lambda disk: disk.name)}
+        if self.incident.spans is None:
+            figures = self._without_spans(estimated=True)
+            yield from ((disk, figures) for disk in guests.values())
+            return
+        spans = defaultdict(list)
+        for span in self._spans:
+            for key in span.guests:
+                spans[key].append(span)
+        for key in guests.keys() & spans.keys():
+            yield guests[key], self._of_spans(spans[key])
+
+    def _certain(self, filters: Filters, field: str) -> frozenset[str] | None:
+        terms = filters.get(field)
+        is_complete = self.incident.luns_complete if field == "lun" else self.incident.guests_complete
+        if terms is not None and not is_complete and terms.isdisjoint(self.incident.terms(field)):
+            self.is_uncertain = True
+            return None
+        return terms
+
+    def _has_node(self, node: str) -> bool:
+        return self._nodes is None or node.lower() in self._nodes
+
+    def _has_lun(self, lun: str) -> bool:
+        return self._luns is None or lun.lower() in self._luns or self.incident.luns.get(lun, "").lower() in self._luns
+
+    def _disks(self) -> Iterator[GuestDisk]:
+        for disk in self.incident.guests:
+            is_wanted = self._guests is None or disk.id in self._guests or disk.name.lower() in self._guests
+            if is_wanted and self._has_node(disk.node) and self._has_lun(disk.lun):
+                yield disk
+
+    def _matching_spans(self) -> Iterator[Span]:
+        if not self.incident.spans:
+            return
+        bits = positions(self.incident.luns)
+        luns = mask_of(filter(self._has_lun, bits), bits) if self._luns else None
+        disks = [(disk, mask_of([disk.lun], bits)) for disk in self._disks()] if self._guests else None
+        for span in self.incident.spans:
+            if not self._has_node(span.node) or (luns is not None and not luns & span.mask):
+                continue
+            if disks is None or any(disk.node == span.node and disk.key in span.guests and bit & span.mask for disk, bit in disks):
+                yield span
+
+    def _absolute(self, spans: list[Span]) -> list[Interval]:
+        return [(self.incident.start + start, self.incident.start + end) for start, end in times(spans)]
+
+    def _of_spans(self, spans: list[Span]) -> Figures:
+        incident, down = self.incident, self._absolute(spans)
+        is_open = incident.is_open and any(span.is_open for span in spans)
+        return Figures(
+            start=down[0][0],
+            end=incident.end if is_open else down[-1][1],
+            is_open=is_open,
+            is_error=any(span.is_error for span in spans),
+            fewest_paths=fewest(span.paths_left for span in spans),
+            failures=min(incident.failures, len(down)),
+            down=down,
+            stopped=self._absolute([span for span in spans if span.is_stopped]),
+            partly_observed=not incident.spans_complete or any(span.borders_gap for span in spans),
+        )
+
+    def _without_spans(self, *, estimated: bool) -> Figures:
+        """Return the figures that need no spans. They are those of the whole incident, and the times of its pauses are unknown."""
+        incident = self.incident
+        return Figures(
+            start=incident.start,
+            end=incident.end,
+            is_open=incident.is_open,
+            is_error=incident.is_error,
+            fewest_paths=incident.fewest_paths,
+            failures=incident.failures,
+            down=[(incident.start, max(incident.start, incident.end - incident.up_seconds))],
+            stopped=None if incident.stopped else [],
+            partly_observed=incident.partly_observed,
+            estimated=estimated,
+        )
