@@ -23,6 +23,7 @@ from agent.cluster.diagnosis.grouped.listing import problem_list, with_problem_l
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import with_rank
+from agent.cluster.problems.awaited_groups import AwaitedGroups
 from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
 from agent.cluster.problems.starts import ProblemStarts
@@ -41,7 +42,8 @@ from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import Finding, decode_note, encode_note
 from store.codes.host import ALERT_FAILED
 from store.codes.table import OUTDATES_VIEW
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS
+from store.document import STORAGE_PREFIX
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE
 from store.health.matrix import Freshness, Row
 
 _MAX_PROBLEMS_PER_CHECK = 20
@@ -81,6 +83,13 @@ class Problems:
         self.sources = list(sources)
         self.starts = ProblemStarts()
         self._hosts = hosts
+        self._awaited_groups = AwaitedGroups()
+
+    def storages_in_setup(self, rows: Rows) -> set[str]:
+        """Return the storages whose volume group is about to be created or found. Alerts and incidents leave them out."""
+        return self._awaited_groups.update(
+            rows[STORAGE], lambda name: self.view.seconds_since_change(STORAGE_PREFIX + name), time.monotonic()
+        )
 
     def diagnose(self, whole: Evidence) -> ClusterDiagnosis:
         """Diagnose the whole evidence, and record when its findings began. The alerts call this after every change."""

@@ -4,6 +4,7 @@ The view owns what is derived from both: `matrix` has the diagnosed rows, and `j
 """
 
 import asyncio
+import math
 import time
 from collections import defaultdict
 from collections.abc import Callable, Mapping
@@ -162,6 +163,11 @@ class ClusterView(ReportedCells):
             if maintenance.is_active(now):
                 active[name] = maintenance
         return active
+
+    def seconds_since_change(self, key: str) -> float:
+        """Return the age of a section of the configuration by its author's clock, or infinity if there is no such section."""
+        winner = self._engine.replica.registers.winner(key)
+        return math.inf if winner is None else time.time() - winner.wall
 
     def excluded_nodes(self) -> frozenset[str]:
         """Return the nodes that do not count in roll-ups: those in maintenance and those that have left."""

@@ -26,7 +26,7 @@ from store.codes.hints import placeholders
 from store.codes.host import ALERT_FAILED
 from store.codes.maps import RECOVERING
 from store.codes.table import CONDITIONS
-from store.health.cells import MULTIPATH_MAP
+from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import CellState, EffectiveCell, Freshness, RollUp, Row
 
 _HEALTHY_STATES = (RollUp.HEALTHY, RollUp.UNUSED)
@@ -66,8 +66,11 @@ class ProblemCollector:
             if count % self._view.matrix.rows_per_batch == 0:
                 await asyncio.sleep(0)
         evidence = replace(await self._problems.current(), whole=None)  # only an alert that is sent needs the IDs in the hints
-        self._row_cache = {(row.kind, row.id): (row, self._row_problems(evidence, row)) for row in self._rows_with_findings(evidence)}
         diagnosis, epochs = self._problems.diagnose(evidence), self._boot_epochs()
+        if in_setup := self._problems.storages_in_setup(evidence.rows):
+            storages = {name: row for name, row in evidence.rows[STORAGE].items() if name not in in_setup}
+            evidence = replace(evidence, rows={**evidence.rows, STORAGE: storages})
+        self._row_cache = {(row.kind, row.id): (row, self._row_problems(evidence, row)) for row in self._rows_with_findings(evidence)}
         general = [item for item in diagnosis.findings if not (item.ids and item.nodes) and item not in diagnosis.local_findings]
         problems = [AlertProblem(_strip_node_prefix(problem)) for problem in _split_by_node(general)]
         general_keys = {problem.key for problem in problems}
@@ -75,7 +78,7 @@ class ProblemCollector:
         problems += [problem for problem in self._agent_problems(epochs) if problem.key not in general_keys]
         # One problem for each LUN, so that an error that affects fewer LUNs than before does not count as new.
         problems += [AlertProblem(item._replace(ids=(name,))) for item in _split_by_node(rowless_findings(evidence)) for name in item.ids]
-        state = diagnose_current(evidence).state if evidence.outages.maintenance else diagnosis.state
+        state = diagnose_current(evidence).state if evidence.outages.maintenance or in_setup else diagnosis.state
         return ProblemScan([*_with_outages(problems, evidence.outages)], epochs, state in _HEALTHY_STATES, evidence.undecided_nodes)
 
     def _rows_with_findings(self, evidence: Evidence) -> list[Row]:

@@ -104,6 +104,7 @@ class Observation:
 
     def __init__(self, source: Problems) -> None:
         view = self._view = source.view
+        self._source = source
         self._rows = source.rows().rows
         self._maintenance = view.maintenance()
         left = view.excluded_nodes().difference(self._maintenance)
@@ -321,10 +322,11 @@ class Observation:
     def _problems(self) -> _Problems:
         """Return the resources with a warning or an error, by their kind, the code and the node."""
         problems: _Problems = defaultdict(set)
+        in_setup = self._source.storages_in_setup(self._rows)
         for kind in RESOURCE_KINDS:
             alike = defaultdict(list)
             for row in self._rows[kind].values():
-                for item in row.findings:
+                for item in () if kind == STORAGE and row.id in in_setup else row.findings:
                     alike[item.code, item.severity, item.nodes or tuple(row.nodes)].append(row.id)
             for (code, severity, nodes), ids in alike.items():
                 for node in self._watched.intersection(nodes) if severity is not Severity.INFO and code not in NO_INCIDENT else ():

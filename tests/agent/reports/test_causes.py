@@ -72,7 +72,8 @@ class San:
         self.extra: dict[str, list[Cell]] = {}
         """Further cells for the next reports, by node."""
         self._tracker, self._schedule, self._now = ProblemTracker(0), Schedule("n1", 5, 86_400), 0
-        self._collector = alert_collector(self.n1.shown())
+        shown = self.n1.shown()
+        self.problems, self._collector = shown.problems, alert_collector(shown)
 
     async def report(self, is_down: IsDown, recovering: bool = False) -> None:
         cells = {name: [lun_cell(name, wwid, is_down, recovering) for wwid in LUNS] + self.extra.get(name, []) for name in NODES}
