@@ -80,6 +80,7 @@ nav:
       - reference/situations.md
       - reference/apply.md
       - reference/problems.md
+      - reference/path-reasons.md
       - reference/luns.md
       - reference/tasks.md
       - reference/storages.md

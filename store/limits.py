@@ -52,6 +52,7 @@ LIMITS: dict[str, Limit] = {
         1024, "disks", "disks in use without a map that one node reports", "the rest are omitted, and the node reports their number"
     ),
     "host_ports": Limit(64, "ports", "host ports that one node describes", "the facts about the rest are unknown"),
+    "path_reasons": Limit(64, "entries", "reasons of down paths that one node reports, one per link and reason", "the rest are unknown"),
     "local_luns": Limit(128, "LUNs", "maps that one node reports as local disks", "the rest count as LUNs with unknown ports"),
     "array_ports": Limit(128, "ports", "array ports that one node describes", "the facts about the rest are unknown"),
     "tasks": Limit(256, "tasks", "retirements, and separately other tasks, that have not been deleted yet", "the task is rejected"),

@@ -194,6 +194,8 @@ class SimulatedSan:
             scsi_host = number if transport == "iscsi" else self.host_ports(link.host.owner).index(link.host)
             yield from ("[[lun.path]]", f'dev = "{_device(index * len(links) + number)}"')
             yield f'state = "{"failed" if "failed" in states else "ready"}"'
+            if "failed" in states and transport != "sas":
+                yield f'fault = "{"unreachable" if link_state == "failed" else "lun-refused"}"'
             yield f'hcil = "{scsi_host}:0:{number}:{index + 1}"'
             yield from path_end_lines(transport, link, lun)
             if owners and link.array.owner not in owners:

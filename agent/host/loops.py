@@ -26,6 +26,7 @@ from agent.host.access import HostAccess
 from agent.host.apply_loop import ApplyLoop
 from agent.host.hba_ports import port_sysfs
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
+from agent.host.health.path_reasons import ReasonReader
 from agent.host.health.periodic_checks import Check, PeriodicChecks, clock_check
 from agent.host.health.poll import PollLoop
 from agent.host.monitor_loop import MonitorLoop
@@ -162,6 +163,7 @@ class Host:
         snapshot = SharedSnapshot(partial(access.daemon_control, reply_cache))
         audit_host = AuditHost(name, settings, access, view, records, snapshot, trial=lambda: canary_token(view.config, name))
         self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in readers]
+        self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
         initiators = DuplicateIqnCheck(name, view) if access.has_tools else None
         self._checks = PeriodicChecks(_periodic_checks(access, initiators, clock_skew), self._state.poll.set)
         self._readers = ReaderRunner(self._reader_jobs())
@@ -214,7 +216,7 @@ class Host:
 
     def _reader_jobs(self) -> list[Job]:
         """Return the jobs of all slow readers of this host."""
-        jobs = [*self._checks.jobs, *(subject.job for subject in self._subjects)]
+        jobs = [*self._checks.jobs, self._reasons.job, *(subject.job for subject in self._subjects)]
         if self._direct_disks is not None:
             jobs.append(self._direct_disks.job)
         if self._proxmox is not None:
@@ -222,11 +224,19 @@ class Host:
         return jobs
 
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
-        """Return the cells of a poll, extended with all storage information."""
+        """Return the cells of a poll, extended with all storage information and the reasons of down paths."""
+        if self._reasons.follow(maps):
+            self._readers.wake(self._reasons.job)
         cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells(), *(subject.cell for subject in self._subjects)]
+        cells += self._reasons.cells()
         if self._proxmox is not None:
             return [*self._proxmox.cells(cells), self._proxmox.members_cell(cells)]
         return [*cells, members_cell(Members(), error="the setting proxmox.storage_cfg is empty" if self._access.is_proxmox_host else "")]
+
+    async def _retiring(self) -> set[str]:
+        """Return the LUNs whose retirement has begun on this host. Raises PathmeshError."""
+        tasks = await self.tasks.open_retirements(self._view.config)
+        return {task.wwid for task in tasks} | self._state.tasks.retiring | self._state.tasks.retired
 
     def _write_guard(self, wwid: str, ignored: Collection[str]) -> "WriteGuard":
         from apply.tasks.writes.guard import WriteGuard  # imported lazily, like the operations of tasks

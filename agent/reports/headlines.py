@@ -13,7 +13,7 @@ from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
-from agent.responses.headlines import HeadlineJson, HeadlineProblemJson, HeadlinesJson
+from agent.responses.headlines import HeadlineJson, HeadlineProblemJson, HeadlinesJson, ReasonStepJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.codes.hints import first_step
@@ -67,7 +67,15 @@ def _problem(node: Node, evidence: Evidence, problem: Problem) -> HeadlineProble
         "paths_left": outage.own_paths_left if outage else None,
         "io_waits": not HANGS_IO.isdisjoint(problem.codes),
         "standard_step": _STANDARD_STEPS.get(problem.next_step),
+        "reason_step": _reason_step(problem),
     }
+
+
+def _reason_step(problem: Problem) -> ReasonStepJson | None:
+    step = problem.reason_step
+    if step is None or step.text != problem.next_step:
+        return None
+    return {"key": step.key, "values": dict(step.values), "candidates": list(step.candidates), "has_others": step.has_others}
 
 
 def _headline(view: ClusterView, evidence: Evidence, error: Finding) -> HeadlineJson:

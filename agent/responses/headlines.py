@@ -18,11 +18,24 @@ class HeadlineJson(MessageJson):
     affects: list[ImpactJson]
 
 
+class ReasonStepJson(TypedDict):
+    """A next step that follows from a reason: the key of its sentences, and the values in them.
+
+    `has_others` means that it does not cover all paths.
+    """
+
+    key: str
+    values: dict[str, str]
+    candidates: list[str]
+    has_others: bool
+
+
 class HeadlineProblemJson(ClusterProblemJson):
     """A problem of the status, with the facts from which the web page translates it.
 
     It is about `count` resources, with the first `names`. `paths_left` is the fewest paths of a LUN that its cause harms.
     `standard_step` is down, sick, flapping, lun or planned if the `hint` is the usual one for that kind of cause.
+    `reason_step` is set if the `hint` follows from a reason alone.
     """
 
     names: list[str]
@@ -30,6 +43,7 @@ class HeadlineProblemJson(ClusterProblemJson):
     paths_left: int | None
     io_waits: bool
     standard_step: str | None
+    reason_step: NotRequired[ReasonStepJson | None]
 
 
 class HeadlinesJson(TypedDict):

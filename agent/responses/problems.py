@@ -1,6 +1,6 @@
 """Problems as a person counts them: one for each cause, or for each finding that no cause explains."""
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from agent.responses.cells import GuestJson, SinceJson
 from store.codes.finding_json import FindingJson, NoticeJson
@@ -27,23 +27,32 @@ class ProblemImpactJson(TypedDict):
 class ClusterProblemJson(NoticeJson, SinceJson, ProblemImpactJson):
     """A problem of the resources `ids` on `nodes`. Its `id` is the same on all nodes, and its `hint` is the next step.
 
-    `cause` is the ID of its cause in the SAN, if it has one.
+    `cause` is the ID of its cause in the SAN, if it has one. `reason` is why its paths are down, if that has chosen the `hint`.
     """
 
     id: str
     cause: str | None
+    reason: NotRequired[str | None]
     ids: list[str]
     nodes: list[str]
 
 
 class ProblemPathJson(TypedDict):
-    """A path of one node that is failed, lost, suspect, slow, erring or flapping, and the number of LUNs that use it."""
+    """A path of one node that is failed, lost, suspect, slow, erring or flapping, and the number of LUNs that use it.
+
+    `reason` is why it is down. If that is null, `candidates` may list the possible reasons. `why` has either in words, and `evidence`
+    the observations behind it. A path whose LUNs have different reasons is listed once for each.
+    """
 
     node: str
     id: str
     name: str
     state: str
     luns: int
+    reason: NotRequired[str | None]
+    candidates: NotRequired[list[str]]
+    why: NotRequired[str]
+    evidence: NotRequired[list[str]]
 
 
 class ProblemDetailsJson(ClusterProblemJson):

@@ -25,6 +25,7 @@ _NO_FABRIC = ("0" * 16, "f" * 16)
 _FC_LINK = {"Online": "up", "Linkdown": "down", "Offline": "down", "Error": "down", "Bypassed": "down"}
 """lpfc reports `Error` for a failed adapter, and `Bypassed` for a link without a completed login."""
 _NETWORK_LINK = {"up": "up", "down": "down", "lowerlayerdown": "down"}
+_IFF_UP = 1
 MAX_INTERFACE_DEPTH = 8
 """How many layers of VLANs, bridges and bonds are followed. The kernel has the same limit."""
 
@@ -112,6 +113,16 @@ class PortSysfs:
         """Return `up`, `down`, or an empty string for any other state."""
         return _NETWORK_LINK.get(read_or_empty(self._classes / "net" / name / "operstate"), "")
 
+    def is_disabled(self, name: str) -> bool:
+        """Return whether an interface is administratively down."""
+        flags = read_or_empty(self._classes / "net" / name / "flags")
+        return flags.startswith("0x") and not int(flags, 16) & _IFF_UP
+
+    def vrf_of(self, name: str) -> str:
+        """Return the VRF whose routing table an interface uses, or an empty string."""
+        master = self._classes / "net" / name / "master"
+        return link_name(master) if "DEVTYPE=vrf" in read_or_empty(master / "uevent").split() else ""
+
     def iscsi_addresses(self) -> set[str]:
         """Return the local addresses of the connected iSCSI sessions."""
         return {read_or_empty(host / "ipaddress") for host in _entries(self._classes / "iscsi_host")} - {""}
@@ -172,6 +183,16 @@ class PortSysfs:
             return interfaces[0].name if len(interfaces) == 1 else ""
         # In a virtual machine, only the name of a driver such as iavf or ixgbevf reveals a virtual function.
         return "" if link_name(device / "driver").endswith("vf") else None
+
+
+def remote_port_states(sysfs: Path) -> dict[tuple[str, str], str]:
+    """Return the state of each remote Fibre Channel port, by SCSI host and WWPN. A port that has left the fabric keeps its entry."""
+    states: dict[tuple[str, str], str] = {}
+    for port in _entries(sysfs / "class" / "fc_remote_ports"):
+        key = (port.name.partition(":")[0].replace("rport-", "host"), wwn_digits(read_or_empty(port / "port_name")))
+        if key[1] and states.get(key) != "Online":  # a port that has returned may have a second entry
+            states[key] = read_or_empty(port / "port_state")
+    return states
 
 
 def wwn_digits(text: str) -> str:

@@ -45,6 +45,8 @@ host sees:
     latency_ms = 100                # the duration of each read; 1 if left out
     errors_per_minute = 30          # also timeouts_per_minute: the growth of the SCSI counters; 0 if left out
     portal = "10.0.1.200:3260"      # the portal of an iSCSI path; none if left out
+    fault = "unreachable"           # the evidence of why the path is down (see `tree.faults`); none if left out. Also: unavailable,
+                                    # lun-refused, small-requests, and for iSCSI no-route, dropped, login-refused, no-iscsid
 
     [[host_port]]                   # optional facts about a port of the host (see `port_tree`)
     wwpn = "0x10000090fa000001"     # or for iSCSI: address = "10.0.1.11" and interface = "eth1"

@@ -52,6 +52,7 @@ class PathCondition(Enum):
 _FAULTY_WORDS = ("failed", "disconnected")
 """Other words for `faulty`. multipathd converts the checker's result `disconnected` to that state before it stores it."""
 STATE_WORDS: Mapping[str, PathCondition] = {s.name.lower(): s for s in PathCondition} | dict.fromkeys(_FAULTY_WORDS, PathCondition.FAULTY)
+FAULTS = ("unreachable", "no-route", "dropped", "login-refused", "no-iscsid", "unavailable", "lun-refused", "small-requests")
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +109,8 @@ class PathSpec:
     port_group: int | None = None
     io: IoSpec = _IDLE
     portal: str = ""
+    fault: str = ""
+    """One of `FAULTS`: what the kernel shows about the cause while the path is down."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,7 +225,7 @@ _GUEST_FIELDS = ("type", "id", "name", "disk", "running")
 _PORT_FIELDS = ("wwpn", "address", "interface", "pci", "link", "fabric_name", "physical")
 _PATH_FIELDS = (
     "dev", "dev_t", "hcil", "host_wwnn", "host_wwpn", "target_wwnn", "target_wwpn", "host_adapter", "lun_hex", "protocol", "state",
-    "prio", "marginal", "size_bytes", "port_group", "portal", *_IO_FIELDS,
+    "prio", "marginal", "size_bytes", "port_group", "portal", "fault", *_IO_FIELDS,
 )  # fmt: skip
 
 
@@ -365,6 +368,7 @@ def _parse_path(table: _Table, lun: int, index: int, hwhandler: str) -> PathSpec
         port_group=table.integer("port_group", None, 0, 65535) if table.has("port_group") else None,
         io=IoSpec(**io) if (io := {name: table.integer(name, None, 0, 10**6) for name in _IO_FIELDS if table.has(name)}) else _IDLE,
         portal=table.text("portal", "", _matches(r"[0-9.]{7,15}:\d{1,5}"), "an IPv4 address and a port, such as 10.0.1.200:3260"),
+        fault=table.text("fault", "", lambda v: v in FAULTS, f"one of {', '.join(FAULTS)}"),
     )
 
 

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from apply.simulated.commands import execute_command
 from apply.simulated.multipathd import SimulatedDaemon
+from apply.simulated.tree.faults import FaultTree
 from apply.simulated.tree.host import HostTree
 from apply.simulated.tree.io_counters import IoTree
 from apply.simulated.tree.ports import PortTree
@@ -93,6 +94,7 @@ class _Server:
         self._daemon = daemon
         self._tree = HostTree(Path(f"{socket_file}.host")) if socket_file else None
         self._ports = PortTree(Path(f"{socket_file}.ports")) if socket_file else None
+        self._faults = FaultTree(Path(f"{socket_file}.faults")) if socket_file else None
         self._io = IoTree(Path(f"{socket_file}.io")) if socket_file else None
         self._uid_of = uid_of
         self._tasks: set[asyncio.Task[None]] = set()
@@ -175,6 +177,8 @@ class _Server:
     def _update_tree(self) -> None:
         if self._ports is not None:
             self._ports.update(*self._daemon.ports())
+        if self._faults is not None:
+            self._faults.update(*self._daemon.ports(), self._daemon.maps, self._daemon.now)
         if self._io is not None:
             self._io.update(self._daemon.ports()[1], self._daemon.now)
         if self._tree is not None:

@@ -36,7 +36,7 @@ DIRECTORY defaults to tests/data/golden. The commands create:
 - `incidents`: the archive of incidents.
 - `health`: the stored health of another node, with plain and with grouped maps.
 - `direct`: the cell that lists the disks that a node uses without a map.
-- `links`: the cell with the ages of a node's links, and the acceptance of a single point of failure.
+- `links`: the cells with the ages of a node's links and the reasons of its down paths, and the acceptance of a single point of failure.
 - `ports`: the cell and the record of a node's ports, the value of a port's labels, and the audit's facts of boots, mounts, paths and names.
 - `namespaces`: the record of the NVMe namespaces that a node expects.
 - `proxmox`: the record of Proxmox VE's multipath.cfg, the cell that lists its LUNs, and the cells with storage locks.
@@ -74,6 +74,7 @@ from scripts.golden.host.link_ages import acceptance_files, link_age_files, rest
 from scripts.golden.host.map_settings import map_settings_files
 from scripts.golden.host.namespaces import namespace_files
 from scripts.golden.host.ownership_file import ownership_files
+from scripts.golden.host.path_reasons import path_reason_files
 from scripts.golden.host.ports import port_files
 from scripts.golden.host.proxmox import proxmox_files
 from scripts.golden.host.reconfigure import reconfigure_files
@@ -164,6 +165,7 @@ def main(arguments: Sequence[str]) -> None:
                 {"links-1": link_age_files, "restarts-1": restart_files, "audit-1": acceptance_files, "audit_files-1": audit_files},
             )
             create_files(directory, {"return_times-1": return_time_files, "trial_requests-1": trial_request_files})
+            create_files(directory, {"path_reasons-1": path_reason_files})
         case ["usable"] | ["usable", _]:
             create_files(directory, {"usable-1": usable_files, "idle-1": idle_files})
         case ["direct"] | ["direct", _]:

@@ -70,6 +70,18 @@ def test_german_banners_keep_what_only_the_agent_can_say(cluster: Cluster, visit
     expect(warning).not_to_contain_text("Problem 2.")
 
 
+def test_the_step_of_a_reason_is_translated_unless_it_is_unknown(cluster: Cluster, visit: Any) -> None:
+    page = visit(cluster.nodes[0], loses=True, locale="de-DE").page
+    values = {"nodes": "n2", "ports": MARKUP, "details": "pathmesh status 00000001"}
+    step = {"key": "candidates.alone", "values": values, "candidates": ["tcp-dropped", "no-route"], "has_others": True}
+    show_problems(page, [problem(1, reason_step=step), problem(2, reason_step=step | {"key": "of-a-later-version"})])
+    known, unknown = page.locator(".banner-step").first, page.locator(".banner-step").last
+    expect(known).to_contain_text(f"Die Verbindung von n2 zu {MARKUP} ist unterbrochen")
+    expect(known).to_contain_text("Mögliche Gründe: TCP wird verworfen; es gibt keine Route.")
+    expect(known).to_contain_text("„pathmesh status 00000001“ listet die übrigen Pfade auf.")
+    expect(unknown).to_contain_text("Step 2")
+
+
 def test_the_messages_of_a_node_have_the_severities_of_the_status(cluster: Cluster, visit: Any) -> None:
     body = cluster.nodes[0].get("/v1/nodes")
     errors = [{"code": code, "message": code, "severity": "error"} for code in ("write-failed", "map-at-risk")]

@@ -11,7 +11,7 @@ from agent.cluster.diagnosis.grouped.text import impact_lines
 from store.errors import amount
 
 if TYPE_CHECKING:
-    from agent.responses.problems import ClusterProblemJson, ProblemDetailsJson
+    from agent.responses.problems import ClusterProblemJson, ProblemDetailsJson, ProblemPathJson
 
 PROBLEMS_SHOWN = 6
 """How many problems fit on one screen. With --verbose, all are shown."""
@@ -31,7 +31,7 @@ def problem_lines(console: Console, problems: "Sequence[ClusterProblemJson]", no
 
 
 def details_lines(console: Console, problem: "ProblemDetailsJson") -> Iterator[str]:
-    """Yield one problem with its symptoms and its paths."""
+    """Yield one problem with its symptoms, its paths and their reasons."""
     yield from _one_problem(console, problem, time.time(), _NAMES_SHOWN_IN_FULL)
     yield f"{_INDENT}Began {'before ' if problem['since_before'] else 'at '}{printable(problem['since'])}"
     if problem["symptoms"]:
@@ -42,6 +42,23 @@ def details_lines(console: Console, problem: "ProblemDetailsJson") -> Iterator[s
         yield from ("", console.paint("PATHS", "bold"), *console.table_lines(("",) * 4, rows, indent="  "))
         if len(paths) > len(shown):
             yield f"  and {len(paths) - len(shown)} more: add -v to list all"
+        yield from _reason_lines(console, shown)
+
+
+def _reason_lines(console: Console, paths: "Sequence[ProblemPathJson]") -> Iterator[str]:
+    """Yield each reason once, with its paths and its evidence."""
+    alike: dict[tuple[str, tuple[str, ...]], dict[str, dict[str, None]]] = {}
+    for path in paths:
+        if why := path.get("why"):
+            title = why if path.get("reason") else f"either {why}"
+            alike.setdefault((title, tuple(path.get("evidence", ()))), {}).setdefault(path["node"], {})[path["name"]] = None
+    if alike:
+        yield from ("", console.paint("REASONS", "bold"))
+    for (title, evidence), by_node in alike.items():
+        yield f"  {printable_line(', '.join(by_node))}: {printable_line(title)}"
+        if len(alike) > 1:
+            yield from (f"    Path: {printable_line(name)}" for names in by_node.values() for name in names)
+        yield f"    Evidence: {printable_line('; '.join(evidence))}"
 
 
 def _one_problem(console: Console, problem: "ClusterProblemJson", now: float, max_names: int) -> Iterator[str]:

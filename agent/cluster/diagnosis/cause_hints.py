@@ -32,3 +32,9 @@ BEHIND_FAILED_PART = {
     ALL_PATHS_FAILED: f"Restore at least one path. {_PARTS}. {_RETIRE}",
 }
 """By code, for a LUN whose down paths all belong to causes."""
+WITH_REASON = {
+    PATH_FAILED: _SHOW_PATH,
+    PATH_SUSPECT: _SHOW_PATH,
+    ALL_PATHS_FAILED: f"Restore at least one path. {_RETIRE}",
+}
+"""By code, for a symptom of a problem whose next step names the reason."""

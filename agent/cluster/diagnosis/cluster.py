@@ -14,6 +14,7 @@ from agent.cluster.diagnosis.distributions import with_host_commands
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages, Rows
+from agent.cluster.diagnosis.reasons.lookup import NO_REASONS, Reasons
 from agent.cluster.diagnosis.san_errors import SanError
 from store.codes.cluster import CONFLICTS
 from store.codes.distributions import Distribution, with_initramfs_command
@@ -70,6 +71,8 @@ class Evidence:
     aliases: Mapping[str, str] = field(default_factory=dict)
     direct: DirectUses = field(default_factory=dict)
     outages: Outages = NO_OUTAGES
+    reasons: Reasons = NO_REASONS
+    """Why paths are down. It affects only the next steps, never a finding or an ID."""
     contributed: Sequence[Finding] = ()
     """The findings of features that belong to no row."""
     distributions: Mapping[str, Distribution] = field(default_factory=dict)

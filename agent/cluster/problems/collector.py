@@ -33,6 +33,7 @@ from agent.cluster.view.queries.forgotten_maintenance import forgotten_maintenan
 from agent.cluster.view.queries.host_facts import ReportedHostFacts
 from agent.cluster.view.queries.trials import overdue_trials
 from agent.cluster.view.san.path_labels import path_labeller
+from agent.cluster.view.san.reasons import current_reasons
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.config.checks.shadowed_options import check_ignored_options, defaults_needing_level
 from apply.config.checks.unseen_luns import check_mistyped_wwids
@@ -174,6 +175,7 @@ class Problems:
             direct=found.direct,
             setups=found.setups,
             outages=view.outages(),
+            reasons=current_reasons(view, _fresh(found.reporters)),
             contributed=found.without_row,
             san_errors=san_errors(view, _fresh(found.reporters)),
             distributions=other_distributions(view),

@@ -1,19 +1,24 @@
 """The parts of a grouped problem's JSON that need the view: its start and its paths."""
 
 import time
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator
 
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
+from agent.cluster.diagnosis.reasons.lookup import UNKNOWN, ExplainedPaths
+from agent.cluster.diagnosis.reasons.steps import describe
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.problems.collector import Problems
+from agent.cluster.san.parts import Link
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.state_since import StateSince
 from agent.cluster.view.san.path_labels import path_labeller
+from agent.cluster.view.san.reasons import current_reasons
 from agent.responses.problems import ClusterProblemJson, ProblemDetailsJson, ProblemPathJson
 from apply.cells.multipath_map import MapDetail
+from apply.cells.path_reasons import Reason
 from apply.health.classify import USABLE
 from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, STOPS_IO
 from store.errors import UsageError
@@ -21,6 +26,7 @@ from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import RollUp
 
 _ABOUT_PATHS = FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | OVERRULES_PATHS | STOPS_IO
+_MAY_HAVE_A_REASON = ("failed", "suspect", "lost", "flapping")
 
 
 def find_problem(evidence: Evidence, problem_id: str) -> Problem:
@@ -59,16 +65,34 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
     """Return the paths that do not work well. A part of the SAN has only those that lead through it."""
     if problem.outage is None and _ABOUT_PATHS.isdisjoint(problem.codes):
         return []
-    view, counts = source.view, Counter[tuple[str, str, str]]()
+    view, luns = source.view, defaultdict[tuple[str, str, str], set[str]](set)
     own_links = problem.outage.links if problem.outage is not None and problem.outage.parts else None
     for node, names in problem.places.items():
         for row in (row for kind in KINDS_WITH_PATHS for name in names if (row := view.matrix.rows(kind).get(name))):
             cell = row.nodes[node].cell if node in row.nodes else None
             for path, state in _unwell_paths(cell.read(MapDetail)) if cell is not None else ():
                 if own_links is None or (node, *path_ends(path)) in own_links:
-                    counts[node, path, state] += 1
-    label = path_labeller(view)
-    return [{"node": node, "id": path, "name": label(path), "state": state, "luns": n} for (node, path, state), n in sorted(counts.items())]
+                    luns[node, path, state].add(row.id)
+    label, reasons, paths = path_labeller(view), current_reasons(view, view.fresh_nodes()), list[ProblemPathJson]()
+    for (node, path, state), ids in sorted(luns.items()):
+        link = Link(node, *path_ends(path))
+        for _, covered, entry in reasons.of_link(link, ids) if state in _MAY_HAVE_A_REASON else [ExplainedPaths(link, ids, UNKNOWN)]:
+            # The other reasons concern the LUNs whose path is down at the moment, which are listed as failed.
+            shown = UNKNOWN if state == "flapping" and entry.reason != Reason.REQUESTS_TOO_LARGE else entry
+            paths.append(
+                {
+                    "node": node,
+                    "id": path,
+                    "name": label(path),
+                    "state": state,
+                    "luns": len(covered),
+                    "reason": shown.reason or None,
+                    "candidates": list(shown.candidates),
+                    "why": describe(shown),
+                    "evidence": list(shown.evidence),
+                }
+            )
+    return paths
 
 
 def _unwell_paths(detail: MapDetail) -> Iterator[tuple[str, str]]:

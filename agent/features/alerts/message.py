@@ -143,7 +143,9 @@ def _problem_json(problem: Problem, origin: Origin, wall: float) -> dict[str, An
 
 def _cause_json(outage: Outage, origin: Origin) -> dict[str, Any]:
     counts = {"paths": outage.paths, "luns": len(outage.luns), "nodes": len(outage.nodes), "paths_left": outage.paths_left}
-    text = {"message": outage.headline, "hint": outage.finding().hint}
+    problems = origin.problems.problems if origin.problems else ()
+    steps = (problem.reason_step for problem in problems if problem.outage is not None and problem.outage.id == outage.id)
+    text = {"message": outage.headline, "hint": next((step.text for step in steps if step), outage.finding().hint)}
     return {"id": outage.id, "parts": list(outage.parts), **text, **counts, "affects": origin.affected_by(outage.id)}
 
 

@@ -32,6 +32,7 @@ from agent.host.storage.proxmox_luns import Monitored
 from apply.cells.apply_outcome import ApplyState, apply_cell
 from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.node_facts import NodeFacts
+from apply.cells.path_reasons import PATH_REASONS_CELL
 from apply.config.model import Model
 from apply.health.baseline import Acceptance
 from apply.health.classify import PathClass
@@ -205,12 +206,19 @@ class PollLoop:
             before, cells = self._last_report
             maps_pending = MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]  # possibly due to the old outcome
             if not maps_pending and same_for_health(before.model, config.model) and before.expected == config.expected:
-                self._last_report = (config, cells)
                 outcome_cell = apply_cell(self._state.outcome, time.time())
                 index = next((index for index in reversed(range(len(cells))) if cells[index].kind == MULTIPATH_APPLY), len(cells))
-                self._runner.observe(self._format.encode([*cells[:index], outcome_cell, *cells[index + 1 :]]))
+                self._last_report = (config, [*cells[:index], outcome_cell, *cells[index + 1 :]])
+                self._runner.observe(self._format.encode(self._last_report[1]))
                 return
         self._state.poll.set()
+
+    def report_reasons(self, reasons: Sequence[Cell]) -> None:
+        """Publish new reasons for the down paths of the last poll, without another poll. A poll in progress takes them itself."""
+        if self._last_report is not None:
+            config, cells = self._last_report
+            self._last_report = (config, [*(cell for cell in cells if cell.key != PATH_REASONS_CELL), *reasons])
+            self._runner.observe(self._format.encode(self._last_report[1]))
 
     @property
     def connectivity(self) -> Connectivity:

@@ -51,6 +51,10 @@ class Job(NamedTuple):
     """The interval after a failure, if it is shorter than `interval`."""
     pause_factor: float = 0.0
     """An extra pause after an unrequested reading, as a multiple of its duration. It bounds the cost while maps keep changing."""
+    delay: float = 0.0
+    """The seconds between a change and the reading, if they differ from `CHANGE_DELAY_SECONDS`."""
+    busy_interval: Callable[[], float] = lambda: math.inf
+    """Returns a shorter interval while the job has something to watch. Call `ReaderRunner.wake` when that begins."""
 
 
 class ReaderRunner:
@@ -71,6 +75,12 @@ class ReaderRunner:
             if loop.job.follows_maps:
                 loop.due.trigger()
 
+    def wake(self, job: Job) -> None:
+        """Schedule one job."""
+        for loop in self._loops:
+            if loop.job is job:
+                loop.due.trigger()
+
     async def refresh(self, seconds: float = ANSWER_SECONDS, *, for_trial: bool = False) -> None:
         """Run the jobs that a request needs. When all have ended, raise the first failure that no job has published."""
         loops = [loop for loop in self._loops if loop.job.on_request and (loop.job.for_trials or not for_trial)]
@@ -85,7 +95,7 @@ class _JobLoop:
 
     def __init__(self, job: Job) -> None:
         self.job = job
-        self.due = Debouncer(CHANGE_DELAY_SECONDS)
+        self.due = Debouncer(job.delay or CHANGE_DELAY_SECONDS)
         self._lock = asyncio.Lock()
         """Held until the reading has ended, even if no caller waits for it any longer."""
         self._reading: asyncio.Task[Exception | None] | None = None
@@ -102,7 +112,7 @@ class _JobLoop:
                 started = time.monotonic()
                 error = await self.read(READ_TIMEOUT_SECONDS, requested=False)
                 self.due.pause(min(job.pause_factor * (time.monotonic() - started), MAX_PAUSE_SECONDS, job.interval))
-                await self.due.wait(job.interval if error is None else min(job.interval, job.retry_seconds))
+                await self.due.wait(min(job.interval, job.busy_interval(), math.inf if error is None else job.retry_seconds))
         finally:
             if self._reading is not None:
                 self._reading.cancel()

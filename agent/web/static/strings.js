@@ -42,8 +42,8 @@ export function t(key, values = {}) {
 }
 
 /** Return the text for `key`, or `fallback` if there is none. Use this for values that a newer agent may extend. */
-export function tOr(key, fallback) {
-  return catalogue[key] === undefined ? fallback : t(key);
+export function tOr(key, fallback, values = {}) {
+  return catalogue[key] === undefined ? fallback : t(key, values);
 }
 
 /** Return the description of a problem code, or the code itself if it is unknown. */

@@ -13,6 +13,8 @@ from typing import NamedTuple
 from apply.options.portals import DEFAULT_INTERFACE, format_portal
 
 SOFTWARE_DRIVER = "iscsi_tcp"
+FIRMWARE_DRIVER = "qla4xxx"
+"""The driver of adapters that store their targets and log in without iscsid."""
 
 
 class IscsiSession(NamedTuple):
@@ -54,6 +56,8 @@ class SessionDetail(NamedTuple):
     disks: tuple[str, ...]
     """The block devices, such as `sdb`."""
     portal_group: str = ""
+    device: str = ""
+    """Like `Connection.device`, but also known without a connection."""
 
 
 def session_details(sysfs: Path = Path("/sys"), *, with_disks: bool = True) -> list[SessionDetail]:
@@ -61,6 +65,7 @@ def session_details(sysfs: Path = Path("/sys"), *, with_disks: bool = True) -> l
     details = []
     for session, connection in _connections(sysfs):
         host = (session / "device").resolve().parent.name
+        device = _bound_device(sysfs, sysfs / "class" / "iscsi_host" / host)
         details.append(
             SessionDetail(
                 number=int(session.name.removeprefix("session")),
@@ -70,9 +75,10 @@ def session_details(sysfs: Path = Path("/sys"), *, with_disks: bool = True) -> l
                 initiator=_read(session / "initiatorname"),
                 logged_in=_read(session / "state") == "LOGGED_IN",
                 driver=_read(sysfs / "class" / "scsi_host" / host / "proc_name"),
-                connection=_established(sysfs, connection, sysfs / "class" / "iscsi_host" / host),
+                connection=_established(connection, sysfs / "class" / "iscsi_host" / host, device),
                 disks=tuple(sorted(disk.name for disk in _disks(session))) if with_disks else (),
                 portal_group=_read(session / "tpgt"),
+                device=device,
             )
         )
     return details
@@ -124,13 +130,13 @@ def _disks(session: Path) -> Iterator[Path]:
     return (session / "device").glob("target*/*:*:*:*/block/*")
 
 
-def _established(sysfs: Path, connection: Path, host: Path) -> Connection | None:
+def _established(connection: Path, host: Path, device: str) -> Connection | None:
     try:
         peer, source = ip_address(_read(connection / "address")), ip_address(_read(host / "ipaddress"))
         peer_port, local_port = int(_read(connection / "port")), int(_read(connection / "local_port") or 0)
     except ValueError:
         return None  # these attributes are unreadable without a socket
-    return Connection(str(peer), peer_port, str(source), local_port, _bound_device(sysfs, host))
+    return Connection(str(peer), peer_port, str(source), local_port, device)
 
 
 def _bound_device(sysfs: Path, host: Path) -> str:

@@ -4,6 +4,7 @@ import socket
 import struct
 from collections.abc import Callable
 from ipaddress import ip_address
+from typing import NamedTuple
 
 from apply.host.iscsi.sessions import Connection
 from apply.host.network.netlink import encode_attribute, query_attributes
@@ -13,18 +14,35 @@ _ROUTE = struct.Struct("=BBB9x")
 _INDEX = struct.Struct("=I")
 _RTM_GETROUTE = 26
 _RTA_DST, _RTA_SRC, _RTA_OIF, _RTA_IP_PROTO, _RTA_SPORT, _RTA_DPORT = 1, 2, 4, 27, 28, 29
+_RTA_GATEWAY, _RTA_VIA = 5, 18
 
 Routes = Callable[[Connection], str]
 """A function like `outgoing_interface`."""
 
 
+class Route(NamedTuple):
+    """The interface of a route, and its router unless the destination is a neighbour."""
+
+    interface: str
+    gateway: str = ""
+
+
+def find_route(connection: Connection) -> Route | None:
+    """Return the route of the connection's packets, or None if there is none. Raises OSError or ValueError if that is unknown."""
+    attributes = query_attributes(socket.NETLINK_ROUTE, _RTM_GETROUTE, _request(connection), _ROUTE.size)
+    if _RTA_OIF not in attributes:
+        return None
+    gateway = attributes.get(_RTA_GATEWAY) or attributes.get(_RTA_VIA, b"")[2:]  # the latter begins with its address family
+    return Route(socket.if_indextoname(_INDEX.unpack(attributes[_RTA_OIF])[0]), str(ip_address(gateway)) if gateway else "")
+
+
 def outgoing_interface(connection: Connection) -> str:
     """Return the network interface through which this machine sends the connection's packets, or "" if that is unknown."""
     try:
-        index = query_attributes(socket.NETLINK_ROUTE, _RTM_GETROUTE, _request(connection), _ROUTE.size).get(_RTA_OIF)
-        return socket.if_indextoname(_INDEX.unpack(index)[0]) if index else ""
+        route = find_route(connection)
     except (OSError, ValueError):
         return ""
+    return route.interface if route is not None else ""
 
 
 def no_routes(_connection: Connection) -> str:

@@ -75,3 +75,8 @@ class ScsiDevices(Protocol):
 
     async def delete(self, devices: Sequence[ScsiDevice]) -> None:
         """Delete the devices in parallel. Callers must list the disks again to see the result."""
+
+
+def attribute_file(address: str, name: str, attribute: str) -> str:
+    """Return the path of a disk's attribute for a printed command. It exists only while a disk has both this address and this name."""
+    return f"/sys/class/scsi_device/{address}/device/block/{name}/{attribute}"

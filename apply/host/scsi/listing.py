@@ -48,7 +48,7 @@ def _read_disk(root: Path, name: str) -> ScsiDevice | None:
         disk_wwids(page, vendor, product), udev_properties(read_attribute(f"{directory}/dev"), root).get("ID_SERIAL", "")
     )
     try:
-        holders = _holders(root, directory)
+        holders = holders_of(root, directory)
     except FileNotFoundError:
         return None
     disk = ScsiDevice(
@@ -73,7 +73,8 @@ def _with_udev_wwid(from_page: tuple[str, ...], from_udev: str) -> tuple[str, ..
     return (from_udev, *from_page) if from_udev and not outdated else from_page
 
 
-def _holders(root: Path, disk: Path) -> tuple[str, ...]:
+def holders_of(root: Path, disk: Path) -> tuple[str, ...]:
+    """Return the device-mapper UUIDs or else the names of the devices on a disk and its partitions. Raises OSError."""
     names = {*_names(disk / "holders"), *(holder.name for holder in disk.glob(f"{disk.name}*/holders/*"))}
     return tuple(sorted(read_attribute(f"{root}/sys/block/{name}/dm/uuid") or name for name in names))
 

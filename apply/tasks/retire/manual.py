@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from apply.host.scsi.devices import ScsiDevice
+from apply.host.scsi.devices import ScsiDevice, attribute_file
 from store.shell import shell_command
 
 
@@ -23,8 +23,7 @@ def stale_deletion_commands(devices: Sequence[ScsiDevice]) -> list[str]:
 
 
 def _attributes(devices: Sequence[ScsiDevice], name: str) -> list[str]:
-    """Return paths in sysfs that exist only while a device has both its address and its name."""
-    return [f"/sys/class/scsi_device/{device.address}/device/block/{device.name}/device/{name}" for device in devices]
+    return [attribute_file(device.address, device.name, f"device/{name}") for device in devices]
 
 
 def removal_commands(wwid: str, map_name: str, devices: Sequence[ScsiDevice], *, allowed: bool) -> list[str]:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, Login, Logins
-from apply.host.iscsi.sessions import SOFTWARE_DRIVER, SessionDetail
+from apply.host.iscsi.sessions import FIRMWARE_DRIVER, SOFTWARE_DRIVER, SessionDetail
 from apply.multipathd.topology import sanitize
 from apply.options.portals import DEFAULT_INTERFACE
 from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord
@@ -26,8 +26,6 @@ _PLATFORMS = {
 """The platforms that log in whenever they attach a volume, and the files that reveal each."""
 _PLATFORM_MOUNT = re.compile(r"kubelet|/kubernetes\.io")
 _MAX_GUESTS = 3
-FIRMWARE_DRIVER = "qla4xxx"
-"""The driver of adapters that store their targets and log in without iscsid."""
 
 
 def volume_platform(root: Path) -> str:

@@ -4,14 +4,16 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
-from agent.cluster.diagnosis.cause_hints import PLANNED_HINT
+from agent.cluster.diagnosis.cause_hints import PLANNED_HINT, REMOVED_ON_PURPOSE
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, Group, lead_order
+from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_guesses
 from agent.cluster.diagnosis.grouped.text import with_section
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import impact_on_node
 from agent.cluster.diagnosis.outages import Outage, cause_finding
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path
+from agent.cluster.diagnosis.reasons.steps import ReasonStep
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails, path_counts
 from agent.cluster.diagnosis.removed_paths import removal_hint
 from agent.cluster.diagnosis.rows.layouts import layout_of
@@ -112,7 +114,8 @@ class Problem:
     @cached_property
     def symptoms(self) -> list[Finding]:
         """All findings, grouped for display, the worst first."""
-        return self._grouped(sorted(self.findings, key=lead_order))
+        findings = sorted(self.findings, key=lead_order)
+        return self._grouped(map(without_guesses, findings) if self.reason_step and self.reason_step.reason else findings)
 
     @cached_property
     def message(self) -> str:
@@ -127,15 +130,26 @@ class Problem:
         return " ".join(filter(None, [*sentences, self._io_sentence()]))
 
     @cached_property
+    def reason_step(self) -> ReasonStep | None:
+        """The step that follows from the reasons of the down paths, if they are known and it replaces the usual one."""
+        evidence = self._evidence
+        if not evidence.reasons or (self.severity is Severity.INFO and self.group.planned):
+            return None
+        return choose_step(self.group, self.places, evidence.reasons, evidence.outages)
+
+    @cached_property
     def next_step(self) -> str:
         """The one thing to do. `symptoms` have the further steps and the dangerous ones."""
         if self.severity is Severity.INFO and self.group.planned:
             return PLANNED_HINT
+        if self.outage is None and self.reason_step is not None:
+            may_be_removed = self.code in (PATH_LOST, CONTROLLER_LOST) and not self.is_passing
+            return with_problem_ids(". ".join([self.reason_step.text, *[REMOVED_ON_PURPOSE] * may_be_removed]), [self.id])
         if self.outage is None:
             return first_step(self._lead.instructions())
-        if not self.outage.parts and self._without_access:  # the LUN's own hint may warn against the usual steps
+        if not self.outage.parts and self._without_access and not self.reason_step:  # the LUN's own hint may warn against the usual steps
             return f"Other LUNs work through the same ports. {first_step(self._grouped(self._without_access)[0].instructions())}"
-        step = self.outage._replace(planned=False).finding().hint
+        step = self.reason_step.text if self.reason_step else self.outage._replace(planned=False).finding().hint
         may_be_intended = self.severity is Severity.WARNING and not (self.outage.sick or self.outage.flapping)
         has_lost_paths = PATH_LOST in self.codes or CONTROLLER_LOST in self.codes
         may_be_removed = may_be_intended and has_lost_paths and not self.is_passing
@@ -160,6 +174,7 @@ class Problem:
             "hint": self.next_step,
             **since,
             "cause": self.outage.id if self.outage else None,
+            "reason": (self.reason_step.reason or None) if self.reason_step else None,
             "ids": self.ids,
             "nodes": self.nodes,
             **self.impact(),

@@ -14,7 +14,7 @@ from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import NO_PARTITIONS, BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
 from apply.files.allow_list_file import WwidsError
-from apply.host.iscsi.sessions import SessionDetail, session_details
+from apply.host.iscsi.sessions import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import has_mounted_partition, has_users, map_obstacles, queue_seconds
@@ -29,7 +29,7 @@ from apply.volumes.boot.iscsi_settings import (
     read_iscsi_settings,
     read_kernel_options,
 )
-from apply.volumes.boot.logins import FIRMWARE_DRIVER, BootUsers, LoginScan, volume_platform
+from apply.volumes.boot.logins import BootUsers, LoginScan, volume_platform
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.files import KernelFiles
 from apply.volumes.inventory.reader import Inventory, describe_unread

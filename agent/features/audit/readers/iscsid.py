@@ -5,9 +5,8 @@ from asyncio import sleep
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.host.daemon_process import DaemonProcess
-from apply.host.iscsi.sessions import session_details
+from apply.host.iscsi.sessions import FIRMWARE_DRIVER, session_details
 from apply.multipathd.topology import sanitize
-from apply.volumes.boot.logins import FIRMWARE_DRIVER
 from store.threads import run_in_thread
 
 READ_SECONDS = 120.0

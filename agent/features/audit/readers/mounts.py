@@ -16,14 +16,13 @@ from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Service
 from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, NOT_OPENED, OTHER_TYPE, PATH_DEVICE, MountEntry, MountFacts
 from apply.health.identify_paths import identify_path
-from apply.host.iscsi.sessions import SessionDetail, session_details
+from apply.host.iscsi.sessions import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.sysfs import read_or_empty
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import BootEntry, Reference, read_references
 from apply.volumes.boot.backing import Backing, Backings, whole_disk
 from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
-from apply.volumes.boot.logins import FIRMWARE_DRIVER
 from apply.volumes.boot.mount_units import UNIT_DIRECTORY
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
 from apply.volumes.boot.units import Units

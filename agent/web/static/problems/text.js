@@ -33,10 +33,18 @@ function codeTitle({ code, names, count, nodes }) {
   return where ? `${codeText(code)}: ${where}.` : `${codeText(code)}.`;
 }
 
-/** Return the next step as `{words, localized}`. Only a standard step has a translation, because another one may advise against it. */
-export function nextStep({ hint, standard_step: step }) {
-  const translation = language === "en" || step === null ? null : tOr(`banner.next.${step}`, null);
+/** Return the next step as `{words, localized}`. Only known steps have a translation, because another one may advise against them. */
+export function nextStep({ hint, standard_step: step, reason_step: ofReason }) {
+  let translation = null;
+  if (language !== "en" && ofReason) translation = translateReason(ofReason);
+  else if (language !== "en" && step !== null) translation = tOr(`banner.next.${step}`, null);
   return { words: translation ?? hint, localized: translation !== null };
+}
+
+function translateReason({ key, values, candidates, has_others: hasOthers }) {
+  const names = candidates.map((name) => tOr(`reason.name.${name}`, name)).join("; ");
+  const step = tOr(`reason.step.${key}`, null, { ...values, candidates: names });
+  return step !== null && hasOthers ? `${step} ${t("reason.others", values)}` : step;
 }
 
 /** Return the start and the duration. `now` is the agent's time, because the browser's clock may differ. */

@@ -1,0 +1,67 @@
+"""The rules for when the reasons of a problem's paths replace its usual next step. This module does no I/O."""
+
+from collections.abc import Mapping, Sequence
+
+from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, ON_WORKING_LINKS, WITH_REASON
+from agent.cluster.diagnosis.grouped.attribution import Group
+from agent.cluster.diagnosis.outages import Outages
+from agent.cluster.diagnosis.reasons.lookup import Reasons
+from agent.cluster.diagnosis.reasons.steps import ReasonStep, reason_step
+from apply.cells.path_reasons import Reason
+from store.codes.finding import Finding
+from store.codes.maps import (
+    ALL_PATHS_FAILED,
+    CONTROLLER_LOST,
+    FLAPPING,
+    IO_HANGS,
+    NO_PATHS,
+    PATH_FAILED,
+    PATH_LOST,
+    PATH_SUSPECT,
+    SUSPENDED,
+)
+from store.codes.table import OVERRULES_PATHS, RISKS_DATA, hint_for
+
+_DOWN_PATHS = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_LOST, CONTROLLER_LOST, ALL_PATHS_FAILED, NO_PATHS, IO_HANGS, FLAPPING})
+_NEEDS_ITS_OWN_STEP = OVERRULES_PATHS | RISKS_DATA | {SUSPENDED}
+_FITS_FLAPPING = ("", Reason.NO_LINK, Reason.ROUTER_SILENT, Reason.PORTAL_SILENT, Reason.LEFT_FABRIC)
+"""The reasons that a loose cable produces. Until they last, they would only hide that the failure repeats."""
+
+
+def choose_step(group: Group, places: Mapping[str, Sequence[str]], reasons: Reasons, outages: Outages) -> ReasonStep | None:
+    """Return the step for a problem that harms these LUNs on each node, or None if its usual step applies."""
+    outage = group.outage
+    if not reasons or not _is_about_down_paths(group):
+        return None
+    paths = list(reasons.of_problem(places))
+    if outage is not None and outage.parts:
+        paths = [item for item in paths if item.link in outage.links]
+    else:  # a failed part is another problem, and has its own step
+        paths = [item for item in paths if not any(item.link in other.links for other in outages.causes if not other.sick)]
+    is_flapping = outage.flapping if outage is not None else any(item.code == FLAPPING for item in group.findings)
+    if is_flapping:
+        paths = [item for item in paths if item.entry.lasting or item.entry.reason not in _FITS_FLAPPING]
+    step = reason_step(paths, reasons, group.id)
+    says_the_same = step is not None and step.reason == Reason.LUN_REFUSED and outage is not None and not outage.parts
+    return None if says_the_same else step
+
+
+def without_guesses(item: Finding) -> Finding:
+    """Return a symptom without the parts that its usual hint suspects, because the reason is known."""
+    return item._replace(hint=WITH_REASON[item.code]) if item.code in WITH_REASON and _has_usual_hint(item) else item
+
+
+def _is_about_down_paths(group: Group) -> bool:
+    """Return whether restoring the paths is the right step. A special hint, such as that of a retirement, may warn against it."""
+    outage = group.outage
+    if any(item.code in _NEEDS_ITS_OWN_STEP for item in group.findings):
+        return False
+    if outage is None:
+        return all(lead.code in _DOWN_PATHS and _has_usual_hint(lead) for lead in group.leads)
+    if outage.parts:
+        return outage.flapping or not outage.sick
+    return all(_has_usual_hint(item) for item in group.findings if item.code in _DOWN_PATHS)
+
+
+def _has_usual_hint(item: Finding) -> bool:
+    return item.hint in (hint_for(item.code), ON_WORKING_LINKS.get(item.code), BEHIND_FAILED_PART.get(item.code))

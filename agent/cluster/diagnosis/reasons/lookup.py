@@ -1,0 +1,76 @@
+"""The reasons that the nodes report, joined with the down paths of the SAN. This module does no I/O."""
+
+from collections.abc import Iterator, Mapping, Sequence, Set
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from agent.cluster.san.graph import LinkState, San
+from agent.cluster.san.parts import Link
+from agent.cluster.san.paths import DOWN_STATES, PathState
+from apply.cells.path_reasons import MAX_ENTRIES, MAX_LISTED_LUNS, DownPaths, PathReasons
+
+UNKNOWN = DownPaths()
+"""The entry of paths whose node is older, has not read the evidence yet, or has found none."""
+
+
+class ExplainedPaths(NamedTuple):
+    """The paths over one link to these LUNs or NVMe subsystems, and the entry that covers them. It lists only their devices."""
+
+    link: Link
+    luns: Set[str]
+    entry: DownPaths
+
+
+class Reasons:
+    """An immutable snapshot. `reports` has only nodes whose reports are current."""
+
+    def __init__(self, san: San, reports: Mapping[str, PathReasons]) -> None:
+        self.san = san
+        self._entries: dict[Link, list[DownPaths]] = {}
+        for node, report in reports.items():
+            for entry in report.paths[:MAX_ENTRIES]:
+                link = Link(node, entry.host_port, entry.array_port)
+                self._entries.setdefault(link, []).append(replace(entry, devices=entry.devices[:MAX_LISTED_LUNS]))
+
+    def __bool__(self) -> bool:
+        return bool(self._entries)
+
+    def of_problem(self, places: Mapping[str, Sequence[str] | Set[str]]) -> Iterator[ExplainedPaths]:
+        """Yield the down and flapping paths of these LUNs and subsystems, which are given by node."""
+        for name, ids in sorted(places.items()):
+            if (node := self.san.nodes.get(name)) is None or not node.fresh:
+                continue
+            by_link: dict[Link, set[str]] = {}
+            for pattern, luns in node.groups:
+                unwell = [path for path in pattern.paths if path.state in DOWN_STATES or path.state is PathState.FLAPPING]
+                rows = frozenset(node.subsystems.get(lun, lun) for lun in luns) if unwell and node.subsystems else luns
+                if unwell and (affected := rows.intersection(ids)):
+                    for path in unwell:
+                        by_link.setdefault(Link(name, path.host_port, path.array_port), set()).update(affected)
+            for link, affected_luns in sorted(by_link.items()):
+                yield from self.of_link(link, affected_luns)
+
+    def of_link(self, link: Link, luns: Set[str]) -> Iterator[ExplainedPaths]:
+        """Yield the paths over a link to these LUNs, which must be down or flapping, split by their entries."""
+        entries = self._entries.get(link, [])
+        if not entries and link.host_port.startswith("nvme:"):  # the identity of such a path may lack its host port
+            entries = self._entries.get(link._replace(host_port=""), [])
+        rest = set(luns).difference(device.lun for entry in entries for device in entry.devices)
+        for entry in entries:
+            devices = [device for device in entry.devices if device.lun in luns]
+            covered = {device.lun for device in devices}
+            if entry.rest:
+                covered, rest = covered | rest, set()
+            if covered:
+                yield ExplainedPaths(link, covered, replace(entry, devices=devices))
+        if rest:
+            yield ExplainedPaths(link, rest, UNKNOWN)
+
+    def others_reach(self, array_port: str, nodes: Set[str]) -> bool:
+        """Return whether a node besides these has a working path to an array port."""
+        links = self.san.links.items()
+        return any(link.array_port == array_port and link.node not in nodes and status.state is LinkState.UP for link, status in links)
+
+
+NO_REASONS = Reasons(San(()), {})

@@ -1,0 +1,147 @@
+"""The next step that follows from the reasons of a problem's paths. This module does no I/O."""
+
+import re
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
+from agent.cluster.diagnosis.reasons.wording import NAMES, STEPS
+from apply.cells.path_reasons import DownPaths, ListedDevice, Reason, Remedy
+from apply.host.scsi.devices import attribute_file
+from store.shell import shell_command
+
+_MAX_LISTED = 3
+_ORDER = {reason.value: index for index, reason in enumerate(Reason)}
+_NAMES_A_DEVICE = (Reason.DEVICE_OFFLINE, Reason.REQUESTS_TOO_LARGE)
+_DEVICE = re.compile(r"sd[a-z]+ [0-9]+(:[0-9]+){3}")
+_INTERFACE = re.compile(r"\w[\w.-]*")
+
+
+class ReasonStep(NamedTuple):
+    """A key of `STEPS` with the values for its sentences. `has_others` means that it does not cover all paths of the problem."""
+
+    key: str
+    reason: str
+    values: Mapping[str, str]
+    candidates: Sequence[str] = ()
+    has_others: bool = False
+
+    @property
+    def fact(self) -> str:
+        """The sentence that says what is known, without its full stop."""
+        return self._filled(STEPS[self.key][0])
+
+    @property
+    def text(self) -> str:
+        """What is known, and what to do."""
+        others = [self._filled(STEPS["others"][1])] if self.has_others else []
+        return ". ".join([self.fact, self._filled(STEPS[self.key][1]), *others])
+
+    def _filled(self, template: str) -> str:
+        return template.format(**self.values, candidates="; ".join(NAMES[name] for name in self.candidates))
+
+
+def describe(entry: DownPaths) -> str:
+    """Return an entry's reason or candidates in words. The reason of a later version is shown as its code."""
+    return ", or ".join(NAMES.get(name, name) for name in ([entry.reason] if entry.reason else entry.candidates))
+
+
+def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: str) -> ReasonStep | None:
+    """Return the step for the reason of the most paths, else the one for their candidates, or None if nothing is known."""
+    by_reason: dict[str, list[ExplainedPaths]] = defaultdict(list)
+    for item in filter(_is_understood, paths):
+        by_reason[item.entry.reason].append(item)
+    if not by_reason:
+        return None
+    reason = min(by_reason, key=lambda name: (not name, -sum(len(item.luns) for item in by_reason[name]), _ORDER.get(name, 0)))
+    chosen = _for_one_command(by_reason[reason])
+    candidates = sorted({name for item in chosen for name in item.entry.candidates}, key=_ORDER.__getitem__) if not reason else []
+    key = _key(chosen, candidates, reasons)
+    has_others = not all(item in chosen or _may_follow(item.entry, reason) for item in paths)
+    has_others |= reason in _NAMES_A_DEVICE and (len(chosen[0].luns) > 1 or len(chosen[0].entry.devices) > 1)
+    values = {**_values(chosen, key, reasons), "details": shell_command("pathmesh", "status", problem_id)}
+    return ReasonStep(key, reason, values, candidates, has_others and key != "candidates")
+
+
+def _is_understood(item: ExplainedPaths) -> bool:
+    """Return whether this version has a step for an entry, and the entry has well-formed values for it. Entries come from peers."""
+    entry = item.entry
+    if not entry.reason:
+        return bool(entry.candidates) and all(name in _ORDER for name in entry.candidates)
+    if entry.reason in _NAMES_A_DEVICE:
+        return bool(entry.devices) and _DEVICE.fullmatch(f"{entry.devices[0].dev} {entry.devices[0].address}") is not None
+    if entry.reason == Reason.INTERFACE_DISABLED:
+        return _INTERFACE.fullmatch(entry.interface) is not None
+    return entry.reason in _ORDER
+
+
+def _may_follow(entry: DownPaths, reason: str) -> bool:
+    """Return whether a node may just be later than the others. A command for one host does not help the paths of another."""
+    is_shared = reason in (Reason.PORTAL_SILENT, Reason.TCP_DROPPED, Reason.LOGIN_REFUSED, Reason.LEFT_FABRIC, Reason.ALUA_STATE)
+    return is_shared and not entry.reason and (not entry.candidates or reason in entry.candidates)
+
+
+def _for_one_command(paths: Sequence[ExplainedPaths]) -> Sequence[ExplainedPaths]:
+    """Return the paths that one step can name. A device that can be repaired comes before one that must be left alone."""
+    first = paths[0].entry
+    if first.reason in _NAMES_A_DEVICE:
+        return [min(paths, key=lambda item: not item.entry.remedy)]
+    if first.reason == Reason.INTERFACE_DISABLED:
+        return [item for item in paths if item.entry.interface == first.interface]
+    return paths
+
+
+def _key(paths: Sequence[ExplainedPaths], candidates: Sequence[str], reasons: Reasons) -> str:
+    entry, nodes = paths[0].entry, {item.link.node for item in paths}
+    name = entry.reason or "candidates"
+    if entry.reason in _NAMES_A_DEVICE:
+        return f"{name}.{entry.remedy}" if f"{name}.{entry.remedy}" in STEPS else name
+    if entry.reason == Reason.NO_LINK:
+        return f"{name}.several" if len({item.link[:2] for item in paths}) > 1 else name
+    if candidates and set(candidates) <= {Reason.ALUA_STATE, Reason.LUN_REFUSED}:
+        return f"{name}.device"
+    # In the first minute, the others may not have noticed a fault of the array port yet.
+    is_lasting = all(item.entry.lasting for item in paths)
+    is_alone = is_lasting and all(reasons.others_reach(port, nodes) for port in {item.link.array_port for item in paths})
+    return f"{name}.alone" if is_alone and f"{name}.alone" in STEPS else name
+
+
+def _values(paths: Sequence[ExplainedPaths], key: str, reasons: Reasons) -> dict[str, str]:
+    def names(ports: set[str]) -> str:
+        return _listed(sorted(reasons.san.port_name(port) or "?" for port in ports))
+
+    entry, nodes = paths[0].entry, sorted({item.link.node for item in paths})
+    device = entry.devices[0] if entry.devices else ListedDevice()
+    return {
+        "nodes": _listed(nodes),
+        "ports": names({item.link.array_port for item in paths}),
+        "host_ports": names({item.link.host_port for item in paths}),
+        "interface": entry.interface,
+        "device": device.dev,
+        "command": _command(key, entry, device),
+    }
+
+
+def _listed(names: Sequence[str]) -> str:
+    """Abbreviate a list without words, because the web page inserts it into sentences of other languages."""
+    return ", ".join(names[:_MAX_LISTED]) + (f" (+{len(names) - _MAX_LISTED})" if len(names) > _MAX_LISTED else "")
+
+
+def _command(key: str, entry: DownPaths, device: ListedDevice) -> str:
+    def write(value: object, attribute: str) -> str:
+        return f"{shell_command('echo', value)} | {shell_command('tee', attribute_file(device.address, device.dev, attribute))}"
+
+    match key.partition(".")[::2]:
+        case Reason.INTERFACE_DISABLED, _:
+            return shell_command("ip", "link", "set", "dev", entry.interface, "up")
+        case Reason.LOGIN_REFUSED, _:
+            return "journalctl -u iscsid" if entry.array_port.startswith("iscsi:") else "journalctl -k"
+        case _, Remedy.SET_RUNNING:
+            return write("running", "device/state")
+        case _, Remedy.DELETE:  # by the time that it is pasted, the device may be the last working path
+            is_offline = shell_command("grep", "-qx", "offline", attribute_file(device.address, device.dev, "device/state"))
+            return f"{is_offline} && {write(1, 'device/delete')}"
+        case _, Remedy.RAISE_LIMIT:
+            return write(entry.request_kb, "queue/max_sectors_kb")
+    return ""

@@ -1,0 +1,96 @@
+"""The sentences about the reasons of down paths. The web page has each key of `STEPS` and `NAMES` in its own languages."""
+
+from apply.cells.path_reasons import Reason
+
+NAMES: dict[str, str] = {
+    Reason.ISCSID_STOPPED: "iscsid is not running",
+    Reason.INTERFACE_DISABLED: "the interface is disabled",
+    Reason.NO_LINK: "the host port has no link",
+    Reason.NO_ROUTE: "there is no route",
+    Reason.ROUTER_SILENT: "the router does not answer",
+    Reason.PORTAL_SILENT: "the portal does not answer",
+    Reason.TCP_DROPPED: "TCP is dropped",
+    Reason.LOGIN_REFUSED: "the port is closed or the login fails",
+    Reason.LEFT_FABRIC: "the array port is not visible in the fabric",
+    Reason.DEVICE_OFFLINE: "the device is offline",
+    Reason.ALUA_STATE: "the ALUA state denies access",
+    Reason.LUN_REFUSED: "the array refuses the LUN",
+    Reason.REQUESTS_TOO_LARGE: "requests are too large",
+}
+
+_OFFLINE = "The device {device} on {nodes} was set offline, by an admin or by error recovery"
+_KERNEL_LOG = "Look for the cause in `journalctl -k` there"
+_TOO_LARGE = "The map sends larger requests than the device {device} on {nodes} accepts"
+_OTHERS = "although other nodes reach it"
+
+STEPS: dict[str, tuple[str, str]] = {
+    "iscsid-stopped": ("iscsid is not running on {nodes}, so no session can log in again", "Run `systemctl start iscsid` there"),
+    "interface-disabled": ("The interface {interface} is disabled on {nodes}", "Unless that is intended, run `{command}` there"),
+    "no-link": ("The host port {host_ports} on {nodes} has no link", "Check its cable, and the port at the other end"),
+    "no-link.several": ("Several host ports have no link on {nodes}", "Check their adapters, and the switch or array that they lead to"),
+    "no-route": ("There is no route from {host_ports} on {nodes} to {ports}", "Restore the address, the VLAN or the route there"),
+    "router-silent": ("The router between {nodes} and {ports} does not answer", "Check the router, and the VLAN and the cables to it"),
+    "portal-silent": ("The portal {ports} does not answer {nodes}", "Check the array port, and the VLAN and the cables that lead to it"),
+    "portal-silent.alone": (
+        f"The portal {{ports}} does not answer {{nodes}}, {_OTHERS}",
+        "Check the switch port, the VLAN and the cables on the side of {nodes}",
+    ),
+    "tcp-dropped": (
+        "TCP from {nodes} to {ports} is dropped, although the address answers",
+        "Check the firewalls, the array's return route, and that no other host has this address",
+    ),
+    "tcp-dropped.alone": (
+        f"TCP from {{nodes}} to {{ports}} is dropped, {_OTHERS}",
+        "Check the firewall rules for {nodes}, and the array's return route",
+    ),
+    "login-refused": (
+        "The portal {ports} is closed for {nodes}, or the login fails",
+        "Read `{command}` there. Check the array's target service, the host's access and its secret",
+    ),
+    "login-refused.alone": (
+        f"The portal {{ports}} is closed for {{nodes}} or the login fails, {_OTHERS}",
+        "Read `{command}` there. Check the host's access on the array, its secret and its firewall",
+    ),
+    "left-fabric": (
+        "The array port {ports} is no longer visible to {nodes} in the fabric",
+        "Check that port, its cable, its switch port and the zoning",
+    ),
+    "left-fabric.alone": (
+        f"The array port {{ports}} is no longer visible to {{nodes}} in the fabric, {_OTHERS}",
+        "Check the zoning of {nodes}, and the links between the switches",
+    ),
+    "device-offline": (
+        _OFFLINE,
+        f"{_KERNEL_LOG}. Leave the device offline until you know that it still leads to the same disk, that only its map uses it, "
+        "and that its LUN is not being retired",
+    ),
+    "device-offline.set-running": (_OFFLINE, f"{_KERNEL_LOG}, then run `{{command}}`"),
+    "device-offline.delete": (
+        _OFFLINE,
+        f"{_KERNEL_LOG}. Then run `{{command}}` and `pathmesh lun rescan`, so that the disk is identified again",
+    ),
+    "alua-state": ("The ALUA state of the array port {ports} denies access to {nodes}", "Check the port's controller on the array"),
+    "lun-refused": (
+        "The array refuses commands from {nodes} at {ports}, although the connection works",
+        "Check on the array that the LUN is online and mapped to the host on that port",
+    ),
+    "requests-too-large": (
+        _TOO_LARGE,
+        "Set `max_sectors_kb` for this array to the device's limit, and create the map again while it is unused",
+    ),
+    "requests-too-large.raise-limit": (_TOO_LARGE, "Run `{command}` there, and remove the rule that has lowered the limit"),
+    "candidates": (
+        "The connection from {nodes} to {ports} is down. Possible reasons: {candidates}",
+        "Check the array port and the way to it. `{details}` shows what is known",
+    ),
+    "candidates.alone": (
+        f"The connection from {{nodes}} to {{ports}} is down, {_OTHERS}. Possible reasons: {{candidates}}",
+        "Check the link and the route of {nodes}, and the host's access on the array",
+    ),
+    "candidates.device": (
+        "Commands from {nodes} fail at {ports}, although the connection works. Possible reasons: {candidates}",
+        "Check the LUN and the port's controller on the array",
+    ),
+    "others": ("", "`{details}` lists the other paths"),
+}
+"""What is known, and what to do. A key is a reason, followed by a remedy or by `alone` if other nodes reach the array port."""

@@ -1,0 +1,78 @@
+"""The contents of the cell (health report) that says why a node's paths are down. The cell exists only while a reason is known.
+
+The reasons are not part of the maps' cells, so they never split a group of maps, and a refined reason changes no map's state.
+"""
+
+from collections.abc import Sequence
+from enum import StrEnum
+
+from store.health.cells import SAN_LINKS
+from store.health.detail import Detail
+from store.limits import limit
+
+PATH_REASONS_CELL = (SAN_LINKS, "reasons")
+"""The kind and id of the cell. The kind is an old one, because a new kind would keep older nodes from answering `ok-to-stop`."""
+MAX_ENTRIES = limit("path_reasons")
+MAX_LISTED_LUNS = 8
+"""How many LUNs an entry lists. With the longest WWIDs, the entries then still fit into a cell."""
+
+
+class Reason(StrEnum):
+    """Why a path is down, in the order of the decision table (`apply.health.reasons.table`)."""
+
+    ISCSID_STOPPED = "iscsid-stopped"
+    INTERFACE_DISABLED = "interface-disabled"
+    NO_LINK = "no-link"
+    NO_ROUTE = "no-route"
+    ROUTER_SILENT = "router-silent"
+    PORTAL_SILENT = "portal-silent"
+    TCP_DROPPED = "tcp-dropped"
+    LOGIN_REFUSED = "login-refused"
+    LEFT_FABRIC = "left-fabric"
+    DEVICE_OFFLINE = "device-offline"
+    ALUA_STATE = "alua-state"
+    LUN_REFUSED = "lun-refused"
+    REQUESTS_TOO_LARGE = "requests-too-large"
+
+
+class Remedy(StrEnum):
+    """The change to a device that its node has found to be safe. Without one, no command is advised."""
+
+    SET_RUNNING = "set-running"
+    DELETE = "delete"
+    RAISE_LIMIT = "raise-limit"
+
+
+class ListedDevice(Detail, frozen=True, omit_defaults=True):
+    """The WWID or NQN that a path leads to. `dev` and the SCSI `address` are set only if the reason concerns the device."""
+
+    lun: str = ""
+    dev: str = ""
+    address: str = ""
+
+
+class DownPaths(Detail, frozen=True, omit_defaults=True):
+    """The paths over one link that are down for the same reason."""
+
+    host_port: str = ""
+    array_port: str = ""
+    reason: str = ""
+    """A `Reason`, or an empty string if the evidence allows several `candidates`."""
+    candidates: Sequence[str] = ()
+    evidence: Sequence[str] = ()
+    """For people: the observations that the reason rests on."""
+    lasting: bool = False
+    """Whether the connection has been down for so long that other nodes would have noticed a common fault."""
+    interface: str = ""
+    remedy: str = ""
+    request_kb: int = 0
+    """For requests that are too large, the size that the map sends."""
+    devices: Sequence[ListedDevice] = ()
+    rest: bool = False
+    """Whether the entry also covers all down paths of the link whose LUNs no entry lists."""
+
+
+class PathReasons(Detail, frozen=True):
+    """The reasons of one node. A down path that no entry covers has no known reason."""
+
+    paths: Sequence[DownPaths] = ()

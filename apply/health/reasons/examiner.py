@@ -1,0 +1,254 @@
+"""The reading of the evidence about down paths. It sends nothing to the network or to a device, and needs no privilege.
+
+The paths of a session or a remote port share one reading of it. A device is read only if its transport does not explain the failure.
+"""
+
+import re
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import cached_property
+from ipaddress import ip_address
+from pathlib import Path
+from typing import NamedTuple
+
+from apply.cells.ports import HostPort, PortFacts
+from apply.health.reasons.history import Attempt, ConnectionHistory, DeviceHistory
+from apply.health.reasons.suspects import Examined, Suspect
+from apply.health.reasons.table import DeviceEvidence, NetworkEvidence, TransportEvidence, find_reason
+from apply.host.daemon_process import DaemonProcess
+from apply.host.identity.path_identity import PathKind, parse_path_identity
+from apply.host.iscsi.sessions import FIRMWARE_DRIVER, SOFTWARE_DRIVER, Connection, SessionDetail, session_details
+from apply.host.network.state import NetworkState
+from apply.host.port_sysfs import PortSysfs, remote_port_states
+from apply.host.scsi.listing import holders_of, sysfs_location
+from apply.host.sysfs import read_attribute
+from apply.multipathd.topology import sanitize
+
+_SESSION = re.compile(r"/session([0-9]+)/")
+_ADDRESS = re.compile(r"[0-9]+(:[0-9]+){3}")
+_NVME_RECONNECTING = ("connecting", "resetting")
+
+
+class ExaminedHost(NamedTuple):
+    """The sources of the evidence. `root` contains /sys and /proc, and `ends` returns the IDs of the two ports of a path."""
+
+    root: Path
+    ports: PortSysfs
+    network: Callable[[], NetworkState]
+    ends: Callable[[str], tuple[str, str]]
+
+
+class Permissions(NamedTuple):
+    """What the agent knows about the offline devices that may be revived."""
+
+    retiring: Collection[str] = ()
+    used_directly: Collection[str] | None = None
+    """The devices that are in use beside their map, or None if that is unknown."""
+    rechecks_wwid: Mapping[tuple[str, str], bool] = {}
+    """By vendor and product."""
+
+
+class Examiner:
+    """The histories of this host's down paths. `examine` blocks, and must not be called concurrently."""
+
+    def __init__(self, host: ExaminedHost) -> None:
+        self._host = host
+        self._iscsid = DaemonProcess("iscsid", host.root)
+        self._connections: dict[object, ConnectionHistory] = {}
+        self._devices: dict[object, DeviceHistory] = {}
+        self.is_sampling = False
+        """Whether the last reading has met evidence that needs frequent readings."""
+
+    def examine(self, suspects: Sequence[Suspect], ports: PortFacts, permissions: Permissions, now: float) -> list[Examined | None]:
+        """Read the evidence once, and return the result for each path. The history of any other path is forgotten."""
+        transports = _TransportReading(self._host, ports, self._iscsid, self._connections, now)
+        self._devices = {suspect.key: self._devices.get(suspect.key) or DeviceHistory() for suspect in suspects}
+        self.is_sampling = False
+        results = [self._examine(suspect, transports.of(suspect), permissions, now) for suspect in suspects]
+        self._connections = transports.histories
+        return results
+
+    def forget(self) -> None:
+        """Forget all histories, because no path is down."""
+        self._connections, self._devices = {}, {}
+
+    def _examine(self, suspect: Suspect, transport: TransportEvidence, permissions: Permissions, now: float) -> Examined | None:
+        verdict = find_reason(transport)
+        if verdict is not None or transport.is_up is False:
+            self.is_sampling |= transport.uses_tcp
+            self._devices[suspect.key].interrupt(now)
+            return Examined(verdict) if verdict is not None and not suspect.is_up else None
+        if not suspect.dev.startswith("sd") or (suspect.is_up and self._devices[suspect.key].has_failed_below(now)):
+            return None
+        verdict = find_reason(transport, self._read_device(suspect, permissions, now))
+        address = _location(self._host.root, suspect.dev).rpartition("/")[2] if verdict is not None else ""
+        return Examined(verdict, address) if verdict is not None and _ADDRESS.fullmatch(address) else None
+
+    def _read_device(self, suspect: Suspect, permissions: Permissions, now: float) -> DeviceEvidence:
+        block, lun = f"{self._host.root}/sys/block", suspect.map
+        directory = f"{block}/{suspect.dev}"
+        state = sanitize(read_attribute(f"{directory}/device/state"))
+        if state == "offline":
+            self._devices[suspect.key].interrupt(now)
+            is_protected = lun.is_doubted or lun.id in permissions.retiring
+            others_are_offline = all(read_attribute(f"{block}/{dev}/device/state") == "offline" for dev in lun.failed_devices)
+            return DeviceEvidence(
+                state,
+                may_be_revived=not is_protected and self._only_its_map_uses(suspect, permissions),
+                rechecks_wwid=permissions.rechecks_wwid.get(lun.array, False),
+                map_may_reload=lun.has_path and others_are_offline,
+            )
+        self.is_sampling |= state == "running"
+        access_state = sanitize(read_attribute(f"{directory}/device/access_state"))
+        if not access_state and self._host.ports.port_group(suspect.dev) is not None:
+            access_state = "unknown"
+        errors, timeouts = _number(f"{directory}/device/ioerr_cnt"), _number(f"{directory}/device/iotmo_cnt") or 0
+        return DeviceEvidence(
+            state,
+            access_state=access_state,
+            request_kb=_number(f"{directory}/queue/max_sectors_kb") or 0,
+            hardware_kb=_number(f"{directory}/queue/max_hw_sectors_kb") or 0,
+            map_request_kb=_number(f"{block}/{lun.sysfs}/queue/max_sectors_kb") or 0,
+            is_refused=self._devices[suspect.key].is_refused(errors, timeouts, now, is_up=suspect.is_up),
+            is_up=suspect.is_up,
+        )
+
+    def _only_its_map_uses(self, suspect: Suspect, permissions: Permissions) -> bool:
+        if permissions.used_directly is None or suspect.dev in permissions.used_directly:
+            return False
+        try:
+            return holders_of(self._host.root, self._host.root / "sys/block" / suspect.dev) == (f"mpath-{suspect.map.id}",)
+        except OSError:
+            return False
+
+
+class _TransportReading:
+    """One reading of the sessions, remote ports and controllers. `histories` has those that are down."""
+
+    def __init__(
+        self, host: ExaminedHost, ports: PortFacts, iscsid: DaemonProcess, before: Mapping[object, ConnectionHistory], now: float
+    ) -> None:
+        self._host = host
+        self._host_ports = {port.id: port for port in ports.host_ports}
+        self._sources = {port.id: port.via for port in ports.array_ports}
+        self._iscsid = iscsid
+        self._before = before
+        self._now = now
+        self._read: dict[object, TransportEvidence] = {}
+        self.histories: dict[object, ConnectionHistory] = {}
+
+    def of(self, suspect: Suspect) -> TransportEvidence:
+        """Return the evidence about a path's transport."""
+        # An identity names one session, unless it is incomplete or its map has it twice. Each NVMe subsystem has its own controllers.
+        is_shared = all(self._host.ends(suspect.path)) and not suspect.map.has_equal_paths and not suspect.path.startswith("nvme:")
+        key = (suspect.path, bool(suspect.dev)) if is_shared else suspect.key
+        if key not in self._read:
+            self._read[key] = self._read_transport(suspect, key)
+        return self._read[key]
+
+    def _read_transport(self, suspect: Suspect, key: object) -> TransportEvidence:
+        host_port, array_port = self._host.ends(suspect.path)
+        port = self._host_ports.get(host_port or self._sources.get(array_port, ""), HostPort(host_port))
+        kind, session = parse_path_identity(suspect.path).kind, None
+        if host_port.startswith("fc:"):
+            evidence = self._fibre_channel(host_port, array_port if kind is PathKind.FC else "")
+        else:
+            evidence = self._interface(port.interface)
+        if kind is PathKind.ISCSI and (session := self._session(suspect.dev)) is not None:
+            state = "LOGGED_IN" if session.logged_in else "FAILED"
+            evidence = evidence._replace(is_up=session.logged_in, state=state, uses_tcp=True, is_iscsi=True)
+        elif suspect.path.startswith("nvme:tcp:") and (state := self._controller_state(suspect.dev)) in ("live", *_NVME_RECONNECTING):
+            evidence = evidence._replace(is_up=state == "live", state=state, uses_tcp=True)
+        if evidence.is_up is not False:
+            return evidence
+        history = self.histories[key] = self._before.get(key) or ConnectionHistory(self._now)
+        evidence = evidence._replace(lasting=history.is_lasting(self._now))
+        if session is not None and session.driver != FIRMWARE_DRIVER:
+            evidence = evidence._replace(iscsid_runs=history.iscsid_runs(self._iscsid_runs, self._now))
+        if not evidence.uses_tcp or (session is not None and session.driver != SOFTWARE_DRIVER):
+            return evidence
+        may_connect = evidence.has_link is not False and (session is None or self._iscsid_runs is not False)
+        network, attempt = self._network(port, array_port, session.device if session is not None else "")
+        answers, connects = history.record(attempt if may_connect else None, self._now)
+        return evidence._replace(network=network and network._replace(next_hop_answers=answers, connects=connects))
+
+    def _interface(self, name: str) -> TransportEvidence:
+        if not name:
+            return TransportEvidence()
+        ports = self._host.ports
+        return TransportEvidence(has_link=_is_up(ports.interface_link(name)), interface=name, is_disabled=ports.is_disabled(name))
+
+    def _fibre_channel(self, host_port: str, array_port: str) -> TransportEvidence:
+        host = self._fc_hosts.get(host_port.removeprefix("fc:"))
+        if host is None:
+            return TransportEvidence()
+        state = sanitize(self._remote_ports.get((host, array_port.removeprefix("fc:")), ""))
+        return TransportEvidence(state == "Online" if state else None, state, has_link=_is_up(self._host.ports.fc_link(host)))
+
+    def _network(self, port: HostPort, array_port: str, device: str) -> tuple[NetworkEvidence | None, Attempt | None]:
+        """Return the facts that need no history. They are unknown unless the port's address was once seen on an interface."""
+        address, _, service = array_port.partition(":")[2].rpartition(":")
+        try:
+            peer, source = ip_address(address.strip("[]")), ip_address(port.id.partition(":")[2])
+            if not port.interface or peer.is_link_local:
+                return None, None
+            if str(source) not in self._addresses:
+                return NetworkEvidence(has_address=False), None
+            connection = Connection(str(peer), int(service), str(source), 0, device or self._host.ports.vrf_of(port.interface))
+            route = self._network_state.route(connection)
+        except (OSError, ValueError):
+            return None, None
+        if route is None:
+            return NetworkEvidence(has_route=False), None
+        if route.interface not in (port.interface, *port.nics):
+            return NetworkEvidence(detour=sanitize(route.interface)), None
+        answers = self._network_state.answers(route.gateway or connection.peer, route.interface)
+        return NetworkEvidence(router=route.gateway), Attempt(answers, self._network_state.is_connecting(connection))
+
+    def _session(self, dev: str) -> SessionDetail | None:
+        number = _SESSION.search(_location(self._host.root, dev)) if dev else None
+        return self._sessions.get(int(number[1])) if number else None
+
+    def _controller_state(self, dev: str) -> str:
+        """Return the state of a controller, or of the controller of a namespace in a map."""
+        sysfs = f"{self._host.root}/sys"
+        return read_attribute(f"{sysfs}/class/nvme/{dev}/state") or read_attribute(f"{sysfs}/block/{dev}/device/state")
+
+    @cached_property
+    def _sessions(self) -> dict[int, SessionDetail]:
+        return {session.number: session for session in session_details(self._host.root / "sys", with_disks=False)}
+
+    @cached_property
+    def _iscsid_runs(self) -> bool | None:
+        return self._iscsid.is_running() or (False if self._iscsid.sees_all_processes() else None)
+
+    @cached_property
+    def _fc_hosts(self) -> dict[str, str]:
+        return {host.wwpn: host.name for host in self._host.ports.fc_hosts()}
+
+    @cached_property
+    def _remote_ports(self) -> dict[tuple[str, str], str]:
+        return remote_port_states(self._host.root / "sys")
+
+    @cached_property
+    def _addresses(self) -> set[str]:
+        return {address for address, _ in self._host.ports.addresses()}
+
+    @cached_property
+    def _network_state(self) -> NetworkState:
+        return self._host.network()
+
+
+def _location(root: Path, dev: str) -> str:
+    return sysfs_location(root, root / "sys/block" / dev / "device")
+
+
+def _is_up(link: str) -> bool | None:
+    return link == "up" if link else None
+
+
+def _number(file: str) -> int | None:
+    """Return a decimal or hexadecimal attribute, or None if it is unreadable."""
+    try:
+        return int(read_attribute(file), 0)
+    except ValueError:
+        return None

@@ -1,0 +1,145 @@
+"""From a node's verdicts to its cell, and from the cells of all nodes to one next step."""
+
+import json
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from agent.cluster.diagnosis.grouped.attribution import Group as FindingGroup
+from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_guesses
+from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
+from agent.cluster.diagnosis.reasons.lookup import Reasons
+from agent.cluster.diagnosis.reasons.wording import NAMES, STEPS
+from agent.cluster.san.graph import San
+from agent.cluster.san.parts import Link
+from agent.cluster.san.paths import Group, PathState, Pattern, SanNode, SanPath
+from agent.cluster.san.ports import path_ends
+from agent.web.static_files import STATIC
+from apply.cells.path_reasons import MAX_ENTRIES, PATH_REASONS_CELL, DownPaths, ListedDevice, PathReasons, Reason
+from apply.health.reasons.suspects import Examined, Suspect, SuspectMap, path_reasons, suspects_of
+from apply.health.reasons.table import Verdict
+from scripts.golden.host.path_reasons import REASONS
+from store.codes.finding import Subject, finding
+from store.codes.maps import FLAPPING, PATH_FAILED, PATH_LOST, WRONG_DISK
+from store.health.cells import MULTIPATH_MAP, SAN_LINKS, Cell
+
+PATH = "iscsi:10.0.1.11>10.0.1.200:3260,1,iqn.2001-05.com.example:array"
+ENDS = path_ends(PATH)
+SILENT, REFUSED = Examined(Verdict("portal-silent")), Examined(Verdict("lun-refused"), "3:0:0:1")
+DEVICE = ListedDevice("a", "sdb", "3:0:0:1")
+
+
+def report(*results):
+    """Return the cell's content for the LUNs 0, 1 and so on, whose paths over one link have these results."""
+    return path_reasons([(Suspect(SuspectMap(str(lun)), PATH, "sdb"), result) for lun, result in enumerate(results)], path_ends)
+
+
+def reasons_by_lun(*results):
+    paths = Reasons(San(()), {"n1": report(*results)}).of_link(Link("n1", *ENDS), set(map(str, range(len(results)))))
+    return [reason for _, reason in sorted((int(lun), item.entry.reason) for item in paths for lun in item.luns)]
+
+
+def test_equal_reasons_are_one_entry_however_many_luns_have_them():
+    assert report(SILENT) == report(*[SILENT] * 2000) and len(report(SILENT).paths) == 1
+    assert report(None, None) == PathReasons([])
+
+
+def test_no_lun_gets_the_reason_of_another():
+    assert reasons_by_lun(REFUSED, None, *[SILENT] * 20) == ["lun-refused", "", *["portal-silent"] * 20]
+    for other in (REFUSED, None):
+        results = [other] * 10 + [SILENT] * 20
+        for result, reason in zip(results, reasons_by_lun(*results), strict=True):
+            assert reason in ("", result and result.verdict.reason)
+
+
+def test_the_limit_omits_whole_links():
+    links = [PATH.replace(".200:", f".{100 + number}:") for number in range(MAX_ENTRIES)]
+    results = [(Suspect(SuspectMap("a"), link), SILENT) for link in links] + [(Suspect(SuspectMap("b"), links[-1]), REFUSED)]
+    assert len(path_reasons(results, path_ends).paths) == MAX_ENTRIES - 1
+
+
+@pytest.mark.parametrize(("detail", "is_doubted"), [({}, False), ({"wrong_devices": ["sdc"]}, True), ({"flags": [WRONG_DISK]}, True)])
+def test_a_map_that_may_lead_to_another_disk_is_doubted(detail, is_doubted):
+    paths = [{"id": PATH, "class": "failed"}, {"id": "other", "class": "active"}]
+    [suspect] = suspects_of(Cell(MULTIPATH_MAP, "a", "degraded", (), {"path_list": paths, **detail}, {"devs": {PATH: "sdb"}}))
+    assert (suspect.dev, suspect.map.is_doubted) == ("sdb", is_doubted)
+
+
+def step(entries, *codes, working=(), hint="", outages=NO_OUTAGES):
+    """Return the step of a problem of the LUN `a`, whose path is down on the nodes that have an entry or None."""
+    states = dict.fromkeys(entries, PathState.FAILED) | dict.fromkeys(working, PathState.WORKING)
+    san = San(SanNode(name, (Group(Pattern((SanPath(*ENDS, state),)), frozenset("a")),)) for name, state in states.items())
+    reports = {name: PathReasons([DownPaths(*ENDS, rest=True, **entry)]) for name, entry in entries.items() if entry}
+    lead, *symptoms = (finding(code, hint=hint, about=Subject.LUN, ids=["a"], nodes=list(entries)) for code in codes or [PATH_FAILED])
+    group = FindingGroup("0000000a", leads=[lead], symptoms=symptoms)
+    return choose_step(group, dict.fromkeys(entries, ("a",)), Reasons(san, reports), outages)
+
+
+def test_one_node_is_blamed_only_after_the_others_have_had_time_to_notice():
+    lasting = {"reason": "portal-silent", "lasting": True}
+    assert step({"n1": {"reason": "portal-silent"}}, working=["n2"]).key == "portal-silent"
+    assert step({"n1": lasting}, working=["n2"]).key == "portal-silent.alone"
+    assert step({"n1": lasting, "n2": None}).key == step({"n1": lasting}).key == "portal-silent"
+
+
+def test_a_step_for_one_host_points_to_the_paths_that_it_does_not_repair():
+    chosen = step({"n1": {"candidates": ["tcp-dropped", "login-refused"]}, "n2": {"reason": "iscsid-stopped"}})
+    assert (chosen.key, chosen.values["nodes"], chosen.has_others) == ("iscsid-stopped", "n2", True)
+    assert "`pathmesh status 0000000a`" in chosen.text
+
+
+def test_a_warning_against_restoring_the_paths_takes_precedence():
+    entries = {"n1": {"reason": "device-offline", "remedy": "set-running", "devices": [DEVICE]}}
+    assert step(entries).key == step(entries, PATH_LOST).key == "device-offline.set-running"
+    assert step(entries, PATH_FAILED, WRONG_DISK) is None
+    assert step(entries, hint="Do not restore the paths") is None
+
+
+def test_only_a_part_that_is_down_takes_a_path_from_another_problem():
+    entries = {"n1": {"reason": "requests-too-large", "devices": [DEVICE]}}
+    part = Outage("port", "", "", ("port",), 2, 1, ("b",), ("n1",), frozenset({("n1", *ENDS)}))
+    assert step(entries, outages=Outages([part])) is None
+    assert step(entries, outages=Outages([part._replace(sick=True, flapping=True)])).key == "requests-too-large"
+
+
+def test_one_more_failure_does_not_hide_that_a_path_flaps():
+    assert step({"n1": {"reason": "no-link"}}, PATH_FAILED, FLAPPING) is None
+    assert step({"n1": {"reason": "no-link", "lasting": True}}, PATH_FAILED, FLAPPING).key == "no-link"
+    assert step({"n1": {"reason": "requests-too-large", "devices": [DEVICE]}}, FLAPPING).key == "requests-too-large"
+
+
+@pytest.mark.parametrize(
+    "entry",
+    [
+        {"reason": "of-a-later-version"},
+        {"candidates": ["no-route", "of-a-later-version"]},
+        {"reason": "device-offline", "remedy": "delete"},
+        {"reason": "device-offline", "remedy": "delete", "devices": [ListedDevice("a", "../sda", "3:0:0:1")]},
+        {"reason": "interface-disabled", "interface": "-x"},
+    ],
+)
+def test_an_entry_that_is_not_understood_leaves_the_usual_step(entry):
+    assert step({"n1": entry}) is None
+
+
+def test_only_a_cable_that_the_evidence_allows_is_mentioned():
+    with_cable = {key.partition(".")[0] for key, sentences in STEPS.items() if "cable" in "".join(sentences)}
+    assert with_cable == {"no-link", "router-silent", "portal-silent", "left-fabric"}
+    assert "cable" in finding(PATH_FAILED).hint and "cable" not in without_guesses(finding(PATH_FAILED)).hint
+
+
+def test_the_page_has_the_same_sentences():
+    page = {key: json.loads(text) for key, text in re.findall(r'"reason\.(\S+)": (".*"),', (STATIC / "strings/en.js").read_text())}
+    expected = {f"name.{reason}": NAMES[reason] for reason in Reason}
+    expected |= {f"step.{key}" if fact else key: f"{fact}. {action}.".removeprefix(". ") for key, (fact, action) in STEPS.items()}
+    assert {key: re.sub("[“”]", "`", text) for key, text in page.items()} == expected
+    assert STEPS.keys() >= set(Reason)
+
+
+def test_the_golden_cell_has_a_kind_that_older_nodes_know():
+    cell = msgspec.msgpack.decode((Path(__file__).parents[4] / "data/golden/path_reasons-1/reasons.cell").read_bytes(), type=Cell)
+    assert cell.key == PATH_REASONS_CELL == (SAN_LINKS, "reasons")
+    assert msgspec.json.encode(cell.read(PathReasons).paths[2]) == msgspec.json.encode(REASONS.paths[2])
+    assert [entry.reason for entry in cell.read(PathReasons).paths] == ["no-link", "", "requests-too-large"]

@@ -1,0 +1,162 @@
+"""The reasons of down paths in complete agents, from the simulated host's evidence to each interface. Time is virtual."""
+
+import contextlib
+import re
+from dataclasses import dataclass, field
+from types import SimpleNamespace
+from unittest.mock import patch
+
+import pytest
+
+from agent.features.alerts import loop as alerts
+from agent.features.alerts.destinations import Destination
+from agent.host.health.path_reasons import ReasonReader
+from agent.host.tasks.loop import TaskLoop
+from apply.health.path_history import FLAP_FAILURES
+from apply.health.reasons.examiner import Examiner
+from scripts.cluster.san_sample import configure
+from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
+from tests.agent.cluster.san.setups.hosts import Hosts, User
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
+from tests.agent.features.incidents.night import Night
+
+pytestmark = pytest.mark.slow
+
+
+@dataclass
+class FaultyHosts(Hosts):
+    """Hosts whose failed paths have the evidence `fault`. The paths in `offline` are given by node and device."""
+
+    fault: str = "unreachable"
+    offline: list[tuple[str, str]] = field(default_factory=list)
+
+    def lun_file(self, node):
+        text = re.sub(r'fault = "\S+"', f'fault = "{self.fault}"', super().lun_file(node))
+        if self.fault == "small-requests":  # the limit also applies while the path is up
+            text = text.replace('state = "ready"', 'state = "ready"\nfault = "small-requests"')
+        for dev in (dev for name, dev in self.offline if name == node):
+            text = text.replace(f'dev = "{dev}"\nstate = "ready"', f'dev = "{dev}"\nstate = "offline"')
+        return text
+
+
+@contextlib.contextmanager
+def running(settings=None, **options):
+    with virtual_nodes(2, settings) as cluster:
+        hosts = FaultyHosts(cluster.directory, 2, 3, **options)
+        hosts.write()
+        with cluster.running():
+            configure(cluster.run, hosts)
+            cluster.wait(4 * POLL_SECONDS)
+            yield Night(cluster, hosts)
+
+
+def only_problem(night, on="n1"):
+    [problem] = night.cluster.get("/v1/status", on=on)["problems"]
+    return night.cluster.get(f"/v1/problems/{problem['id']}", on=on)
+
+
+def test_a_refined_reason_is_the_same_problem_alert_and_incident():
+    sent = []
+
+    async def send(message):
+        sent.append(message)
+
+    with (
+        patch.object(alerts, "configured_destinations", lambda *_: [Destination("test", "test", send)]),
+        running({"alerts": {"program": "/bin/true", "gather_seconds": 1}}, iscsi=True, fault="dropped") as night,
+    ):
+        sent.clear()
+        night.fail("n2+CT0.ETH0", seconds=3 * POLL_SECONDS)
+        young, alerted = only_problem(night), len(sent)
+        assert "Possible reasons: the portal does not answer; TCP" in sent[0]["text"]
+        assert young["reason"] is None and "other nodes" not in young["hint"]
+        assert {tuple(path["candidates"]) for path in young["paths"]} == {("portal-silent", "tcp-dropped", "login-refused")}
+
+        night.cluster.wait(6 * POLL_SECONDS)
+        refined = only_problem(night)
+        assert (refined["id"], refined["since"], refined["reason"]) == (young["id"], young["since"], "tcp-dropped")
+        assert "other nodes reach it" in refined["hint"] and "cable" not in refined["hint"]
+        assert only_problem(night, on="n2")["hint"] == refined["hint"]
+        assert "connections stay in SYN_SENT" in night.cluster.run("status", refined["id"], check=False).stdout
+        assert night.cluster.get("/v1/status/headlines")["problems"][0]["reason_step"]["key"] == "tcp-dropped.alone"
+        assert len(sent) == alerted
+
+        night.restore()
+        assert night.cluster.get("/v1/status")["problems"] == []
+
+
+def test_fibre_channel_and_a_node_that_reports_no_reason():
+    cells, examine, readings = ReasonReader.cells, Examiner.examine, []
+    with (
+        patch.object(ReasonReader, "cells", lambda reader: cells(reader) if reader._host.node == "n1" else []),
+        patch.object(Examiner, "examine", lambda *args: readings.append(args) or examine(*args)),
+        running() as night,
+    ):
+        assert not readings, "nothing is read while all paths work"
+        night.fail("CT0.FC0")
+        problem = only_problem(night, on="n2")
+        assert {path["node"]: path["reason"] for path in problem["paths"]} == {"n1": "left-fabric", "n2": None}
+        assert problem["reason"] == "left-fabric"
+        night.restore()
+        night.fail("n2-hba1")
+        assert only_problem(night)["reason"] is None
+        night.restore()
+        night.fail("n1-hba1")
+        assert only_problem(night)["reason"] == "no-link"
+
+
+def test_no_interface_suspects_a_cable_that_the_evidence_rules_out():
+    reasons = {"no-iscsid": "iscsid-stopped", "no-route": "no-route", "unavailable": "alua-state", "lun-refused": "lun-refused"}
+    with running(iscsi=True) as night:
+        for port, (fault, reason) in zip(night.hosts.array_ports, reasons.items(), strict=True):
+            night.hosts.fault = fault
+            night.fail(f"n2+{port.name}", seconds=5 * POLL_SECONDS)
+            problem = only_problem(night)
+            assert problem["reason"] == reason
+            assert "cable" not in night.cluster.run("status", problem["id"], check=False).stdout
+            night.restore()
+
+
+def test_requests_that_are_too_large_explain_a_flapping_port():
+    with running(iscsi=True, fault="small-requests") as night:
+        for _ in range(FLAP_FAILURES + 1):
+            night.fail("n2+CT0.ETH0", seconds=POLL_SECONDS)
+            night.restore(seconds=2 * POLL_SECONDS)
+        problem = only_problem(night)
+        assert [(path["state"], path["reason"], path["luns"]) for path in problem["paths"]] == [("flapping", "requests-too-large", 3)]
+        assert "`echo 1280 | tee /sys/class/scsi_device/0:0:0:1/device/block/sda/queue/max_sectors_kb`" in problem["hint"]
+
+
+def test_a_native_nvme_controller_that_reconnects():
+    with running(setup="nvme-tcp") as night:
+        port = night.hosts.host_ports("n2")[0]
+        night.fail(port.name, seconds=8 * POLL_SECONDS)
+        assert {path["reason"] for path in only_problem(night)["paths"]} == {"no-link"}
+
+
+def test_an_offline_device_is_revived_only_where_that_is_safe():
+    with running(users={"n2": {1: User("process", 0)}}) as night:
+
+        def step(*devices):
+            night.hosts.offline = [("n2", dev) for dev in devices]
+            night.restore(seconds=4 * POLL_SECONDS)
+            problems = night.cluster.get("/v1/status")["problems"]
+            return " ".join(problem["hint"] for problem in problems if problem["reason"] == "device-offline")
+
+        assert "`echo running | tee /sys/class/scsi_device/0:0:0:1/device/block/sda/device/state`" in step("sda")
+        night.cluster.run("defaults", "set", "recheck-wwid=no")
+        assert re.search(r"device/delete` and `pathmesh lun rescan`", step("sda"))
+        assert "Leave the device offline" in step("sda", "sdb", "sdc", "sdd"), "the map would lose its last device"
+        night.cluster.run("defaults", "set", "recheck-wwid=yes")
+        assert "echo running" in step("sda")
+        assert "echo" not in step("sde"), "a process uses this device beside the map"
+
+
+def test_no_step_revives_a_device_while_its_lun_is_being_retired():
+    async def retirements(_loop, _config):
+        return [SimpleNamespace(wwid=night.hosts.wwids["vm-01"])]
+
+    with running() as night, patch.object(TaskLoop, "open_retirements", retirements):
+        night.hosts.offline = [("n2", "sda")]
+        night.restore()
+        assert "Leave the device offline" in only_problem(night)["hint"]
