@@ -9,6 +9,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import Node, begin, each, wait_cells
 from scripts.hostlab.san import TARGET, log_in, serve_iscsi
+from tests.host import path_reasons
 
 
 def paths(viewer: Node, of: str, wwid: str) -> list[Any]:
@@ -82,6 +83,8 @@ def test_a_portal_that_one_node_or_all_nodes_cannot_reach(guests: Callable[..., 
         output = n1.run("status").out
         assert any("Failed: " in line and cut in line for line in output.splitlines()), output
         n2.guest.run("dd if=/dev/mapper/shared of=/dev/null bs=64k count=4 iflag=direct", seconds=30)
+        n2.guest.run("ip neighbour flush dev vec2")  # otherwise the kernel trusts its entry for most of a minute
+        assert f"The portal {cut} does not answer n2" in path_reasons.wait_reason(n1, "portal-silent")["hint"]
 
         network.mend(n2.guest.number, Net.SAN_B)
         wait_cells(nodes, wwid, "healthy", {node.name: "healthy" for node in nodes}, seconds=90)
@@ -95,3 +98,6 @@ def test_a_portal_that_one_node_or_all_nodes_cannot_reach(guests: Callable[..., 
         assert portal in n2.run("status").out
         n3.guest.run(f"iscsiadm -m node -T {TARGET} -p {portal} --login")
         wait_cells(nodes, wwid, "healthy", {node.name: "healthy" for node in nodes})
+
+        path_reasons.remove_the_address(n1, "vec1", Net.SAN_A)
+        path_reasons.set_offline(n1, wwid, "echo running")
