@@ -129,7 +129,7 @@ def test_the_time_of_a_silent_node_is_unobserved_for_its_guests():
     with running_night(nodes=3) as night:
         night.cluster.isolate("n3")
         night.fail("n3", seconds=60)
-        night.restore(seconds=10)
+        night.restore(seconds=15)  # n3 must have polled before it is reachable again
         night.cluster.isolate(None)
         night.cluster.wait(20)
         for _ in range(2):  # the second time from the archive
