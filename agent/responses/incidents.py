@@ -120,9 +120,14 @@ class StoppedIoJson(TypedDict):
 
 
 class IncidentDetailJson(IncidentJson):
-    """An incident with its course, and the changes and tasks shortly `before` it. `node` has recorded it."""
+    """An incident with its course, and the changes and tasks shortly `before` it. `node` has recorded it.
+
+    `reason` says why the paths were down, if that is known. While the incident lasts, `hint` is the next step that follows from it.
+    """
 
     node: str
+    reason: NotRequired[str | None]
+    hint: NotRequired[str | None]
     before: list[IncidentStepJson]
     course: list[IncidentStepJson]
     omitted_steps: int

@@ -9,6 +9,7 @@ from starlette.requests import Request
 from agent.api.requests import JsonResponse, json_response, query_int
 from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.base.times.parse import parse_time
+from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.node import Node
 from agent.responses.incidents import IncidentDetailJson, IncidentsJson, IncidentSummaryJson
 from store.errors import UsageError
@@ -56,8 +57,12 @@ async def get_incident_summary(node: Node, request: Request) -> JsonResponse[Inc
 
 async def get_incident(node: Node, request: Request) -> JsonResponse[IncidentDetailJson]:
     from agent.features.incidents.query import show_incident
+    from agent.features.incidents.reasons import next_step
 
-    return json_response(await show_incident(node.incidents, request.path_params["id"].lower()))
+    incident = await show_incident(node.incidents, request.path_params["id"].lower())
+    if incident["end"] is None:
+        incident["hint"] = next_step(incident, problem_list(await node.problems.current()).problems)
+    return json_response(incident)
 
 
 OPERATIONS = (

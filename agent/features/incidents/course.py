@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping, Sequence, Set
 
 from agent.features.incidents.faults import Fault, Observation
 from agent.features.incidents.model import ACCESS, SILENT, Episode, Incident, Level, Step, fewest
+from agent.features.incidents.reasons import KnownReason, refined_reason
 from agent.features.incidents.timeline import Timeline
 from store.codes.audit.usable import IO_FAILING
 from store.errors import abbreviate_list, amount, list_nodes
@@ -25,6 +26,7 @@ class Course:
         self._failed: set[str] = set()
         self._stage: object = None
         self.timeline = Timeline(episode)
+        self._reason = KnownReason()
         self.nodes = set(episode.incident.nodes)
         """The nodes on which the failure was last seen."""
 
@@ -50,6 +52,8 @@ class Course:
             self._add(fault, seen, now)
         paths_left = fewest(fault.paths_left for fault in faults)
         incident.fewest_paths = fewest([incident.fewest_paths, paths_left])
+        self._reason = refined_reason(self._reason, main, seen.reasons)
+        incident.reason = self._reason.sentence or incident.reason
         message = self._message(main, faults, seen.node_count)
         extent = sum(len(ids) for fault in faults for ids in fault.affected.values())
         harm = (len(self._failed), len(self._queued), main.headline.level, -(paths_left or 0), *main.headline.weight, extent)

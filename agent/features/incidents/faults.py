@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
 from agent.cluster.diagnosis.impact.collect import bounded_guests
+from agent.cluster.diagnosis.reasons.lookup import Reasons
 from agent.cluster.problems.collector import Problems
 from agent.cluster.san.faults.causes import Cause, CauseKind
 from agent.cluster.san.faults.direct_paths import lost_direct_paths
@@ -21,6 +22,7 @@ from agent.cluster.san.paths import DOWN_STATES, Attachment, PathState, Pattern
 from agent.cluster.san.ports import normalize_port, port_name
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.san.reasons import current_reasons
 from agent.features.incidents.model import ACCESS, ANY, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level, fewest
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import SessionsDetail
@@ -193,6 +195,11 @@ class Observation:
                 yield part.id
                 if part.kind in NAMED_KINDS:
                     yield from filter(None, (part.name, port_name(part.port), part.node and f"{part.node}/{part.name}"))
+
+    @cached_property
+    def reasons(self) -> Reasons:
+        """Why the paths of the watched nodes are down."""
+        return current_reasons(self._view, self._watched)
 
     @cached_property
     def _san(self) -> San:

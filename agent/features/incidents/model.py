@@ -128,6 +128,8 @@ class Incident(Struct):
     spans_complete: bool = True
     anchor: Anchor | None = None
     """While the clock is behind the anchor, `start` is earlier than the anchor's, so that the incident's own time keeps running."""
+    reason: str = ""
+    """The sentence that says why the paths were down, if a node has found that out."""
 
     @property
     def end(self) -> float:
@@ -202,6 +204,7 @@ def combined(first: Incident, second: Incident) -> Incident:
         luns_complete=first.luns_complete and second.luns_complete,
         guests=first.guests | second.guests,
         guests_complete=first.guests_complete and second.guests_complete,
+        reason=second.reason or first.reason,
         stopped=dict(first.stopped),
         stopped_on={},
         steps=list(first.steps),

@@ -122,6 +122,8 @@ def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
     return {
         **Lines({}).json(whole, whole.of_incident(), limit("incident_names")),
         "node": node,
+        "reason": incident.reason or None,
+        "hint": None,
         "before": steps_json(incident.before),
         "course": steps_json(course),
         "omitted_steps": incident.omitted_steps,

@@ -74,6 +74,8 @@ def detail_lines(incident: "IncidentDetailJson", *, verbose: bool) -> Iterator[s
         "Guests:": _guests(incident["guests"], most),
     }
     yield from format_table(("", ""), facts.items(), color=False)
+    if why := incident.get("hint") or incident.get("reason"):  # the next step begins with the reason
+        yield from ("", printable_line(f"{why}."))
     for title, steps in (("Changes and tasks shortly before:", incident["before"]), ("Course:", incident["course"])):
         yield from ("", title if steps else f"{title} none recorded")
         rows = [(_local(step["at"], _FULL_TIME), step["kind"], step["message"]) for step in steps]

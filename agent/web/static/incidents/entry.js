@@ -52,6 +52,7 @@ export class IncidentEntry {
 function detailView(app, incident, listed) {
   const { subject, luns, stopped_io: stopped } = incident;
   const lunNames = luns.slice(0, MAX_LUNS_SHOWN).map(({ name }) => name);
+  const why = incident.hint ?? incident.reason; // the next step begins with the reason
   const facts = [
     [t("incidents.subject"), subjectLink(app, subject)],
     [t("incidents.fewest"), listed.fewest_paths],
@@ -63,6 +64,7 @@ function detailView(app, incident, listed) {
     h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, isolated(value))))),
     listed.partly_observed && h("p", {}, t("incidents.partly-observed")),
     listed.estimated && h("p", {}, t("incidents.estimated")),
+    Boolean(why) && h("p", {}, isolated(`${why}.`, { lang: "en" })),
     section(t("incidents.stopped-io"), stopped.map(stoppedIoLine), incident.omitted_stopped_io),
     section(t("incidents.before"), incident.before.map(stepLine)),
     section(t("incidents.course"), incident.course.map(stepLine), incident.omitted_steps),

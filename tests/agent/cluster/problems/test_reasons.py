@@ -80,9 +80,15 @@ def test_a_refined_reason_is_the_same_problem_alert_and_incident():
         assert "connections stay in SYN_SENT" in night.cluster.run("status", refined["id"], check=False).stdout
         assert night.cluster.get("/v1/status/headlines")["problems"][0]["reason_step"]["key"] == "tcp-dropped.alone"
         assert len(sent) == alerted
+        [incident] = night.incidents()
+        detail = night.cluster.get(f"/v1/incidents/{incident['id']}")
+        assert detail["hint"] == refined["hint"]
 
         night.restore()
         assert night.cluster.get("/v1/status")["problems"] == []
+        detail = night.cluster.get(f"/v1/incidents/{incident['id']}")
+        assert refined["hint"].startswith(detail["reason"]) and detail["hint"] is None
+        assert detail["reason"] in " ".join(night.cluster.run("incidents", "show", incident["id"]).stdout.split())
 
 
 def test_fibre_channel_and_a_node_that_reports_no_reason():
