@@ -68,8 +68,8 @@ has_paths() { # COUNT: the map has this number of active paths.
     [ "$(multipathd show paths raw format '%w %t' | grep -c "^$WWID active")" = "$1" ]
 }
 
-is_mounted() { # The setup's own file system is mounted, and lies on the map.
-    grep -qsx "$NAME" "$MOUNT/owner" && lsblk -sno TYPE "$(findmnt -no SOURCE "$MOUNT")" | grep -qx mpath
+is_mounted() { # The setup's own file system is mounted, and lies on the map. An automount is listed before it.
+    grep -qsx "$NAME" "$MOUNT/owner" && lsblk -sno TYPE "$(findmnt -no SOURCE "$MOUNT" | tail -n 1)" | grep -qx mpath
 }
 
 is_back() { is_mounted && has_paths 2; }
