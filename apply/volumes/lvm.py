@@ -33,7 +33,10 @@ DEVICES_OPTION_VERSION = (2, 3, 12)
 """The first LVM version with the option `--devices`."""
 EVENTS_ONLY_VERSION = (2, 3, 15)
 """The first LVM version that activates volumes at boot only after udev's events."""
+LINKS_AT_BOOT_VERSION = (2, 3, 17)
+"""The first of those versions whose filters also see the links of a device that udev has just announced."""
 VOLUME_FLAG, SKIP_FLAG, AUTOMATIC_LIST = "lv_autoactivation", "lv_skip_activation", "auto_activation_volume_list"
+EARLY_FILTER = "filter"
 
 _VERSION = re.compile(r"LVM version:\s*(\d+)\.(\d+)\.(\d+)")
 
@@ -111,9 +114,23 @@ class Lvm:
     async def boot_obstacles(self) -> dict[str, list[str]]:
         """Return the flags and the settings of lvm.conf that keep the next boot from activating each volume, by `group/volume`."""
         obstacles = await self._activation_obstacles((), [AUTOMATIC_LIST, "volume_list"])
+        of_host = [EARLY_FILTER] if await self._rejects_maps_at_boot() else []
         if await self._read_version() >= EVENTS_ONLY_VERSION and await self._setting("global/event_activation") == "0":
-            return {name: [*of_volume, "event_activation"] for name, of_volume in obstacles.items()}
-        return obstacles
+            of_host.append("event_activation")
+        return {name: [*of_volume, *of_host] for name, of_volume in obstacles.items()}
+
+    async def misses_links_at_boot(self) -> bool:
+        """Return whether the filters see only a device's kernel name when they decide on its autoactivation."""
+        return EVENTS_ONLY_VERSION <= await self._read_version() < LINKS_AT_BOOT_VERSION
+
+    async def _rejects_maps_at_boot(self) -> bool:
+        """Return whether a filter lets maps pass only because of their links, which this version of LVM misses at boot.
+
+        No report shows that, so this is the only place that reads a filter.
+        """
+        if not await self.misses_links_at_boot() or await self._setting("devices/use_devicesfile") == "1":
+            return False
+        return any([_rejects(await self._setting(f"devices/{name}") or "", "/dev/dm-1") for name in ("filter", "global_filter")])
 
     async def _activation_obstacles(self, devices: Sequence[str], lists: Sequence[str]) -> dict[str, list[str]]:
         """Return the fields of each volume's report, and those of these `lists` in lvm.conf, that forbid its autoactivation."""
@@ -217,3 +234,14 @@ class Lvm:
         if output.status:
             raise lvm_error(command, output, self._root)
         return output
+
+
+def _rejects(patterns: str, name: str) -> bool:
+    """Return whether the first of a filter's patterns that matches a name rejects it. A pattern that Python cannot read may accept it."""
+    for action, expression in re.findall(r'"([ar])[^"]([^"]*)[^"]"', patterns):
+        try:
+            if re.search(expression, name):
+                return bool(action == "r")
+        except re.error:
+            return False
+    return False

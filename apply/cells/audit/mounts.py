@@ -80,6 +80,8 @@ class NeededGroupFacts(Facts, frozen=True):
 
     groups: Sequence[NeededGroup] = ()
     unknown: str = ""
+    misses_links: bool = False
+    """Whether LVM's filters see only the kernel's names of devices at boot. It is set only if a group is hidden."""
 
 
 class AbsentLun(Detail, frozen=True):

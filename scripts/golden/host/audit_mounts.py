@@ -42,6 +42,7 @@ FACTS = (
             NeededGroup("vms", [_LUN], volumes=[NeededVolume("files", ["lv_skip_activation"])], has_storage=True),
         ],
         "another reason",
+        misses_links=True,
     ),
     NeededLunFacts(1, [AbsentLun(_OTHER, ["/old", "VM 150"], _BOOT, "a reason")], [(_LUN, "/srv")], "another reason"),
 )

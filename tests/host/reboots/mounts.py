@@ -39,7 +39,13 @@ FILTERED_GROUP = Setup(
     prepare='attach; vgcreate hidden "$MAP"; lvcreate -y -n files -L 32M hidden; mount_at_boot /dev/hidden/files',
     mistake=r"""printf 'devices {\n global_filter = [ "a|^/dev/ubd|", "r|.*|" ]\n}\n' > /etc/lvm/lvmlocal.conf""",
     code="vg-hidden",
-    by_hand=r"""sed -i 's#\[#[ "a|^/dev/disk/by-id/dm-uuid-mpath-'"$WWID"'$|",#' /etc/lvm/lvmlocal.conf""",
+    by_hand=r"""
+        if lvm version | grep -q 'LVM version: *2.03.16'; then
+            sed -i 's#\[.*#[ "r|^/dev/mapper/guest|" ]#' /etc/lvm/lvmlocal.conf
+        else
+            sed -i 's#\[#[ "a|^'"$MAP"'$|",#' /etc/lvm/lvmlocal.conf
+        fi
+    """,
     pasted=(1,),
 )
 DEVICES_FILE = Setup(

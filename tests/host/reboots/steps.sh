@@ -48,6 +48,7 @@ attach() { allow && records && log_in && await_map; }
 
 mount_at_boot() { # DEVICE [SOURCE [OPTIONS]]: create a file system, add it to fstab and mount it. The source defaults to the device.
     mkfs.ext4 -q -L "$NAME" -U "$(uuid)" "$1"
+    udevadm trigger --settle "$1" # udev misses the write if it is still processing the new device.
     mkdir -p "$MOUNT"
     echo "${2:-$1} $MOUNT ext4 ${3:-_netdev} 0 0" >> /etc/fstab
     mount "$1" "$MOUNT"

@@ -6,12 +6,16 @@ from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
-from apply.volumes.lvm import SKIP_FLAG, VOLUME_FLAG
+from apply.volumes.lvm import EARLY_FILTER, SKIP_FLAG, VOLUME_FLAG
 from apply.volumes.vg_report import AUTOACTIVATION
 from store.codes.audit import mounts as codes
 from store.shell import shell_command
 
 _FLAGS = {SKIP_FLAG: "its activation skip flag", VOLUME_FLAG: "its autoactivation flag", AUTOACTIVATION: "its group's autoactivation flag"}
+_REJECT_INSTEAD = (
+    "make `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf reject only the unwanted devices, such as the disks of "
+    "guests. At boot, this version of LVM sees a map only by a name such as /dev/dm-1, so a pattern that accepts its link has no effect"
+)
 _VOLUME_OPTIONS = {SKIP_FLAG: ("--setactivationskip", "n"), VOLUME_FLAG: ("--setautoactivation", "y")}
 
 
@@ -22,19 +26,20 @@ def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
                 yield NotChecked(node, f"volume group {group.name}: {group.doubt}", group.luns)
             elif group.hidden:
                 problem = f"volume group {group.name} is active, but LVM does not find all of its devices"
-                yield Warn(node, problem, _visibility_cure(group), group.luns, group.name)
+                yield Warn(node, problem, _visibility_cure(group, misses_links=facts.misses_links), group.luns, group.name)
         yield from totals(node, sum(not group.doubt for group in facts.groups), facts.unknown)
 
 
-def _visibility_cure(group: NeededGroup) -> str:
+def _visibility_cure(group: NeededGroup, *, misses_links: bool) -> str:
     """Return the cures for filters and for the devices file. Unlike vgimportdevices, lvmdevices does not write the group's metadata."""
     if not group.devices:
         return ""
     patterns = ", ".join(f'"a|^{device}$|"' for device in group.devices)
+    accept = f"add {patterns} at the start of `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf"
     additions = " and ".join(f"`{shell_command('lvm', 'lvmdevices', '--adddev', device)}`" for device in group.devices)
     return (
         f"If LVM uses the devices file /etc/lvm/devices/system.devices, run {additions}. "
-        f"Otherwise, add {patterns} at the start of `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf. "
+        f"Otherwise, {_REJECT_INSTEAD if misses_links else accept}. "
         "Then check that `vgs --readonly` lists the group without a warning"
     )
 
@@ -58,6 +63,8 @@ def _inactive_volumes(evidence: AuditEvidence) -> Iterator[Result]:
 
 def _activation_cure(group: NeededGroup, volume: NeededVolume) -> str:
     """Return a cure. It has no command that would activate other volumes, or change a storage's metadata without its lock."""
+    if EARLY_FILTER in volume.obstacles:
+        return f"If a service activates it, accept this warning. Otherwise, {_REJECT_INSTEAD}"
     if group.has_storage or not _VOLUME_OPTIONS.keys() >= set(volume.obstacles):
         return ""
     commands = [shell_command("lvchange", *_VOLUME_OPTIONS[flag], "--", f"{group.name}/{volume.name}") for flag in volume.obstacles]

@@ -54,7 +54,8 @@ class NeededGroupReader:
         # LVM does not find a group that it cannot read, whatever its settings are.
         readable = {uuid for uuid, group in groups.items() if all(map(self._is_readable, group.luns))}
         complete = await self._complete_groups() if readable else set()
-        obstacles = await Lvm(self._programs).boot_obstacles() if any(groups[uuid].volumes for uuid in readable & complete) else {}
+        lvm = Lvm(self._programs)
+        obstacles = await lvm.boot_obstacles() if any(groups[uuid].volumes for uuid in readable & complete) else {}
         checked = []
         for uuid, group in sorted(groups.items()):
             volumes = [_with_obstacles(volume, obstacles.get(f"{group.name}/{volume.name}")) for volume in group.volumes]
@@ -63,7 +64,8 @@ class NeededGroupReader:
         listed = fit_into_cell(checked, lambda group: group.hidden or any(volume.obstacles for volume in group.volumes))
         if len(listed) < len(checked):
             gaps.append(TOO_MANY)
-        return NeededGroupFacts(listed, sanitize(gaps[0]) if gaps else "")
+        misses_links = any(group.hidden for group in listed) and await lvm.misses_links_at_boot()
+        return NeededGroupFacts(listed, sanitize(gaps[0]) if gaps else "", misses_links)
 
     async def _groups_of_storages(self) -> set[str]:
         host = self._host

@@ -18,6 +18,7 @@ from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, NOT_OPENED
 from apply.health.identify_paths import identify_path
 from apply.host.iscsi.sessions import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.sysfs import read_or_empty
+from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import BootEntry, Reference, read_references
 from apply.volumes.boot.backing import Backing, Backings, whole_disk
@@ -36,9 +37,11 @@ TOO_MANY = "there are more entries than the node can report"
 NATIVE_NVME = "this check does not cover native NVMe multipath"
 NO_PATH = "the LUN has no path"
 NO_SOURCE = "the source does not exist"
+UNSEEN = "udev has not read the mounted file system, so its UUID and its label are unknown"
 ON_ACCESS = "the source does not exist, but may be set up on the first access"
 INITRAMFS = "the initramfs may log in to the target"
 _KERNEL_NAME = re.compile(r"/dev/(?:sd[a-z]+[0-9]*|nvme[0-9]+n[0-9]+(?:p[0-9]+)?|dm-[0-9]+)")
+_BY_CONTENT = ("/dev/disk/by-uuid/", "/dev/disk/by-label/")
 _BY_PATH = "/dev/disk/by-path/"
 _FABRIC_PATH = re.compile(r"/dev/disk/by-path/.*-(?:iscsi|fc)-")
 _MAP_LINK = re.compile(r"/dev/disk/by-id/dm-uuid-(?:part[0-9]+-)?mpath-(.+)")
@@ -152,6 +155,8 @@ class _EntryScan:
         if not luns:
             is_nvme = any(map(self._is_fabric_namespace, backing.disks))
             return replace(facts, source_doubt=NATIVE_NVME, order_doubt=NATIVE_NVME) if is_nvme else None
+        if not source and device.startswith(_BY_CONTENT) and self._is_unknown_to_udev(mounted):
+            return self._examine_order(replace(facts, source_doubt=UNSEEN), entry, backing)
         fault = "" if source else MISSING
         if of_source.luns:
             fault = self._fault_of_name(device, source)
@@ -205,6 +210,11 @@ class _EntryScan:
             yield kernel
             for lower in self._inventory.below(kernel):
                 yield from self._stack(lower)
+
+    def _is_unknown_to_udev(self, kernel: str) -> bool:
+        """Return whether udev has missed the creation of a device's file system. The next boot finds it."""
+        properties = udev_properties(self._inventory.device(kernel).number, self._root)
+        return bool(properties) and not properties.get("ID_FS_TYPE")
 
     def _members(self, kernel: str) -> list[str]:
         return self._inventory.members(self._inventory.device(kernel))

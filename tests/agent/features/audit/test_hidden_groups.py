@@ -130,6 +130,25 @@ async def test_lvm_must_activate_the_volume_of_an_entry(host, volume, lvm_conf, 
     assert verdict(await activation_results(host, volume)) == expected
 
 
+@pytest.mark.parametrize(
+    ("version", "lvm_conf", "expected"),
+    [
+        ("2.03.16", {"devices/global_filter": '["a|^/dev/mapper/data$|","r|.*|"]'}, "Warn"),
+        ("2.03.16", {"devices/filter": '["a/mapper/","r/.*/"]'}, "Warn"),
+        ("2.03.17", {"devices/global_filter": '["a|^/dev/mapper/data$|","r|.*|"]'}, "passed"),
+        ("2.03.16", {"devices/global_filter": '["a|^/dev/dm-|","r|.*|"]'}, "passed"),
+        ("2.03.16", {"devices/global_filter": '["r|/dev/zd.*|","r|/dev/rbd.*|"]'}, "passed"),
+        ("2.03.16", {"devices/global_filter": '["r|.*|"]', "devices/use_devicesfile": "1"}, "passed"),
+    ],
+)
+async def test_some_versions_of_lvm_miss_the_links_of_a_map_at_boot(host, version, lvm_conf, expected):
+    host.lvm_conf, host.lvm_version = lvm_conf, version
+    assert verdict(await activation_results(host, VOLUME)) == expected
+    host.groups = []
+    warning, _ = host.run_check(VG_HIDDEN, await NeededGroupReader(host.audit_host()).read(True))
+    assert ('"a|' in warning.cure) == (version == "2.03.17")
+
+
 async def test_an_older_lvm_activates_without_events(host):
     host.lvm_conf, host.lvm_version = {"global/event_activation": "0"}, "2.03.14"
     assert verdict(await activation_results(host, VOLUME)) == "passed"

@@ -148,7 +148,7 @@ async def test_an_entry_that_needs_a_late_mount_needs_netdev(host, mount, lines,
     ],
 )
 async def test_a_source_that_would_not_return_warns(host, source, mounted, fault):
-    host.change(fstab(source, "_netdev"))
+    host.change(fstab(source, "_netdev") | {"run/udev/data/b253:0": "E:ID_FS_TYPE=ext4"})
     host.mount({"/srv": mounted} if mounted else {})
     warning, examined = await results(host, MOUNT_SOURCE_WRONG)
     assert fault in warning.evidence and examined == Examined("n1", 1)
@@ -162,6 +162,7 @@ async def test_a_source_that_would_not_return_warns(host, source, mounted, fault
     [
         (fstab("UUID=u1"), "dm-0", "passed"),
         (fstab("UUID=u1"), None, "passed"),
+        (fstab("UUID=new") | {"run/udev/data/b253:0": "E:DM_NAME=data"}, "dm-0", "NotChecked"),
         (fstab("/dev/vg/inactive", "_netdev"), None, "NotChecked"),
         (fstab("/dev/vg/inactive", "_netdev,nofail"), None, ""),
         (fstab("UUID=u1") | {"dev/disk/by-uuid/u1": Path("dev/sda")}, "dm-0", "passed"),
