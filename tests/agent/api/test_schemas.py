@@ -44,6 +44,7 @@ QUERIES = {
     "/v1/search": ["q=vm", "q=104", f"q={PORT}"],
 }
 NOT_PROVOKED = {
+    "ReasonStep",
     "HeldSection",
     "LinkTraffic",
     "PathIo",

@@ -79,12 +79,14 @@ async def test_rows_come_and_go(memory_cluster: Any) -> None:
 
 
 async def test_the_state_time_of_a_row_changes_only_with_its_roll_up(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    clock = iter(range(1000, 2000))
-    monkeypatch.setattr("agent.cluster.view.cluster_view.time.time", lambda: float(next(clock)))
+    now = 1000.0
+    monkeypatch.setattr("agent.cluster.view.cluster_view.time.time", lambda: now)
+    monkeypatch.setattr("agent.cluster.view.clock_steps.boottime_ms", lambda: now * 1000)
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell()])
     node.view.matrix.rows(MULTIPATH_MAP)
     first = node.view.matrix.state_since(MULTIPATH_MAP, A)
+    now += 10
     node.runner.observe([Cell(MULTIPATH_MAP, A, "healthy", ("note",), {})])
     node.view.matrix.rows(MULTIPATH_MAP)
     assert node.view.matrix.state_since(MULTIPATH_MAP, A) == first
