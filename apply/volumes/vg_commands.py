@@ -39,6 +39,16 @@ def stop_autoactivation(group: str, volumes: Sequence[str] = ()) -> GroupChange:
     return GroupChange(("vgchange", "--setautoactivation", "n"), [group], group)
 
 
+def allow_autoactivation(group: str, volume: str) -> GroupChange:
+    """Return the change that sets the autoactivation flag of one volume."""
+    return GroupChange(("lvchange", "--setautoactivation", "y"), [f"{group}/{volume}"], group)
+
+
+def stop_skipping(group: str, volume: str) -> GroupChange:
+    """Return the change that clears the activation skip flag of one volume."""
+    return GroupChange(("lvchange", "--setactivationskip", "n"), [f"{group}/{volume}"], group)
+
+
 def separate_copy(device: str, group: str) -> GroupChange:
     """Return the change that turns a copy of a group into a group of its own."""
     return GroupChange(("vgimportclone",), [device], group)

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from apply.cells.audit.boot import Service
 from apply.cells.audit.facts import Facts
+from apply.cells.storage_lock import StorageLock
 from store.health.detail import Detail
 
 NO_NETDEV, OPTIONAL_NO_NETDEV, EARLY_SWAP = "no-netdev", "optional-no-netdev", "early-swap"
@@ -69,8 +70,8 @@ class NeededGroup(Detail, frozen=True):
     volumes: Sequence[NeededVolume] = ()
     devices: Sequence[str] = ()
     """The lasting names of the physical volumes with active logical volumes, if the group is hidden."""
-    has_storage: bool = False
-    """Whether a storage names the group, so that another program may manage its metadata. It is set only with `volumes`."""
+    lock: StorageLock | None = None
+    """The lock that a change of the group needs. It is set only if a volume has an obstacle."""
 
 
 class NeededGroupFacts(Facts, frozen=True):

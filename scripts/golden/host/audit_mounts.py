@@ -19,6 +19,7 @@ from apply.cells.audit.mounts import (
     NeededLunFacts,
     NeededVolume,
 )
+from apply.cells.storage_lock import StorageLock
 from apply.volumes.boot.needs import Need, NeedKind
 
 _LUN, _OTHER = "36001405000000000000000000000000a", "36001405000000000000000000000000b"
@@ -39,7 +40,7 @@ FACTS = (
         [
             NeededGroup("data", [_LUN], hidden=True, volumes=[NeededVolume("files", [], doubt="a reason")], devices=["/dev/mapper/opened"]),
             NeededGroup("old", [_OTHER], doubt="a reason"),
-            NeededGroup("vms", [_LUN], volumes=[NeededVolume("files", ["lv_skip_activation"])], has_storage=True),
+            NeededGroup("vms", [_LUN], volumes=[NeededVolume("files", ["lv_skip_activation"])], lock=StorageLock(storages=("store",))),
         ],
         "another reason",
         misses_links=True,

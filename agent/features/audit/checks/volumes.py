@@ -7,6 +7,7 @@ from agent.features.audit.checks.examined import totals
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
 from apply.volumes.lvm import EARLY_FILTER, SKIP_FLAG, VOLUME_FLAG
+from apply.volumes.vg_commands import allow_autoactivation, change_advice, stop_skipping
 from apply.volumes.vg_report import AUTOACTIVATION
 from store.codes.audit import mounts as codes
 from store.shell import shell_command
@@ -16,7 +17,7 @@ _REJECT_INSTEAD = (
     "make `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf reject only the unwanted devices, such as the disks of "
     "guests. At boot, this version of LVM sees a map only by a name such as /dev/dm-1, so a pattern that accepts its link has no effect"
 )
-_VOLUME_OPTIONS = {SKIP_FLAG: ("--setactivationskip", "n"), VOLUME_FLAG: ("--setautoactivation", "y")}
+_VOLUME_CHANGES = {SKIP_FLAG: stop_skipping, VOLUME_FLAG: allow_autoactivation}
 
 
 def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
@@ -57,19 +58,18 @@ def _inactive_volumes(evidence: AuditEvidence) -> Iterator[Result]:
             if volume.obstacles:
                 causes = " and ".join(_FLAGS.get(obstacle, f"{obstacle} in lvm.conf") for obstacle in volume.obstacles)
                 problem = f"the boot needs the logical volume {name}, but LVM would not activate it because of {causes}"
-                yield Warn(node, problem, _activation_cure(group, volume), group.luns, name)
+                yield Warn(node, problem, _activation_cure(node, group, volume), group.luns, name)
         yield from totals(node, examined, facts.unknown)
 
 
-def _activation_cure(group: NeededGroup, volume: NeededVolume) -> str:
-    """Return a cure. It has no command that would activate other volumes, or change a storage's metadata without its lock."""
+def _activation_cure(node: str, group: NeededGroup, volume: NeededVolume) -> str:
+    """Return a cure. It has no command that would activate other volumes."""
     if EARLY_FILTER in volume.obstacles:
         return f"If a service activates it, accept this warning. Otherwise, {_REJECT_INSTEAD}"
-    if group.has_storage or not _VOLUME_OPTIONS.keys() >= set(volume.obstacles):
+    if not _VOLUME_CHANGES.keys() >= set(volume.obstacles):
         return ""
-    commands = [shell_command("lvchange", *_VOLUME_OPTIONS[flag], "--", f"{group.name}/{volume.name}") for flag in volume.obstacles]
-    steps = " and ".join(f"`{command}`" for command in commands)
-    return f"If a service activates it, accept this warning. Otherwise run {steps}. Every host that sees the group then activates it"
+    steps = ". Then ".join(change_advice(_VOLUME_CHANGES[flag](group.name, volume.name), {node: group.lock}) for flag in volume.obstacles)
+    return f"If a service activates it, accept this warning. Otherwise {steps}. Every host that sees the group then activates it"
 
 
 CHECKS: tuple[Check, ...] = (

@@ -19,6 +19,7 @@ from apply.cells.storage import BaseVolumeGroupDetail
 from apply.health.identify_paths import identify_path
 from apply.multipathd.topology import sanitize
 from apply.syntax.storage_cfg import read_storage_cfg
+from apply.tasks.storage_lock import storage_lock_in
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.guest_groups import active_groups
 from apply.volumes.inventory.files import kernel_name
@@ -60,6 +61,9 @@ class NeededGroupReader:
         for uuid, group in sorted(groups.items()):
             volumes = [_with_obstacles(volume, obstacles.get(f"{group.name}/{volume.name}")) for volume in group.volumes]
             verdict = replace(group, hidden=uuid not in complete) if uuid in readable else replace(group, doubt=UNREADABLE)
+            if any(volume.obstacles for volume in volumes):
+                storage_cfg = await storage_cfg_text(host, self._programs)
+                verdict = replace(verdict, lock=await run_in_thread(storage_lock_in, storage_cfg, group.name))
             checked.append(replace(verdict, volumes=volumes, devices=group.devices if verdict.hidden else ()))
         listed = fit_into_cell(checked, lambda group: group.hidden or any(volume.obstacles for volume in group.volumes))
         if len(listed) < len(checked):
@@ -91,10 +95,9 @@ class NeededGroupReader:
                 luns = sorted({sanitize(device.wwid) for device in group.below if device.wwid})
                 needed = [volume for volume in group.volumes if _carries(inventory, volume, of_entries)]
                 volumes = [NeededVolume(sanitize(lv_in_dm_name(volume.name))) for volume in needed]
-                has_storage = bool(volumes) and name in of_storages
                 lower = {kernel for volume in group.volumes for kernel in inventory.below(volume.kernel)}
                 devices = [stable_name(device) for device in group.below if device.kernel in lower]
-                entry = NeededGroup(sanitize(name), luns, volumes=volumes, devices=sorted(filter(None, devices)), has_storage=has_storage)
+                entry = NeededGroup(sanitize(name), luns, volumes=volumes, devices=sorted(filter(None, devices)))
                 groups[group.volumes[0].uuid[_GROUP_UUID]] = entry
         return groups, describe_unread([*unread, *inventory.unread])
 

@@ -168,14 +168,15 @@ async def test_the_root_volume_and_a_volume_without_an_entry_need_no_autoactivat
 
 
 @pytest.mark.parametrize(
-    ("volume", "storages", "commands"),
+    ("volume", "storage_cfg", "programs"),
     [
-        (SKIPPED, [], [["lvchange", "--setactivationskip", "n", "--", "vg/lv"]]),
-        (SKIPPED | {"vg_autoactivation": ""}, [], []),
-        (SKIPPED, [Cell(STORAGE, "vms", "healthy", (), {"type": "lvm", "vg": "vg"})], []),
+        (SKIPPED, "", ["lvchange"]),
+        (SKIPPED | {"lv_autoactivation": ""}, "", ["lvchange", "lvchange"]),
+        (SKIPPED | {"vg_autoactivation": ""}, "", []),
+        (SKIPPED, "lvm: vms\n\tvgname vg\n\tshared 1\n\tnodes elsewhere", ["perl"]),
     ],
 )
-async def test_a_command_changes_only_the_volume_and_no_group_of_a_storage(host, volume, storages, commands):
-    host.cells["n1"] += storages
+async def test_a_command_changes_only_the_volume_and_takes_the_storages_lock(host, volume, storage_cfg, programs):
+    host.change({"etc/pve/storage.cfg": storage_cfg})
     warning, _ = await activation_results(host, volume)
-    assert commands_in(warning.cure) == commands
+    assert [words[0] for words in commands_in(warning.cure) if "vg/lv" in words] == programs
