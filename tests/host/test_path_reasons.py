@@ -1,4 +1,4 @@
-"""Rows of the decision table, provoked for real. The agent runs under the shipped unit with its restrictions.
+"""The iSCSI and SCSI rows of the decision table, provoked for real. The agent runs under the shipped unit with its restrictions.
 
 `test_iscsi.py` has the portal that does not answer.
 """
@@ -49,11 +49,35 @@ def disable_the_interface(node: Node) -> None:
     follow_step(node, "ip link set")
 
 
+def pull_the_cable(node: Node) -> None:
+    node.guest.run("ip link set vec2 nomaster")
+    assert "cable" in wait_reason(node, "no-link")["hint"]
+    node.guest.run(f"ip link set vec2 master {BRIDGE}")
+    wait_repaired(node)
+
+
 def stop_iscsid(node: Node, target: Node) -> None:
     node.guest.run("systemctl stop iscsid")
     close_connection(node, target, Net.SAN_A)
     wait_reason(node, "iscsid-stopped")
     follow_step(node, "systemctl start iscsid")
+
+
+def drop_tcp(node: Node, target: Node) -> None:
+    rule = f"to {Net.SAN_B.address(node.guest.number)} ipproto 6 sport 3260 blackhole"
+    target.guest.run(f"ip rule add {rule}")
+    assert "firewall" in wait_reason(node, "tcp-dropped", 150)["hint"]
+    target.guest.run(f"ip rule del {rule}")
+    wait_repaired(node)
+
+
+def refuse_the_login(node: Node, target: Node) -> None:
+    access = f"{TGTADM} --mode target --tid 1"
+    target.guest.run(f"{access} --op bind -I {Net.SAN_B.address(node.guest.number)} && {access} --op unbind -I ALL")
+    close_connection(node, target, Net.SAN_A)
+    assert "`journalctl -u iscsid`" in wait_reason(node, "login-refused", 150)["hint"]
+    target.guest.run(f"{access} --op bind -I ALL")
+    wait_repaired(node)
 
 
 def refuse_a_lun(node: Node, target: Node) -> None:
@@ -101,6 +125,14 @@ def lower_the_request_size(node: Node, wwid: str) -> None:
     before = faults()
     node.guest.run(f"{read} && {read}")
     assert faults() == before
+
+
+def test_the_faults_of_the_network_and_the_login(guests):
+    with guests("n1", "target", systemd=True) as [node, target]:
+        prepare(node, target)
+        pull_the_cable(node)
+        drop_tcp(node, target)
+        refuse_the_login(node, target)
 
 
 def test_the_faults_of_the_host_and_its_devices(guests):

@@ -44,11 +44,11 @@ QUERIES = {
     "/v1/search": ["q=vm", "q=104", f"q={PORT}"],
 }
 NOT_PROVOKED = {
-    "ReasonStep",
     "HeldSection",
     "LinkTraffic",
     "PathIo",
     "Proposal",
+    "ReasonStep",
     "Rename",
     "RevokedEdit",
     "RowKey",
