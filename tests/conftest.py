@@ -43,6 +43,9 @@ os.environ.pop("COLUMNS", None)
 # Agents in threads log to the file descriptor, which pytest captures. By default, structlog prints to `sys.stdout`, which click's runner
 # replaces. Log lines would then appear in a command's output, and `print` can crash the interpreter (CPython issue 130163).
 structlog.configure(logger_factory=structlog.WriteLoggerFactory(os.fdopen(1, "w", errors="backslashreplace", closefd=False)))
+# The default renderer draws each traceback with its local variables, which blocks the event loop for seconds on a busy machine.
+_RENDERER = structlog.dev.ConsoleRenderer(colors=False, exception_formatter=structlog.dev.plain_traceback)
+structlog.configure(processors=[*structlog.get_config()["processors"][:-1], _RENDERER])
 
 # `quick` runs a few fixed examples, and `--hypothesis-profile=thorough` runs more, and `exhaustive` runs many.
 # `searching` generates new examples and prints how to reproduce a failure.
