@@ -41,8 +41,9 @@ class _MixedCluster:
             # On a busy machine, a restart can take longer than the default grace period. A recovery is also delayed by it.
             node.settings = {"alerts": {"program": str(program), "gather_seconds": 1, "grace_seconds": 50}}
             node.prepare()
+            node.start_host()  # The old version's simulated host cannot read today's LUN files.
         with patch.dict(os.environ, self.old):
-            rig.cluster.start()
+            rig.cluster.start(hosts=False)
         rig.edits.write(self.nodes[0], disable="1")
         add_luns(rig.cluster, self.san)
 
