@@ -33,7 +33,7 @@ class Volume(NamedTuple):
 
 
 def is_lsvdisk(text: str) -> bool:
-    """Return whether a text begins with the output of `lsvdisk`. A table to which somebody has added aliases is an ordinary table."""
+    """Return whether a text begins with the output of `lsvdisk`. A table with added aliases is an ordinary table."""
     lines = text.split("\n", SAMPLE_ROWS)[:SAMPLE_ROWS]
     rows = [_cells(line) for line in lines]
     if headers := [cells for cells in rows if _is_header(cells)]:
@@ -48,7 +48,7 @@ def read_volumes(text: str) -> list[Volume]:
 
 
 def is_nvme_row(header: Row, row: Row, wwid_column: int) -> bool:
-    """Return whether a row is an NVMe volume, in a table that somebody has made from some columns of `lsvdisk`."""
+    """Return whether a row is an NVMe volume, in a table that is made from some columns of `lsvdisk`."""
     titles = [title.lower() for title in header.cells]
     has_uids = header.cell(wwid_column).lower() == "vdisk_uid"
     return has_uids and "protocol" in titles and row.cell(titles.index("protocol")).lower() == "nvme"

@@ -8,6 +8,7 @@ from agent.features.audit.checks import volumes
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.objects import NO_WORKING_PATH
 from apply.cells.audit.mounts import (
     EARLY_SWAP,
     ELSEWHERE,
@@ -29,7 +30,6 @@ from store.codes.table import STOPS_IO
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP
 
-NO_WORKING_PATH = "the LUN has no working path"
 _SWAP_CONSEQUENCE = "The boot waits 90 seconds for the device before it starts the network, and other mounts on iSCSI can time out"
 _SOURCE_FAULTS = {
     PATH_DEVICE: "is one path of a multipath map",

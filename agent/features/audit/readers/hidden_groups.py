@@ -1,6 +1,6 @@
 """The reader of whether LVM still finds the active volume groups that the host needs, and would activate their volumes at boot.
 
-It asks LVM instead of interpreting filters and the devices file. Other groups are left out, because oVirt hides its groups on purpose.
+It asks LVM which groups pass the filters and the devices file. Other groups are left out, because oVirt hides its groups on purpose.
 """
 
 import os
@@ -54,8 +54,8 @@ class NeededGroupReader:
         groups, gaps = await run_in_thread(self._needed_groups, await self._groups_of_storages())
         # LVM does not find a group that it cannot read, whatever its settings are.
         readable = {uuid for uuid, group in groups.items() if all(map(self._is_readable, group.luns))}
-        complete = await self._complete_groups() if readable else set()
         lvm = Lvm(self._programs)
+        complete = await self._complete_groups(lvm) if readable else set()
         obstacles = await lvm.boot_obstacles() if any(groups[uuid].volumes for uuid in readable & complete) else {}
         checked = []
         for uuid, group in sorted(groups.items()):
@@ -105,12 +105,12 @@ class NeededGroupReader:
         cell = self._host.cells.cell(self._host.node, MULTIPATH_MAP, wwid)
         return cell is not None and cell.state != "unknown" and cell.read(MapDetail).paths["usable"] > 0
 
-    async def _complete_groups(self) -> set[str]:
+    async def _complete_groups(self, lvm: Lvm) -> set[str]:
         """Return the UUIDs of the groups of which LVM finds every physical volume. Raises UnavailableError."""
         require_usable_lvm(self._host)
         if self._host.access.is_real and os.geteuid():
             raise UnavailableError("LVM shows its volume groups only to root", code=PROGRAM_FAILED)
-        rows = await Lvm(self._programs).rows("vgs", ("vg_uuid", "vg_missing_pv_count"), "--readonly", "--foreign", "--shared", only=())
+        rows = await lvm.rows("vgs", ("vg_uuid", "vg_missing_pv_count"), "--readonly", "--foreign", "--shared", only=())
         return {row["vg_uuid"].replace("-", "") for row in rows if row["vg_missing_pv_count"] == "0"}
 
 
