@@ -34,7 +34,7 @@ KILL_WAIT_SECONDS = 2.0
 CANCEL_GRACE_SECONDS = 3.0
 """How long a modifying program is still awaited after a cancellation. It is short because the agent must stop in time."""
 _POLL_SECONDS = 0.05
-_DEVICE_READERS = frozenset({"lvm", "wipefs", "blockdev", "dd", "blkid", "partx", "cmp"})
+_DEVICE_READERS = frozenset({"lvm", "wipefs", "blockdev", "dd", "blkid", "partx"})
 """Programs that open devices briefly, which must not be mistaken for the devices being in use."""
 
 
@@ -280,7 +280,6 @@ _PACKAGES: Mapping[str, str] = {
     "blockdev": "util-linux",
     "blkid": "util-linux",
     "partx": "util-linux",
-    "cmp": "diffutils",
     "dd": "coreutils",
 }
 

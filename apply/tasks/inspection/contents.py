@@ -89,8 +89,15 @@ async def _partition_contents(programs: ProgramRunner, node: str) -> list[Conten
 
 
 async def _starts_with_zeros(programs: ProgramRunner, node: str) -> bool:
-    """Return whether the start of the device is blank. Raw databases and plain dm-crypt have no signature."""
-    output = await programs.run("cmp", "--bytes", str(PROBED_MIB * MIB), node, "/dev/zero", seconds=SIGNATURE_PROBE_SECONDS)
-    if output.status not in (0, 1):
-        raise probe_error(node, f"cmp: {output.error_summary}")
-    return not output.status or "EOF" in output.stderr
+    """Return whether the start of the device is blank. Raw databases and plain dm-crypt have no signature.
+
+    The read is direct. A sequential read through the page cache makes the kernel read ahead with the largest requests that the array
+    advertises. Linux's own target can fail those, and a failed request fails a path of the map.
+    """
+    start = await run_probe(programs, node, "dd", f"if={node}", f"bs={MIB}", "iflag=direct", f"count={PROBED_MIB}")
+    if start.strip("\0"):
+        return False
+    size = int(await run_probe(programs, node, "blockdev", "--getsize64", node))
+    if len(start) < min(size, PROBED_MIB * MIB):
+        raise probe_error(node, f"dd returned only {len(start)} bytes")
+    return True

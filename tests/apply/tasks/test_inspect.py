@@ -142,8 +142,7 @@ class Host:
             return ProgramOutput(1, "", "Input/output error")
         outputs = {
             "blockdev": str(64 << 20),
-            "dd": "",
-            "cmp": "",
+            "dd": "" if "of=/dev/null" in argv else "\0" * (4 << 20),
             "partx": "1 2048 8192\n",
             "wipefs": json.dumps({"signatures": self.signatures}),
         }

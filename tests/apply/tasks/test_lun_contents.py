@@ -48,6 +48,7 @@ MBR = bytes(446) + struct.pack("<4xB3xII", 0x83, 2048, 16384) + bytes(48) + b"\x
     [
         (b"", "", []),
         (bytes(1 << 20) + b"rows of a database", "", ["data without a known signature"]),
+        (bytes((4 << 20) - 1) + b"\xff", "", ["data without a known signature"]),
         (b"LUKS\xba\xbe\x00\x01", "", ["an encrypted volume (LUKS)"]),
         (b"", "/sbin/mkfs.ext4 -q -L payroll disk", ['a file system (ext4) with the label "payroll"']),
         (
@@ -56,7 +57,7 @@ MBR = bytes(446) + struct.pack("<4xB3xII", 0x83, 2048, 16384) + bytes(48) + b"\x
             ["a partition table (dos)", "a file system (ext4) in partition 1"],
         ),
     ],
-    ids=["blank", "raw", "luks", "ext4", "partition"],
+    ids=["blank", "raw", "last-byte", "luks", "ext4", "partition"],
 )
 async def test_the_probe_names_the_contents_and_changes_nothing(tmp_path, start, command, expected):
     disk = tmp_path / "disk"
@@ -67,6 +68,13 @@ async def test_the_probe_names_the_contents_and_changes_nothing(tmp_path, start,
     assert [content.description for content in contents] == expected and disk.read_bytes() == before
     confirmed = tuple(content.id for content in contents)
     assert creation_changes(Task(id="0000000a", operation=Operation.RETIRE, nodes=("n1",), wwid=WWID, confirmed_volumes=confirmed))
+
+
+async def test_the_probe_causes_no_readahead(host):
+    """libblkid, which wipefs uses, turns readahead off itself."""
+    assert await probe_contents(host, "/dev/sda") == []
+    reads = [call for call in host.calls if call[0] not in ("wipefs", "blockdev") and "count=0" not in call]
+    assert reads and all("iflag=direct" in call for call in reads)
 
 
 async def test_a_confirmation_covers_only_the_contents_that_were_shown(host):

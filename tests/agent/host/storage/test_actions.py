@@ -108,8 +108,11 @@ class Rig:
         self.reports({"pv_minor": "0"}, {"pv_minor": "1"})
         self.program("wipefs", f"echo '{EMPTY}'")
         self.program("blockdev", "echo 1073741824")
-        self.program("dd", "")
-        self.program("cmp", "")
+        self.starts_with("head -c 4M /dev/zero")
+
+    def starts_with(self, command: str) -> None:
+        """Let the LUN begin with the output of a shell command."""
+        self.program("dd", f'case "$*" in *of=/dev/null*) ;; *) {command};; esac')
 
     def use_here(self, description: str) -> None:
         self.host.answers["n1"] = replace(UNUSED, users=[description])
@@ -361,7 +364,7 @@ STOPPED_GUEST = LunInspection(disk_users=DiskUsers(known=True, guests=["it is li
     ],
 )
 async def test_no_option_overrides_a_user(rig: Rig, node: str, answer: LunInspection, code: str) -> None:
-    rig.program("cmp", "exit 1")
+    rig.starts_with("echo rows")
     rig.host.answers[node] = answer
     for overwrite in (False, True):
         fault = await refused(rig.actions.create_group("vm", dry_run=False, ignored=["n2"], overwrite_unknown_data=overwrite))
@@ -390,8 +393,13 @@ async def test_a_host_that_cannot_probe_the_lun_does_not_write(rig: Rig) -> None
     assert fault.code == "storage-tools-off"
 
 
+async def test_a_short_read_is_no_proof_of_a_blank_lun(rig: Rig) -> None:
+    rig.starts_with("head -c 1M /dev/zero")
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "probe-failed" and rig.changes() == []
+
+
 async def test_data_without_a_signature_is_overwritten_only_on_request(rig: Rig) -> None:
-    rig.program("cmp", "exit 1")
+    rig.starts_with("echo rows")
     fault = await refused(rig.actions.create_group("vm", dry_run=False))
     assert fault.code == "unknown-data" and "--overwrite-unknown-data" in fault.hint and rig.changes() == []
     assert await rig.actions.create_group("vm", dry_run=False, overwrite_unknown_data=True) and len(rig.changes()) == 1
@@ -547,7 +555,7 @@ async def test_actions_run_one_at_a_time(rig: Rig) -> None:
     lines = [
         line.split()[0]
         for line in (rig.programs / "calls").read_text().splitlines()
-        if not line.startswith(("lvm pvs", "lvm version", "wipefs", "dd", "blockdev", "cmp"))
+        if not line.startswith(("lvm pvs", "lvm version", "wipefs", "dd", "blockdev"))
     ]
     assert lines == ["lvm", "end"] * 3
 
