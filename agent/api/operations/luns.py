@@ -10,6 +10,7 @@ from agent.api.requests import JsonResponse, ReasonText, body_as, json_response,
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.cluster.diagnosis.cluster import resource_findings
 from agent.cluster.diagnosis.disks import identity_of
+from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.matrix.cell_json import cell_json, map_json
@@ -136,7 +137,8 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     own = [problem for problem in resource_findings(evidence) if problem.about is not Subject.STORAGE]
     findings = group_findings(own, str if kind == NVME_SUBSYSTEM else lambda _: "", evidence.aliases, evidence.node_count)
     findings += lun_drift(view, row) if kind == MULTIPATH_MAP else ()
-    problems = [finding.json() for finding in with_path_labels(evidence.with_problem_ids(findings), evidence.label_paths)]
+    findings = problem_list(whole).with_reasons(evidence.with_problem_ids(findings))
+    problems = [finding.json() for finding in with_path_labels(findings, evidence.label_paths)]
     labels = path_labels(view, (effective.cell for effective in row.nodes.values()))
     if kind == NVME_SUBSYSTEM:
         return json_response({"wwid": wwid, **subsystem_json(view, row), "findings": problems, "path_labels": labels})

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Iterator, Set
 
 from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
+from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.diagnosis.scope import scope_to_nodes, scope_to_resources
 from agent.cluster.view.queries.guests import RunningGuest, running_guests
@@ -160,4 +161,5 @@ class GuestReport:
         findings = diagnose_cluster(scope_to_nodes(evidence, [guest.node])).findings
         cause_ids = {finding.cause for finding in findings}
         cause_ids.update(cause.id for cause in evidence.outages.affecting(guest.luns, {guest.node}))  # no cause explains an error
-        return with_cause_findings(findings, [cause for cause in evidence.outages.all_causes if cause.id in cause_ids])
+        causes = [cause for cause in evidence.outages.all_causes if cause.id in cause_ids]
+        return problem_list(evidence).with_reasons(with_cause_findings(findings, causes))

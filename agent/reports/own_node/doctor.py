@@ -9,6 +9,7 @@ from agent.base.settings.notify_file import notify_findings
 from agent.base.settings.warnings import settings_findings
 from agent.base.statedir.bootstrap import advertised_endpoint
 from agent.cluster.diagnosis.cluster import diagnose_cluster
+from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.outages import cause_finding
 from agent.cluster.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
 from agent.cluster.view.connectivity import describe_broken_links, read_connectivity
@@ -51,13 +52,15 @@ def doctor_findings(node: Node) -> list[Finding]:
     """
     name = node.identity.name
     local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.view.matrix.rows(kind).values() if name in row.nodes}
-    cluster_findings = diagnose_cluster(node.problems.snapshot(including=name)).findings
+    evidence = node.problems.snapshot(including=name)
+    cluster_findings = diagnose_cluster(evidence).findings
     relevant = [item for item in cluster_findings if name in item.nodes or not item.nodes or _affects_local_resource(item, local_ids)]
     outages = node.view.outages()
     of_luns = [cause_finding(outage, relevant) for outage in outages.lun_causes if name in outage.nodes]
     causes = [item for item in of_luns if item.severity is not Severity.INFO]  # an unused LUN must not change the exit status
     causes += [outage.finding() for outage in outages.causes if name in outage.nodes]
-    findings = [*causes, *relevant, *_check_connections(node), *_check_resources(node), *_check_clocks(node), *_check_endpoint(node)]
+    findings = problem_list(evidence).with_reasons([*causes, *relevant])
+    findings += [*_check_connections(node), *_check_resources(node), *_check_clocks(node), *_check_endpoint(node)]
     findings += notify_findings(node.settings)
     findings += _check_directories(node)
     return sorted(findings, key=lambda item: _SEVERITY_ORDER.index(item.severity))

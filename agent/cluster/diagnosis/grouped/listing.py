@@ -1,7 +1,7 @@
 """The grouped list of problems, and the parts of it that concern some findings. This module does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence, Set
 from dataclasses import replace
 from functools import cached_property
 from operator import attrgetter
@@ -10,10 +10,12 @@ from typing import NamedTuple
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, general_findings, host_findings, resource_findings
 from agent.cluster.diagnosis.grouped.attribution import Group, attribute, on_nodes
 from agent.cluster.diagnosis.grouped.problem import Problem
+from agent.cluster.diagnosis.grouped.reason_choice import DOWN_PATHS, without_guesses
 from agent.cluster.diagnosis.grouped.unknown import unknown_reasons
 from agent.cluster.diagnosis.outages import Outage
 from store.codes.finding import Finding
 from store.codes.hints import needs_problem_id, with_problem_ids
+from store.codes.maps import COMMON_CAUSE
 
 
 class _Member(NamedTuple):
@@ -73,6 +75,25 @@ class ProblemList:
         groups = dict.fromkeys(member.group for member in self._members(item)[0])
         ids = [group.id for group in groups if not self._problem_of[group].is_passing]
         return item._replace(hint=with_problem_ids(item.hint, ids))
+
+    def with_reasons(self, findings: Sequence[Finding]) -> list[Finding]:
+        """Return the findings for display. One about down paths gets the next steps of its problems, if reasons have chosen them."""
+        if not self._evidence.reasons:
+            return list(findings)
+        listed_causes = {item.cause for item in findings if item.code == COMMON_CAUSE}
+        return [self._with_reason(item, listed_causes) for item in findings]
+
+    def _with_reason(self, item: Finding, listed_causes: Set[str]) -> Finding:
+        if item.code == COMMON_CAUSE:
+            groups = [group for group in self._groups if group.outage is not None and group.outage.id == item.cause]
+        else:
+            groups = [member.group for member in self._members(item)[0]] if item.code in DOWN_PATHS else []
+        problems = [self._problem_of[group] for group in dict.fromkeys(groups)]
+        if not problems or any(problem.reason_step is None for problem in problems):
+            return item
+        if item.code != COMMON_CAUSE and item.cause in listed_causes:  # the cause has the step
+            return without_guesses(item)
+        return item._replace(hint=". ".join(dict.fromkeys(problem.next_step for problem in problems)))
 
     @cached_property
     def _problem_of(self) -> dict[Group, Problem]:

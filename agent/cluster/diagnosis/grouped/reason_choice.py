@@ -22,7 +22,7 @@ from store.codes.maps import (
 )
 from store.codes.table import OVERRULES_PATHS, RISKS_DATA, hint_for
 
-_DOWN_PATHS = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_LOST, CONTROLLER_LOST, ALL_PATHS_FAILED, NO_PATHS, IO_HANGS, FLAPPING})
+DOWN_PATHS = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_LOST, CONTROLLER_LOST, ALL_PATHS_FAILED, NO_PATHS, IO_HANGS, FLAPPING})
 _NEEDS_ITS_OWN_STEP = OVERRULES_PATHS | RISKS_DATA | {SUSPENDED}
 _FITS_FLAPPING = ("", Reason.NO_LINK, Reason.ROUTER_SILENT, Reason.PORTAL_SILENT, Reason.LEFT_FABRIC)
 """The reasons that a loose cable produces. Until they last, they would only hide that the failure repeats."""
@@ -57,10 +57,10 @@ def _is_about_down_paths(group: Group) -> bool:
     if any(item.code in _NEEDS_ITS_OWN_STEP for item in group.findings):
         return False
     if outage is None:
-        return all(lead.code in _DOWN_PATHS and _has_usual_hint(lead) for lead in group.leads)
+        return all(lead.code in DOWN_PATHS and _has_usual_hint(lead) for lead in group.leads)
     if outage.parts:
         return outage.flapping or not outage.sick
-    return all(_has_usual_hint(item) for item in group.findings if item.code in _DOWN_PATHS)
+    return all(_has_usual_hint(item) for item in group.findings if item.code in DOWN_PATHS)
 
 
 def _has_usual_hint(item: Finding) -> bool:

@@ -120,6 +120,9 @@ def test_no_interface_suspects_a_cable_that_the_evidence_rules_out():
             problem = only_problem(night)
             assert problem["reason"] == reason
             assert "cable" not in night.cluster.run("status", problem["id"], check=False).stdout
+            for route in (f"/v1/luns/{problem['ids'][0]}", "/v1/doctor"):
+                hints = [item["hint"] for item in night.cluster.get(route, on="n2")["findings"]]
+                assert problem["hint"] in hints and "cable" not in str(hints), route
             night.restore()
 
 
