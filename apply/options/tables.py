@@ -31,7 +31,7 @@ _DEFAULTS_META = option_table(
         "learn-window",
         Integer(0, 604800, unit="seconds"),
         "600",
-        "how long a path must be usable before it becomes an expected path; 0 means immediately",
+        "how long a path must be usable before it is expected; 0 means immediately, and also turns off the grace period after a boot",
         rendered=False,
     ),
     Option(
