@@ -106,6 +106,11 @@ nav:
       - internals/architecture.md
       - internals/protocol.md
       - internals/health.md
+      - internals/hosts.md
+      - internals/san.md
+      - internals/audit.md
+      - internals/security.md
+      - internals/formats.md
       - internals/glossary.md
       - internals/limits.md
       - internals/benchmarks.md

@@ -124,7 +124,7 @@ def test_documented_settings_exist() -> None:
 
 def test_formats_are_the_newest() -> None:
     """The table of stored formats lists the newest version of each format that has golden files."""
-    page = (ROOT / "docs/reference/compatibility.md").read_text()
+    page = (ROOT / "docs/internals/formats.md").read_text()
     table = dict(re.findall(r"^\| (\w+)[^|]*\| ([\d.]+) \| `[0-9a-f.`, ]+` \|$", page, re.MULTILINE))
     newest: dict[str, str] = {}
     for folder in sorted((ROOT / "tests/data/golden").glob("*-*")):
