@@ -1,17 +1,16 @@
 """Faults and changes of LUNs in the SAN of a running demo."""
 
-import fcntl
-import os
 import sys
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from agent.cli.client import AgentClient
 from agent.cli.errors import AgentUnreachable
+from agent.demo.directory import locked
 from agent.demo.nodes import START_SECONDS, NotReached, wait_for
 from agent.demo.san import SimulatedSan
 from store.errors import PathmeshError, UsageError
@@ -25,7 +24,7 @@ REFRESH_SECONDS = 10.0
 def change_san(directory: Path, action: str, parts: Sequence[str]) -> list[str]:
     """Perform an action, wait until the running agents have seen it, and return the lines of the result. Raises PathmeshError."""
     try:
-        with _locked(directory):
+        with locked(directory):
             san = SimulatedSan.load(directory)
             parts = [_spelled_as_known(san, part) for part in parts]
             result = _change(san, action, parts)
@@ -55,16 +54,6 @@ def _refresh(client: AgentClient) -> bool:
     with suppress(AgentUnreachable):
         client.get("/v1/audit", {"refresh": "1"})
     return time.monotonic() - began < REFRESH_SECONDS
-
-
-@contextmanager
-def _locked(directory: Path) -> Iterator[None]:
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(descriptor)
 
 
 def _pause_moving_ports(san: SimulatedSan, failed: Sequence[str]) -> None:

@@ -40,11 +40,13 @@ def demo(ctx: click.Context, setup: str, nodes: int, chosen: Path | None, keep: 
     from agent.demo.directory import demo_directory
     from agent.demo.nodes import NotReached
     from agent.demo.run import invalid_option, run_demo
+    from agent.demo.stop_signals import record_stop_signals
 
     if message := invalid_option(setup, nodes):
         raise CliUsageError(message, ctx)
     # The nodes start as this process did. The program in PATH may belong to another installation.
     program = (sys.executable, *sys.orig_argv[1 : len(sys.orig_argv) - len(sys.argv) + 1])
+    record_stop_signals()
     try:
         with demo_directory(chosen, nodes, keep=keep) as directory:
             run_demo(directory, nodes, setup, program)

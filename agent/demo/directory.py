@@ -1,5 +1,6 @@
 """The directory that contains all files of a demo."""
 
+import fcntl
 import os
 import shutil
 import stat
@@ -36,14 +37,26 @@ def demo_directory(chosen: Path | None, nodes: int, *, keep: bool) -> Iterator[P
             path.mkdir(0o700)  # fails for the second of two demos that start together
         yield directory
         if not keep:
-            for path in node_directories:
-                shutil.rmtree(path, ignore_errors=True)
-            for name in (STATE_FILE, MARKER):
-                (directory / name).unlink(missing_ok=True)
+            with suppress(FileNotFoundError), locked(directory):
+                for path in node_directories:
+                    shutil.rmtree(path, ignore_errors=True)
+                for name in (STATE_FILE, MARKER):
+                    (directory / name).unlink(missing_ok=True)
     finally:
         if is_new:
             with suppress(OSError):
                 directory.rmdir()
+
+
+@contextmanager
+def locked(directory: Path) -> Iterator[None]:
+    """Exclude other processes that change or remove the files of the demo's SAN."""
+    descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def _check_path(directory: Path) -> None:

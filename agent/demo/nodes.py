@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
 from agent.cli.client import AgentClient
+from agent.demo.stop_signals import raise_if_stop_requested
 from store.errors import PathmeshError
 from store.shell import shell_command
 
@@ -27,10 +28,11 @@ class NotReached(AssertionError):
 def wait_for(what: str, look: Callable[[], _Found], seconds: float = 20.0, every: float = 0.05) -> _Found:
     """Poll `look` until it returns a truthy value, and return that value.
 
-    Raises NotReached after `seconds`, with the last result or error in the message.
+    Raises NotReached after `seconds`, with the last result or error in the message. Raises KeyboardInterrupt if the demo is ended.
     """
     deadline = time.monotonic() + seconds
     while True:
+        raise_if_stop_requested()
         try:
             result = look()
             last_result: object = result
@@ -131,6 +133,7 @@ class Node:
         self, *arguments: str, check: bool = True, seconds: float = 60.0, stdin: str | None = None
     ) -> "subprocess.CompletedProcess[str]":
         """Run a pathmesh command against this node."""
+        raise_if_stop_requested()
         command = [*self.launcher.program, "--config", str(self.directory / "pathmesh.toml"), "--socket", str(self.socket), *arguments]
         result = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=seconds, env=self.launcher.environment)
         if check and result.returncode:

@@ -5,8 +5,9 @@ import os
 import signal
 import socket
 import sys
+import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -16,10 +17,11 @@ from agent.demo.ports import free_ports
 from agent.demo.sample import add_luns, label_ports
 from agent.demo.san import SimulatedSan
 from agent.demo.setups.catalogue import SAS_PORTS_PER_CONTROLLER, SETUPS
+from agent.demo.stop_signals import is_stop_requested
 from store.shell import shell_command
 
 MAX_NODES = 32
-_STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_SIGNAL_CHECK_SECONDS = 0.2
 _PR_SET_PDEATHSIG = 1
 _AGENT_VARIABLES = ("PATHMESH_", "NOTIFY_SOCKET")
 """The prefixes of the environment variables that are meant for a real agent."""
@@ -64,23 +66,15 @@ def prepare_cluster(san: SimulatedSan, program: tuple[str, ...]) -> Cluster:
 
 @contextmanager
 def until_interrupted(cluster: Cluster) -> Iterator[None]:
-    """Leave the block at the first stop signal, and always stop the cluster. Further signals do not interrupt the cleanup."""
-    stopping = False
-
-    def interrupt(*_: object) -> None:
-        nonlocal stopping
-        if not stopping:
-            stopping = True
-            raise KeyboardInterrupt
-
+    """Leave the block after a stop signal, and always stop the cluster. The caller must have called `record_stop_signals`."""
     try:
-        with suppress(KeyboardInterrupt):
-            for number in _STOP_SIGNALS:
-                signal.signal(number, interrupt)
-            print(f"starting {len(cluster.nodes)} nodes in {cluster.nodes[0].directory.parent} …", file=sys.stderr, flush=True)
-            yield
+        print(f"starting {len(cluster.nodes)} nodes in {cluster.nodes[0].directory.parent} …", file=sys.stderr, flush=True)
+        yield
+    except (KeyboardInterrupt, Exception):
+        # A terminal signals the children too, so a step can fail before the demo checks for the signal.
+        if not is_stop_requested():
+            raise
     finally:
-        stopping = True
         cluster.stop()
 
 
@@ -89,8 +83,8 @@ def announce_and_wait(cluster: Cluster, hints: str) -> None:
     link = cluster.nodes[0].run("web-login", "--quiet").stdout.strip()
     print(f"\nOpen the web page with this one-time link:\n  {link}\n\nTry these commands in another terminal:\n{hints}")
     print("\nThe demo is running. Ctrl-C ends it.", flush=True)
-    while True:
-        signal.pause()
+    while not is_stop_requested():
+        time.sleep(_SIGNAL_CHECK_SECONDS)
 
 
 _SAMPLE_HINTS = """\

@@ -8,6 +8,7 @@ from pathlib import Path
 from agent.demo.directory import demo_directory
 from agent.demo.run import announce_and_wait, invalid_option, run_demo, until_interrupted
 from agent.demo.setups.catalogue import SETUPS
+from agent.demo.stop_signals import record_stop_signals
 from scripts.cluster.nodes import PATHMESH, Cluster, running
 from scripts.cluster.scenario import Scenario, load_sample, write_sample_luns
 from store.errors import PathmeshError
@@ -36,6 +37,8 @@ def main() -> int:
         parser.error("--check needs at least 3 nodes")
     if message := invalid_option(args.san or "", args.nodes):
         parser.error(message)
+    if not args.check:
+        record_stop_signals()
     try:
         with demo_directory(args.dir, args.nodes, keep=args.keep) as directory:
             if args.san is not None:
