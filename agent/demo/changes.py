@@ -19,6 +19,9 @@ TAKEOVER_SECONDS = 3.0
 """How long the ports of a failed controller are silent before they move to its partner."""
 REFRESH_SECONDS = 10.0
 """How long an agent waits for new polls of all nodes. A response that takes this long may lack one of them."""
+_SLOW_REPORTED = "Pathmesh reports paths that have been slow for a minute. Run `pathmesh --demo status --watch` to see it."
+_SLOW_UNREPORTED = "Pathmesh will not report this. It compares the paths of a SCSI LUN that carry I/O, and none is slower than another."
+_SLOW_ENDS = "A report of slow paths ends after they have been fast for a minute."
 
 
 def change_san(directory: Path, action: str, parts: Sequence[str]) -> list[str]:
@@ -79,8 +82,27 @@ def _change(san: SimulatedSan, action: str, parts: Sequence[str]) -> str:
         for lun in parts:
             san.unmap(lun)
         return f"unmapped {', '.join(parts)}"
+    if action == "slow":
+        san.slow(*parts)
+        return f"slow: {', '.join(san.slowed)}\n{_SLOW_REPORTED if san.has_uneven_latency() else _SLOW_UNREPORTED}"
     if action == "restore":
-        san.restore(*parts)
-    else:
-        san.fail(*parts, vanish=action == "remove")
+        return _restore(san, parts)
+    san.fail(*parts, vanish=action == "remove")
+    return _down_line(san)
+
+
+def _restore(san: SimulatedSan, parts: Sequence[str]) -> str:
+    """End the faults of these parts, and return the text that lists the remaining ones."""
+    was_uneven = san.has_uneven_latency()
+    san.reset(*parts)
+    lines = [_down_line(san)]
+    for title, names in (("slow", san.slowed), ("unmapped", san.unmapped)):
+        if names:
+            lines.append(f"{title}: {', '.join(names)}")
+    if was_uneven and not san.has_uneven_latency():
+        lines.append(_SLOW_ENDS)
+    return "\n".join(lines)
+
+
+def _down_line(san: SimulatedSan) -> str:
     return f"down: {', '.join(san.faults) or 'nothing'}"

@@ -77,7 +77,8 @@ def _add_action(action: str, summary: str, metavar: str, example: str) -> None:
 
 _add_action("fail", "Fail a port, controller, fabric or LUN.", "PART...", "CT0.FC0")
 _add_action("remove", "Remove a part's paths, as after dev_loss_tmo.", "PART...", "n2+CT0")
-_add_action("restore", "Restore the given parts, or all parts.", "[PART]...", "")
+_add_action("slow", "Make the paths through a part slow.", "PART...", "CT1.FC1")
+_add_action("restore", "Undo fail, remove, slow and unmap for the given parts, or for all.", "[PART]...", "")
 _add_action("export", "Create a LUN on the array.", "", "")
 _add_action("grow", "Double the size of a LUN on the array.", "LUN...", "vm-01")
 _add_action("unmap", "Remove a LUN on the array.", "LUN...", "vm-01")

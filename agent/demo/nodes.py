@@ -206,17 +206,23 @@ class Cluster:
     def __init__(self, nodes: Sequence[Node]) -> None:
         self.nodes = nodes
 
-    def start(self, *, hosts: bool = True) -> None:
-        """Start all hosts and agents. The first node creates the cluster, and the others join it with a token."""
+    def start(self, *, hosts: bool = True, progress: Callable[[str], None] = lambda _: None) -> None:
+        """Start all hosts and agents. The first node creates the cluster, and the others join it with a token.
+
+        `progress` is called with a description before each step.
+        """
         if hosts:
             for node in self.nodes:
+                progress(f"starting the simulated host of {node.name}")
                 node.start_host()
         first = self.nodes[0]
+        progress(f"creating the cluster on {first.name}")
         first.run("init", "--cluster", "demo")
         first.start_agent()
         if len(self.nodes) > 1:
             token = first.run("token", "create", "--uses", str(len(self.nodes) - 1), "--role", "admin").stdout
             for node in self.nodes[1:]:
+                progress(f"joining {node.name}")
                 node.run("join", "-", stdin=token)
                 node.start_agent(wait=False)
             for node in self.nodes[1:]:

@@ -25,6 +25,8 @@ _SIGNAL_CHECK_SECONDS = 0.2
 _PR_SET_PDEATHSIG = 1
 _AGENT_VARIABLES = ("PATHMESH_", "NOTIFY_SOCKET")
 """The prefixes of the environment variables that are meant for a real agent."""
+_SETTINGS = {"multipath": {"flap_failures": 10}}
+"""People fail the same parts again and again in a demo. By default, the third time would leave them flapping for ten minutes."""
 
 
 def invalid_option(setup: str, nodes: int) -> str:
@@ -40,11 +42,17 @@ def run_demo(directory: Path, nodes: int, setup: str, program: tuple[str, ...]) 
     san = SimulatedSan(directory, nodes, guests=True, iops=50, setup=setup)
     cluster = prepare_cluster(san, program)
     with until_interrupted(cluster), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as marker:
-        cluster.start()
+        cluster.start(progress=_show_step)
+        _show_step(f"adding {san.luns} LUNs")
         add_luns(cluster, san)
+        _show_step("labelling the ports")
         label_ports(cluster, san)
         marker.bind(str(directory / MARKER))
         announce_and_wait(cluster, _setup_hints(san) if setup else _SAMPLE_HINTS)
+
+
+def _show_step(step: str) -> None:
+    print(f"  {step}", file=sys.stderr, flush=True)
 
 
 def prepare_cluster(san: SimulatedSan, program: tuple[str, ...]) -> Cluster:
@@ -55,12 +63,13 @@ def prepare_cluster(san: SimulatedSan, program: tuple[str, ...]) -> Cluster:
     nodes = []
     for name in san.node_names:
         listen, join, web = free_ports(3)
-        node = Node(name, san.directory / name, (listen, listen, join), web_port=web, launcher=launcher)
+        node = Node(name, san.directory / name, (listen, listen, join), _SETTINGS, web_port=web, launcher=launcher)
         node.prepare()
         # A host with its own sysfs reads none of this machine's devices (see `HostAccess`).
         Path(f"{node.host_socket}.sys/block").mkdir(parents=True)
         nodes.append(node)
     san.write()
+    san.write_device_table()
     return Cluster(nodes)
 
 
@@ -91,6 +100,7 @@ _SAMPLE_HINTS = """\
   pathmesh demo fail CT0.FC0            # an array port; or CT0, A, n1-hba0
   pathmesh --demo status                # shows the cause
   pathmesh --demo san ok-to-stop CT1    # paths count after a minute
+  pathmesh demo slow CT1.FC1            # reported after a minute
   pathmesh demo restore
   pathmesh --demo web-login             # prints another link"""
 

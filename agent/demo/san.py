@@ -20,6 +20,7 @@ from agent.demo.setups.wiring import Link, Pool, Port, Wiring
 STATE_FILE = "san.json"
 RAW_LUN, RAW_LUN_INDEX = "raw-01", 199
 """The LUN of the guest on a raw path (`Wiring.raw_guest`). It is not part of the cluster's configuration."""
+SLOW_MS = 200
 
 
 @dataclass
@@ -44,6 +45,8 @@ class SimulatedSan:
     """The parts whose links never existed, such as `n3+CT1`."""
     faults: dict[str, bool] = field(default_factory=dict)
     """The parts and LUNs that are down. The value is True if the kernel has removed their paths."""
+    slowed: list[str] = field(default_factory=list)
+    """The parts and LUNs whose paths work, but take `SLOW_MS` for each request."""
     sizes: dict[str, int] = field(default_factory=dict)
     """The size in bytes of each LUN that the array has grown. A host sees it after a rescan."""
     exported: int = 0
@@ -104,12 +107,43 @@ class SimulatedSan:
         self.faults |= dict.fromkeys(parts, vanish)
 
     def restore(self, *parts: str) -> None:
-        """Undo `fail` for these parts, or for all parts if none is given. Raises ValueError for a part that was not failed."""
+        """Undo only `fail` for these parts, or for all parts if none is given. Raises ValueError for a part that was not failed."""
         self._check(parts)
         for part in parts:
             if part not in self.faults:
                 raise ValueError(f"{part} was not failed (failed parts: {', '.join(self.faults) or 'none'})")
         self.faults = {part: vanish for part, vanish in self.faults.items() if parts and part not in parts}
+
+    def slow(self, *parts: str) -> None:
+        """Make the paths of these parts or LUNs slow."""
+        self._check(parts)
+        self.slowed = list(dict.fromkeys((*self.slowed, *parts)))
+
+    def reset(self, *parts: str) -> None:
+        """Undo `fail`, `slow` and `unmap` for these parts, or for all if none is given. Raises ValueError for a part without a fault."""
+        self._check(parts)
+        faulty = list(dict.fromkeys((*self.faults, *self.slowed, *self.unmapped)))
+        for part in parts:
+            if part not in faulty:
+                raise ValueError(f"{part} has no fault (parts with a fault: {', '.join(faulty) or 'none'})")
+        restored = parts or faulty
+        self.faults = {part: vanish for part, vanish in self.faults.items() if part not in restored}
+        self.slowed = [part for part in self.slowed if part not in restored]
+        self.unmapped = [lun for lun in self.unmapped if lun not in restored]
+
+    def has_uneven_latency(self) -> bool:
+        """Return whether some host sends I/O to one LUN over both a slow and a fast path."""
+        if self.wiring.transport == "nvme":  # namespaces have no simulated I/O
+            return False
+        for node in self.node_names:
+            working = [link for link, state in self._link_states(node).items() if state == "ready"]
+            for index, lun in enumerate(self.wwids):
+                if lun in self.faults or lun in self.unmapped:
+                    continue
+                busy = [link for link in working if link.array in self.pool(index).ports and self._is_optimized(link, index)]
+                if {self._is_slow(link, lun) for link in busy} == {True, False}:
+                    return True
+        return False
 
     def grow(self, lun: str) -> int:
         """Double the size of a LUN on the array, and return the new size in bytes."""
@@ -124,7 +158,8 @@ class SimulatedSan:
     def unmap(self, lun: str) -> None:
         """Remove a LUN on the array, without telling the hosts."""
         self._index(lun)
-        self.unmapped.append(lun)
+        if lun not in self.unmapped:
+            self.unmapped.append(lun)
 
     def _index(self, lun: str) -> int:
         if lun not in self.wwids:
@@ -145,6 +180,18 @@ class SimulatedSan:
             allow_list = self.directory / node / "etc" / "wwids"
             if self.wiring.local_disks and not allow_list.exists():
                 allow_list.write_text(f"/{raid_wwid(node)}/\n")
+
+    def write_device_table(self) -> None:
+        """Give each host a multipath.conf that groups the arrays' paths by priority, as the table built into multipathd does.
+
+        The simulated multipathd has no such table. It would put each path into a group of its own, where no path can be found slow.
+        """
+        text = "devices {\n"
+        for vendor, product in sorted({(pool.vendor, pool.product) for pool in self.wiring.pools}):
+            options = (f'vendor "{vendor}"', f'product "{product}"', "path_grouping_policy group_by_prio", "failback immediate")
+            text += "\tdevice {\n" + "".join(f"\t\t{option}\n" for option in options) + "\t}\n"
+        for node in self.node_names:
+            (self.directory / node / "etc" / "multipath.conf").write_text(text + "}\n")
 
     def lun_file(self, node: str) -> str:
         """Return the content of a node's LUN file."""
@@ -185,8 +232,6 @@ class SimulatedSan:
 
     def _paths(self, lun: str, index: int, links: Mapping[Link, str]) -> Iterator[str]:
         pool, transport = self.pool(index), self.wiring.transport
-        # If the owners of a LUN are down, the other controllers take it over.
-        owners = [owner for owner in pool.optimized if self._state([owner, self.wiring.array_of(owner)]) == "ready"]
         for number, (link, link_state) in enumerate(links.items()):
             states = (link_state, self._state([lun]))
             if "removed" in states or link.array not in pool.ports:
@@ -198,10 +243,20 @@ class SimulatedSan:
                 yield f'fault = "{"unreachable" if link_state == "failed" else "lun-refused"}"'
             yield f'hcil = "{scsi_host}:0:{number}:{index + 1}"'
             yield from path_end_lines(transport, link, lun)
-            if owners and link.array.owner not in owners:
+            if not self._is_optimized(link, index):
                 yield "prio = 10"
             elif self.iops:
                 yield f"iops = {self.iops}"
+            if self._is_slow(link, lun):
+                yield f"latency_ms = {SLOW_MS}"
+
+    def _is_optimized(self, link: Link, index: int) -> bool:
+        # If the owners of a LUN are down, the other controllers take it over.
+        owners = [owner for owner in self.pool(index).optimized if self._state([owner, self.wiring.array_of(owner)]) == "ready"]
+        return not owners or link.array.owner in owners
+
+    def _is_slow(self, link: Link, lun: str) -> bool:
+        return any(part in (lun, self.wiring.array_of(link.array.owner)) or link.uses(part) for part in self.slowed)
 
     def _write_namespaces(self, node: str) -> None:
         """Show the LUNs as NVMe namespaces. An NVMe array announces its changes, so they need no rescan."""

@@ -16,8 +16,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="scripts/san", description="Change the simulated SAN of `scripts/demo --san`.")
     parser.add_argument(
         "action",
-        choices=("fail", "remove", "restore", "export", "grow", "unmap"),
-        help="`fail` leaves the paths listed as failed, and `remove` deletes them. `restore` without a part restores all parts. "
+        choices=("fail", "remove", "slow", "restore", "export", "grow", "unmap"),
+        help="`fail` leaves the paths listed as failed, and `remove` deletes them. `slow` delays their I/O. "
+        "`restore` undoes these and `unmap`, for all parts if none is given. "
         "On the array, `export` creates a LUN, `grow` doubles the size of a LUN, and `unmap` removes a LUN.",
     )
     parser.add_argument(

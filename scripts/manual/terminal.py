@@ -57,7 +57,10 @@ class Terminals:
             process.communicate()
 
     def _start_demo(self, command: str) -> tuple[int, str]:
+        """Start the demo, unless an earlier page has done so, and return what its terminal shows."""
         screen = self._directory / "demo-screen"
+        if self._demo is not None:
+            return self._demo.poll() or 0, screen.read_text()
         with screen.open("wb") as file:
             demo = self._demo = subprocess.Popen(
                 ["bash", "-c", f"exec {command}"], stdout=file, stderr=file, cwd=ROOT, env=self._environment, process_group=0

@@ -139,3 +139,11 @@ def test_the_pages_on_the_demo_work() -> None:
         for page in ON_THE_SAN_DEMO:
             run_page(ROOT / page, terminals.run)
         assert terminals.interrupt_demo() == 0
+
+
+@pytest.mark.slow
+def test_the_tour_works_after_the_examples_of_the_readme() -> None:
+    with tempfile.TemporaryDirectory() as directory, contextlib.closing(Terminals(Path(directory))) as terminals:
+        run_page(ROOT / "README.md", terminals.run)
+        run_page(ROOT / TOUR, terminals.run, retry_seconds=0)
+        assert terminals.interrupt_demo() == 0

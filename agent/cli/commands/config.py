@@ -76,7 +76,7 @@ def show(console: Console, raw: bool) -> None:
     if raw:
         console.text(text)
         return
-    console.text(_problem_comments(console.get(CONFIG_ROUTE)) + text)
+    console.text(console.pastable(_problem_comments(console.get(CONFIG_ROUTE))) + text)
     if not text:
         console.info("the configuration is empty")
 

@@ -70,7 +70,7 @@ class Console:
 
     def pastable(self, text: str) -> str:
         """With --demo, add that option to the commands in a text, so that a pasted hint does not reach a real agent."""
-        return re.sub(r"(?<![^\s`'])pathmesh(?= (?!demo)[a-z]|$)", "pathmesh --demo", text) if self.demo else text
+        return re.sub(r"(?<![^\s`'>])pathmesh(?= (?!demo\b)[a-z]|$)", "pathmesh --demo", text) if self.demo else text
 
     def client(self, timeout: float = DEFAULT_TIMEOUT_SECONDS) -> AgentClient:
         """Return a client for the agent. `timeout` (seconds) applies unless --timeout was given."""

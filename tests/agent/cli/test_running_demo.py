@@ -1,6 +1,7 @@
 """The option --demo, and how the running demo is found. The fake agent plays the host's real agent."""
 
 import os
+import re
 import socket
 import tempfile
 from contextlib import ExitStack
@@ -12,6 +13,8 @@ from agent.cli import running_demo
 from agent.cli.errors import AgentUnreachable
 from agent.cli.running_demo import DIRECTORY_VARIABLE, find_demo
 from agent.cli.terminal.console import Console
+from store.codes.table import CONDITIONS
+from tests.agent.features.incidents.night import running_night
 
 
 @pytest.fixture
@@ -85,6 +88,24 @@ def test_hints_stay_in_the_demo(capsys):
     output = capsys.readouterr()
     assert output.out == "Run `pathmesh --demo lun rm a` or `pathmesh demo`, see /etc/pathmesh for more\n"
     assert "`pathmesh --demo apply`" in output.err
+
+
+def test_the_hint_of_every_code_stays_in_the_demo():
+    console = Console()
+    console.demo = True
+    hints = " ".join(console.pastable(entry.hint) for entry in CONDITIONS.values())
+    assert "`pathmesh --demo " in hints and not re.findall(r"(?:`|&& |\| )pathmesh (?!--demo)[^`]*", hints)
+
+
+def test_hints_in_documents_stay_in_the_demo(run, tmp_path, monkeypatch):
+    with running_night() as night:
+        night.cluster.run("lun", "set", "vm-01", "reservation-key=0x1", "comment=see pathmesh status")
+        night.fail("CT0.FC0")
+        monkeypatch.setattr(Console, "_socket_path", lambda _: str(night.cluster.directory / "n1/api.sock"))
+        config = run("--demo", "config", "show").stdout
+        run("--demo", "audit", "--html", str(tmp_path / "audit.html"))
+    assert "`pathmesh --demo lun set vm-01" in config and "see pathmesh status" in config
+    assert set(re.findall(r"<code>pathmesh (\S+)", (tmp_path / "audit.html").read_text())) == {"--demo"}
 
 
 def test_suggestions_stay_in_the_demo(new_demo, run):

@@ -7,12 +7,15 @@ from pathlib import Path
 import pytest
 
 from agent.demo import changes
+from agent.demo.sample import configure
 from agent.demo.san import SimulatedSan
 from agent.demo.setups.catalogue import SETUPS
 from apply.health.nvme.sysfs import NvmeSysfs
 from apply.host.simulated_sysfs import SimulatedSysfs
 from apply.simulated.lun_file import parse_luns
 from scripts.cluster import demo, san_faults
+from store.errors import UsageError
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
 
 MANUAL = Path(__file__).parents[3] / "docs/reference/demo-setups.md"
 
@@ -81,6 +84,61 @@ def test_moving_ports_fail_and_then_return(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "argv", ["san", "fail", "node1", "--dir", str(tmp_path)])
     assert san_faults.main() == 0
     assert (during_takeover, working_paths(tmp_path)) == ([2], 4)
+
+
+def test_restore_undoes_every_fault_of_a_part_or_of_all(tmp_path):
+    healthy = written(tmp_path, "pure-fc").lun_file("n1")
+    for action, part in (("fail", "CT0"), ("slow", "CT0"), ("slow", "A"), ("unmap", "vm-01"), ("unmap", "vm-01"), ("unmap", "vm-02")):
+        changes.change_san(tmp_path, action, [part])
+    assert changes.change_san(tmp_path, "restore", ["CT0", "vm-02"]) == ["down: nothing", "slow: A", "unmapped: vm-01"]
+    with pytest.raises(UsageError, match=r"CT0 has no fault \(parts with a fault: A, vm-01\)"):
+        changes.change_san(tmp_path, "restore", ["CT0"])
+    assert changes.change_san(tmp_path, "restore", []) == ["down: nothing", changes._SLOW_ENDS]
+    assert (tmp_path / "n1/luns.toml").read_text() == healthy
+
+
+@pytest.mark.parametrize(
+    ("setup", "failed", "part", "is_reported"),
+    [
+        ("pure-fc", "", "n1+CT0", True),
+        ("pure-fc", "CT1", "CT0", False),
+        ("pure-fc", "", "vm-01", False),
+        ("pure-fc", "", "pure", False),
+        ("me5-iscsi", "", "A0", True),
+        ("me5-iscsi", "", "ctrl-A", False),
+        ("nvme-tcp", "", "CT0", False),
+    ],
+)
+def test_slow_says_whether_pathmesh_can_notice(tmp_path, setup, failed, part, is_reported):
+    written(tmp_path, setup, *failed.split())
+    assert changes.change_san(tmp_path, "slow", [part]) == [
+        f"slow: {part}",
+        changes._SLOW_REPORTED if is_reported else changes._SLOW_UNREPORTED,
+    ]
+
+
+@pytest.mark.slow
+def test_an_agent_reports_a_slow_port_and_an_unmapped_lun_until_they_are_restored():
+    with virtual_nodes(1) as cluster:
+        [node], san = cluster.nodes, SimulatedSan(cluster.directory, 1, 3, guests=True, iops=50)
+        san.write()
+        san.write_device_table()
+
+        def states():
+            return {lun["alias"]: (lun["state"], lun["nodes"]["n1"]["reasons"]) for lun in node.get("/v1/status")["luns"]}
+
+        with cluster.running():
+            configure(cluster.run, san)
+            cluster.wait_for("all are healthy", lambda: list(states().values()) == 3 * [("healthy", [])])
+            san.slow("CT1.FC1")
+            san.unmap("vm-03")
+            san.write()
+            cluster.wait_for("the slow paths", lambda: states()["vm-01"] == states()["vm-02"] == ("degraded", ["path-slow"]))
+            assert states()["vm-03"][0] == "failed"
+            assert any(san.wiring.port("CT1.FC1").address in problem["message"] for problem in node.get("/v1/status")["problems"])
+            san.reset()
+            san.write()
+            cluster.wait_for("no problem is left", lambda: not node.get("/v1/status")["problems"])
 
 
 def test_an_unknown_name_lists_the_setups(monkeypatch, capsys):

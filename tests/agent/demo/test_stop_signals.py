@@ -86,7 +86,7 @@ def test_a_signal_before_the_first_child_leaves_no_file(start, monkeypatch):
 
 @pytest.mark.parametrize("is_signalled", [True, False])
 def test_a_failed_step_is_an_error_unless_a_signal_explains_it(start, monkeypatch, is_signalled):
-    def fail(*_):
+    def fail(*_, **__):
         if is_signalled:
             signal.raise_signal(signal.SIGINT)
         raise nodes.NotReached("the command was interrupted")

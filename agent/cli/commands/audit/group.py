@@ -55,7 +55,7 @@ def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | No
     else:
         report = _cluster_report(console, refresh, strict=strict, inventory=html is not None)
     if html is not None:
-        _write_page(html, report)
+        _write_page(console, html, report)
     if console.output == "json":
         console.json(report)
     elif console.output == "tsv":
@@ -122,12 +122,12 @@ def _local_report(console: Console, *, strict: bool, inventory: bool) -> "AuditR
         return asyncio.run(local_report_json(settings, strict=strict, inventory=inventory))
 
 
-def _write_page(file: Path, report: "AuditReportJson") -> None:
+def _write_page(console: Console, file: Path, report: "AuditReportJson") -> None:
     from agent.cli.commands.audit.page import report_page
 
     try:
         if file.is_block_device():
             raise CliUsageError(f"{file} is a block device")
-        file.write_text(report_page(report), "utf-8", "backslashreplace")
+        file.write_text(console.pastable(report_page(report)), "utf-8", "backslashreplace")
     except OSError as error:
         raise UsageError(f"cannot write {file}: {error.strerror}", code="file-unwritable", hint="Choose a different location") from None
