@@ -267,6 +267,7 @@ LIMITS: dict[str, Limit] = {
     "dump_edits": Limit(
         5_000, "changes", "changes in the history section of a dump", "the newest are included, and `next` points to the rest"
     ),
+    "dump_incidents": Limit(1_000, "incidents", "incidents in a dump", "the newest are included, and `omitted` counts the rest"),
     "dump_maps_bytes": Limit(64 * MIB, "bytes", "the maps in a dump, which is built in memory", "further nodes are listed in `left_out`"),
     "backup_row_bytes": Limit(128 * MIB, "bytes", "a backup is written and read one row at a time", "the backup or restore is refused"),
     "person_chars": Limit(64, "characters", "the user name that is stored and shown with a change", "the name is truncated"),

@@ -3,9 +3,12 @@
 from collections.abc import Sequence
 from typing import Literal, NotRequired, TypedDict
 
+from agent.responses.audit import AuditReportJson
 from agent.responses.cells import NodeMapJson, NodeReportJson
 from agent.responses.history import EventJson, HistoryJson, RolloutJson
+from agent.responses.incidents import IncidentsJson
 from agent.responses.membership import MemberJson, ReachJson
+from agent.responses.problems import ProblemDetailsJson
 from agent.responses.san import AuditJson, SanJson
 from agent.responses.status import StatusJson
 from agent.responses.storages import StorageJson
@@ -69,6 +72,9 @@ class DumpJson(TypedDict):
     tasks: NotRequired[list[TaskJson]]
     san: NotRequired[SanJson]
     audit: NotRequired[AuditJson]
+    host_audit: NotRequired[AuditReportJson]
+    problems: NotRequired[list[ProblemDetailsJson]]
+    incidents: NotRequired[IncidentsJson]
     maps: MapsJson
     rollout: RolloutJson | None
     history: HistoryJson | None

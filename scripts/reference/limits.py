@@ -60,6 +60,7 @@ USER_LIMITS: Mapping[str, tuple[str, ...]] = {
         "changed_luns",
         "search_characters",
         "dump_edits",
+        "dump_incidents",
         "dump_maps_bytes",
     ),
     "Web page": ("web_links", "web_link_seconds", "web_sessions", "web_session_seconds"),

@@ -19,6 +19,8 @@ from agent.api.operations.san.listing import san_document
 from agent.api.requests import JsonResponse
 from agent.api.routes import Operation, QueryParam
 from agent.cluster.diagnosis.cluster import diagnose_cluster
+from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.cluster.problems.documents import problem_details_json
 from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.features.audit.san_report import audit_json
 from agent.features.tasks.report import task_reports
@@ -26,8 +28,11 @@ from agent.node import Node
 from agent.reports.own_node.doctor import doctor_findings
 from agent.reports.status import status_body
 from agent.reports.storages import storages_json
+from agent.responses.audit import AuditReportJson
 from agent.responses.dump import DumpJson, NodeVersionsJson, VersionsJson
 from agent.responses.history import HistoryJson, RolloutJson
+from agent.responses.incidents import IncidentsJson
+from agent.responses.problems import ProblemDetailsJson
 from apply.cells.multipath_map import MapDetail
 from store.codes.finding_json import FindingJson
 from store.errors import UnavailableError, UsageError
@@ -75,6 +80,29 @@ async def _maps(node: Node) -> dict[str, Any]:
         nodes.append(msgspec.Raw(text))
         size += len(text)
     return {"nodes": nodes, "left_out": left_out}
+
+
+async def _host_audit(node: Node) -> AuditReportJson:
+    """Return the audit of the facts that the nodes last reported. A refresh would wait for other nodes."""
+    from agent.features.audit.report.cluster import audit_report_json
+
+    return await audit_report_json(node.problems, node.host, node.identity.cluster_name, refresh=False)
+
+
+async def _problems(node: Node) -> list[ProblemDetailsJson]:
+    """Return each problem in full. Yields to the event loop between problems."""
+    problems = []
+    for problem in problem_list(await node.problems.copy()).problems:
+        await asyncio.sleep(0)
+        await node.view.matrix.refresh_in_batches()
+        problems.append(problem_details_json(problem, node.problems))
+    return problems
+
+
+async def _incidents(node: Node) -> IncidentsJson:
+    from agent.features.incidents.query import Query, list_incidents
+
+    return await list_incidents(node.incidents, Query(), limit("dump_incidents"))
 
 
 async def _events(node: Node) -> list[msgspec.Raw]:
@@ -139,6 +167,9 @@ _SECTIONS: dict[str, Callable[[Node], Any]] = {
     "tasks": lambda node: task_reports(node.view),
     "san": san_document,
     "audit": lambda node: audit_json(node.view),
+    "host_audit": _host_audit,
+    "problems": _problems,
+    "incidents": _incidents,
     "maps": _maps,
     "rollout": _rollout,
     "history": _history,

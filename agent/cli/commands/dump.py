@@ -13,6 +13,9 @@ from store.errors import UsageError
 from store.shell import shell_command
 
 DUMP_TIMEOUT_SECONDS = 120.0
+_NEWEST_SECTION = b'"host_audit":'
+"""Searching the encoded dump for this key saves parsing it. Inside a JSON string, the quotes would be escaped."""
+_OLDER_AGENT = "The running agent is older than this command, so the dump has fewer sections. Restart the agent to get all sections."
 
 
 @click.command(cls=Command)
@@ -21,15 +24,15 @@ DUMP_TIMEOUT_SECONDS = 120.0
 def dump(console: Console, sections: tuple[str, ...]) -> None:
     """Print the agent's complete state as JSON.
 
-    Use the output in scripts or attach it to a support request. It contains the status, configuration, maps, storages, events, history,
-    rollout state, connectivity, problems and versions. It contains no keys, tokens or passwords.
+    Use the output in scripts or attach it to a support request. It contains the status, problems, audit, incidents, configuration, maps,
+    storages, events, history, rollout state, connectivity and versions. It contains no keys, tokens or passwords.
 
     \b
     Examples:
       pathmesh dump > support.json
       pathmesh dump --section status --section members
     """
-    response = _fetch_dump(console, ",".join(sections) if sections else "all")
+    response = _fetch_dump(console, sections)
     if not sections:
         console.json_bytes(response)
         return
@@ -40,18 +43,29 @@ def dump(console: Console, sections: tuple[str, ...]) -> None:
     console.json({section: body[section] for section in (*sections, "unavailable") if section in body})
 
 
-def _fetch_dump(console: Console, sections: str) -> Response:
-    """Request these sections. An older agent rejects the `sections` parameter and is asked for its default dump instead."""
+def _fetch_dump(console: Console, sections: tuple[str, ...]) -> Response:
+    """Request these sections, or all. An older agent lacks some, or rejects the parameter and is asked for its default dump instead."""
     client = console.client(DUMP_TIMEOUT_SECONDS)
     try:
-        return client.request("GET", "/v1/dump", query={"sections": sections})
+        response = client.request("GET", "/v1/dump", query={"sections": ",".join(sections) if sections else "all"})
     except ApiError as error:
         if error.code == "not-found":
+            if _are_sections_of_this_version(sections):
+                console.info(_OLDER_AGENT)
             raise CliUsageError(error.message) from None
         if error.code != "malformed":
             raise
-    console.info("The running agent is older than this command, so the dump has fewer sections. Restart the agent to get all sections.")
-    return client.request("GET", "/v1/dump")
+        console.info(_OLDER_AGENT)
+        return client.request("GET", "/v1/dump")
+    if not sections and _NEWEST_SECTION not in response.body:
+        console.info(_OLDER_AGENT)
+    return response
+
+
+def _are_sections_of_this_version(names: tuple[str, ...]) -> bool:
+    from agent.responses.dump import DumpJson
+
+    return set(names) <= DumpJson.__annotations__.keys() - {"unavailable"}
 
 
 @click.command(cls=Command)

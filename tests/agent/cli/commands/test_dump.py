@@ -1,4 +1,4 @@
-"""`pathmesh record`, which either creates a new file readable only by its owner or leaves no file."""
+"""`pathmesh dump` with an older agent, and `pathmesh record`, which creates a new file readable only by its owner or no file."""
 
 import errno
 import json
@@ -10,7 +10,27 @@ from typing import Any
 import pytest
 from click.testing import Result
 
+from agent.api.operations import dump
+from tests.agent.features.incidents.night import running_night
+
 Run = Callable[..., Result]
+
+
+def test_the_sections_that_an_older_agent_lacks_are_explained(monkeypatch: pytest.MonkeyPatch) -> None:
+    with running_night(nodes=1) as night:
+
+        def outcome(*options: str) -> tuple[int, bool]:
+            result = night.cluster.run("dump", *options, check=False)
+            return result.returncode, "agent is older" in result.stderr
+
+        night.cluster.run("lun", "set", "vm-01", 'comment="host_audit": 1')
+        assert outcome() == outcome("--section", "incidents") == (0, False)
+        for name in ("host_audit", "problems", "incidents"):
+            monkeypatch.delitem(dump._SECTIONS, name)
+        assert outcome() == (0, True)
+        assert outcome("--section", "incidents") == (2, True)
+        assert outcome("--section", "audit") == (0, False)
+        assert outcome("--section", "incident") == (2, False)
 
 
 @pytest.fixture

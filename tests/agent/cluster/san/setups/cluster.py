@@ -24,6 +24,7 @@ from agent.cli.client import AgentClient, _ResponseReader
 from agent.cli.root import root
 from agent.main import open_agent
 from apply.simulated.server import serve_simulated_host
+from gossip.wire.zeromq import TransportCounters
 from scripts.cluster.seed_database import seed_database
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.database.sqlite import Database
@@ -67,7 +68,9 @@ class VirtualCluster:
 
             def open_transport(keys: Any, listen: str, allowed: Any, sink: Any, **_: Any) -> MemoryTransport:
                 self._mesh_keys[listen] = keys.mesh_public
-                return MemoryTransport(network, keys.mesh_public, listen, allowed, sink)
+                transport = MemoryTransport(network, keys.mesh_public, listen, allowed, sink)
+                transport.counters = TransportCounters()  # for the dump
+                return transport
 
             def serve_and_receive(reader: _ResponseReader) -> bool:
                 self._loop.add_reader(reader.connection, self._loop.stop)
