@@ -2,7 +2,7 @@
 
 It implements the daemon's wire protocol and the exact output layout of multipath-tools 0.9.4. It follows that version's semantics
 for `multipath.conf`, `conf.d`, `wwids` and `bindings`, all under one directory. A TOML file describes the LUNs and paths that the
-host sees:
+host sees. docs/reference/demo-setups.md lists its fields for users. These are their defaults and exact effects:
 
     release = "0.11.1"              # the multipath-tools release whose quirks to simulate (see `releases`); default: 0.9.4, no quirks
     backports = "recheck_wwid"      # keywords of later releases that it supports anyway, separated by spaces

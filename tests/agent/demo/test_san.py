@@ -1,5 +1,6 @@
 """The simulated SANs of the demo, and the faults that `scripts/san` injects."""
 
+import re
 import sys
 import tomllib
 from pathlib import Path
@@ -12,6 +13,7 @@ from agent.demo.san import SimulatedSan
 from agent.demo.setups.catalogue import SETUPS
 from apply.health.nvme.sysfs import NvmeSysfs
 from apply.host.simulated_sysfs import SimulatedSysfs
+from apply.simulated import lun_file
 from apply.simulated.lun_file import parse_luns
 from scripts.cluster import demo, san_faults
 from store.errors import UsageError
@@ -42,6 +44,15 @@ def test_a_setup_has_the_paths_that_the_manual_lists(tmp_path, setup):
     written(tmp_path, setup)
     (row,) = [line for line in MANUAL.read_text().splitlines() if line.startswith(f"| `{setup}` |")]
     assert row.endswith(f"| {working_paths(tmp_path)} |")
+
+
+def test_the_manual_describes_the_file_of_a_simulated_host():
+    text = MANUAL.read_text()
+    [example] = re.findall(r"(?s)```toml\n(.*?)```", text)
+    [lun] = parse_luns(example.encode(), MANUAL)
+    assert [path.state.usable for path in lun.paths] == [True, False] and lun.users.guests[0].name == "db1"
+    fields = {*lun_file._LUN_FIELDS, *lun_file._PATH_FIELDS, *lun_file._GUEST_FIELDS, *lun_file._PORT_FIELDS} - {"path", "guest"}
+    assert {*fields, *lun_file.STATE_WORDS, *lun_file.FAULTS} <= set(re.findall(r"`([\w-]+)[` ]", text))
 
 
 @pytest.mark.parametrize(
