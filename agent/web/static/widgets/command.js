@@ -1,0 +1,57 @@
+// Commands as code with a copy button.
+//
+// The agent and the catalogues mark commands, settings and values with backticks. Only their texts may pass through this module. Show a
+// user's text, such as a label, a reason or a guest's name, with `isolated()` or `text()`. If a message quotes such a text, list it in
+// `literals`.
+
+import { fill, h } from "../dom.js";
+import { t } from "../strings.js";
+import { copyText } from "./copy_button.js";
+
+/** A program with an argument, or a program that is useful without one. Settings such as `no_path_retry queue` are not worth copying. */
+const COMMAND = /^(?!find_multipaths |failback |prio )[a-z][a-z\d-]*(?:[._][a-z]+fs)? [^={]|^(?:dmesg|iscsi-iname|lsblk|lvs|pvs|vgs)$/;
+
+const shownByElement = new WeakMap();
+
+/** Create a command: its text as code, and a button that copies it. The button has no text, so that a selection contains only the command. */
+export function command(line) {
+  const code = h("code", { translate: "no" }, line);
+  const copy = h("button", { type: "button", class: "copy", "aria-label": `${t("multipath.copy")}: ${line}`, title: t("multipath.copy") });
+  copy.addEventListener("click", () => copyText(line, code));
+  return h("span", { class: "command" }, code, copy);
+}
+
+/**
+ * Return the children that show `message`, with the parts between backticks as code. A part that is a command gets a copy button.
+ *
+ * Backticks inside one of the `literals` stay text, as does a backtick without a partner. Pass `copy: false` inside a link, a button or a
+ * summary, which must not contain a button.
+ */
+export function withCommands(message, { literals = [], copy = true } = {}) {
+  const words = String(message ?? "");
+  const children = [];
+  let end = 0;
+  for (const match of maskLiterals(words, literals).matchAll(/`[^`]+`/g)) {
+    const quoted = words.slice(match.index + 1, match.index + match[0].length - 1);
+    children.push(words.slice(end, match.index), copy && COMMAND.test(quoted) ? command(quoted) : h("code", { class: "quoted" }, quoted));
+    end = match.index + match[0].length;
+  }
+  return [...children, words.slice(end)].filter((child) => child !== "");
+}
+
+/** Return the text with the backticks of the literals replaced by spaces, so that all positions stay the same. */
+function maskLiterals(words, literals) {
+  let masked = words;
+  for (const literal of literals) {
+    if (literal?.includes("`")) masked = masked.split(literal).join(literal.replaceAll("`", " "));
+  }
+  return masked;
+}
+
+/** Show `message` in `element`, as `withCommands` does. An unchanged message keeps its nodes, and so the focus and the selection. */
+export function commandText(element, message, options = {}) {
+  const signature = JSON.stringify([message ?? "", options]);
+  if (shownByElement.get(element) === signature) return;
+  shownByElement.set(element, signature);
+  fill(element, withCommands(message, options));
+}
