@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
+from agent.base.demo_agent import DEMO_AGENT_VARIABLE
 from agent.cli.running_demo import MARKER
 from agent.demo.nodes import Cluster, Launcher, Node
 from agent.demo.ports import free_ports
@@ -58,6 +59,7 @@ def _show_step(step: str) -> None:
 def prepare_cluster(san: SimulatedSan, program: tuple[str, ...]) -> Cluster:
     """Write the files of all nodes."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith(_AGENT_VARIABLES)}
+    environment[DEMO_AGENT_VARIABLE] = "1"
     # The kernel ends the children even if the demo is killed (prctl(2)).
     launcher = Launcher(program, environment, partial(ctypes.CDLL(None).prctl, _PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL)))
     nodes = []

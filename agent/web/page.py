@@ -2,6 +2,7 @@
 
 import json
 
+from agent.base.demo_agent import is_demo_agent
 from agent.cluster.events.kinds import EVENT_KINDS
 from agent.web.static_files import StaticFile, load_files, make_static_file
 from store.codes.table import CONDITIONS
@@ -16,7 +17,16 @@ def page_files() -> dict[str, StaticFile]:
     """Return all files of the page, by path."""
     generated = {CODES: _codes_module(), EVENTS: _events_module()}
     icons = {name: make_static_file(".svg", text.encode()) for name, text in badge_icons().items()}
-    return {**load_files(), **icons, **{name: make_static_file(".js", text.encode()) for name, text in generated.items()}}
+    files = {**load_files(), **icons, **{name: make_static_file(".js", text.encode()) for name, text in generated.items()}}
+    if is_demo_agent():
+        files |= {name: _page_of_the_demo(file) for name, file in files.items() if name.endswith(".html")}
+    return files
+
+
+def _page_of_the_demo(page: StaticFile) -> StaticFile:
+    """Return an HTML page whose commands reach the demo. Its attribute `data-demo` tells widgets/command.js to do the same."""
+    data = page.data.replace(b"<html ", b"<html data-demo ").replace(b">pathmesh ", b">pathmesh --demo ")
+    return make_static_file(".html", data)
 
 
 def _codes_module() -> str:

@@ -9,6 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from agent.base.demo_agent import DEMO_AGENT_VARIABLE
 from agent.base.settings.file import load_settings
 from agent.base.settings.schema import effective_settings
 from agent.base.settings.value_types import is_loopback
@@ -35,7 +36,7 @@ def test_a_node_uses_nothing_of_this_machine(directory, monkeypatch):
     for name in ("NOTIFY_SOCKET", "PATHMESH_FAILPOINT"):
         monkeypatch.setenv(name, "inherited")
     [node] = prepare_cluster(SimulatedSan(directory, 1), ()).nodes
-    assert "inherited" not in node.launcher.environment.values()
+    assert "inherited" not in node.launcher.environment.values() and DEMO_AGENT_VARIABLE in node.launcher.environment
     settings = load_settings(node.directory / "pathmesh.toml")
     values = [str(value) for table in effective_settings(settings).values() for value in table.values()]
     assert all(value.startswith(str(directory)) for value in values if value.startswith(("/", "@")))

@@ -13,8 +13,15 @@ const COMMAND = /^(?!find_multipaths |failback |prio )[a-z][a-z\d-]*(?:[._][a-z]
 
 const shownByElement = new WeakMap();
 
+/** Return a command as it must be typed. On the page of a demo, a pasted command would otherwise reach the host's real agent. */
+function pastable(line) {
+  if (!document.documentElement.hasAttribute("data-demo")) return line;
+  return line.replace(/(^|&& |\| )pathmesh (?!--demo |demo\b)/g, "$1pathmesh --demo ");
+}
+
 /** Create a command: its text as code, and a button that copies it. The button has no text, so that a selection contains only the command. */
-export function command(line) {
+export function command(written) {
+  const line = pastable(written);
   const code = h("code", { translate: "no" }, line);
   const copy = h("button", { type: "button", class: "copy", "aria-label": `${t("multipath.copy")}: ${line}`, title: t("multipath.copy") });
   copy.addEventListener("click", () => copyText(line, code));
@@ -33,7 +40,7 @@ export function withCommands(message, { literals = [], copy = true } = {}) {
   let end = 0;
   for (const match of maskLiterals(words, literals).matchAll(/`[^`]+`/g)) {
     const quoted = words.slice(match.index + 1, match.index + match[0].length - 1);
-    children.push(words.slice(end, match.index), copy && COMMAND.test(quoted) ? command(quoted) : h("code", { class: "quoted" }, quoted));
+    children.push(words.slice(end, match.index), copy && COMMAND.test(quoted) ? command(quoted) : h("code", { class: "quoted" }, pastable(quoted)));
     end = match.index + match[0].length;
   }
   return [...children, words.slice(end)].filter((child) => child !== "");

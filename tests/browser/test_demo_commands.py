@@ -1,0 +1,37 @@
+"""The commands on the page of a demo. The browser gets the page's files without an agent."""
+
+from typing import Any
+from urllib.parse import urlsplit
+
+import pytest
+
+from agent.base.demo_agent import DEMO_AGENT_VARIABLE
+from agent.web.page import page_files
+
+HINT = "Run `systemctl stop pathmesh && pathmesh node take-over` or `pathmesh status`, then `pathmesh demo restore`. pathmesh is a name"
+SHOW = """async ([hint, copy]) => {
+  const { withCommands } = await import("/static/widgets/command.js");
+  return withCommands(hint, { copy }).map((child) => child.textContent ?? `${child}`).join("`");
+}"""
+
+
+@pytest.mark.parametrize("option", ["", "--demo "])
+def test_commands_reach_the_agent_that_serves_the_page(browser: Any, monkeypatch: pytest.MonkeyPatch, option: str) -> None:
+    if option:
+        monkeypatch.setenv(DEMO_AGENT_VARIABLE, "1")
+    files = page_files()
+    assert (b"<html data-demo " in files["index.html"].data) == bool(option)
+
+    def serve(route: Any) -> None:
+        file = files.get(urlsplit(route.request.url).path.removeprefix("/static/"))
+        if file is None:
+            route.fulfill(status=401, json={})
+        else:
+            route.fulfill(body=file.data, content_type=file.media_type)
+
+    with browser.new_page() as page:
+        page.route("**/*", serve)
+        page.goto("http://127.0.0.1/static/login.html")
+        assert page.wait_for_selector("#command").text_content() == f"pathmesh {option}web-login"
+        expected = HINT.replace("pathmesh node", f"pathmesh {option}node").replace("pathmesh status", f"pathmesh {option}status")
+        assert page.evaluate(SHOW, [HINT, True]) == page.evaluate(SHOW, [HINT, False]) == expected
