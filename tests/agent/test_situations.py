@@ -378,13 +378,18 @@ def check_interfaces(world: World, kind: str, name: str) -> None:
 
 
 def retry_on_matrix_change(node: Node, check: Callable[[], None]) -> None:
-    """Run the check, and retry if the matrix changed during it. The interfaces are not queried atomically."""
+    """Run the check, and retry if the matrix or the problems changed during it. The interfaces are not queried atomically."""
+
+    def state() -> object:
+        problems = [(problem["id"], problem["message"]) for problem in node.get("/v1/status")["problems"]]
+        return node.get("/v1/matrix?limit=1")["version"], problems
+
     for _ in range(20):
-        before = node.get("/v1/matrix?limit=1")["version"]
+        before = state()
         try:
             return check()
-        except AssertionError:
-            if node.get("/v1/matrix?limit=1")["version"] == before:
+        except (AssertionError, KeyError):  # the details of a problem that has just ended are an error document
+            if state() == before:
                 raise
     return check()
 
