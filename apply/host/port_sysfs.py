@@ -118,6 +118,20 @@ class PortSysfs:
         flags = read_or_empty(self._classes / "net" / name / "flags")
         return flags.startswith("0x") and not int(flags, 16) & _IFF_UP
 
+    def down_uplink(self, name: str, depth: int = MAX_INTERFACE_DEPTH) -> str:
+        """Return the interface that cuts `name` off from the network, or an empty string if one of its uplinks may work.
+
+        A bridge keeps its link for as long as a guest is attached, and a bond does not show that its members are disabled.
+        """
+        if self.is_disabled(name):
+            return name
+        lower = (entry.name for entry in _entries(self._classes / "net" / name) if entry.name.startswith("lower_"))
+        uplinks = [uplink for uplink in (entry.removeprefix("lower_") for entry in lower) if any(self._physical(uplink, depth))]
+        down = [self.down_uplink(uplink, depth - 1) for uplink in uplinks] if depth else []
+        if down and all(down):
+            return max(down, key=self.is_disabled)
+        return name if self.interface_link(name) == "down" else ""
+
     def vrf_of(self, name: str) -> str:
         """Return the VRF whose routing table an interface uses, or an empty string."""
         master = self._classes / "net" / name / "master"

@@ -6,7 +6,7 @@ The paths of a session or a remote port share one reading of it. A device is rea
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cached_property
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import NamedTuple
 
@@ -175,6 +175,7 @@ class _TransportReading:
         if not name:
             return TransportEvidence()
         ports = self._host.ports
+        name = ports.down_uplink(name) or name
         return TransportEvidence(has_link=_is_up(ports.interface_link(name)), interface=name, is_disabled=ports.is_disabled(name))
 
     def _fibre_channel(self, host_port: str, array_port: str) -> TransportEvidence:
@@ -192,7 +193,7 @@ class _TransportReading:
             if not port.interface or peer.is_link_local:
                 return None, None
             if str(source) not in self._addresses:
-                return NetworkEvidence(has_address=False), None
+                return NetworkEvidence(has_address=False, has_other_address=self._has_other_address(port.interface, peer)), None
             connection = Connection(str(peer), int(service), str(source), 0, device or self._host.ports.vrf_of(port.interface))
             route = self._network_state.route(connection)
         except (OSError, ValueError):
@@ -203,6 +204,18 @@ class _TransportReading:
             return NetworkEvidence(detour=sanitize(route.interface)), None
         answers = self._network_state.answers(route.gateway or connection.peer, route.interface)
         return NetworkEvidence(router=route.gateway), Attempt(answers, self._network_state.is_connecting(connection))
+
+    def _has_other_address(self, interface: str, peer: IPv4Address | IPv6Address) -> bool:
+        """Return whether the host may have been renumbered: its interface has an address, or the portal is a neighbour elsewhere."""
+        addresses = ((ip_address(address), name.partition(":")[0]) for address, name in self._host.ports.addresses())
+        interfaces = {name for address, name in addresses if address.version == peer.version and not address.is_link_local}
+        if interface in interfaces:
+            return True
+        try:
+            route = self._network_state.route(Connection(str(peer), 0, "0.0.0.0" if peer.version == 4 else "::", 0, ""))
+        except OSError:
+            return False
+        return route is not None and not route.gateway and route.interface in interfaces
 
     def _session(self, dev: str) -> SessionDetail | None:
         number = _SESSION.search(_location(self._host.root, dev)) if dev else None

@@ -25,6 +25,8 @@ class NetworkEvidence(NamedTuple):
     """The way from a host port to a portal. None means that the fact is unknown, or has not held for long enough."""
 
     has_address: bool = True
+    has_other_address: bool = False
+    """Whether the host has lost the path's address, but may connect from another one."""
     has_route: bool = True
     detour: str = ""
     """The interface of the route, if it is not the one that the path has used."""
@@ -124,6 +126,8 @@ def _network_verdict(transport: TransportEvidence) -> Verdict:
 
     if network is None:
         return one_of((Reason.NO_ROUTE, *_BEYOND_THE_HOST))
+    if network.has_other_address:
+        return one_of((Reason.NO_ROUTE, *_BEYOND_THE_HOST), "the host no longer has the path's address, but has another one")
     if not network.has_address:
         return Verdict(Reason.NO_ROUTE, evidence=("the host no longer has the path's address",))
     if not network.has_route:

@@ -28,7 +28,8 @@ class Host:
         self.write({"sys/class/scsi_host/host3/proc_name": "iscsi_tcp", "sys/class/net/eth1/operstate": "up"})
         (root / "sys/block/sdb/device").symlink_to(root / DEVICE)
         (root / "sys/class/iscsi_session/session1/device").symlink_to((root / DEVICE).parents[1])
-        self.examiner = Examiner(ExaminedHost(root, PortSysfs(root / "sys", lambda: [("10.0.1.11", "eth1")]), lambda: self, path_ends))
+        self.addresses = [("10.0.1.11", "eth1")]
+        self.examiner = Examiner(ExaminedHost(root, PortSysfs(root / "sys", lambda: self.addresses), lambda: self, path_ends))
 
     def write(self, files):
         for name, text in files.items():
@@ -86,6 +87,46 @@ def test_the_kernels_routes_say_nothing_about_an_offload_adapter(tmp_path):
     host.own_route = None
     [verdict] = host.verdicts(Suspect(LUN, PATH, "sdb"))
     assert not verdict.reason and "no-route" in verdict.candidates
+
+
+@pytest.mark.parametrize(
+    ("addresses", "route", "reason"),
+    [
+        ([("10.0.0.11", "eth0"), ("fe80::1", "eth1")], Route("eth0", "10.0.0.1"), "no-route"),
+        ([("10.0.0.11", "eth0")], Route("eth1"), "no-route"),
+        ([("10.0.1.12", "eth1:1")], Route("eth1", "10.0.1.1"), ""),
+        ([("10.0.1.12", "eth2")], Route("eth2"), ""),
+    ],
+)
+def test_a_renumbered_host_may_have_a_route(tmp_path, addresses, route, reason):
+    host = Host(tmp_path)
+    host.write({"sys/class/iscsi_session/session1/state": "FREE"})
+    host.addresses, host.own_route = addresses, route
+    [verdict] = host.verdicts(Suspect(LUN, PATH, "sdb"))
+    assert verdict.reason == reason and ("login-refused" in verdict.candidates) == (not reason)
+
+
+UP, UNPLUGGED, DISABLED = ("up", "0x1003"), ("down", "0x1003"), ("down", "0x1002")
+
+
+@pytest.mark.parametrize(
+    ("bond", "members", "expected"),
+    [
+        (UNPLUGGED, (UNPLUGGED, DISABLED), ("interface-disabled", "nic1")),
+        (UNPLUGGED, (UNPLUGGED, UNPLUGGED), ("no-link", "nic0")),
+        (UNPLUGGED, (UP, UP), ("no-link", "bond0")),
+        (DISABLED, (DISABLED, DISABLED), ("interface-disabled", "bond0")),
+        (UP, (DISABLED, UP), ("", "eth1")),
+    ],
+)
+def test_the_uplink_of_a_bridge_with_guests_decides(tmp_path, bond, members, expected):
+    host, net = Host(tmp_path), "sys/class/net"
+    host.write({"sys/class/iscsi_session/session1/state": "FREE", f"{net}/eth1/lower_bond0": "", f"{net}/eth1/lower_tap0": ""})
+    host.write({name: "" for nic in ("nic0", "nic1") for name in (f"{net}/bond0/lower_{nic}", f"{net}/{nic}/device")})
+    for name, (state, flags) in zip(("tap0", "bond0", "nic0", "nic1"), (UP, bond, *members), strict=True):
+        host.write({f"{net}/{name}/operstate": state, f"{net}/{name}/flags": flags})
+    [verdict] = host.verdicts(Suspect(LUN, PATH, "sdb"))
+    assert (verdict.reason, verdict.interface) == expected
 
 
 def test_a_path_that_flaps_with_its_session_is_not_blamed_on_its_request_size(tmp_path):
