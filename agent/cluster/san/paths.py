@@ -76,6 +76,8 @@ class Pattern(NamedTuple):
     """Whether the map is presumed to be in the middle of a normal detach, so that its lost paths are no fault."""
     queues: bool = True
     """False if the map is known to fail I/O as soon as it has no path."""
+    lacks_dropped: bool = False
+    """Whether multipathd has dropped a path that leads to another disk before that path was learned, so that it is not listed."""
 
     @property
     def paths_up(self) -> int:

@@ -23,6 +23,7 @@ from apply.health.maps.priorities import better_group, is_optimized
 from apply.multipathd.topology import sanitize
 from store.codes.entry import Code
 from store.codes.maps import (
+    ALL_PATHS_FAILED,
     BELOW_EXPECTED,
     BELOW_MIN_PATHS,
     DETACHING,
@@ -51,7 +52,7 @@ from store.limits import limit
 MAX_PATHS_LISTED = limit("paths_per_lun")
 """The maximum number of paths that a cell lists individually. The counts include all paths."""
 _PEER_FLAGS = {PeerComparison.MORE: MORE_THAN_PEERS, PeerComparison.UNLIKE: UNLIKE_PEER}
-_TOO_FEW_PATHS = frozenset({PATH_LOST, NO_PATHS, SINGLE_PATH, BELOW_MIN_PATHS, BELOW_EXPECTED, FEWER_THAN_PEERS})
+_TOO_FEW_PATHS = frozenset({PATH_LOST, NO_PATHS, ALL_PATHS_FAILED, SINGLE_PATH, BELOW_MIN_PATHS, BELOW_EXPECTED, FEWER_THAN_PEERS})
 _READ_ONLY = {"ro": True, "rw": False}
 
 

@@ -135,7 +135,7 @@ class Problem:
         evidence = self._evidence
         if not evidence.reasons or (self.severity is Severity.INFO and self.group.planned):
             return None
-        return choose_step(self.group, self.places, evidence.reasons, evidence.outages)
+        return choose_step(self.group, self.places, evidence.reasons, evidence.outages, evidence.rows[MULTIPATH_MAP])
 
     @cached_property
     def next_step(self) -> str:

@@ -2,10 +2,12 @@
 
 from collections.abc import Mapping, Sequence
 
+from msgspec.structs import replace
+
 from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, ON_WORKING_LINKS, WITH_REASON
 from agent.cluster.diagnosis.grouped.attribution import Group
 from agent.cluster.diagnosis.outages import Outages
-from agent.cluster.diagnosis.reasons.lookup import Reasons
+from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
 from agent.cluster.diagnosis.reasons.steps import ReasonStep, reason_step
 from apply.cells.path_reasons import Reason
 from store.codes.finding import Finding
@@ -15,21 +17,26 @@ from store.codes.maps import (
     FLAPPING,
     IO_HANGS,
     NO_PATHS,
+    NOT_VISIBLE,
     PATH_FAILED,
     PATH_LOST,
     PATH_SUSPECT,
     SUSPENDED,
 )
 from store.codes.table import OVERRULES_PATHS, RISKS_DATA, hint_for
+from store.health.matrix import Row
 
 DOWN_PATHS = frozenset({PATH_FAILED, PATH_SUSPECT, PATH_LOST, CONTROLLER_LOST, ALL_PATHS_FAILED, NO_PATHS, IO_HANGS, FLAPPING})
 _NEEDS_ITS_OWN_STEP = OVERRULES_PATHS | RISKS_DATA | {SUSPENDED}
+_MAY_BE_ANOTHER_DISK = OVERRULES_PATHS | RISKS_DATA | {NO_PATHS, NOT_VISIBLE}
 _FITS_FLAPPING = ("", Reason.NO_LINK, Reason.ROUTER_SILENT, Reason.PORTAL_SILENT, Reason.LEFT_FABRIC)
 """The reasons that a loose cable produces. Until they last, they would only hide that the failure repeats."""
 
 
-def choose_step(group: Group, places: Mapping[str, Sequence[str]], reasons: Reasons, outages: Outages) -> ReasonStep | None:
-    """Return the step for a problem that harms these LUNs on each node, or None if its usual step applies."""
+def choose_step(
+    group: Group, places: Mapping[str, Sequence[str]], reasons: Reasons, outages: Outages, maps: Mapping[str, Row]
+) -> ReasonStep | None:
+    """Return the step for a problem that harms these LUNs on each node, or None if its usual step applies. `maps` are all rows."""
     outage = group.outage
     if not reasons or not _is_about_down_paths(group):
         return None
@@ -41,7 +48,7 @@ def choose_step(group: Group, places: Mapping[str, Sequence[str]], reasons: Reas
     is_flapping = outage.flapping if outage is not None else any(item.code == FLAPPING for item in group.findings)
     if is_flapping:
         paths = [item for item in paths if item.entry.lasting or item.entry.reason not in _FITS_FLAPPING]
-    step = reason_step(paths, reasons, group.id)
+    step = reason_step([_without_unsafe_remedy(item, reasons, maps) for item in paths], reasons, group.id)
     says_the_same = step is not None and step.reason == Reason.LUN_REFUSED and outage is not None and not outage.parts
     return None if says_the_same else step
 
@@ -49,6 +56,17 @@ def choose_step(group: Group, places: Mapping[str, Sequence[str]], reasons: Reas
 def without_guesses(item: Finding) -> Finding:
     """Return a symptom without the parts that its usual hint suspects, because the reason is known."""
     return item._replace(hint=WITH_REASON[item.code]) if item.code in WITH_REASON and _has_usual_hint(item) else item
+
+
+def _without_unsafe_remedy(paths: ExplainedPaths, reasons: Reasons, maps: Mapping[str, Row]) -> ExplainedPaths:
+    """Withhold the command for an offline device if any node suggests that the array has removed its LUN or reused the number."""
+    if paths.entry.reason != Reason.DEVICE_OFFLINE or not paths.entry.remedy:
+        return paths
+    luns = [device.lun for device in paths.entry.devices[:1]]  # the step names only this device
+    codes = {item.code for lun in luns if lun in maps for item in maps[lun].findings}
+    entries = (item.entry for item in reasons.of_problem(dict.fromkeys(reasons.san.nodes, luns)))
+    is_refused = any(Reason.LUN_REFUSED in (entry.reason, *entry.candidates) for entry in entries)
+    return paths._replace(entry=replace(paths.entry, remedy="")) if is_refused or codes & _MAY_BE_ANOTHER_DISK else paths
 
 
 def _is_about_down_paths(group: Group) -> bool:

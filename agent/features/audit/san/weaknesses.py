@@ -159,7 +159,7 @@ def _san_groups(san: San, node: SanNode) -> Iterator[Group]:
 
 def _use(san: San, node: SanNode, group: Group) -> _Use:
     links = frozenset(Link(node.name, path.host_port, path.array_port) for path in group.pattern.paths)
-    if group.pattern.truncated:  # an unlisted path may avoid any part
+    if group.pattern.truncated or group.pattern.lacks_dropped:  # an unlisted path may avoid any part
         return _Use(node, group, links, frozenset())
     parts = [{part.id for part in san.parts_of(link) if part.kind in _AUDITED_KINDS} for link in links]
     return _Use(node, group, links, frozenset(set.intersection(*parts)))
@@ -199,7 +199,8 @@ def _is_minor(part: Part) -> bool:
 
 def _is_comparable(use: _Use) -> bool:
     """Return whether the paths are those that the node should have. A booting node still lacks some, and a disk without a map has one."""
-    return use.group.pattern.known and use.group.pattern.attachment is not Attachment.DIRECT
+    pattern = use.group.pattern
+    return pattern.known and not pattern.lacks_dropped and pattern.attachment is not Attachment.DIRECT
 
 
 def _contradictions(san: San) -> Iterator[Weakness]:
@@ -286,6 +287,8 @@ def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[str]:
     for use in uses:
         if use.group.pattern.truncated:
             without["LUNs with more paths than a report can list on"].add(use.node.name)
+        if use.group.pattern.lacks_dropped:
+            without["LUNs that have lost a path to another disk on"].add(use.node.name)
         for link in use.links:
             if link not in san.links:
                 without["paths of unknown origin on"].add(link.node)

@@ -196,6 +196,12 @@ async def test_a_path_is_unverified_until_it_answers_and_is_then_not_asked_again
     assert host.asked == ["sdb", "sdb"]
 
 
+async def test_a_dropped_path_is_reported_although_it_was_not_learned_and_the_other_has_failed(host: Host) -> None:
+    host.cache("sda", OTHER)
+    host.paths, host.baselines = {"sdb": fc("sdb", dm_st="failed", chk_st="faulty", dev_st="offline")}, {W: Baseline()}
+    assert (await host.settle()).reasons == ("path-failed", "all-paths-failed", "path-reassigned")
+
+
 async def test_a_replaced_path_does_not_explain_a_later_loss(host: Host) -> None:
     host.cache("sda", OTHER)
     del host.paths["sda"]

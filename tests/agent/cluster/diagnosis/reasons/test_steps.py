@@ -22,8 +22,9 @@ from apply.health.reasons.suspects import Examined, Suspect, SuspectMap, path_re
 from apply.health.reasons.table import Verdict
 from scripts.golden.host.path_reasons import REASONS
 from store.codes.finding import Subject, finding
-from store.codes.maps import FLAPPING, PATH_FAILED, PATH_LOST, WRONG_DISK
+from store.codes.maps import FLAPPING, NOT_VISIBLE, PATH_FAILED, PATH_LOST, PATH_REASSIGNED, WRONG_DISK
 from store.health.cells import MULTIPATH_MAP, SAN_LINKS, Cell
+from store.health.matrix import RollUp, Row
 
 PATH = "iscsi:10.0.1.11>10.0.1.200:3260,1,iqn.2001-05.com.example:array"
 ENDS = path_ends(PATH)
@@ -67,14 +68,15 @@ def test_a_map_that_may_lead_to_another_disk_is_doubted(detail, is_doubted):
     assert (suspect.dev, suspect.map.is_doubted) == ("sdb", is_doubted)
 
 
-def step(entries, *codes, working=(), hint="", outages=NO_OUTAGES):
+def step(entries, *codes, working=(), hint="", outages=NO_OUTAGES, elsewhere=()):
     """Return the step of a problem of the LUN `a`, whose path is down on the nodes that have an entry or None."""
     states = dict.fromkeys(entries, PathState.FAILED) | dict.fromkeys(working, PathState.WORKING)
     san = San(SanNode(name, (Group(Pattern((SanPath(*ENDS, state),)), frozenset("a")),)) for name, state in states.items())
     reports = {name: PathReasons([DownPaths(*ENDS, rest=True, **entry)]) for name, entry in entries.items() if entry}
     lead, *symptoms = (finding(code, hint=hint, about=Subject.LUN, ids=["a"], nodes=list(entries)) for code in codes or [PATH_FAILED])
     group = FindingGroup("0000000a", leads=[lead], symptoms=symptoms)
-    return choose_step(group, dict.fromkeys(entries, ("a",)), Reasons(san, reports), outages)
+    row = Row(MULTIPATH_MAP, "a", RollUp.DEGRADED, {}, tuple(finding(code, ids=["a"], nodes=["n9"]) for code in elsewhere))
+    return choose_step(group, dict.fromkeys(entries, ("a",)), Reasons(san, reports), outages, {"a": row})
 
 
 def test_one_node_is_blamed_only_after_the_others_have_had_time_to_notice():
@@ -95,6 +97,13 @@ def test_a_warning_against_restoring_the_paths_takes_precedence():
     assert step(entries).key == step(entries, PATH_LOST).key == "device-offline.set-running"
     assert step(entries, PATH_FAILED, WRONG_DISK) is None
     assert step(entries, hint="Do not restore the paths") is None
+
+
+def test_no_device_is_revived_if_another_node_suggests_that_its_lun_is_gone():
+    entries = {"n1": {"reason": "device-offline", "remedy": "set-running", "devices": [DEVICE]}}
+    assert step(entries, elsewhere=[PATH_FAILED]).key == "device-offline.set-running"
+    assert step(entries, elsewhere=[PATH_REASSIGNED]).key == step(entries, elsewhere=[NOT_VISIBLE]).key == "device-offline"
+    assert step({**entries, "n2": {"reason": "lun-refused"}}).key == "device-offline"
 
 
 def test_only_a_part_that_is_down_takes_a_path_from_another_problem():

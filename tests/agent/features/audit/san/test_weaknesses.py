@@ -10,8 +10,10 @@ from msgspec.structs import replace
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import NAMED_KINDS, PartKind
 from agent.cluster.san.paths import Group, PathState, Pattern, SanNode, SanPath
+from agent.cluster.san.patterns import map_pattern
 from agent.features.audit.san.weaknesses import audit
 from apply.cells.ports import ArrayPort, HostPort, PortFacts
+from store.health.cells import MULTIPATH_MAP, Cell
 from tests.agent.cluster.san.scenarios import Path, Scenario, scenario, scenarios
 
 C1 = ("a1", "b1")
@@ -33,6 +35,14 @@ def test_a_node_that_depends_on_one_controller() -> None:
     assert weakness.message == "n3 depends on controller C0 for 20 LUNs, while other nodes have an alternative"
     assert audit(deepcopy(site).remove(lun="lun00").silence("n1").san()).weaknesses[0].id == weakness.id
     assert audit(site.remove(node="n2", target=C1).san()).weaknesses[0].id != weakness.id
+
+
+def test_a_path_that_was_dropped_before_it_was_learned_is_no_weakness() -> None:
+    assert map_pattern(Cell(MULTIPATH_MAP, "a", "degraded", ("single-path", "path-reassigned"), {})).lacks_dropped
+    *others, node = scenario().remove(node="n3", target=C1).san().nodes.values()
+    node = replace(node, groups=tuple(Group(pattern._replace(lacks_dropped=True), luns) for pattern, luns in node.groups))
+    result = audit(San([*others, node]))
+    assert result.weaknesses == () and "LUNs that have lost a path to another disk on n3" in result.not_checked
 
 
 def test_parts_with_the_same_cost_are_one_finding() -> None:
