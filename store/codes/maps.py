@@ -255,8 +255,8 @@ FLAPPING = MAP_CODES.warning(
     "flapping",
     "a path is flapping (repeated failures within ten minutes)",
     "ein Pfad ist instabil (wiederholte Ausfälle innerhalb von zehn Minuten)",
-    "Check the cable, the optics and the ports of this path. For iSCSI, also check the MTU with `pathmesh audit`. "
-    "The warning ends after ten minutes without a failure",
+    "Unless `pathmesh incidents` shows another reason, check the cable, the optics and the ports of this path. "
+    "For iSCSI, also check the MTU with `pathmesh audit`. The warning ends after ten minutes without a failure",
     names_path_fault=True,
 )
 

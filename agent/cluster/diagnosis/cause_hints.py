@@ -5,8 +5,8 @@ from store.codes.maps import ALL_PATHS_FAILED, NO_PATHS, NOT_VISIBLE, PATH_FAILE
 PLANNED_HINT = "No action is required during the maintenance. Run `pathmesh san ls` to see the state of the ports"
 SICK_HINT = "Check the part and its connections for errors and congestion. For the figures, run `pathmesh node maps` on each node"
 FLAPPING_HINT = (
-    "Check this part of the SAN, its cables and its optics. For iSCSI, also check the MTU with `pathmesh audit`. "
-    "The warning ends after ten minutes without a failure"
+    "Unless `pathmesh incidents` shows another reason, check this part of the SAN, its cables and its optics. "
+    "For iSCSI, also check the MTU with `pathmesh audit`. The warning ends after ten minutes without a failure"
 )
 REMOVED_ON_PURPOSE = "If the paths were removed on purpose, run `pathmesh accept ID --reason TEXT`"
 MAPPING_HINT = "Unless the LUN was removed on purpose, check its state and its mapping on the array"
