@@ -28,41 +28,43 @@ nav:
   - README.md
   - Getting started:
       - getting-started/overview.md
-      - getting-started/concepts.md
       - getting-started/demo.md
+      - getting-started/concepts.md
+  - Audit a host:
       - getting-started/requirements.md
-      - getting-started/quick-start.md
       - getting-started/install.md
-      - getting-started/monitor.md
-      - getting-started/set-up-a-cluster.md
+      - how-to/audit.md
+  - Monitor the cluster:
+      - getting-started/quick-start.md
+      - how-to/alerts.md
+      - how-to/web-page.md
+      - how-to/find-out-what-happened.md
+      - how-to/monitoring.md
+      - how-to/scripting.md
+  - Plan work on the SAN:
+      - how-to/san-maintenance.md
+      - how-to/accept.md
+      - how-to/replace-an-adapter.md
+      - how-to/reboot-a-host.md
+  - Manage the configuration:
       - getting-started/take-over.md
-  - How-to guides:
-      - how-to/luns.md
       - how-to/find-new-luns.md
+      - how-to/luns.md
       - how-to/grow-a-lun.md
       - how-to/retire-a-lun.md
       - how-to/vendor-settings.md
       - how-to/try-a-change.md
+      - how-to/undo-and-conflicts.md
       - how-to/iscsi.md
       - how-to/shared-lvm.md
       - how-to/boot-from-san.md
       - how-to/proxmox.md
-      - how-to/alerts.md
-      - how-to/monitoring.md
-      - how-to/web-page.md
-      - how-to/find-out-what-happened.md
-      - how-to/reboot-a-host.md
-      - how-to/audit.md
-      - how-to/accept.md
-      - how-to/san-maintenance.md
-      - how-to/replace-an-adapter.md
+  - Maintain Pathmesh:
       - how-to/nodes.md
-      - how-to/keys.md
-      - how-to/undo-and-conflicts.md
-      - how-to/scripting.md
       - how-to/ansible.md
       - how-to/upgrade.md
       - how-to/backup.md
+      - how-to/keys.md
       - how-to/uninstall.md
   - Troubleshooting:
       - troubleshooting/README.md
@@ -109,6 +111,7 @@ nav:
       - internals/hosts.md
       - internals/san.md
       - internals/audit.md
+      - internals/incidents.md
       - internals/security.md
       - internals/formats.md
       - internals/glossary.md

@@ -18,8 +18,7 @@ from scripts.manual.tour import TOUR, toured_demo
 
 ON_THE_SAN_DEMO = ("README.md", "docs/how-to/san-maintenance.md", "docs/how-to/find-out-what-happened.md", "docs/how-to/accept.md")
 """The first page starts the demo. The last one removes paths permanently."""
-FIRST_DAY = ("docs/getting-started/set-up-a-cluster.md", "docs/getting-started/take-over.md")
-MONITORING_FIRST = ("docs/getting-started/quick-start.md", "docs/getting-started/monitor.md")
+FIRST_DAY = ("docs/getting-started/quick-start.md", "docs/getting-started/take-over.md")
 SHARING_A_CLUSTER = (
     "docs/how-to/alerts.md",
     "docs/how-to/audit.md",
@@ -78,7 +77,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedCluster]
 
 
 def test_every_page_with_commands_is_run() -> None:
-    simulated = [TOUR, *ON_THE_SAN_DEMO, *FIRST_DAY, *MONITORING_FIRST, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
+    simulated = [TOUR, *ON_THE_SAN_DEMO, *FIRST_DAY, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
     assert sorted([*simulated, *GUEST_PAGES]) == pages_with_commands()
 
 
@@ -99,11 +98,10 @@ def test_a_page_works_on_the_sample_cluster(cluster: SharedCluster, page: str) -
 
 @pytest.mark.slow
 @pytest.mark.netns
-@pytest.mark.parametrize("pages", [FIRST_DAY, MONITORING_FIRST], ids=["manage", "monitor"])
-def test_the_first_day_works_on_new_hosts(tmp_path: Path, pages: tuple[str, ...]) -> None:
+def test_the_first_day_works_on_new_hosts(tmp_path: Path) -> None:
     require(why_not(), "PATHMESH_REQUIRE_NETNS")
     with contextlib.closing(Site(tmp_path)) as site:
-        for page in pages:
+        for page in FIRST_DAY:
             run_page(ROOT / page, site.run)
 
 
