@@ -57,6 +57,28 @@ def test_broken_links_are_detected(tmp_path: Path) -> None:
     assert broken(document) == ["no.md", "#no", "b.md#no-heading"]
 
 
+def missing_pages(text: str) -> list[str]:
+    """Return the pages and anchors that a text names as `docs/…` and that do not exist."""
+    missing = []
+    for match in re.finditer(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?", text):
+        page, anchor = ROOT / match[1], match[2]
+        if not page.is_file() or (anchor and anchor not in anchors(page)):
+            missing.append(match[0])
+    return missing
+
+
+@pytest.mark.parametrize("folder", ["agent", "apply", "gossip", "store", "packaging"])
+def test_the_program_and_the_package_name_only_existing_pages(folder: str) -> None:
+    files = [path for path in (ROOT / folder).rglob("*") if path.is_file() and path.suffix != ".pyc"]
+    assert files
+    assert {str(path): missing for path in files if (missing := missing_pages(path.read_text(errors="replace")))} == {}
+
+
+def test_a_missing_page_is_detected() -> None:
+    text = "See docs/README.md#reference, docs/README.md#gone and /usr/share/doc/pathmesh/docs/how-to/gone.md."
+    assert missing_pages(text) == ["docs/README.md#gone", "docs/how-to/gone.md"]
+
+
 def commands(text: str) -> Iterator[list[str]]:
     """Yield the words of every `pathmesh …` command in code blocks, with or without a prompt, and in inline code."""
     blocks = re.findall(r"^```\w*\n(.*?)^```", text, flags=re.MULTILINE | re.DOTALL)
