@@ -36,6 +36,8 @@ MIN_RECOVERY_SECONDS = 5.0
 """A partial recovery is reported after it has made no progress for the grace time, and at least for this long."""
 FLAPPING_SECONDS = 600.0
 """How long a flapping LUN must stay better before that is reported. Otherwise each flap would send two alerts."""
+CLOCK_TOLERANCE_SECONDS = 5.0
+"""How far in the future the time of an alert may be, because the offsets of other nodes' clocks are estimates."""
 
 
 class AlertKind(StrEnum):
@@ -115,6 +117,8 @@ class Schedule:
                 marks = dict(islice({**sent.marks, **local_marks}.items(), limit("alert_marks") + 1))
                 sent, self._healed_at = SentAlert(sent.number, sent.by, sent.at, marks), now
             self.report = replace(self.report, sent=sent)
+            if age < -CLOCK_TOLERANCE_SECONDS:  # a clock was set back, so the age is unknown and must not hold back the next alert
+                age = max(self._gather, SPREAD_SECONDS)
             self._sent_at = max(self._sent_at, now - max(age, 0))
             self._pending.mark_sent()
             self._durations.forget_ended()

@@ -367,3 +367,15 @@ def test_a_destination_that_refuses_is_retried_less_and_less_often(refused: bool
             schedule.record_failure(now, refused=refused)
             attempts.append(now)
     assert [attempts[index + 1] - attempts[index] for index in range(7)] == gaps
+
+
+@pytest.mark.parametrize(("age", "expected"), [(-7200, [(2, "n1", "change")]), (-1, [])])
+def test_an_alert_from_the_future_delays_no_other_after_a_restart(world: World, age: int, expected: object) -> None:
+    first, second = (lun(name, 3)._replace(causes={"fc:1>2": "port"}) for name in "ab")
+    world.run(5, first)
+    sent = world.nodes["n1"][1].report.sent
+    for name in NAMES:
+        world.nodes[name] = (ProblemTracker(30), Schedule(name, 20, 86_400))
+        world.nodes[name][1].merge_sent(sent, age, world.now)
+    assert world.run(25, first) + world.run(100, first, second) == expected
+    assert world.run(80_000, first, second, step=1000) == [], "the reminder is not due yet"
