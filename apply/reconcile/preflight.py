@@ -179,7 +179,8 @@ def check_name_conflicts(
         elif holder is not None and (holder not in names or names[holder] == name):
             errors.append(_conflict_error(wwid, name, f"the map of {holder}"))
         elif holder is None and name != wwid and (other := _other_device(mapper / name, wwid, sysfs)):
-            errors.append(_conflict_error(wwid, name, other))
+            is_file = (mapper / name).is_file() and not (mapper / name).is_symlink()
+            errors.append(_ordinary_file_error(wwid, name, mapper / name) if is_file else _conflict_error(wwid, name, other))
     return errors
 
 
@@ -199,6 +200,12 @@ def _other_device(node: Path, wwid: str, sysfs: Path) -> str:
 
 def _conflict_error(wwid: str, name: str, other: str) -> Finding:
     return Finding(ALIAS_CONFLICT, f"alias {name!r} of {wwid} is already used on this host by {other}")
+
+
+def _ordinary_file_error(wwid: str, name: str, file: Path) -> Finding:
+    message = f"alias {name!r} of {wwid} cannot be used on this host, because {file} is an ordinary file"
+    hint = "A program has probably written there while the map was missing. Stop it. Move the file away, and check whether it contains data"
+    return Finding(ALIAS_CONFLICT, message, hint)
 
 
 def _still_in_use_error(wwid: str, name: str, holder: str, use: str) -> Finding:

@@ -186,6 +186,10 @@ def test_names_that_are_already_in_use(tmp_path: Path) -> None:
     assert messages({"361": "y", "362": "y"}) == ["alias 'y' of 361 is already used on this host by the map of 362"]
     assert messages({"361": "vg-lv"}) == [f"alias 'vg-lv' of 361 is already used on this host by {mapper / 'vg-lv'} (LVM-abc)"]
 
+    (mapper / "file").touch()
+    [error] = check_name_conflicts({"361": "file"}, now, mapper, sysfs)
+    assert "is an ordinary file" in error.message and "Move the file" in error.hint
+
 
 def test_another_allow_list_is_reported() -> None:
     config = STRICT.replace("}\n", '\twwids_file "/tmp/w"\n}\n')
