@@ -54,9 +54,12 @@ def _reason_lines(console: Console, paths: "Sequence[ProblemPathJson]") -> Itera
             alike.setdefault((title, tuple(path.get("evidence", ()))), {}).setdefault(path["node"], {})[path["name"]] = None
     if alike:
         yield from ("", console.paint("REASONS", "bold"))
+    explained = {(path["node"], path["name"]) for path in paths if path.get("why")}
+    explained_nodes = {node for node, _ in explained}
+    has_other_paths = any(path["node"] in explained_nodes and (path["node"], path["name"]) not in explained for path in paths)
     for (title, evidence), by_node in alike.items():
         yield f"  {printable_line(', '.join(by_node))}: {printable_line(title)}"
-        if len(alike) > 1:
+        if len(alike) > 1 or has_other_paths:
             yield from (f"    Path: {printable_line(name)}" for names in by_node.values() for name in names)
         yield f"    Evidence: {printable_line('; '.join(evidence))}"
 
