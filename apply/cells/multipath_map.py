@@ -80,6 +80,7 @@ class LeftOutObstacle(StrEnum):
     NONE = "none"
     SIZE = "size"  # the device is larger than the map
     RETIREMENT = "retirement"  # the LUN is being retired
+    IN_USE = "in-use"  # the device is used directly
 
 
 class MapDetail(Detail, frozen=True):

@@ -33,7 +33,7 @@ from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
 from apply.health.nvme.sysfs import NvmeScan
 from apply.health.observation import OutsidePaths, PathKey
-from apply.health.outside_paths import identify_outside_paths
+from apply.health.outside_paths import UdevProperties, find_claimed_paths, identify_outside_paths
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo, SickPathMonitor
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
@@ -86,7 +86,8 @@ class HealthCollector:
     `context` is called once per poll. `monotonic` and `wall` return seconds. `devices` inspects the real host, and `nvme` returns
     its native NVMe subsystems. `conversation` is passed to `DaemonPoller` and defaults to using `client` directly. Without
     `io_counters`, sick paths are not detected. Without `ports`, no facts about ports are reported. Without
-    `wrong_disks`, the WWIDs of paths are not compared with those of their maps. `identify_device` is as in `identify_outside_paths`.
+    `wrong_disks`, the WWIDs of paths are not compared with those of their maps. `identify_device` is as in `identify_outside_paths`,
+    and `udev` as in `find_claimed_paths`.
     """
 
     def __init__(
@@ -101,6 +102,7 @@ class HealthCollector:
         ports: PortCollector | None = None,
         wrong_disks: WrongDiskTracker | None = None,
         identify_device: Callable[[str], str] = lambda _dev: "",
+        udev: UdevProperties = lambda _dev: {},
         notes: Callable[[], tuple[str, ...]] = host_notes,
         conversation: Callable[[], contextlib.AbstractContextManager[CommandClient]] | None = None,
         reply_cache: ReplyCache | None = None,
@@ -118,6 +120,7 @@ class HealthCollector:
         self._ports = ports
         self._wrong_disks = wrong_disks
         self._identify_device = identify_device
+        self._udev = udev
         self._subsystems: tuple[Subsystem, ...] = ()
         self._omitted_subsystems = 0
         self._visible: list[VisibleLun] = []
@@ -150,6 +153,11 @@ class HealthCollector:
     def facts(self) -> DaemonFacts:
         """The state of the daemon in the last poll."""
         return self._poller.facts
+
+    @property
+    def has_outside_paths(self) -> bool:
+        """Whether the last poll has found a path device outside its map."""
+        return bool(self._outside)
 
     async def poll(self) -> list[Cell]:
         """Return this node's current cells: its maps, its apply state and its facts.
@@ -248,6 +256,7 @@ class HealthCollector:
     def _scan_and_derive(self, view: PollInputs, baselines: Mapping[str, Baseline]) -> tuple[PollInputs, DerivedCells]:
         """Do all blocking work of a poll in one call, because switching threads is expensive."""
         view = identify_outside_paths(self._add_kernel_data(view), baselines, self._identify_device)
+        view = find_claimed_paths(view, self._memory.cell_cache, self._identify_device, self._udev)
         monitor = self._sick_paths
         if monitor is not None and monitor.sick:
             view = replace(view, sick=monitor.sick)

@@ -183,6 +183,10 @@ class OutsidePaths:
     def __init__(self) -> None:
         self._since: dict[tuple[str, str], float] = {}
 
+    def __bool__(self) -> bool:
+        """Return whether a device is outside its map, even if its grace time has not ended."""
+        return bool(self._since)
+
     def update(
         self, disks: Mapping[str, str], topology: Topology | None, size_of: Callable[[str], int | None], now: float
     ) -> dict[str, dict[str, int]]:

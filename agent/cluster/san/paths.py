@@ -77,7 +77,7 @@ class Pattern(NamedTuple):
     queues: bool = True
     """False if the map is known to fail I/O as soon as it has no path."""
     lacks_dropped: bool = False
-    """Whether multipathd has dropped a path that leads to another disk before that path was learned, so that it is not listed."""
+    """Whether a path is not listed, because it was left out or dropped for leading to another disk, and is not expected by name."""
 
     @property
     def paths_up(self) -> int:

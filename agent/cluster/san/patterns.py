@@ -11,7 +11,7 @@ from apply.cells.multipath_map import ListedPath, MapDetail
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
 from apply.cells.ports import ArrayPort, PortFacts
 from apply.cells.situations import split_cell
-from store.codes.maps import DETACHING, FLAPPING, NOT_VISIBLE, PATH_REASSIGNED, PATHS_NOT_LEARNED, PATHS_SETTLING, TRUNCATED
+from store.codes.maps import DETACHING, FLAPPING, NOT_VISIBLE, PATH_LEFT_OUT, PATH_REASSIGNED, PATHS_NOT_LEARNED, PATHS_SETTLING, TRUNCATED
 from store.health.cells import CellView
 from store.limits import limit
 
@@ -71,7 +71,7 @@ def map_pattern(cell: CellView) -> Pattern:
     min_paths = max(1, min(counts["expected"] or 1, NO_LIMIT)) if exact else NO_LIMIT
     truncated = TRUNCATED in reasons or max(counts["visible"], len(detail.path_list), len(missing)) > _MAX_PATHS
     queues = situation.fields.detail.get("queueing") not in ("off", "none")
-    detaching, lacks_dropped = DETACHING in reasons, PATH_REASSIGNED in reasons and not missing
+    detaching, lacks_dropped = DETACHING in reasons, (PATH_REASSIGNED in reasons or PATH_LEFT_OUT in reasons) and not missing
     return Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=detaching, queues=queues, lacks_dropped=lacks_dropped)
 
 

@@ -141,6 +141,7 @@ class PollLoop:
             ports=ports,
             wrong_disks=self._wrong_disks,
             identify_device=identify_device,
+            udev=CachedIdentities(devices).udev_properties,
             notes=notes,
             conversation=client.conversation,
             reply_cache=reply_cache,
@@ -377,6 +378,7 @@ class PollLoop:
         config, tasks = self._view.host_config, self._state.tasks
         model, expected = self._monitored()
         self._track_allow_list(model)
+        direct = self._view.direct_disks(self._state.name).disks if self.collector.has_outside_paths else ()
         return PollContext(
             node=self._state.name,
             model=model,
@@ -398,6 +400,7 @@ class PollLoop:
             retired=tasks.retired,
             rescanning=tasks.rescanning,
             resizing=tasks.resizing,
+            used_directly=frozenset(disk.dev for disk in direct),
         )
 
     def _peers(self) -> frozenset[str]:

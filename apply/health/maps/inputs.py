@@ -26,6 +26,7 @@ from store.document import changed_keys
 _NO_MAP = MapView(Map(), (), suspended=False)
 _NO_SIZES: Mapping[str, int] = {}
 _NO_IDENTITIES: Mapping[str, str] = {}
+_NO_DEVICES: frozenset[str] = frozenset()
 
 
 class HostRules(Struct, frozen=True):
@@ -106,6 +107,8 @@ class MapInputs(Struct, frozen=True, gc=False):
     wrong: WrongPaths = _NONE_WRONG
     outside_paths: Mapping[str, str] = {}
     retiring: bool = False
+    claimed: frozenset[str] = frozenset()
+    used_directly: frozenset[str] = frozenset()
 
     @property
     def enabled_lun(self) -> Lun | None:
@@ -130,7 +133,8 @@ class PollContext(Struct, frozen=True):
     priority that any of them knows. `learning` is False during maintenance and shortly after boot.
 
     `monitor` is set in monitor mode. `needed` are the LUNs that a storage needs on this node, and `boot` is the host's boot ID.
-    `planned_paths` are the identities of the paths through parts of the SAN that are in maintenance.
+    `planned_paths` are the identities of the paths through parts of the SAN that are in maintenance. `used_directly` are the path
+    devices that are in use without their map. It is filled only while a device is outside its map.
 
     Tasks change some LUNs on purpose. `retiring` are those whose maps a retirement removes, and `retired` those that were retired here.
     `rescanning` are those that this node is resizing now, and `resizing` those whose resize other nodes have yet to report.
@@ -156,6 +160,7 @@ class PollContext(Struct, frozen=True):
     retired: frozenset[str] = frozenset()
     rescanning: frozenset[str] = frozenset()
     resizing: frozenset[str] = frozenset()
+    used_directly: frozenset[str] = frozenset()
 
 
 class PollInputs(PollContext, frozen=True, kw_only=True):
@@ -168,7 +173,8 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
 
     The mappings are keyed by WWID. `sizes` are the map sizes, and `path_sizes` the path sizes by device, where the kernel reported
     them. `outside_map` has the sizes of the path devices that exist on the host and are not part of the LUN's map.
-    `outside_paths` has the identities of those that are running and that the map expects.
+    `outside_paths` has the identities of those that are running and that the map expects. `claimed` are those that belong in a map
+    which does not expect them by name.
     """
 
     now: float
@@ -180,6 +186,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     path_sizes: Mapping[str, Mapping[str, int]] = {}
     outside_map: Mapping[str, Mapping[str, int]] = {}
     outside_paths: Mapping[str, Mapping[str, str]] = {}
+    claimed: Mapping[str, frozenset[str]] = {}
     facts: PathFacts = field(default_factory=NoFacts)
     attached: frozenset[str] = frozenset()
     sessions: frozenset[tuple[str, str]] = frozenset()
@@ -228,6 +235,8 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             self.wrong.get(wwid, _NONE_WRONG),
             self.outside_paths.get(wwid, _NO_IDENTITIES),
             wwid in self.retiring,
+            self.claimed.get(wwid, _NO_DEVICES),
+            self.used_directly,
         )
 
 

@@ -83,6 +83,8 @@ def lun_cell(inputs: MapInputs, paths: PathHealth, disk: DerivedDisk) -> Cell:
 def _obstacle(inputs: MapInputs, left_out: Sequence[str]) -> LeftOutObstacle:
     if inputs.retiring:
         return LeftOutObstacle.RETIREMENT
+    if not inputs.used_directly.isdisjoint(left_out):
+        return LeftOutObstacle.IN_USE
     sizes_differ = any(inputs.outside_map[dev] != inputs.size for dev in left_out)
     return LeftOutObstacle.SIZE if sizes_differ else LeftOutObstacle.NONE
 

@@ -169,14 +169,18 @@ def left_out_devices(inputs: MapInputs, *, path_missing: bool) -> list[str]:
     """Return the path devices that multipathd should have added to the map.
 
     multipathd refuses a path that is larger than the map, and does not try again after the map is resized. A device of the map's size
-    counts only while an expected path is missing, because an admin may have blacklisted it.
+    counts only if it is `claimed` or an expected path is missing, because an admin may have blacklisted it.
     """
     if not inputs.outside_map:
         return []
-    if not path_missing and is_generic_wwid(inputs.wwid):
-        return []  # a device of another size is more likely another disk than a new path
-    map_size = inputs.size or 0
-    return sorted(dev for dev, size in inputs.outside_map.items() if size > map_size > 0 or (path_missing and size == map_size))
+    map_size, devices = inputs.size or 0, []
+    # With a generic WWID, a device of another size is more likely another disk than a new path.
+    may_have_grown = path_missing or not is_generic_wwid(inputs.wwid)
+    for dev, size in inputs.outside_map.items():
+        is_wanted = path_missing or dev in inputs.claimed
+        if (may_have_grown and size > map_size > 0) or (is_wanted and size == map_size):
+            devices.append(dev)
+    return sorted(devices)
 
 
 def _with_wrong_paths(disk: DiskFaults, inputs: MapInputs) -> DiskFaults:

@@ -1,17 +1,19 @@
 """Paths that exist on the host and that multipathd has not added to their map."""
 
 import pytest
+from msgspec.structs import replace
 
 from agent.cluster.diagnosis.grouping import group_findings
 from agent.cluster.diagnosis.rows.builder import diagnosed_rows
-from apply.health.baseline import Baseline
+from apply.config.model import Lun
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance
 from apply.health.maps.inputs import WrongPaths
 from apply.health.observation import OUTSIDE_GRACE_SECONDS, OutsidePaths
-from apply.health.outside_paths import identify_outside_paths
+from apply.health.outside_paths import find_claimed_paths, identify_outside_paths
 from apply.multipathd.topology import Topology
 from store.health.cells import MULTIPATH_MAP, pack
 from store.health.matrix import Expectation, Freshness, RowInputs
-from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, only, poll, view
+from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, model, only, poll, view
 
 GIB = 2**30
 
@@ -111,3 +113,60 @@ def test_an_older_node_gets_the_hint_for_both_sizes():
     del found.detail["left_out_obstacle"]
     hint = hints(found)["path-left-out"]
     assert hint.startswith("If the device is larger") and f"grep -x {W} && multipathd add path sdb` on n1" in hint
+
+
+CLAIMED = {"DM_MULTIPATH_DEVICE_PATH": "1", "ID_SCSI_SERIAL": "a"}
+LEARNING = model(learn_window_seconds=600)
+SDC = "fc:0xc>0xcccc"
+ACCEPTED = apply_acceptance(Baseline(), Acceptance("n1:1", ("fc:0xa>0xaaaa",)), 0)
+
+
+def with_sdc(inputs, baselines, properties=CLAIMED, identity=SDC, wwid=W):
+    """Return the cell after a second poll, at which the device sdc is outside the map."""
+    [before] = poll(inputs, baselines=baselines)
+    outside = replace(inputs, sizes={wwid: GIB}, outside_map={wwid: {"sdc": GIB}})
+    udev = {"sdc": properties, "sda": CLAIMED, "sdb": CLAIMED}
+    found = find_claimed_paths(outside, before.memory.cell_cache, lambda _dev: identity, udev.__getitem__)
+    return cell(poll(found, baselines=baselines)[-1], wwid)
+
+
+@pytest.mark.parametrize(
+    ("paths", "config", "baselines", "is_left_out"),
+    [
+        ([fc("sda")], LEARNING, {}, True),
+        ([fc("sda"), fc("sdb")], LEARNING, {}, True),
+        ([fc("sda")], model(), {W: Baseline(("fc:0xa>0xaaaa",))}, True),
+        ([fc("sda"), fc("sdb")], model(Lun(W, expected_paths=3)), LEARNED, True),
+        ([fc("sda"), fc("sdb")], model(Lun(W, expected_paths=2), learn_window_seconds=600), {}, False),
+        ([fc("sda"), fc("sdb")], model(), LEARNED, False),
+        ([fc("sda"), fc("sdb", dm_st="failed", chk_st="faulty")], model(), LEARNED, False),
+        ([fc("sda")], model(), LEARNED, False),
+        ([fc("sda")], model(), {W: ACCEPTED}, False),
+        ([fc("sda")], model(Lun("3other"), learn_window_seconds=600), {}, False),
+    ],
+)
+def test_a_claimed_device_is_left_out_only_if_its_map_may_lack_it(paths, config, baselines, is_left_out):
+    inputs = view([a_map(*paths)], model=config, monitor=True)
+    [before] = poll(inputs, baselines=baselines)
+    outside = replace(inputs, outside_map={W: {"sdc": GIB}})
+    found = find_claimed_paths(outside, before.memory.cell_cache, lambda _dev: SDC, lambda _dev: CLAIMED)
+    assert bool(found.claimed) == is_left_out
+    assert not is_left_out or with_sdc(inputs, baselines).detail["left_out"] == ["sdc"]
+
+
+@pytest.mark.parametrize(
+    ("properties", "identity"),
+    [({**CLAIMED, "DM_MULTIPATH_DEVICE_PATH": "0"}, SDC), ({}, SDC), ({**CLAIMED, "ID_SCSI_SERIAL": "b"}, SDC), (CLAIMED, "")],
+    ids=["blacklisted", "unknown to udev", "another disk", "not running"],
+)
+def test_a_device_that_may_be_outside_for_a_reason_is_not_left_out(properties, identity):
+    assert "path-left-out" not in with_sdc(view([a_map(fc("sda"))], model=LEARNING), {}, properties, identity).reasons
+
+
+@pytest.mark.parametrize(("target", "is_left_out"), [("a", True), ("b", False)])
+def test_a_device_with_a_generic_wwid_must_lead_to_the_maps_target(target, is_left_out):
+    wwid, iqn = "360000000000000000e00000000010001", "iqn.2001-05.com.example:"
+    path = replace(fc("sda"), host_wwpn="", target_wwpn="", host_adapter="10.0.0.1", target_wwnn=f"{iqn}a")
+    inputs = view([a_map(path, wwid=wwid)], model=model(Lun(wwid), learn_window_seconds=600))
+    found = with_sdc(inputs, {}, identity=f"iscsi:10.0.1.1>10.0.1.9:3260,1,{iqn}{target}", wwid=wwid)
+    assert ("path-left-out" in found.reasons) == is_left_out

@@ -14,6 +14,7 @@ _STEPS: Mapping[object, str] = {
         "The LUN has grown. Run `pathmesh lun resize LUN`, which also adds the path. "
         f"By hand: rescan the map's paths and run `multipathd resize map MAP` on NODE, then run `{ADD_PATH_COMMAND}`"
     ),
+    LeftOutObstacle.IN_USE: "The device is used directly on NODE, so do not add it yet. Move its user to the map first",
     LeftOutObstacle.RETIREMENT: "The LUN is being retired, so do not add its paths to the map. See `pathmesh task ls`",
 }
 

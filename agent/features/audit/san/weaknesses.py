@@ -288,7 +288,7 @@ def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[str]:
         if use.group.pattern.truncated:
             without["LUNs with more paths than a report can list on"].add(use.node.name)
         if use.group.pattern.lacks_dropped:
-            without["LUNs that have lost a path to another disk on"].add(use.node.name)
+            without["LUNs with a path device outside their map on"].add(use.node.name)
         for link in use.links:
             if link not in san.links:
                 without["paths of unknown origin on"].add(link.node)

@@ -9,6 +9,8 @@ from typing import Any
 
 import pytest
 
+from agent.cluster.view.cluster_view import ClusterView
+from apply.cells.direct_disks import DirectDisk, DirectDiskReport
 from apply.simulated.lun_file import parse_luns
 from apply.simulated.tree.path_devices import path_device_entries
 from scripts.cluster.san import SimulatedSan
@@ -30,6 +32,7 @@ class Site:
         self.root = cluster.directory / "n1" / "multipathd.sock.host"
         for lun in parse_luns(self.n1.luns.read_bytes(), self.n1.luns):
             states = {f"sys/block/{path.dev}/device/state": "running\n" for path in lun.paths}
+            states |= {f"run/udev/data/b{path.dev_t}": f"E:ID_SERIAL={lun.wwid}\nE:DM_MULTIPATH_DEVICE_PATH=1\n" for path in lun.paths}
             for name, content in (path_device_entries(lun) | states).items():
                 (self.root / name).parent.mkdir(parents=True, exist_ok=True)
                 if isinstance(content, Path):
@@ -37,6 +40,7 @@ class Site:
                 else:
                     (self.root / name).write_text(content)
         self.root.with_suffix(".sys").symlink_to(self.root / "sys")
+        self.root.with_name("run").symlink_to(self.root / "run")
 
     def leave_out(self, luns: range, links: slice) -> list[str]:
         devices = [self.san.device(lun, link) for lun in luns for link in self.links[links]]
@@ -115,3 +119,27 @@ def test_a_larger_device_needs_a_resize_first(site: Site) -> None:
     size.write_text(f"{2 * int(size.read_text())}\n")
     [problem] = site.problems()
     assert (problem["code"], commands_in(problem["hint"])) == ("path-left-out", ["pathmesh lun resize vm-01"])
+
+
+@pytest.mark.parametrize("expected", ["auto", "2"])
+def test_a_path_that_is_not_expected_by_name_is_one_problem_too(expected: str) -> None:
+    with virtual_nodes(2) as cluster:
+        site = Site(cluster, "nas")
+        with cluster.running():
+            cluster.run("defaults", "set", "learn-window=3600", f"expected-paths={expected}")
+            for alias, wwid in site.san.wwids.items():
+                cluster.run("lun", "add", wwid, "--alias", alias, "nodes=n1,n2")
+            cluster.wait(400)  # the hosts have just booted
+            assert site.problems() == []
+            [dev] = site.leave_out(range(1), slice(1))
+            [problem] = site.problems()
+            assert problem["code"] == "path-left-out" and f"multipathd add path {dev}` on n1" in problem["hint"]
+            site.paste(problem["hint"], site.san.wwids["vm-01"])
+            assert site.problems() == []
+
+
+def test_no_step_adds_a_device_that_is_used_directly(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    [dev] = site.leave_out(range(1), slice(1))
+    monkeypatch.setattr(ClusterView, "direct_disks", lambda *_: DirectDiskReport([DirectDisk(dev=dev)], True))
+    [problem] = site.problems()
+    assert problem["code"] == "path-left-out" and "add path" not in problem["hint"]

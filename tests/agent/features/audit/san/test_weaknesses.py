@@ -39,10 +39,11 @@ def test_a_node_that_depends_on_one_controller() -> None:
 
 def test_a_path_that_was_dropped_before_it_was_learned_is_no_weakness() -> None:
     assert map_pattern(Cell(MULTIPATH_MAP, "a", "degraded", ("single-path", "path-reassigned"), {})).lacks_dropped
+    assert map_pattern(Cell(MULTIPATH_MAP, "a", "degraded", ("path-left-out", "single-path"), {})).lacks_dropped
     *others, node = scenario().remove(node="n3", target=C1).san().nodes.values()
     node = replace(node, groups=tuple(Group(pattern._replace(lacks_dropped=True), luns) for pattern, luns in node.groups))
     result = audit(San([*others, node]))
-    assert result.weaknesses == () and "LUNs that have lost a path to another disk on n3" in result.not_checked
+    assert result.weaknesses == () and "LUNs with a path device outside their map on n3" in result.not_checked
 
 
 def test_parts_with_the_same_cost_are_one_finding() -> None:
