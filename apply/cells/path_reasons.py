@@ -57,7 +57,7 @@ class DownPaths(Detail, frozen=True, omit_defaults=True):
     host_port: str = ""
     array_port: str = ""
     reason: str = ""
-    """A `Reason`, or an empty string if the evidence allows several `candidates`."""
+    """A `Reason`, or an empty string if the evidence allows several `candidates`. With only `evidence`, the transport is up."""
     candidates: Sequence[str] = ()
     evidence: Sequence[str] = ()
     """For people: the observations that the reason rests on."""

@@ -14,8 +14,11 @@ MAPPING_HINT = "Unless the LUN was removed on purpose, check its state and its m
 _MAPPING = "Check on the array that the LUN is online and mapped to the hosts"
 _RETIRE = "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`"
 _SHOW_PATH = "`pathmesh node maps NODE` shows the failed path"
-# multipathd checks paths one by one, so the first failed path of a dead port looks the same.
-_ONE_LUN = f"Unless other LUNs follow, check this LUN's mapping on the array. {_SHOW_PATH}"
+# multipathd checks paths one by one, so the first failed path of a dead port looks the same, and so does the last one to recover.
+_ONE_LUN = (
+    "Other LUNs work through the same ports. If only this path stays down or fails again, the possible reasons are "
+    f"the LUN's mapping on the array, the device on the host, and the loss of large packets. {_SHOW_PATH}"
+)
 _PARTS = "Check the parts that `pathmesh status` reports as the cause"
 
 ON_WORKING_LINKS = {

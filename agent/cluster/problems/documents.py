@@ -78,7 +78,7 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
         link = Link(node, *path_ends(path))
         for _, covered, entry in reasons.of_link(link, ids) if state in _MAY_HAVE_A_REASON else [ExplainedPaths(link, ids, UNKNOWN)]:
             # The other reasons concern the LUNs whose path is down at the moment, which are listed as failed.
-            shown = UNKNOWN if state == "flapping" and entry.reason != Reason.REQUESTS_TOO_LARGE else entry
+            shown = UNKNOWN if state == "flapping" and Reason.REQUESTS_TOO_LARGE not in (entry.reason, *entry.candidates) else entry
             paths.append(
                 {
                     "node": node,

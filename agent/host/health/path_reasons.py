@@ -123,7 +123,7 @@ class ReasonReader:
         for suspect in self._suspects if results else ():
             if (result := results.get(suspect.key)) is None:
                 continue
-            has_recovered = suspect.is_up and result.verdict.reason != Reason.REQUESTS_TOO_LARGE
+            has_recovered = suspect.is_up and Reason.REQUESTS_TOO_LARGE not in (result.verdict.reason, *result.verdict.candidates)
             if not has_recovered and not (suspect.map.is_doubted and result.verdict.remedy):
                 valid[suspect.key] = result
         return valid

@@ -80,8 +80,12 @@ class Examiner:
         if not suspect.dev.startswith("sd") or (suspect.is_up and self._devices[suspect.key].has_failed_below(now)):
             return None
         verdict = find_reason(transport, self._read_device(suspect, permissions, now))
-        address = _location(self._host.root, suspect.dev).rpartition("/")[2] if verdict is not None else ""
-        return Examined(verdict, address) if verdict is not None and _ADDRESS.fullmatch(address) else None
+        if verdict is None:
+            return None
+        if not verdict.reason and not verdict.candidates:  # without a device, the cell stays the same while LUN after LUN recovers
+            return Examined(verdict)
+        address = _location(self._host.root, suspect.dev).rpartition("/")[2]
+        return Examined(verdict, address) if _ADDRESS.fullmatch(address) else None
 
     def _read_device(self, suspect: Suspect, permissions: Permissions, now: float) -> DeviceEvidence:
         block, lun = f"{self._host.root}/sys/block", suspect.map
@@ -102,14 +106,17 @@ class Examiner:
         if not access_state and self._host.ports.port_group(suspect.dev) is not None:
             access_state = "unknown"
         errors, timeouts = _number(f"{directory}/device/ioerr_cnt"), _number(f"{directory}/device/iotmo_cnt") or 0
+        history = self._devices[suspect.key]
+        is_refused = history.is_refused(errors, timeouts, now, is_up=suspect.is_up)
         return DeviceEvidence(
             state,
             access_state=access_state,
             request_kb=_number(f"{directory}/queue/max_sectors_kb") or 0,
             hardware_kb=_number(f"{directory}/queue/max_hw_sectors_kb") or 0,
             map_request_kb=_number(f"{block}/{lun.sysfs}/queue/max_sectors_kb") or 0,
-            is_refused=self._devices[suspect.key].is_refused(errors, timeouts, now, is_up=suspect.is_up),
+            is_refused=is_refused,
             is_up=suspect.is_up,
+            has_failed_below=history.has_failed_below(now),
         )
 
     def _only_its_map_uses(self, suspect: Suspect, permissions: Permissions) -> bool:

@@ -1,6 +1,7 @@
 """The decision table from the evidence about one path to the reason why it is down. This module does no I/O.
 
 A wrong reason is worse than none. Evidence that fits several rows gives candidates, and evidence that fits no row gives no verdict.
+The exception is a failed path whose transport is up: its verdict has only the evidence, which speaks against the usual suspects.
 """
 
 from enum import Enum, auto
@@ -66,6 +67,8 @@ class DeviceEvidence(NamedTuple):
     """Whether commands keep returning with errors. False means that nothing has failed below the block layer."""
     is_up: bool = False
     """Whether the path works at the moment, and is examined because it is flapping."""
+    has_failed_below: bool = False
+    """Whether a command or the transport has failed recently."""
     may_be_revived: bool = False
     """Whether only its map uses the device, its LUN is not being retired, and nothing suggests that it leads to another disk."""
     rechecks_wwid: bool = False
@@ -166,14 +169,18 @@ def _device_verdict(transport: TransportEvidence, device: DeviceEvidence) -> Ver
     if is_too_small and device.is_refused is False:
         remedy = Remedy.RAISE_LIMIT if device.hardware_kb >= device.map_request_kb else ""
         return Verdict(Reason.REQUESTS_TOO_LARGE, evidence=(*known, sizes), remedy=remedy, request_kb=device.map_request_kb)
-    if device.is_up or not transport.is_up:  # the errors of an unknown transport may come from its cable
+    if not transport.is_up:  # the errors of an unknown transport may come from its cable
+        return None
+    if is_too_small and not device.is_refused and not device.has_failed_below:
+        return Verdict(candidates=(Reason.LUN_REFUSED, Reason.REQUESTS_TOO_LARGE), evidence=(*known, sizes))
+    if device.is_up:
         return None
     if device.is_refused:
         known += ("its commands keep returning errors",)
         if device.access_state in ("standby", "unknown"):
             return Verdict(candidates=(Reason.ALUA_STATE, Reason.LUN_REFUSED), evidence=(*known, alua))
         return Verdict(Reason.LUN_REFUSED, evidence=known)
-    return None
+    return Verdict(evidence=known)
 
 
 def _offline_remedy(device: DeviceEvidence) -> str:

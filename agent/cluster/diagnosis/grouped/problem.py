@@ -115,7 +115,7 @@ class Problem:
     def symptoms(self) -> list[Finding]:
         """All findings, grouped for display, the worst first."""
         findings = sorted(self.findings, key=lead_order)
-        return self._grouped(map(without_guesses, findings) if self.reason_step and self.reason_step.reason else findings)
+        return self._grouped(map(without_guesses, findings) if self.reason_step else findings)
 
     @cached_property
     def message(self) -> str:

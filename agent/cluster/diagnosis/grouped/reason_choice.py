@@ -5,11 +5,11 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, ON_WORKING_LINKS, WITH_REASON
-from agent.cluster.diagnosis.grouped.attribution import Group
+from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, Group
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
-from agent.cluster.diagnosis.reasons.steps import ReasonStep, reason_step
-from apply.cells.path_reasons import Reason
+from agent.cluster.diagnosis.reasons.steps import LOGGED_IN, ReasonStep, reason_step
+from apply.cells.path_reasons import DownPaths, Reason
 from store.codes.finding import Finding
 from store.codes.maps import (
     ALL_PATHS_FAILED,
@@ -47,15 +47,23 @@ def choose_step(
         paths = [item for item in paths if not any(item.link in other.links for other in outages.causes if not other.sick)]
     is_flapping = outage.flapping if outage is not None else any(item.code == FLAPPING for item in group.findings)
     if is_flapping:
-        paths = [item for item in paths if item.entry.lasting or item.entry.reason not in _FITS_FLAPPING]
+        paths = [item for item in paths if _explains_flapping(item.entry)]
     step = reason_step([_without_unsafe_remedy(item, reasons, maps) for item in paths], reasons, group.id)
-    says_the_same = step is not None and step.reason == Reason.LUN_REFUSED and outage is not None and not outage.parts
-    return None if says_the_same else step
+    if step is None:
+        return None
+    names_luns = outage is not None and not outage.parts
+    says_the_same = step.reason == Reason.LUN_REFUSED and names_luns
+    says_less = step.key == LOGGED_IN and (names_luns or any(item.code in NO_ACCESS for item in group.findings))
+    return None if says_the_same or says_less else step
 
 
 def without_guesses(item: Finding) -> Finding:
-    """Return a symptom without the parts that its usual hint suspects, because the reason is known."""
+    """Return a symptom without the parts that its usual hint suspects, because more is known."""
     return item._replace(hint=WITH_REASON[item.code]) if item.code in WITH_REASON and _has_usual_hint(item) else item
+
+
+def _explains_flapping(entry: DownPaths) -> bool:
+    return entry.lasting or entry.reason not in _FITS_FLAPPING or Reason.REQUESTS_TOO_LARGE in entry.candidates
 
 
 def _without_unsafe_remedy(paths: ExplainedPaths, reasons: Reasons, maps: Mapping[str, Row]) -> ExplainedPaths:

@@ -11,6 +11,8 @@ from apply.cells.path_reasons import DownPaths, ListedDevice, Reason, Remedy
 from apply.host.scsi.devices import attribute_file
 from store.shell import shell_command
 
+LOGGED_IN = "logged-in"
+"""The key of the step for paths of which only this is known."""
 _MAX_LISTED = 3
 _ORDER = {reason.value: index for index, reason in enumerate(Reason)}
 _NAMES_A_DEVICE = (Reason.DEVICE_OFFLINE, Reason.REQUESTS_TOO_LARGE)
@@ -53,7 +55,8 @@ def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: s
     for item in filter(_is_understood, paths):
         by_reason[item.entry.reason].append(item)
     if not by_reason:
-        return None
+        is_logged_in = bool(paths) and all(item.entry.evidence and not (item.entry.reason or item.entry.candidates) for item in paths)
+        return ReasonStep(LOGGED_IN, "", _values(paths, LOGGED_IN, reasons)) if is_logged_in else None
     reason = min(by_reason, key=lambda name: (not name, -sum(len(item.luns) for item in by_reason[name]), _ORDER.get(name, 0)))
     chosen = _for_one_command(by_reason[reason])
     candidates = sorted({name for item in chosen for name in item.entry.candidates}, key=_ORDER.__getitem__) if not reason else []
@@ -99,8 +102,8 @@ def _key(paths: Sequence[ExplainedPaths], candidates: Sequence[str], reasons: Re
         return f"{name}.{entry.remedy}" if f"{name}.{entry.remedy}" in STEPS else name
     if entry.reason == Reason.NO_LINK:
         return f"{name}.several" if len({item.link[:2] for item in paths}) > 1 else name
-    if candidates and set(candidates) <= {Reason.ALUA_STATE, Reason.LUN_REFUSED}:
-        return f"{name}.device"
+    if candidates and set(candidates) <= {Reason.ALUA_STATE, Reason.LUN_REFUSED, Reason.REQUESTS_TOO_LARGE}:
+        return f"{name}.requests" if Reason.REQUESTS_TOO_LARGE in candidates else f"{name}.device"
     # In the first minute, the others may not have noticed a fault of the array port yet.
     is_lasting = all(item.entry.lasting for item in paths)
     is_alone = is_lasting and all(reasons.others_reach(port, nodes) for port in {item.link.array_port for item in paths})

@@ -91,6 +91,16 @@ STEPS: dict[str, tuple[str, str]] = {
         "Commands from {nodes} fail at {ports}, although the connection works. Possible reasons: {candidates}",
         "Check the LUN and the port's controller on the array",
     ),
+    "candidates.requests": (
+        "The connection from {nodes} to {ports} is up, but a device accepts smaller requests than its map sends. "
+        "Possible reasons: {candidates}",
+        "Compare `max_sectors_kb` of the device and the map. `{details}` shows both",
+    ),
+    "logged-in": (
+        "The connection from {nodes} to {ports} is logged in, and no reason for the failure is known yet",
+        "After a brief interruption, the path returns automatically. Otherwise read `journalctl -k` there: "
+        "timeouts point to the network or its MTU, and rejected commands to the LUN's mapping",
+    ),
     "others": ("", "`{details}` lists the other paths"),
 }
 """What is known, and what to do. A key is a reason, followed by a remedy or by `alone` if other nodes reach the array port."""

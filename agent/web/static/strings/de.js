@@ -89,6 +89,8 @@ export default {
   "reason.step.candidates": "Die Verbindung von {nodes} zu {ports} ist unterbrochen. Mögliche Gründe: {candidates}. Prüfen Sie den Array-Port und den Weg dorthin. „{details}“ zeigt, was bekannt ist.",
   "reason.step.candidates.alone": "Die Verbindung von {nodes} zu {ports} ist unterbrochen, obwohl andere Knoten den Port erreichen. Mögliche Gründe: {candidates}. Prüfen Sie den Link und die Route von {nodes} sowie die Freigabe des Hosts auf dem Array.",
   "reason.step.candidates.device": "Befehle von {nodes} schlagen an {ports} fehl, obwohl die Verbindung steht. Mögliche Gründe: {candidates}. Prüfen Sie auf dem Array die LUN und den Controller dieses Ports.",
+  "reason.step.candidates.requests": "Die Verbindung von {nodes} zu {ports} steht, aber ein Gerät nimmt kleinere Anfragen an, als seine Map sendet. Mögliche Gründe: {candidates}. Vergleichen Sie „max_sectors_kb“ des Geräts und der Map. „{details}“ zeigt beide Werte.",
+  "reason.step.logged-in": "Die Verbindung von {nodes} zu {ports} ist angemeldet, und ein Grund für den Ausfall ist noch nicht bekannt. Nach einer kurzen Unterbrechung kehrt der Pfad automatisch zurück. Lesen Sie andernfalls dort „journalctl -k“: Zeitüberschreitungen deuten auf das Netz oder seine MTU hin, abgelehnte Befehle auf die Zuordnung der LUN.",
   "reason.others": "„{details}“ listet die übrigen Pfade auf.",
 
   // -- search

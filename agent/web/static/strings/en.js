@@ -89,6 +89,8 @@ export default {
   "reason.step.candidates": "The connection from {nodes} to {ports} is down. Possible reasons: {candidates}. Check the array port and the way to it. “{details}” shows what is known.",
   "reason.step.candidates.alone": "The connection from {nodes} to {ports} is down, although other nodes reach it. Possible reasons: {candidates}. Check the link and the route of {nodes}, and the host's access on the array.",
   "reason.step.candidates.device": "Commands from {nodes} fail at {ports}, although the connection works. Possible reasons: {candidates}. Check the LUN and the port's controller on the array.",
+  "reason.step.candidates.requests": "The connection from {nodes} to {ports} is up, but a device accepts smaller requests than its map sends. Possible reasons: {candidates}. Compare “max_sectors_kb” of the device and the map. “{details}” shows both.",
+  "reason.step.logged-in": "The connection from {nodes} to {ports} is logged in, and no reason for the failure is known yet. After a brief interruption, the path returns automatically. Otherwise read “journalctl -k” there: timeouts point to the network or its MTU, and rejected commands to the LUN's mapping.",
   "reason.others": "“{details}” lists the other paths.",
 
   // -- search

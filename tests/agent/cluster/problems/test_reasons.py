@@ -14,6 +14,7 @@ from agent.host.health.path_reasons import ReasonReader
 from agent.host.tasks.loop import TaskLoop
 from apply.health.path_history import FLAP_FAILURES
 from apply.health.reasons.examiner import Examiner
+from apply.health.reasons.history import DeviceHistory
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 from tests.agent.cluster.san.setups.hosts import Hosts, User
@@ -134,6 +135,22 @@ def test_requests_that_are_too_large_explain_a_flapping_port():
         problem = only_problem(night)
         assert [(path["state"], path["reason"], path["luns"]) for path in problem["paths"]] == [("flapping", "requests-too-large", 3)]
         assert "`echo 1280 | tee /sys/class/scsi_device/0:0:0:1/device/block/sda/queue/max_sectors_kb`" in problem["hint"]
+
+
+def test_a_small_request_limit_is_named_from_the_first_failure():
+    with running(iscsi=True, fault="small-requests") as night:
+        night.fail("n2+CT0.ETH0", seconds=2 * POLL_SECONDS)
+        problem = only_problem(night)
+        assert problem["reason"] is None and "requests are too large" in problem["hint"]
+        assert "cable" not in night.cluster.run("status", problem["id"], check=False).stdout
+
+
+def test_a_failed_path_whose_session_is_logged_in_gets_what_is_known():
+    with patch.object(DeviceHistory, "is_refused", lambda *_, is_up: None), running(iscsi=True, fault="lun-refused") as night:
+        night.fail("n2+CT0.ETH0", seconds=2 * POLL_SECONDS)
+        problem = only_problem(night)
+        assert problem["reason"] is None and "is logged in" in problem["hint"]
+        assert "cable" not in night.cluster.run("status", problem["id"], check=False).stdout
 
 
 def test_a_native_nvme_controller_that_reconnects():

@@ -133,9 +133,9 @@ def test_a_path_that_flaps_with_its_session_is_not_blamed_on_its_request_size(tm
     host, flapping = Host(tmp_path), Suspect(LUN, PATH, "sdb", is_up=True)
     host.write({f"{DEVICE}/state": "running", f"{DEVICE}/ioerr_cnt": "0x3"})
     host.write({"sys/block/sdb/queue/max_sectors_kb": "64", "sys/block/dm-0/queue/max_sectors_kb": "512"})
-    assert host.verdicts(flapping) == [None] and host.verdicts(flapping)[0].reason == "requests-too-large"
+    assert host.verdicts(flapping)[0].candidates and host.verdicts(flapping)[0].reason == "requests-too-large"
     host.write({"sys/class/iscsi_session/session1/state": "FAILED"})
     host.verdicts(flapping)
     host.write({"sys/class/iscsi_session/session1/state": "LOGGED_IN"})
     assert host.verdicts(flapping) == host.verdicts(flapping) == [None]
-    assert host.verdicts(flapping, now=700) == [None] and host.verdicts(flapping, now=702)[0].reason == "requests-too-large"
+    assert host.verdicts(flapping, now=700)[0].candidates and host.verdicts(flapping, now=702)[0].reason == "requests-too-large"

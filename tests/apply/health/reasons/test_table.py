@@ -3,7 +3,7 @@
 import pytest
 
 from apply.health.reasons.history import Attempt, ConnectionHistory, DeviceHistory
-from apply.health.reasons.table import Connects, DeviceEvidence, NetworkEvidence, TransportEvidence, find_reason
+from apply.health.reasons.table import Connects, DeviceEvidence, NetworkEvidence, TransportEvidence, Verdict, find_reason
 
 UP = TransportEvidence(True, "LOGGED_IN", uses_tcp=True, is_iscsi=True, has_link=True)
 DOWN = UP._replace(is_up=False, state="FAILED", network=NetworkEvidence())
@@ -42,24 +42,28 @@ def network(**facts):
         (BLOCKED._replace(has_link=None), None, "no-link left-fabric"),
         (BLOCKED._replace(state="Marginal"), OFFLINE, None),
         (UP._replace(has_link=False, iscsid_runs=False), OFFLINE, "device-offline"),
-        (UP, RUNNING, None),
+        (UP, RUNNING._replace(is_up=True), None),
         (UP, RUNNING._replace(state="blocked", is_refused=True), None),
         (UP, RUNNING._replace(access_state="unavailable", is_refused=True), "alua-state"),
-        (UP, RUNNING._replace(access_state="standby"), None),
         (UP, RUNNING._replace(access_state="standby", is_refused=True), "alua-state lun-refused"),
         (UP, RUNNING._replace(access_state="unknown", is_refused=True), "alua-state lun-refused"),
         (UP, RUNNING._replace(is_refused=True), "lun-refused"),
         (TransportEvidence(), RUNNING._replace(is_refused=True), None),
-        (UP, SMALL, None),
+        (UP, SMALL, "lun-refused requests-too-large"),
         (UP, SMALL._replace(is_refused=True), "lun-refused"),
         (UP, SMALL._replace(is_refused=False, is_up=True), "requests-too-large"),
-        (UP, SMALL._replace(is_refused=False, request_kb=0), None),
+        (UP, SMALL._replace(is_refused=False, is_up=True, request_kb=0), None),
     ],
 )
 def test_each_row_gives_its_reason_or_its_candidates(transport, device, expected):
     verdict = find_reason(transport, device)
     assert (verdict and (verdict.reason or " ".join(verdict.candidates))) == expected
     assert verdict is None or (verdict.evidence and bool(verdict.reason) == (" " not in expected))
+
+
+@pytest.mark.parametrize("device", [RUNNING, RUNNING._replace(access_state="standby"), SMALL._replace(has_failed_below=True)])
+def test_a_failed_path_that_is_logged_in_has_only_its_evidence(device):
+    assert find_reason(UP, device) == Verdict(evidence=("the iSCSI session is logged in", "the device is running"))
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ from apply.health.reasons.suspects import Examined, Suspect, SuspectMap, path_re
 from apply.health.reasons.table import Verdict
 from scripts.golden.host.path_reasons import REASONS
 from store.codes.finding import Subject, finding
-from store.codes.maps import FLAPPING, NOT_VISIBLE, PATH_FAILED, PATH_LOST, PATH_REASSIGNED, WRONG_DISK
+from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, NOT_VISIBLE, PATH_FAILED, PATH_LOST, PATH_REASSIGNED, WRONG_DISK
 from store.health.cells import MULTIPATH_MAP, SAN_LINKS, Cell
 from store.health.matrix import RollUp, Row
 
@@ -117,6 +117,20 @@ def test_one_more_failure_does_not_hide_that_a_path_flaps():
     assert step({"n1": {"reason": "no-link"}}, PATH_FAILED, FLAPPING) is None
     assert step({"n1": {"reason": "no-link", "lasting": True}}, PATH_FAILED, FLAPPING).key == "no-link"
     assert step({"n1": {"reason": "requests-too-large", "devices": [DEVICE]}}, FLAPPING).key == "requests-too-large"
+
+
+def test_a_path_that_is_logged_in_is_blamed_on_no_part():
+    logged_in = {"evidence": ["the iSCSI session is logged in"]}
+    assert step({"n1": logged_in}).key == "logged-in"
+    assert step({"n1": logged_in, "n2": None}) is None
+    assert step({"n1": logged_in, "n2": {"reason": "no-link"}}).key == "no-link"
+    assert step({"n1": logged_in}, ALL_PATHS_FAILED) is None, "the usual step says how to restore or retire the LUN"
+    assert step({"n1": logged_in}, PATH_FAILED, FLAPPING) is None
+
+
+def test_a_small_request_limit_is_a_candidate_before_it_is_confirmed():
+    entries = {"n1": {"candidates": ["lun-refused", "requests-too-large"]}}
+    assert step(entries).key == step(entries, PATH_FAILED, FLAPPING).key == "candidates.requests"
 
 
 @pytest.mark.parametrize(
