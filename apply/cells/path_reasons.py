@@ -70,6 +70,8 @@ class DownPaths(Detail, frozen=True, omit_defaults=True):
     devices: Sequence[ListedDevice] = ()
     rest: bool = False
     """Whether the entry also covers all down paths of the link whose LUNs no entry lists."""
+    detour: str = ""
+    """The interface that the route to the portal now uses, if it is not the path's `interface`."""
 
 
 class PathReasons(Detail, frozen=True):

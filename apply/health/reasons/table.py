@@ -86,6 +86,7 @@ class Verdict(NamedTuple):
     interface: str = ""
     remedy: str = ""
     request_kb: int = 0
+    detour: str = ""
 
 
 def find_reason(transport: TransportEvidence, device: DeviceEvidence | None = None) -> Verdict | None:
@@ -136,7 +137,8 @@ def _network_verdict(transport: TransportEvidence) -> Verdict:
     if not network.has_route:
         return Verdict(Reason.NO_ROUTE, evidence=("the kernel has no route to the portal",))
     if network.detour:
-        return one_of((Reason.NO_ROUTE, *_BEYOND_THE_HOST), f"the route to the portal now uses {network.detour}")
+        verdict = one_of((Reason.NO_ROUTE, *_BEYOND_THE_HOST), f"the route to the portal now uses {network.detour}")
+        return verdict._replace(detour=network.detour)
     next_hop = f"the router {network.router}" if network.router else "the portal's address"
     if network.next_hop_answers is False:
         reason = Reason.ROUTER_SILENT if network.router else Reason.PORTAL_SILENT

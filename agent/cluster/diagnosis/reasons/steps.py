@@ -104,6 +104,9 @@ def _key(paths: Sequence[ExplainedPaths], candidates: Sequence[str], reasons: Re
         return f"{name}.several" if len({item.link[:2] for item in paths}) > 1 else name
     if candidates and set(candidates) <= {Reason.ALUA_STATE, Reason.LUN_REFUSED, Reason.REQUESTS_TOO_LARGE}:
         return f"{name}.requests" if Reason.REQUESTS_TOO_LARGE in candidates else f"{name}.device"
+    routes = {(item.entry.interface, item.entry.detour) for item in paths}
+    if candidates and len(routes) == 1 and _INTERFACE.fullmatch(entry.interface) and _INTERFACE.fullmatch(entry.detour):
+        return f"{name}.detour"
     # In the first minute, the others may not have noticed a fault of the array port yet.
     is_lasting = all(item.entry.lasting for item in paths)
     is_alone = is_lasting and all(reasons.others_reach(port, nodes) for port in {item.link.array_port for item in paths})
@@ -121,6 +124,7 @@ def _values(paths: Sequence[ExplainedPaths], key: str, reasons: Reasons) -> dict
         "ports": names({item.link.array_port for item in paths}),
         "host_ports": names({item.link.host_port for item in paths}),
         "interface": entry.interface,
+        "detour": entry.detour,
         "device": device.dev,
         "command": _command(key, entry, device),
     }

@@ -87,6 +87,10 @@ STEPS: dict[str, tuple[str, str]] = {
         f"The connection from {{nodes}} to {{ports}} is down, {_OTHERS}. Possible reasons: {{candidates}}",
         "Check the link and the route of {nodes}, and the host's access on the array",
     ),
+    "candidates.detour": (
+        "The connection from {nodes} to {ports} is down, and its route now uses {detour} instead of {interface}",
+        "Unless that is intended, restore the route there. `{details}` lists the other possible reasons",
+    ),
     "candidates.device": (
         "Commands from {nodes} fail at {ports}, although the connection works. Possible reasons: {candidates}",
         "Check the LUN and the port's controller on the array",

@@ -19,7 +19,7 @@ from agent.cluster.san.ports import path_ends
 from agent.web.static_files import STATIC
 from apply.cells.path_reasons import MAX_ENTRIES, PATH_REASONS_CELL, DownPaths, ListedDevice, PathReasons, Reason
 from apply.health.reasons.suspects import Examined, Suspect, SuspectMap, path_reasons, suspects_of
-from apply.health.reasons.table import Verdict
+from apply.health.reasons.table import NetworkEvidence, TransportEvidence, Verdict, find_reason
 from scripts.golden.host.path_reasons import REASONS
 from store.codes.finding import Subject, finding
 from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, NOT_VISIBLE, PATH_FAILED, PATH_LOST, PATH_REASSIGNED, WRONG_DISK
@@ -126,6 +126,13 @@ def test_a_path_that_is_logged_in_is_blamed_on_no_part():
     assert step({"n1": logged_in, "n2": {"reason": "no-link"}}).key == "no-link"
     assert step({"n1": logged_in}, ALL_PATHS_FAILED) is None, "the usual step says how to restore or retire the LUN"
     assert step({"n1": logged_in}, PATH_FAILED, FLAPPING) is None
+
+
+def test_a_route_through_another_interface_is_the_first_thing_to_check():
+    verdict = find_reason(TransportEvidence(False, uses_tcp=True, interface="eth1", network=NetworkEvidence(detour="eth0")))
+    entry = verdict._asdict()
+    assert "now uses eth0 instead of eth1" in step({"n1": entry}).text
+    assert step({"n1": entry, "n2": {**entry, "detour": ""}}).key == step({"n1": {**entry, "detour": "a`b"}}).key == "candidates"
 
 
 def test_a_small_request_limit_is_a_candidate_before_it_is_confirmed():
