@@ -19,7 +19,7 @@ PATHMESH_COMMANDS = sorted({line for entry in CONDITIONS.values() for line in re
 @pytest.mark.parametrize("line", PATHMESH_COMMANDS)
 def test_every_pathmesh_command_in_the_table_exists_with_its_options(line):
     parsed = parse(shlex.split(line))
-    assert not isinstance(parsed, click.Group) or parsed.name == "audit"  # this group also runs on its own
+    assert not isinstance(parsed, click.Group) or parsed.name in ("audit", "incidents")  # these groups also run on their own
 
 
 @pytest.mark.parametrize("line", ["lun acept LUN", "lun accept LUN --host NODE", "lun show"])
