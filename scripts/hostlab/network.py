@@ -49,7 +49,8 @@ class Network:
         run("ip", "netns", "add", self.name)
         self._ip("link", "set", "lo", "up")
         for net in Net:
-            self._ip("link", "add", _bridge(net), "type", "bridge")
+            # A bridge without an address of its own borrows one from its ports, and changes it when that guest is cut off.
+            self._ip("link", "add", _bridge(net), "address", f"02:91:00:00:{int(net):02x}:{BRIDGE:02x}", "type", "bridge")
             self._ip("address", "add", f"{net.address(BRIDGE)}/24", "dev", _bridge(net))
             self._ip("link", "set", _bridge(net), "up")
 
