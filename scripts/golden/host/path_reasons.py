@@ -15,6 +15,7 @@ REASONS = PathReasons(
         ),
         DownPaths("iscsi:10.0.2.11", "iscsi:10.0.2.200:3260", candidates=["tcp-dropped", "login-refused"], rest=True),
         DownPaths("iscsi:10.0.2.11", "iscsi:10.0.2.201:3260", "requests-too-large", remedy="raise-limit", request_kb=512, devices=_DEVICES),
+        DownPaths("iscsi:10.0.3.11", "iscsi:10.0.3.200:3260", candidates=["no-route"], interface="eth3", detour="eth0", rest=True),
     ]
 )
 
