@@ -249,7 +249,7 @@ def open_altered(cluster: Any, visit: Any) -> Callable[..., Page]:
 
 @pytest.fixture(scope="session")
 def accessible() -> Callable[[Page], None]:
-    """Return a function that checks the names, headings, ids, contrast and width of a page."""
+    """Return a function that checks the names, headings, ids, contrast and width of a page, and that it shows no backtick."""
 
     def check(page: Page) -> None:
         found = page.evaluate(CHECKS)

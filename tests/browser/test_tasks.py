@@ -191,10 +191,10 @@ def test_an_explanation_replaces_the_buttons(nodes: list[Node], visit: Any, path
     page.reload()
     page.locator(f".grid-row[data-key='multipath.map {GROWING}'] button.lun").click()
     expect(page.locator(".lun-actions")).to_contain_text(explanation)
-    expect(page.locator(".lun-actions button:visible")).to_have_count(0)
+    expect(page.locator(".lun-actions button:visible:not(.copy)")).to_have_count(0)
     page.locator("#nav").get_by_role("link", name="Tasks").click()
     expect(page.locator(".tasks .row-of-controls")).to_contain_text(explanation)
-    expect(page.locator(".tasks .row-of-controls button")).to_be_hidden()
+    expect(page.locator(".tasks .row-of-controls > button")).to_be_hidden()
 
 
 def test_text_from_peers_stays_text_on_a_german_phone(nodes: list[Node], visit: Any, accessible: Any) -> None:

@@ -2,6 +2,8 @@
 //
 // Data from the agent can originate on any node. It only ever becomes text or an attribute value: this module never parses markup.
 
+import { commandText } from "./widgets/command.js";
+
 const INVISIBLE_CHARACTERS = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/g;
 
 /** Return the text with control characters and bidirectional formatting characters replaced by `\uXXXX` escapes. */
@@ -211,7 +213,7 @@ export function dialog({ title, content, action, cancel, collect = () => true, c
       } catch (problem) {
         setBusy(false);
         submitButton.focus();
-        text(error, [problem.message, problem.hint].filter(Boolean).join(" · "));
+        commandText(error, [problem.message, problem.hint].filter(Boolean).join(" · "));
         error.hidden = false;
       }
     });

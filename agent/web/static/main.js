@@ -10,6 +10,7 @@ import { DEFAULT_PANEL, detailModule, panelModule, PANELS, preload } from "./pan
 import { ProblemBanners } from "./problems/banners.js";
 import { formatTime, localize, t } from "./strings.js";
 import { setTabTitle, startTabCounter } from "./tab_counter.js";
+import { commandText } from "./widgets/command.js";
 import { dismissErrors, formatError, notice } from "./widgets/notices.js";
 
 /** The panel that displays each API resource, by the first path segment after `/v1/`. */
@@ -195,7 +196,7 @@ function showConnection() {
 function showStale(isStale) {
   const stale = document.getElementById("stale");
   document.body.classList.toggle("is-stale", isStale);
-  if (isStale) text(stale, staleText());
+  if (isStale) commandText(stale, staleText());
   stale.hidden = !isStale;
 }
 

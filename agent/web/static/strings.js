@@ -46,8 +46,11 @@ export function tOr(key, fallback, values = {}) {
   return catalogue[key] === undefined ? fallback : t(key, values);
 }
 
-/** Return the description of a problem code, or the code itself if it is unknown. */
-export const codeText = (code) => (Object.hasOwn(codes, code) ? codes[code][language] : code);
+/** Return the description of a problem code, or the code itself if it is unknown. It may have commands in backticks. */
+export const codeMessage = (code) => (Object.hasOwn(codes, code) ? codes[code][language] : code);
+
+/** Return that description as plain text, for a tooltip, a label or a list of codes. */
+export const codeText = (code) => codeMessage(code).replace(/`([^`]+)`/g, language === "de" ? "„$1“" : "“$1”");
 
 /** Return the severity of a problem code, or null if the code is unknown. */
 export const codeSeverity = (code) => (Object.hasOwn(codes, code) ? codes[code].severity : null);

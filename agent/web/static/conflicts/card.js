@@ -8,6 +8,7 @@ import { attr, button, fill, h, isolated, syncChildren, text, uniqueId } from ".
 import { diffLines, diffView } from "../history/diff.js";
 import { authorLabel, keyName, TRIAL } from "../history/labels.js";
 import { formatTime, t } from "../strings.js";
+import { commandText } from "../widgets/command.js";
 import { TextEditor } from "../widgets/text_editor.js";
 
 const OVERRIDES = "overrides";
@@ -184,7 +185,7 @@ export class ConflictCard {
     if (problem.status === undefined) throw problem;
     this.#merge?.showProblems?.(problem.problems);
     const errorText = problem.problems.length ? problem.problems.map(({ message, hint }) => [message, hint].filter(Boolean).join(" · ")).join("; ") : [problem.message, problem.hint].filter(Boolean).join(" · ");
-    text(this.error, errorText);
+    commandText(this.error, errorText);
     this.error.hidden = false;
   }
 

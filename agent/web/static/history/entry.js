@@ -4,6 +4,7 @@ import { get, Problem, segment } from "../api.js";
 import { attr, button, fill, h, isolated, syncChildren, text, uniqueId } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { formatTime, t, tOr } from "../strings.js";
+import { messageView } from "../widgets/command.js";
 import { diffView, optionLines } from "./diff.js";
 import { actionLabel, authorLabel, changeName, isRevertible, shortEditId, summarizeEdit, TRIAL } from "./labels.js";
 import { revert } from "./revert.js";
@@ -162,7 +163,7 @@ export class HistoryEntry {
       if (revertingEdit) this.#app.notice(t("history.revert.done", { edit: shortEditId(revertingEdit) }));
     } catch (error) {
       if (!(error instanceof Problem) || error.status === 401) throw error;
-      fill(this.error, h("bdi", {}, [error.message, error.hint].filter(Boolean).join(" · ")), error.edit ? [" ", this.#link(error.edit)] : null);
+      fill(this.error, messageView([error.message, error.hint].filter(Boolean).join(" · ")), error.edit ? [" ", this.#link(error.edit)] : null);
       this.error.hidden = false;
     } finally {
       this.undo.disabled = false;

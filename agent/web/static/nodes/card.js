@@ -4,7 +4,8 @@ import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueI
 import { stateLabel } from "../multipath/cells.js";
 import { CELL_STATES } from "../multipath/query.js";
 import { SEVERITY_STATES } from "../problems/text.js";
-import { codeSeverity, codeText, formatAge, formatNumber, formatTime, t, tOr } from "../strings.js";
+import { codeMessage, codeSeverity, formatAge, formatNumber, formatTime, t, tOr } from "../strings.js";
+import { commandText } from "../widgets/command.js";
 import { MaintenanceSwitch, maintenanceText } from "./maintenance.js";
 import { NodeMaps } from "./maps.js";
 
@@ -101,7 +102,7 @@ export class NodeCard {
     const problems = [
       ...node.apply.errors.map((problem) => ({ ...problem, state: applyErrorState(problem) })),
       ...node.apply.notes.map((problem) => ({ ...problem, state: problem.code === "find-multipaths-host" ? "healthy" : noteState(problem.code) })),
-      ...node.notes.map((code) => ({ code, message: codeText(code), hint: "", since: "", count: 1, state: noteState(code.split(": ")[0]) })),
+      ...node.notes.map((code) => ({ code, message: codeMessage(code), hint: "", since: "", count: 1, state: noteState(code.split(": ")[0]) })),
     ];
     this.errors.hidden = problems.length === 0;
     syncChildren(this.errors, problems, ({ state, code, message }) => `${state} ${code} ${message}`,
@@ -109,8 +110,8 @@ export class NodeCard {
       (item, problem) => {
         const [icon, description, when] = item.children;
         for (const element of [item, icon]) attr(element, "data-state", isReachable(node) ? problem.state : "unknown");
-        text(description.firstElementChild, problem.message === problem.code ? problem.code : `${problem.message} (${problem.code})`);
-        text(description.lastElementChild, problem.hint ? t("multipath.hint", { hint: problem.hint }) : "");
+        commandText(description.firstElementChild, problem.message === problem.code ? problem.code : `${problem.message} (${problem.code})`);
+        commandText(description.lastElementChild, problem.hint ? t("multipath.hint", { hint: problem.hint }) : "");
         text(when, problem.since ? t("multipath.times", { n: problem.count, since: formatTime(problem.since) }) : "");
       });
     const { desired, applied, at } = node.apply;

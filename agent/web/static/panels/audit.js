@@ -4,6 +4,7 @@ import { get } from "../api.js";
 import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { formatTime, language, t } from "../strings.js";
+import { command, messageView } from "../widgets/command.js";
 
 /** The state whose icon and colour each status uses. */
 const STATES = { error: "failed", "not-applicable": "unknown", warning: "degraded", "not-checked": "unknown", accepted: "pending", passed: "healthy" };
@@ -88,7 +89,7 @@ class Audit {
     text(this.passedCount, t("audit.summary", { passed: passed.length, idle: idle.length }));
     fill(this.passed, ...rest);
     this.more.hidden = !rest.length;
-    fill(this.blindSpots, h("h2", {}, t("audit.cannot-see")), h("ul", {}, ...blindSpots.map((spot) => h("li", {}, translated(spot, "text")))));
+    fill(this.blindSpots, h("h2", {}, t("audit.cannot-see")), h("ul", {}, ...blindSpots.map((spot) => h("li", {}, messageView(translated(spot, "text"))))));
   }
 }
 
@@ -104,12 +105,12 @@ function item(status, code, title, ...content) {
 }
 
 function warningItem(warning) {
-  return item(warning.accepted ? "accepted" : warning.severity, warning.code, withCommands(translated(warning, "title")), warningDetails(warning));
+  return item(warning.accepted ? "accepted" : warning.severity, warning.code, messageView(translated(warning, "title"), {}, { copy: false }), warningDetails(warning));
 }
 
 function checkItem(check) {
   const count = check.examined ? ` (${t("audit.objects", { n: check.examined })})` : "";
-  return item(check.examined === 0 ? "not-applicable" : "passed", check.code, withCommands(translated(check, "title") + count));
+  return item(check.examined === 0 ? "not-applicable" : "passed", check.code, messageView(translated(check, "title") + count, {}, { copy: false }));
 }
 
 /** Show each reason once, with all checks that it affects. */
@@ -128,19 +129,14 @@ function noteItems(checks, isDetail) {
   return checks.flatMap(({ code, notes }) => notes.filter(({ detail }) => detail === isDetail).map((note) => item("note", code, inEnglish(located(note.where, note.text)))));
 }
 
-const inEnglish = (message) => h("span", { lang: "en" }, withCommands(message));
+const inEnglish = (message) => messageView(message, { lang: "en" });
 
-function warningDetails({ accept_command: command, evidence, where, consequence, cure, accepted }) {
-  const facts = [[t("audit.evidence"), evidence], [t("audit.where"), where]];
-  if (accepted) return details(...facts, [t("audit.accepted"), accepted.reason]);
-  return details(...facts, [t("audit.consequence"), consequence], [t("audit.cure"), cure], [t("audit.accept"), `\`${command}\``]);
+function warningDetails({ accept_command: acceptCommand, evidence, where, consequence, cure, accepted }) {
+  const facts = [[t("audit.evidence"), messageView(evidence)], [t("audit.where"), isolated(where)]];
+  if (accepted) return details(...facts, [t("audit.accepted"), isolated(accepted.reason)]);
+  return details(...facts, [t("audit.consequence"), messageView(consequence)], [t("audit.cure"), messageView(cure)], [t("audit.accept"), command(acceptCommand)]);
 }
 
 function details(...entries) {
-  return h("dl", {}, ...entries.flatMap(([label, value]) => [h("dt", { class: "muted" }, label), h("dd", { lang: "en" }, withCommands(value))]));
-}
-
-/** Show the parts between backticks as code. */
-function withCommands(message) {
-  return h("span", {}, ...message.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : isolated(part))));
+  return h("dl", {}, ...entries.flatMap(([label, value]) => [h("dt", { class: "muted" }, label), h("dd", { lang: "en" }, value)]));
 }

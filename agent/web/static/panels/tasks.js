@@ -8,6 +8,7 @@ import { taskAccess } from "../tasks/access.js";
 import { rescanDialog } from "../tasks/dialogs.js";
 import { TaskEntry } from "../tasks/entry.js";
 import { isActive } from "../tasks/labels.js";
+import { commandText } from "../widgets/command.js";
 
 const RELOAD_EVENTS = ["task-created", "task-step", "task-finished", "node", "edit", "late-edit", "snapshot-taken", "more", "resumed", "gap"];
 /** The polling interval while a task is active. No event announces the steps of a node that is working. */
@@ -87,7 +88,7 @@ class Tasks {
 
   #paint() {
     this.rescan.hidden = !this.#access.allows("rescan");
-    text(this.help, this.#access.obstacle("rescan") || t("tasks.help"));
+    commandText(this.help, this.#access.obstacle("rescan") || t("tasks.help"));
     if (this.#tasks === null) return;
     const active = this.#tasks.filter(isActive).length;
     text(this.summary, this.#tasks.length ? t("tasks.summary", { n: this.#tasks.length, active }) : t("tasks.none"));

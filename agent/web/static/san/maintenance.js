@@ -1,9 +1,10 @@
 // The requests that start and end the maintenance of a part.
 
 import { get, write } from "../api.js";
-import { dialog, fill, h, isolated } from "../dom.js";
+import { dialog, fill, h } from "../dom.js";
 import { maintenanceFields } from "../nodes/maintenance.js";
 import { t } from "../strings.js";
+import { messageView } from "../widgets/command.js";
 import { formatError } from "../widgets/notices.js";
 import { partTitle } from "./model.js";
 import { answerView } from "./stop_answer.js";
@@ -27,7 +28,7 @@ export async function startMaintenance(part) {
   let shownAnswer = null;
   return Boolean(await dialog({
     title: t("san.maintenance.title", { part: partTitle(part) }),
-    content: [h("p", {}, t("san.maintenance.what")), ...warnings.map((warning) => h("p", { lang: "en" }, isolated(warning))), ...fields.elements, objection],
+    content: [h("p", {}, t("san.maintenance.what")), ...warnings.map((warning) => h("p", { lang: "en" }, messageView(warning))), ...fields.elements, objection],
     action: t("nodes.maintenance.begin"),
     cancel: t("shell.cancel"),
     isReady: () => shownAnswer === null || anyway.checked,

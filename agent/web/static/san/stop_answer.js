@@ -8,6 +8,7 @@ import { attr, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader, throttle } from "../loaders.js";
 import { guestLabel } from "../multipath/guests.js";
 import { compare, t } from "../strings.js";
+import { messageView } from "../widgets/command.js";
 import { formatError } from "../widgets/notices.js";
 
 const THROTTLE_MS = 300;
@@ -91,12 +92,12 @@ export function answerView(answer) {
 function explain({ answer, reasons = [], warnings = [], would_lose: losses = [], not_checked: omissions = [] }) {
   const luns = [...Map.groupBy(losses, ({ lun }) => lun).values()];
   return [
-    ...reasons.map((reason) => h("p", { lang: "en" }, isolated(reason))),
+    ...reasons.map((reason) => h("p", { lang: "en" }, messageView(reason))),
     luns.length > 0 && h("p", {}, t("san.stop.would-lose", { n: luns.length })),
     luns.length > 0 && h("ul", {}, luns.slice(0, MAX_LOSSES_SHOWN).map(describeLoss),
       luns.length > MAX_LOSSES_SHOWN && h("li", {}, t("search.more", { n: luns.length - MAX_LOSSES_SHOWN }))),
-    ...warnings.map((warning) => h("p", { lang: "en" }, stateIcon("degraded"), " ", isolated(warning))),
-    ...(answer === "yes" ? omissions : []).map(({ message }) => h("p", { class: "muted" }, t("san.stop.not-checked"), " ", isolated(message, { lang: "en" }))),
+    ...warnings.map((warning) => h("p", { lang: "en" }, stateIcon("degraded"), " ", messageView(warning))),
+    ...(answer === "yes" ? omissions : []).map(({ message }) => h("p", { class: "muted" }, t("san.stop.not-checked"), " ", messageView(message, { lang: "en" }))),
     answer === "yes" && h("p", { class: "muted" }, t("san.stop.scope"), " ", t("san.stop.confirm")),
   ];
 }

@@ -2,7 +2,7 @@
 
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
 import { formatSize, formatTime, t } from "../strings.js";
-import { copyButton } from "../widgets/copy_button.js";
+import { command, commandText, messageView } from "../widgets/command.js";
 import { taskAccess } from "./access.js";
 import { cancelDialog } from "./dialogs.js";
 import { FoundLuns } from "./found_luns.js";
@@ -61,9 +61,9 @@ export class TaskEntry {
     const facts = [[t("tasks.id"), task.id], [t("multipath.wwid"), task.wwid]].filter(([, value]) => value);
     syncChildren(this.facts, facts, String, ([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, h("code", {}, value))));
     this.cancel.hidden = !isCancellable(task) || !taskAccess(this.#app).allows(task.operation);
-    text(this.message, task.message);
+    commandText(this.message, task.message);
     // The hint for found LUNs names a command, which the link below them replaces.
-    text(this.hint, task.hint && !(task.state === "done" && task.luns.length) ? t("multipath.hint", { hint: task.hint }) : "");
+    commandText(this.hint, task.hint && !(task.state === "done" && task.luns.length) ? t("multipath.hint", { hint: task.hint }) : "");
     syncChildren(this.nodes, task.nodes, ({ node }) => node, createNode, paintNode);
     this.found.update(task);
   }
@@ -94,8 +94,8 @@ function paintNode(element, progress) {
     bytes && t("tasks.node.size", { size: formatSize(bytes) }),
   ].filter(Boolean);
   fill(details,
-    (message || step) ? h("p", { lang: "en" }, isolated(message || step)) : null,
-    hint ? h("p", {}, isolated(t("multipath.hint", { hint }))) : null,
+    (message || step) ? h("p", { lang: "en" }, messageView(message || step)) : null,
+    hint ? h("p", {}, messageView(t("multipath.hint", { hint }))) : null,
     remarks.length > 0 && h("p", { class: "muted" }, remarks.join(" · ")),
     textList(notes),
     commands.length > 0 && commandsView(commands));
@@ -103,8 +103,5 @@ function paintNode(element, progress) {
 
 /** Render the commands for a node in monitor mode. Each has its own button, which copies exactly the text that is shown. */
 function commandsView(commands) {
-  return h("div", {}, h("p", {}, t("tasks.node.commands")), h("ol", { class: "task-lines" }, commands.map((command) => {
-    const code = h("code", {}, command);
-    return h("li", {}, code, copyButton(code.textContent, code));
-  })));
+  return h("div", {}, h("p", {}, t("tasks.node.commands")), h("ol", { class: "task-lines" }, commands.map((line) => h("li", {}, command(line)))));
 }

@@ -1,7 +1,8 @@
 // The buttons in a LUN's expanded row that resize or retire it, or the explanation of why they are not available.
 
-import { button, h, text } from "../dom.js";
+import { button, h } from "../dom.js";
 import { t } from "../strings.js";
+import { commandText } from "../widgets/command.js";
 import { taskAccess } from "./access.js";
 import { resizeDialog } from "./dialogs.js";
 import { retireDialog } from "./retire_dialog.js";
@@ -31,7 +32,7 @@ export class LunActions {
     this.element.hidden = this.#row.kind !== "multipath.map";
     this.resize.hidden = !this.#access.allows("resize");
     this.retire.hidden = !this.#access.allows("retire");
-    text(this.obstacle, this.#access.obstacle("retire"));
+    commandText(this.obstacle, this.#access.obstacle("retire"));
   }
 
   async #start(showDialog) {

@@ -3,12 +3,13 @@
 import { Problem, write } from "../api.js";
 import { attr, fill, h, isolated, stateIcon } from "../dom.js";
 import { t } from "../strings.js";
+import { messageView } from "../widgets/command.js";
 
 /** How long the agent may wait for the nodes to inspect a LUN. */
 export const INSPECTION_MS = 30_000;
 
 /** Render a list of texts from the agent, which are always in English. Return null if there are none. */
-export const textList = (texts) => (texts.length ? h("ul", { class: "task-lines", lang: "en" }, texts.map((line) => h("li", {}, isolated(line)))) : null);
+export const textList = (texts) => (texts.length ? h("ul", { class: "task-lines", lang: "en" }, texts.map((line) => h("li", {}, messageView(line)))) : null);
 
 /** Create a checkbox with its label. Return `{input, element}`. */
 export function checkbox(label, attributes = {}) {
@@ -71,5 +72,5 @@ function refusalView(problem) {
 
 function problemList(state, problems) {
   return h("ul", { class: "problems" }, problems.map(({ message, hint }) => h("li", { "data-state": state }, stateIcon(state),
-    h("div", { lang: "en" }, isolated(message), hint ? isolated(hint, { class: "problem-hint" }) : null))));
+    h("div", { lang: "en" }, messageView(message), hint ? messageView(hint, { class: "problem-hint" }) : null))));
 }

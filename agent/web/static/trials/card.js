@@ -8,10 +8,11 @@
 
 import { get, Problem, segment, write } from "../api.js";
 import { paintGroupedFindings } from "../configuration/findings.js";
-import { attr, button, dialog, fill, h, isolated, stateIcon, text } from "../dom.js";
+import { attr, button, dialog, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
 import { shortEditId } from "../history/labels.js";
 import { Rollout } from "../history/rollout.js";
 import { formatTime, t } from "../strings.js";
+import { commandText } from "../widgets/command.js";
 import { formatError } from "../widgets/notices.js";
 import { nodesText, notesView } from "./choice.js";
 
@@ -28,6 +29,7 @@ export class TrialCard {
   #path;
   #onRemoved;
   #state = "watched";
+  #message = "";
   #verdict = "applying";
   #rollout = null;
 
@@ -89,7 +91,7 @@ export class TrialCard {
     attr(this.progress.firstElementChild, "value", trial.soaked_seconds);
     text(this.progress.lastElementChild, t("trial.progress", { done: trial.soaked_seconds, n: trial.soak_seconds }));
     text(this.nodes, nodesText(trial));
-    if (this.notes.textContent !== trial.notes.join("")) fill(this.notes, notesView(trial.notes));
+    syncChildren(this.notes, trial.notes, String, (note) => notesView([note])[0]);
     for (const control of this.buttons) control.disabled = this.#app.me?.may_write === false;
   }
 
@@ -98,7 +100,8 @@ export class TrialCard {
     for (const styled of [this.element, this.status.firstElementChild]) attr(styled, "data-state", STYLES[verdict]);
     attr(this.element, "data-verdict", verdict);
     text(this.status.lastElementChild, t(`trial.verdict.${verdict}`));
-    text(this.message, message);
+    this.#message = message;
+    commandText(this.message, message);
   }
 
   async #confirm(action) {
@@ -124,7 +127,7 @@ export class TrialCard {
     const { body: { edit } } = await write("POST", `${this.#path}/${action}`, { body: { reason } });
     if (this.#state === "ended") return;
     this.#setState("ended");
-    this.#paintVerdict(action === "abort" ? "aborted" : "continued", this.#verdict === "harmed" ? this.message.textContent : "");
+    this.#paintVerdict(action === "abort" ? "aborted" : "continued", this.#verdict === "harmed" ? this.#message : "");
     if (!this.element.checkVisibility()) this.#app.notice(this.status.textContent, { action: { label: t("configuration.show"), onClick: () => this.#app.go("history") } });
     this.#rollout = new Rollout(this.#app);
     this.#rollout.edit = edit;
@@ -140,12 +143,12 @@ export class TrialCard {
       for (; this.element.isConnected; await pause()) {
         if (document.hidden || !this.element.checkVisibility()) continue;
         const recovery = await get(`${this.#path}/recovery`, { waitsMs: VERDICT_MS });
-        text(status, recovery.recovered ? t("trial.recovered") : t("trial.recovery", { why: recovery.message }));
+        commandText(status, recovery.recovered ? t("trial.recovered") : t("trial.recovery", { why: recovery.message }));
         paintGroupedFindings(problems, recovery.problems);
         if (recovery.recovered) return;
       }
     } catch (error) {
-      text(status, t("trial.recovery", { why: formatError(error) }));
+      commandText(status, t("trial.recovery", { why: formatError(error) }));
     }
   }
 

@@ -4,6 +4,7 @@ import { Problem } from "../api.js";
 import { dryRunView } from "../configuration/tabs/preview.js";
 import { fill, h, isolated } from "../dom.js";
 import { compare, t } from "../strings.js";
+import { messageView } from "../widgets/command.js";
 
 const DEFAULT_SOAK_SECONDS = 120;
 const MAX_SOAK_SECONDS = 86_400;
@@ -51,4 +52,4 @@ export class CanaryChoice {
 export const nodesText = ({ canaries, held }) => t("trial.nodes", { canaries: canaries.join(", "), held: held.join(", ") || t("multipath.nobody") });
 
 /** Render the agent's notes on what a trial cannot show. */
-export const notesView = (notes) => notes.map((note) => h("p", { class: "muted" }, isolated(note, { lang: "en" })));
+export const notesView = (notes) => notes.map((note) => h("p", { class: "muted" }, messageView(note, { lang: "en" })));

@@ -2,6 +2,7 @@
 
 import { button, h, text } from "../dom.js";
 import { t } from "../strings.js";
+import { messageView } from "./command.js";
 
 const NOTICE_MS = 8000;
 const MAX_ERRORS = 5;
@@ -28,7 +29,7 @@ export function notice(message, { error = null, action = null } = {}) {
   }
   dismiss(message);
   const count = h("span", { class: "muted", hidden: true });
-  const element = h("p", { class: error ? "notice fault" : "notice" }, h("bdi", {}, message), count,
+  const element = h("p", { class: error ? "notice fault" : "notice" }, error ? messageView(message) : h("bdi", {}, message), count,
     action && button(action.label, action.onClick, { class: "small" }), button("×", () => dismiss(message), { class: "quiet", "aria-label": t("shell.close") }));
   const timer = error || action ? 0 : setTimeout(() => dismiss(message), NOTICE_MS);
   activeNotices.set(message, { element, count, timer, error, times: 1 });

@@ -4,6 +4,7 @@ import { write } from "../../api.js";
 import { h, text } from "../../dom.js";
 import { createLoader } from "../../loaders.js";
 import { t } from "../../strings.js";
+import { commandText } from "../../widgets/command.js";
 import { formatError } from "../../widgets/notices.js";
 import { TextEditor } from "../../widgets/text_editor.js";
 import { paintFindings } from "../option_form.js";
@@ -80,7 +81,7 @@ export class OverridesTab {
   /** Handle the agent's refusal to validate this text. Findings for an earlier text no longer apply. */
   #onCheckRejected(error) {
     this.showProblems([]);
-    text(this.state, formatError(error));
+    commandText(this.state, formatError(error));
     this.#onChange();
   }
 
@@ -90,7 +91,7 @@ export class OverridesTab {
     if (checked !== this.text) return this.#onInput();
     this.#problems = problems;
     this.editor.findings = problems;
-    text(this.state, checked.trim() === "" ? "" : problems.length ? t("configuration.lint-found", { n: problems.length }) : t("configuration.lint-clean"));
+    commandText(this.state, checked.trim() === "" ? "" : problems.length ? t("configuration.lint-found", { n: problems.length }) : t("configuration.lint-clean"));
     this.#onChange();
   }
 }
