@@ -136,6 +136,13 @@ class PathJson(_PathClass):
     io: NotRequired[PathIoJson]
 
 
+class PathReasonJson(TypedDict):
+    """Why a path is down. If `reason` is null, `candidates` lists the possible reasons."""
+
+    reason: str | None
+    candidates: list[str]
+
+
 class PathGroupJson(TypedDict):
     """A path group."""
 
@@ -177,9 +184,10 @@ class MapListJson(NodeReportJson):
 
 
 class NodePathsJson(ResourceCellJson, TopologyJson):
-    """The paths on one node. It has further fields that depend on the kind of resource."""
+    """The paths on one node, and their known reasons by path ID. It has further fields that depend on the kind of resource."""
 
     age_seconds: float | None
+    path_reasons: NotRequired[dict[str, PathReasonJson]]
 
 
 class LunPathsJson(TypedDict):

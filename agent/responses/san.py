@@ -3,12 +3,16 @@
 from collections.abc import Sequence
 from typing import NotRequired, TypedDict
 
+from agent.responses.cells import PathReasonJson
 from agent.responses.membership import MaintenanceJson
 from agent.responses.writes import RecordedJson
 
 
 class SanPartJson(TypedDict):
-    """A port, adapter, controller, fabric or array. A value that is unknown or does not apply is null."""
+    """A port, adapter, controller, fabric or array. A value that is unknown or does not apply is null.
+
+    `dead_lun_paths` is the sum of that field of its links. These paths do not affect the `state`.
+    """
 
     id: str
     kind: str
@@ -18,6 +22,7 @@ class SanPartJson(TypedDict):
     port: str | None
     paths: int
     paths_down: int
+    dead_lun_paths: NotRequired[int]
     luns: int
     nodes: int
     controller: str | None
@@ -30,7 +35,11 @@ class SanPartJson(TypedDict):
 
 
 class SanLinkJson(TypedDict):
-    """The paths between one host port and one array port."""
+    """The paths between one host port and one array port.
+
+    Of the `paths_down` of a working link, `dead_lun_paths` belong to LUNs that have no path for a reason of their own. `reasons` has the
+    known reasons of the other paths that are down or flapping.
+    """
 
     node: str
     host_port: str | None
@@ -38,10 +47,12 @@ class SanLinkJson(TypedDict):
     state: str
     paths: int
     paths_down: int
+    dead_lun_paths: NotRequired[int]
+    reasons: NotRequired[list[PathReasonJson]]
 
 
 class SanCauseJson(TypedDict):
-    """The parts whose failure explains failed paths."""
+    """The parts whose failure explains failed paths. In `/v1/san`, a cause of the kind `lun` has the known `reasons` of its paths."""
 
     id: str
     kind: str
@@ -54,6 +65,7 @@ class SanCauseJson(TypedDict):
     paths_left: int
     truncated: NotRequired[bool]
     flapping: NotRequired[bool]
+    reasons: NotRequired[list[PathReasonJson]]
 
 
 class ProposalJson(TypedDict):

@@ -12,10 +12,12 @@ from agent.cluster.diagnosis.cluster import resource_findings
 from agent.cluster.diagnosis.disks import identity_of
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
+from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.matrix.cell_json import cell_json, map_json
 from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
+from agent.cluster.view.san.reasons import current_reasons
 from agent.edits.accept.adapter import accept_adapter
 from agent.edits.accept.disks import accept_size, confirm_disk
 from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
@@ -36,6 +38,7 @@ from agent.responses.luns import (
     VisibleLunJson,
 )
 from agent.responses.status import LunDetailsJson, SubsystemDetailsJson
+from apply.cells.situations import split_cell
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.unconfigured_luns import is_local
 from store.codes.finding import Subject
@@ -152,12 +155,14 @@ async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJs
     row = node.view.matrix.rows(kind).get(wwid)
     if row is None:
         raise lun_names(node.view).not_found_error(request.path_params["wwid"])
-    nodes = {}
+    nodes, reasons = {}, current_reasons(node.view, node.view.fresh_nodes())
     for name, effective in row.nodes.items():
         cell = effective.cell.decoded() if effective.cell is not None else None
         document = cell_json(EffectiveCell(effective.state, effective.reasons, cell), node.view.seq(name, kind, wwid))
         age = node.view.host_age_seconds(name)
         nodes[name] = {**document, **map_json(cell), "age_seconds": None if age is None else round(age, 1)}
+        if reasons and effective.cell is not None:
+            nodes[name]["path_reasons"] = reasons_by_path(reasons, name, wwid, split_cell(effective.cell).situation.detail)
     return untyped_response({"kind": kind, "wwid": wwid, "nodes": nodes})
 
 

@@ -47,6 +47,7 @@ NOT_PROVOKED = {
     "HeldSection",
     "LinkTraffic",
     "PathIo",
+    "PathReason",
     "Proposal",
     "ReasonStep",
     "Rename",

@@ -4,8 +4,10 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, json_response
 from agent.api.routes import Operation, QueryParam
+from agent.cluster.diagnosis.reasons.documents import add_reasons
 from agent.cluster.san.listing import san_json
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
+from agent.cluster.view.san.reasons import current_reasons
 from agent.node import Node
 from agent.responses.san import ConfirmationJson, PartLunsJson, SanJson
 from store.errors import UsageError
@@ -21,7 +23,10 @@ async def san_document(node: Node) -> SanJson:
         for name, value in node.view.config.confirmations.items()
     ]
     labels = path_labels(node.view, sample_cells(node.view, san.nodes))
-    return san_json(san, node.view.san_causes(), maintenance) | {"confirmations": confirmations, "path_labels": labels}
+    causes = node.view.san_causes()
+    document = san_json(san, causes, maintenance)
+    add_reasons(document, causes, current_reasons(node.view, node.view.fresh_nodes()))
+    return document | {"confirmations": confirmations, "path_labels": labels}
 
 
 async def get_san(node: Node, _: Request) -> JsonResponse[SanJson]:

@@ -190,6 +190,13 @@ def failed_on_working_links(san: San, causes: Sequence[Cause]) -> dict[str, froz
     return luns
 
 
+def dead_luns(san: San) -> dict[str, frozenset[str]]:
+    """Return, by node, the LUNs that have no path for a reason of their own. Unlike the causes, this includes nodes in maintenance."""
+    down = {link for link, status in san.links.items() if status.state is LinkState.DOWN}
+    observed = [(node.name, group) for node in san.nodes.values() for group in node.groups if node.observes(group.pattern)]
+    return _by_node(loss for loss in _losses_of(observed) if _looks_unmapped(loss, down))
+
+
 def are_unplugged(san: San, links: Iterable[Link], unplugged: Collection[tuple[str, str]]) -> bool:
     """Return whether the host port of each link has lost its link to a switch. `unplugged` is the result of `unplugged_ports`."""
     return all((link.node, link.host_port) in unplugged and san.parts_of(link, PartKind.FABRIC) for link in links)
@@ -201,8 +208,12 @@ def _observed(san: San) -> list[tuple[str, Group]]:
 
 
 def _losses(san: San) -> list[_Loss]:
+    return _losses_of(_observed(san))
+
+
+def _losses_of(groups: Iterable[tuple[str, Group]]) -> list[_Loss]:
     losses = []
-    for node, group in _observed(san):
+    for node, group in groups:
         down = (path for path in group.pattern.paths if path.state in DOWN_STATES and not path.left_out)
         if links := tuple(Link(node, path.host_port, path.array_port) for path in down):
             losses.append(_Loss(node, group, links))

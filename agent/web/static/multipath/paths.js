@@ -2,6 +2,7 @@
 
 import { attr, escapeInvisible, h, isolated, text } from "../dom.js";
 import { pathLabel } from "../san/names.js";
+import { reasonsText } from "../san/reasons.js";
 import { compare, t, tOr } from "../strings.js";
 
 /** The normal values of each path attribute. Only other values are shown. */
@@ -39,7 +40,7 @@ export function portsOf(cell) {
     const [hostLabel, arrayLabel] = pathLabel(String(path.id))?.split(" > ") ?? [];
     ports.get(key).label ??= hostLabel;
     const [flapping, slow, erring] = [cell.flapping_paths, cell.slow_paths, cell.erring_paths].map((listed) => (listed ?? []).includes(path.id));
-    ports.get(key).paths.push({ ...path, known, target: arrayLabel ?? ends.target, flapping, slow, erring });
+    ports.get(key).paths.push({ ...path, known, target: arrayLabel ?? ends.target, flapping, slow, erring, reason: known ? cell.path_reasons?.[path.id] : undefined });
   }
   for (const port of ports.values()) port.paths.sort((a, b) => compare(a.target, b.target));
   return [...ports.values()].sort((a, b) => compare(a.key, b.key));
@@ -67,6 +68,7 @@ export function paintPath(element, path) {
   if (path.erring) anomalies.unshift(t("multipath.path-erring"));
   if (path.slow) anomalies.unshift(t("multipath.path-slow"));
   if (path.flapping) anomalies.unshift(t("multipath.path-flapping"));
+  if (path.reason) anomalies.unshift(reasonsText([path.reason]));
   if (path.group !== null && path.group !== undefined) anomalies.push(t("multipath.group", { group: path.group }));
   text(more, anomalies.join(", "));
 }

@@ -2,7 +2,8 @@
 
 import { attr, escapeInvisible, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
 import { compare, formatNumber, t } from "../strings.js";
-import { combinedState, isUnnamed, partTitle, sanStateLabel, shortName, styleOf } from "./model.js";
+import { combinedState, isPort, isUnnamed, partTitle, sanStateLabel, shortName, styleOf } from "./model.js";
+import { reasonsText } from "./reasons.js";
 import { bundleLinks, createSvg, drawWires, hostKey, sampleWire } from "./wires.js";
 
 const LEGEND = ["up", "degraded", "down", "unknown"];
@@ -10,6 +11,7 @@ const LEGEND = ["up", "degraded", "down", "unknown"];
 export class Diagram {
   #onSelect;
   #lunName;
+  #model = null;
   #selected = "";
   #lines = [];
   /** The element at each end of a line, by key. */
@@ -34,14 +36,14 @@ export class Diagram {
   }
 
   update(model, selected) {
-    this.#selected = selected;
+    [this.#model, this.#selected] = [model, selected];
     this.#ends = new Map();
     this.#paintGroups(this.hosts, hostGroups(model));
     this.#paintParts(this.fabrics, model.ofKind("fabric").map((part) => ({ key: part.id, part })));
     this.#paintGroups(this.controllers, controllerGroups(model));
-    fill(this.luns, model.deadLuns.map(({ id, luns: n }) => {
+    fill(this.luns, model.deadLuns.map(({ id, luns: n, reasons }) => {
       const luns = id.startsWith("lun:") ? `LUN ${this.#lunName(id.slice("lun:".length))}` : t("san.count.lun", { n });
-      return h("p", { class: "san-part", "data-state": "failed" }, stateIcon("failed"), isolated(t("san.dead-luns", { luns })));
+      return h("p", { class: "san-part", "data-state": "failed" }, stateIcon("failed"), isolated(t("san.dead-luns", { luns })), h("span", { class: "san-why" }, reasonsText(reasons)));
     }));
     this.#lines = bundleLinks(model, selected);
     this.#setTabStop(this.canvas.contains(this.#tabStop) ? this.#tabStop : this.canvas.querySelector("button"));
@@ -69,18 +71,20 @@ export class Diagram {
   #paintParts(parent, items) {
     syncChildren(parent, items, ({ key }) => key,
       ({ part: { id } }) => h(id ? "button" : "span", id ? { type: "button", class: "san-part", "data-part": id, on: { click: () => this.#onSelect(id) } } : { class: "san-part" },
-        stateIcon("unknown"), isolated(""), " ", h("span", { class: "san-count" }), h("span", { class: "visually-hidden" })),
+        stateIcon("unknown"), isolated(""), " ", h("span", { class: "san-count" }), h("span", { class: "visually-hidden" }), h("span", { class: "san-why" })),
       (element, { key, part }) => {
-        const [icon, name, count, description] = element.children;
+        const [icon, name, count, description, why] = element.children;
+        const state = this.#model.drawnState(part);
         this.#ends.set(key, element);
-        for (const styled of [element, icon]) attr(styled, "data-state", styleOf(part.state));
+        for (const styled of [element, icon]) attr(styled, "data-state", styleOf(state));
         text(name, shortName(part));
         attr(name, "class", isUnnamed(part) ? "san-unnamed" : null);
         text(count, noteOf(part));
-        text(description, `, ${sanStateLabel(part.state)}${part.maintenance ? `, ${t("multipath.node-maintenance")}` : ""}`);
+        text(description, `, ${sanStateLabel(state)}${part.maintenance ? `, ${t("multipath.node-maintenance")}` : ""}`);
         if (!part.id) return;
+        text(why, isPort(part) ? reasonsText(this.#model.reasonsOf(part)) : "");
         attr(element, "data-maintenance", part.maintenance ? t("multipath.maintenance") : null);
-        attr(element, "title", escapeInvisible(`${partTitle(part)}: ${sanStateLabel(part.state)}`));
+        attr(element, "title", escapeInvisible(`${partTitle(part)}: ${sanStateLabel(state)}`));
         attr(element, "aria-pressed", String(part.id === this.#selected));
       });
   }

@@ -3,7 +3,7 @@
 import { compare, t, tOr } from "../strings.js";
 
 const KINDS = ["array", "controller", "array-port", "fabric", "adapter", "host-port"];
-const STYLES = new Map([["up", "healthy"], ["degraded", "degraded"], ["sick", "degraded"], ["flapping", "degraded"], ["down", "failed"]]);
+const STYLES = new Map([["up", "healthy"], ["affected", "healthy"], ["degraded", "degraded"], ["sick", "degraded"], ["flapping", "degraded"], ["down", "failed"]]);
 
 /** Return the state whose shape and colour a part or a link uses. */
 export const styleOf = (state) => STYLES.get(state) ?? "unknown";
@@ -18,6 +18,9 @@ export const shortName = (part) => (isUnnamed(part) ? t("san.unnamed", { port: p
 export const partName = (part) => (part.node ? t("san.on-node", { name: part.name, node: part.node }) : shortName(part));
 export const partTitle = (part) => `${kindLabel(part.kind)} ${partName(part)}`;
 
+/** Return the texts that admins have given to the parts of `/v1/san`. */
+export const labelsOf = (san) => san.parts.flatMap(({ label }) => Object.values(label ?? {}));
+
 /** Combine the states of links. Links of unreachable nodes count neither as up nor as down. */
 export function combinedState(links) {
   const known = links.filter(({ state }) => STYLES.has(state));
@@ -25,15 +28,20 @@ export function combinedState(links) {
   return known.every(({ state }) => state === known[0].state) ? known[0].state : "degraded";
 }
 
+const withoutDeadLuns = (item) => ({ ...item, paths_down: item.paths_down - (item.dead_lun_paths ?? 0) });
+
 export class SanModel {
   #parts;
   #linksByPart = new Map();
 
-  /** In the model, a port refers to its controller and its fabric by ID, and a link that is up with some paths down is degraded. */
+  /**
+   * In the model, a port refers to its controller and its fabric by ID, and a link that is up with some paths down is degraded.
+   * `paths_down` lacks the paths of dead LUNs, which are no fault of a link or a part.
+   */
   constructor(san) {
     const ids = new Map(san.parts.map(({ id, kind, name }) => [`${kind} ${name}`, id]));
-    const parts = san.parts.map((part) => ({ ...part, controller: part.controller && ids.get(`controller ${part.controller}`), fabric: part.fabric && ids.get(`fabric ${part.fabric}`) }));
-    const links = san.links.map((link) => (link.state === "up" && link.paths_down ? { ...link, state: "degraded" } : { ...link }));
+    const parts = san.parts.map((part) => ({ ...withoutDeadLuns(part), controller: part.controller && ids.get(`controller ${part.controller}`), fabric: part.fabric && ids.get(`fabric ${part.fabric}`) }));
+    const links = san.links.map(withoutDeadLuns).map((link) => (link.state === "up" && link.paths_down ? { ...link, state: "degraded" } : link));
     this.parts = [...parts].sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || compare(a.node ?? "", b.node ?? "") || compare(a.name, b.name));
     this.#parts = new Map(parts.map((part) => [part.id, part]));
     this.links = links;
@@ -55,6 +63,23 @@ export class SanModel {
   #markImpaired({ kind, parts }) {
     for (const part of parts.map((id) => this.get(id))) if (part && part.state !== "down") part.state = kind;
     for (const link of this.linksOf(parts[0])) if (link.state === "up") link.state = "degraded";
+  }
+
+  /** Return the state that a drawing shows. A part is only `affected` if ports that are down explain all its down paths. */
+  drawnState(part) {
+    if (part.state !== "degraded") return part.state;
+    const impaired = this.linksOf(part.id).filter(({ state }) => state === "down" || state === "degraded");
+    return impaired.length > 0 && impaired.every((link) => this.#hasDownPort(link)) ? "affected" : "degraded";
+  }
+
+  /** Return the known reasons of a part's down paths. Those of a link to a port that is down belong to that port. */
+  reasonsOf(part) {
+    const links = this.linksOf(part.id).filter((link) => part.state === "down" || !this.#hasDownPort(link));
+    return links.flatMap(({ reasons = [] }) => reasons);
+  }
+
+  #hasDownPort(link) {
+    return [link.host_port, link.array_port].some((id) => this.get(id)?.state === "down");
   }
 
   get(id) {

@@ -1,7 +1,8 @@
 // The labels of paths and parts, for the views that have only their IDs.
 
 import { LiveResource } from "../live.js";
-import { partName } from "./model.js";
+import { noteLiterals } from "../widgets/command.js";
+import { labelsOf, partName } from "./model.js";
 
 let resource = null;
 
@@ -10,6 +11,7 @@ export function followLabels({ live }, onChange) {
   if (resource === null) {
     resource = new LiveResource(live, "/v1/san", ["snapshot-taken", "paths-expected", "node"]);
     for (const kind of ["edit", "late-edit"]) live.on(kind, ({ keys = [] }) => keys.some((key) => key.startsWith("san/")) && resource.reload());
+    resource.on("changed", (san) => noteLiterals(labelsOf(san)));
     resource.reload();
   }
   return resource.on("changed", onChange);

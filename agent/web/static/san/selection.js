@@ -6,6 +6,7 @@ import { t } from "../strings.js";
 import { canLabel, editLabels } from "./label_dialog.js";
 import { endMaintenance, startMaintenance } from "./maintenance.js";
 import { isPort, partTitle, sanStateLabel, styleOf } from "./model.js";
+import { reasonsText } from "./reasons.js";
 import { StopAnswer } from "./stop_answer.js";
 import { placeOf } from "./table.js";
 
@@ -20,6 +21,7 @@ export class Selection {
     this.prompt = h("p", { class: "muted" });
     this.title = isolated("");
     this.state = h("p", { class: "state" }, stateIcon("unknown"), h("span"));
+    this.why = h("p");
     this.id = isolated("", { class: "mono muted" });
     this.place = isolated("", { class: "muted" });
     this.luns = h("a", { href: "#/multipath" });
@@ -30,7 +32,7 @@ export class Selection {
     this.answer.verdict.after(this.maintain);
     this.content = h("div", { class: "san-selected", hidden: true },
       h("div", { class: "san-selected-head" }, h("h2", {}, this.title), button("×", onClear, { class: "quiet small", "aria-label": t("san.clear") })),
-      h("div", { class: "san-facts" }, this.state, this.window, this.id, this.place), this.answer.element, h("div", { class: "row-of-controls" }, this.luns, this.incidents, this.edit));
+      h("div", { class: "san-facts" }, this.state, this.why, this.window, this.id, this.place), this.answer.element, h("div", { class: "row-of-controls" }, this.luns, this.incidents, this.edit));
     this.element = h("section", { class: "card san-selection", "aria-label": t("san.selection") }, this.prompt, this.content);
   }
 
@@ -48,6 +50,8 @@ export class Selection {
     for (const styled of [this.state, this.state.firstElementChild]) attr(styled, "data-state", styleOf(part.state));
     text(this.state.lastElementChild, [sanStateLabel(part.state), part.state !== "unknown" && t("san.paths-down", { down: part.paths_down, n: part.paths }),
       part.maintenance && t("multipath.node-maintenance")].filter(Boolean).join(" · "));
+    const reasons = reasonsText(model.reasonsOf(part));
+    text(this.why, [reasons && t("san.reason", { reasons }), part.dead_lun_paths && t("san.dead-lun-paths", { n: part.dead_lun_paths })].filter(Boolean).join(" "));
     text(this.id, part.port);
     text(this.place, isPort(part) ? placeOf(model, part).join(" · ") : "");
     attr(this.luns, "href", this.#app.address("multipath", { part: part.id }));

@@ -3,6 +3,8 @@
 import { get } from "../api.js";
 import { Emitter } from "../live.js";
 import { createLoader, throttle } from "../loaders.js";
+import { noteLiterals } from "../widgets/command.js";
+import { labelsOf } from "./model.js";
 
 const THROTTLE_MS = 500;
 /** The agent attributes paths that are failing only after a delay, and a maintenance period expires. No event announces either. */
@@ -29,6 +31,7 @@ class SanSource extends Emitter {
       if (!this.#users.size) return;
       const value = await get("/v1/san");
       if (!this.#users.size) return;
+      noteLiterals(labelsOf(value));
       this.value = value;
       this.emit("changed", value);
       this.#timer = setTimeout(() => live.connected && !document.hidden && this.#load(), POLL_MS);

@@ -4,6 +4,7 @@ import { attr, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
 import { formatNumber, t, tOr } from "../strings.js";
 import { RovingTabindex } from "../widgets/roving_tabindex.js";
 import { isPort, kindLabel, partName, partTitle, sanStateLabel, styleOf } from "./model.js";
+import { reasonsText } from "./reasons.js";
 
 const COLUMNS = ["part", "state", "paths", "down", "luns", "nodes", "place"];
 const NUMBERS = new Set(["paths", "down", "luns", "nodes"]);
@@ -31,7 +32,7 @@ export class PartTable {
       text(down, part.state === "unknown" ? "?" : formatNumber(part.paths_down));
       text(luns, formatNumber(part.luns));
       text(nodes, formatNumber(part.nodes));
-      text(place.firstElementChild, isPort(part) ? [...placeOf(model, part), ...impairedLinks(model, part)].join(" · ") : "");
+      text(place.firstElementChild, isPort(part) ? [reasonsText(model.reasonsOf(part)), ...placeOf(model, part), ...impairedLinks(model, part)].filter(Boolean).join(" · ") : "");
     });
     this.#tabindex.updateTabStop();
   }

@@ -88,7 +88,7 @@ def test_a_refined_reason_is_the_same_problem_alert_and_incident():
         night.restore()
         assert night.cluster.get("/v1/status")["problems"] == []
         detail = night.cluster.get(f"/v1/incidents/{incident['id']}")
-        assert refined["hint"].startswith(detail["reason"]) and detail["hint"] is None
+        assert refined["hint"].startswith(detail["reason"]) and detail["hint"] is None and detail["reason_code"] == "tcp-dropped"
         assert detail["reason"] in " ".join(night.cluster.run("incidents", "show", incident["id"]).stdout.split())
 
 
@@ -104,6 +104,11 @@ def test_fibre_channel_and_a_node_that_reports_no_reason():
         problem = only_problem(night, on="n2")
         assert {path["node"]: path["reason"] for path in problem["paths"]} == {"n1": "left-fabric", "n2": None}
         assert problem["reason"] == "left-fabric"
+        left_fabric = {"reason": "left-fabric", "candidates": []}
+        links = night.cluster.get("/v1/san", on="n2")["links"]
+        assert [(link["node"], link["reasons"]) for link in links if "reasons" in link] == [("n1", [left_fabric])]
+        by_node = night.cluster.get("/v1/luns/vm-01/paths", on="n2")["nodes"]
+        assert {node: list(cell["path_reasons"].values()) for node, cell in by_node.items()} == {"n1": [left_fabric], "n2": []}
         night.restore()
         night.fail("n2-hba1")
         assert only_problem(night)["reason"] is None

@@ -1,5 +1,7 @@
 """Port IDs, the parts that follow from the links, and finding a part by name."""
 
+from collections import defaultdict
+
 import pytest
 
 from agent.cluster.san.graph import San
@@ -8,7 +10,7 @@ from agent.cluster.san.parts import PartKind
 from agent.cluster.san.paths import PathState
 from agent.cluster.san.ports import names_port, normalize_port, path_ends
 from store.errors import UsageError
-from tests.agent.cluster.san.scenarios import TWO_PATHS, Path, scenario
+from tests.agent.cluster.san.scenarios import TWO_PATHS, Path, Scenario, scenario
 
 WWPN = "fc:50014380242b0101"
 
@@ -105,6 +107,27 @@ def test_the_listing_counts_and_never_shows_a_silent_nodes_port_as_up() -> None:
     assert [parts[None, "C0"][key] for key in ("paths", "paths_down", "luns", "nodes", "controller_source")] == [120, 40, 20, 3, "label"]
     ids = {part["id"] for part in document["parts"]}
     assert len(document["links"]) == 12 and all({link["host_port"], link["array_port"]} <= ids for link in document["links"])
+
+
+def listed_states(world: Scenario) -> dict[str, set[str]]:
+    states = defaultdict(set)
+    for part in san_json(world.san(), [])["parts"]:
+        states[part["state"]].add(part["name"])
+    return states
+
+
+@pytest.mark.parametrize("state", [PathState.FAILED, PathState.LOST])
+def test_a_dead_lun_degrades_no_part_but_any_other_down_path_does(state: PathState) -> None:
+    world = scenario().node("n3", maintenance=True)
+    dead, other = sorted({path.lun for path in world.paths})[:2]
+    assert listed_states(world.set(state, lun=dead)).keys() == {"up"}
+    assert {(link["paths_down"], link["dead_lun_paths"]) for link in san_json(world.san(), [])["links"]} == {(1, 1)}
+
+    states = listed_states(world.set(state, target="a0"))
+    assert states["down"] == {"a0"} and {"a1", "b0", "b1", "h2", "B", "C1"} <= states["up"]
+    assert {link["dead_lun_paths"] for link in san_json(world.san(), [])["links"] if link["state"] == "down"} == {0}
+    assert {"b1", "B", "C1"} <= listed_states(world.set(state, lun=other, target="b1", node="n1"))["degraded"]
+    assert listed_states(world.set(state)).keys() == {"down"}, "without a working link, the LUNs are not to blame"
 
 
 def test_case_is_ignored_only_in_names_and_only_if_one_part_matches() -> None:
