@@ -1,5 +1,6 @@
 """The SAN panel with routed responses: a large diagram, the keyboard, and answers that arrive late."""
 
+import re
 from typing import Any
 
 from playwright.sync_api import Page, Route, expect
@@ -144,5 +145,7 @@ def test_causes_whose_ports_are_up_are_drawn_and_the_graphs_follow_the_selection
     expect(page.locator(".graph strong")).to_have_text(["0 byte/s", unknown, unknown, unknown])  # an old value is not the current one
     page.locator(f".san-part[data-part='{slow}'][data-state=degraded]").click()
     expect(page.locator(".graph .muted")).to_have_text(["Spitze 3 MiB/s", "Spitze 250 ms"])
-    expect(page.locator(".graph path:last-child").first).to_have_attribute("d", "M2940 0h60M3540 100h60")
+    expect(page.locator(".graph path:last-child").first).to_have_attribute("d", "M2940 25h60M3540 100h60")
+    expect(page.locator(".graph-scale span")).to_have_text(["4 MiB/s", "0", "500 ms", "0"])
+    expect(page.locator(".graph-times").first).to_have_text(re.compile(r"^(\d\d:(00|15|30|45)){3,4}$"))
     accessible(page)
