@@ -122,11 +122,13 @@ class StoppedIoJson(TypedDict):
 class IncidentDetailJson(IncidentJson):
     """An incident with its course, and the changes and tasks shortly `before` it. `node` has recorded it.
 
-    `reason` says why the paths were down, if that is known. While the incident lasts, `hint` is the next step that follows from it.
+    `reason` says why the paths were down, if that is known, and `reason_code` is its code unless an older version recorded it. While
+    the incident lasts, `hint` is the next step that follows from it.
     """
 
     node: str
     reason: NotRequired[str | None]
+    reason_code: NotRequired[str | None]
     hint: NotRequired[str | None]
     before: list[IncidentStepJson]
     course: list[IncidentStepJson]

@@ -54,6 +54,7 @@ class Course:
         incident.fewest_paths = fewest([incident.fewest_paths, paths_left])
         self._reason = refined_reason(self._reason, main, seen.reasons)
         incident.reason = self._reason.sentence or incident.reason
+        incident.reason_code = self._reason.code or incident.reason_code
         message = self._message(main, faults, seen.node_count)
         extent = sum(len(ids) for fault in faults for ids in fault.affected.values())
         harm = (len(self._failed), len(self._queued), main.headline.level, -(paths_left or 0), *main.headline.weight, extent)

@@ -130,6 +130,8 @@ class Incident(Struct):
     """While the clock is behind the anchor, `start` is earlier than the anchor's, so that the incident's own time keeps running."""
     reason: str = ""
     """The sentence that says why the paths were down, if a node has found that out."""
+    reason_code: str = ""
+    """The code of that reason. Older records have only the sentence."""
 
     @property
     def end(self) -> float:
@@ -205,6 +207,7 @@ def combined(first: Incident, second: Incident) -> Incident:
         guests=first.guests | second.guests,
         guests_complete=first.guests_complete and second.guests_complete,
         reason=second.reason or first.reason,
+        reason_code=second.reason_code if second.reason else first.reason_code,
         stopped=dict(first.stopped),
         stopped_on={},
         steps=list(first.steps),

@@ -14,9 +14,11 @@ import msgspec
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.parts import Part
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.guests import running_guests
 from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.time_format import format_timestamp
+from agent.features.incidents.change_words import change_in_words
 from agent.features.incidents.model import ANY, Filters, Gap, GapReason, Incident
 from agent.features.incidents.recorder import IncidentRecorder
 from agent.features.incidents.report import Lines, Totals, detail_json
@@ -115,7 +117,12 @@ async def show_incident(recorder: IncidentRecorder, incident_id: str) -> Inciden
     if incident is None:
         hint = "Run `pathmesh incidents` to list the IDs. Each node has its own"
         raise UsageError(f"this node has no incident {quote_for_message(incident_id)}", code="not-found", hint=hint)
-    return detail_json(incident, recorder.view.own_name)
+    detail = detail_json(incident, recorder.view.own_name)
+    if changes := [step for step in detail["before"] if step["kind"] == "change"]:
+        san, names = await recorder.view.prepare_san(), display_names(recorder.view)
+        for step in changes:
+            step["message"] = change_in_words(step["message"], san, names.short)
+    return detail
 
 
 async def scan(

@@ -123,6 +123,7 @@ def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
         **Lines({}).json(whole, whole.of_incident(), limit("incident_names")),
         "node": node,
         "reason": incident.reason or None,
+        "reason_code": incident.reason_code or None,
         "hint": None,
         "before": steps_json(incident.before),
         "course": steps_json(course),

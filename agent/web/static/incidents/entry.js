@@ -1,10 +1,13 @@
 // One incident in the list. When expanded, it shows the course, the stopped I/O and the changes shortly before.
 
 import { get, segment } from "../api.js";
-import { attr, button, fill, h, isolated, stateIcon, text, uniqueId } from "../dom.js";
+import { attr, button, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { guestList, impactText } from "../multipath/guests.js";
+import { nextStep } from "../problems/text.js";
+import { reasonName } from "../san/reasons.js";
 import { formatAge, formatTime, t } from "../strings.js";
+import { command, messageView } from "../widgets/command.js";
 import { durationText, incidentStyle } from "./labels.js";
 
 const MAX_LUNS_SHOWN = 12;
@@ -16,12 +19,13 @@ export class IncidentEntry {
   #listed;
 
   constructor(app, id, onToggle) {
-    this.detail = h("div", { class: "opened", id: uniqueId("incident"), hidden: true }, h("p", { class: "muted" }, t("multipath.loading")));
+    this.loading = h("p", { class: "muted" }, t("multipath.loading"));
+    this.detail = h("div", { class: "opened", id: uniqueId("incident"), hidden: true }, this.loading);
     this.opener = button("", onToggle, { class: "opener", "aria-controls": this.detail.id });
     this.opener.append(stateIcon("unknown"), h("span", { class: "words" }, isolated("", { class: "what", lang: "en" }), isolated("", { class: "why muted" })),
       h("span", { class: "duration" }), h("time", { class: "when muted" }));
     this.element = h("li", { class: "entry", "data-incident": id }, this.opener, this.detail);
-    this.#load = createLoader(async () => fill(this.detail, detailView(app, await get(`/v1/incidents/${segment(id)}`), this.#listed)), app.showError, () => this.detail.checkVisibility());
+    this.#load = createLoader(async () => this.#paintDetail(app, await get(`/v1/incidents/${segment(id)}`)), app.showError, () => this.detail.checkVisibility());
   }
 
   /** Show the incident. Return a promise that resolves once an expanded entry has its course. */
@@ -47,12 +51,18 @@ export class IncidentEntry {
     this.detail.hidden = !open;
     if (open) await this.#load();
   }
+
+  /** Replace only the blocks that have changed. An ongoing incident is loaded again and again, which must not fold its changes. */
+  #paintDetail(app, incident) {
+    const blocks = detailView(app, incident, this.#listed).filter(Boolean);
+    this.loading.remove();
+    syncChildren(this.detail, blocks, (block) => block.textContent, (block) => block);
+  }
 }
 
 function detailView(app, incident, listed) {
-  const { subject, luns, stopped_io: stopped } = incident;
+  const { subject, before, luns, stopped_io: stopped } = incident;
   const lunNames = luns.slice(0, MAX_LUNS_SHOWN).map(({ name }) => name);
-  const why = incident.hint ?? incident.reason; // the next step begins with the reason
   const facts = [
     [t("incidents.subject"), subjectLink(app, subject)],
     [t("incidents.fewest"), listed.fewest_paths],
@@ -61,15 +71,27 @@ function detailView(app, incident, listed) {
     [t("san.column.luns"), lunNames.join(", ") + andMore(incident.lun_count - lunNames.length)],
   ].filter(([, value]) => value !== null && value !== "");
   return [
-    h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, isolated(value))))),
+    section(t("incidents.course"), incident.course.map(stepLine), incident.omitted_steps),
+    reasonView(app, incident),
     listed.partly_observed && h("p", {}, t("incidents.partly-observed")),
     listed.estimated && h("p", {}, t("incidents.estimated")),
-    Boolean(why) && h("p", {}, isolated(`${why}.`, { lang: "en" })),
     section(t("incidents.stopped-io"), stopped.map(stoppedIoLine), incident.omitted_stopped_io),
-    section(t("incidents.before"), incident.before.map(stepLine)),
-    section(t("incidents.course"), incident.course.map(stepLine), incident.omitted_steps),
-    h("p", { class: "muted" }, t("incidents.ticket", { node: incident.node }), " ", h("code", {}, incident.id)),
+    h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, isolated(value))))),
+    before.length > 0 && h("details", { class: "folded" }, h("summary", {}, `${t("incidents.before")} (${before.length})`), h("ol", { class: "course" }, before.map(stepLine))),
+    h("p", { class: "muted" }, t("incidents.ticket", { node: incident.node }), " ", command(`pathmesh incidents show ${incident.id}`)),
   ];
+}
+
+/** Render why the paths were down. While the incident lasts, the sentence is the next step, which begins with the reason. */
+function reasonView(app, { reason, reason_code: code, hint }) {
+  if (!reason && !hint) return null;
+  const problem = app.headlines.problems.find((candidate) => candidate.hint === hint);
+  const { words, localized } = problem ? nextStep(problem) : { words: hint ?? reason, localized: false };
+  const sentence = words.endsWith(".") ? words : `${words}.`;
+  const lang = localized ? null : "en";
+  return h("div", { class: "incident-reason" },
+    h("h2", {}, code ? t("incidents.why.named", { reason: reasonName(code) }) : t("incidents.why")),
+    h("p", {}, hint ? messageView(sentence, { lang }) : isolated(sentence, { lang })));
 }
 
 function subjectLink(app, { kind, id, name }) {

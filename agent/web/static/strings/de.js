@@ -408,7 +408,9 @@ export default {
   "incidents.before": "Änderungen und Aufträge kurz zuvor",
   "incidents.course": "Ablauf",
   "incidents.worst": "Schlimmster Moment:",
-  "incidents.ticket": "Führen Sie für ein Ticket „pathmesh incidents show“ auf {node} mit dieser ID aus:",
+  "incidents.why": "Grund",
+  "incidents.why.named": "Grund: {reason}",
+  "incidents.ticket": "Für ein Ticket auf {node} ausführen:",
 
   // -- history
   "nav.history": "Verlauf",

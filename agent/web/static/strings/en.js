@@ -408,7 +408,9 @@ export default {
   "incidents.before": "Changes and tasks shortly before",
   "incidents.course": "Course",
   "incidents.worst": "Worst moment:",
-  "incidents.ticket": "For a ticket, run “pathmesh incidents show” on {node} with this ID:",
+  "incidents.why": "Reason",
+  "incidents.why.named": "Reason: {reason}",
+  "incidents.ticket": "For a ticket, run on {node}:",
 
   // -- history
   "nav.history": "History",
