@@ -1,6 +1,6 @@
 """Responses about the running guests."""
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from agent.responses.cells import GuestJson
 from store.codes.finding_json import FindingJson
@@ -38,11 +38,19 @@ class GuestListJson(TypedDict):
 
 
 class GuestPathJson(TypedDict):
-    """A path. `name` consists of the labels of its ports."""
+    """A path. `name` consists of the labels of its ports, whose IDs are those of `/v1/san`.
+
+    `impairments` lists whether it is `slow`, `erring` or `flapping`. `reason` and `candidates` are set if it is known why it is down.
+    """
 
     id: str
     name: str
     state: str
+    host_port: NotRequired[str | None]
+    array_port: NotRequired[str | None]
+    impairments: NotRequired[list[str]]
+    reason: NotRequired[str | None]
+    candidates: NotRequired[list[str]]
 
 
 class GuestDiskJson(TypedDict):

@@ -6,12 +6,16 @@ from collections.abc import Iterator, Set
 from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.outages import with_cause_findings
+from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_nodes, scope_to_resources
+from agent.cluster.san.parts import host_port_id
+from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.guests import RunningGuest, running_guests
+from agent.cluster.view.san.reasons import current_reasons
 from agent.node import Node
 from agent.reports.guests.hosts import guest_hosts
 from agent.reports.guests.migration import SCOPE, MigrationCheck, map_state
-from agent.responses.guests import GuestDetailsJson, GuestDiskJson, GuestGapJson, GuestListJson, GuestSummaryJson
+from agent.responses.guests import GuestDetailsJson, GuestDiskJson, GuestGapJson, GuestListJson, GuestPathJson, GuestSummaryJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import VolumeGroupDetail
@@ -133,13 +137,13 @@ class GuestReport:
 
     def _disk(self, guest: RunningGuest, wwid: str, direct: DirectDisk | None = None) -> GuestDiskJson:
         state = self._direct_state(guest, direct) if direct else self._state(guest, wwid)
-        paths: list[tuple[str, str]] = []
+        paths: list[GuestPathJson] = []
         usable = expected = None
         if direct:
-            paths = [(direct.path, state)]
+            paths = [self._path(guest.node, direct.path, state)]
         elif state is not CellState.UNKNOWN:
             detail = self._view.maps(guest.node).cells[wwid].read(MapDetail)
-            paths = [(path.id, path.cls) for path in detail.path_list] + [(path, "lost") for path in detail.missing_paths]
+            paths = self._map_paths(guest.node, wwid, detail)
             usable, expected = detail.paths["usable"], detail.paths["expected"]
         return {
             "wwid": wwid,
@@ -150,7 +154,28 @@ class GuestReport:
             "storages": list(self._evidence.storages_on(wwid, guest.node)),
             "usable_paths": usable,
             "expected_paths": expected,
-            "paths": [{"id": path, "name": self._evidence.label_paths(path), "state": path_state} for path, path_state in paths],
+            "paths": paths,
+        }
+
+    def _map_paths(self, node: str, wwid: str, detail: MapDetail) -> list[GuestPathJson]:
+        paths = [self._path(node, path.id, path.cls) for path in detail.path_list]
+        paths += [self._path(node, identity, "lost") for identity in detail.missing_paths]
+        reasons = reasons_by_path(current_reasons(self._view, self._view.fresh_nodes()), node, wwid, detail)
+        impaired = {"slow": detail.slow_paths, "erring": detail.erring_paths, "flapping": detail.flapping_paths}
+        for path in paths:
+            path["impairments"] = [name for name, identities in impaired.items() if path["id"] in (identities or ())]
+            if known := reasons.get(path["id"]):
+                path["reason"], path["candidates"] = known["reason"], known["candidates"]
+        return paths
+
+    def _path(self, node: str, identity: str, state: str) -> GuestPathJson:
+        host_port, array_port = path_ends(identity)
+        return {
+            "id": identity,
+            "name": self._evidence.label_paths(identity),
+            "state": state,
+            "host_port": host_port_id(node, host_port) or None,
+            "array_port": array_port or None,
         }
 
     def _findings(self, guest: RunningGuest) -> list[Finding]:

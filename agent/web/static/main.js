@@ -17,7 +17,7 @@ import { dismissErrors, formatError, notice } from "./widgets/notices.js";
 const PANEL_BY_RESOURCE = {
   matrix: "multipath", luns: "multipath", san: "san", config: "configuration", overrides: "configuration", options: "configuration", storages: "configuration",
   render: "configuration", conflicts: "conflicts", history: "history", rollout: "history", nodes: "nodes", members: "nodes", cluster: "nodes", events: "events",
-  tasks: "tasks", incidents: "incidents", status: "multipath", trials: "history",
+  guests: "guests", tasks: "tasks", incidents: "incidents", status: "multipath", trials: "history",
 };
 /** How long reconnecting may take before the banner appears. */
 const BANNER_DELAY_MS = 1000;

@@ -7,6 +7,7 @@ import { mount } from "./panels/multipath.js";
 /** The panels in navigation order, routed as `#/name?parameters`. Each module exports `mount(root, app)`, called when it is first shown. */
 export const PANELS = {
   multipath: async () => ({ mount }),
+  guests: () => import("./panels/guests.js"),
   san: () => import("./panels/san.js"),
   incidents: () => import("./panels/incidents.js"),
   audit: () => import("./panels/audit.js"),
@@ -19,7 +20,7 @@ export const PANELS = {
 };
 export const DEFAULT_PANEL = Object.keys(PANELS)[0];
 /** Stylesheets that the default panel does not need and must not wait for. */
-const LAZY_STYLES = ["audit.css", "configuration.css", "lists.css", "history.css", "incidents.css", "nodes.css", "san.css", "tasks.css"];
+const LAZY_STYLES = ["audit.css", "configuration.css", "guests.css", "lists.css", "history.css", "incidents.css", "nodes.css", "san.css", "tasks.css"];
 const POLL_MS = 100;
 const MAX_POLLS = 50;
 
