@@ -21,6 +21,8 @@ _IN_BRACKETS = re.compile(r"\[([^\]]*)\].*")
 _UNIT_STATUS = re.compile(r"(?:(?:Active: .* )?since )?([^;]*)(?:; [^;]* (?:ago|left))?")
 _LOG_LINE = re.compile(r"(.*?:[0-9]{2}.*?)( [A-Za-z]\S*)? \S*[A-Za-z]\S*:(?: .*)?")
 """A timestamp, a host name, and a program's name with a colon."""
+_UNIX_TIME = re.compile(r"([0-9]{10}\.[0-9]{6})(?: .*)?")
+"""As `journalctl -o short-unix` prints it. A number without the fraction can be the cursor of an event."""
 _MAY_BE_ZONE = re.compile(r" [A-Z]{1,5}")
 
 
@@ -30,7 +32,10 @@ def parse_time(text: str, now: float, *, is_end: bool = False) -> float:
     A time without a zone is local. A time without a day is its latest occurrence. A day without a time is its beginning, or its end
     if `is_end`.
     """
-    text = _timestamp_in(unicodedata.normalize("NFC", " ".join(text.split())[:_MAX_LENGTH]))
+    text = unicodedata.normalize("NFC", " ".join(text.split())[:_MAX_LENGTH])
+    if match := _UNIX_TIME.fullmatch(text):
+        return float(match[1])
+    text = _timestamp_in(text)
     if re.search(r"[0-9] ?M\b", text):
         raise ValueError("the unit is ambiguous: use `min` for minutes, or `30d` for a month")
     with contextlib.suppress(ValueError):

@@ -39,6 +39,7 @@ NOW = at("2026-12-30T09:00+01:00")
         "since Mon 2026-12-28 02:14:07 CET; 2 days ago",
         "   Active: failed (Result: exit-code) since Mo 2026-12-28 02:14:07 CET; 1 month 3min ago\n",
         "[Mon Dec 28 02:14:07 2026]",
+        "1798420447.000000 pve1 multipathd[812]: sdc: mark as failed",
         "[Mo Dez 28 02:14:07 2026] device-mapper: multipath: 252:3: Failing path 8:32.",
         "[Mo, 28. Dez 2026, 02:14:07]",
         "Mon Dec 28 02:14:07 AM CET 2026",
