@@ -102,7 +102,10 @@ class IncidentSummaryJson(IncidentRangeJson):
 
 
 class IncidentStepJson(TypedDict):
-    """One step of an incident. `kind` is `began`, `changed`, `worst`, `recovered`, `relapsed`, `unobserved`, `change` or `task`."""
+    """One step of an incident.
+
+    `kind` is `began`, `changed`, `worst`, `recovered`, `ended` (without a recovery), `relapsed`, `unobserved`, `change` or `task`.
+    """
 
     at: str
     kind: str
@@ -122,8 +125,8 @@ class StoppedIoJson(TypedDict):
 class IncidentDetailJson(IncidentJson):
     """An incident with its course, and the changes and tasks shortly `before` it. `node` has recorded it.
 
-    `reason` says why the paths were down, if that is known, and `reason_code` is its code unless an older version recorded it. While
-    the incident lasts, `hint` is the next step that follows from it.
+    `reason` says why the paths were down, if they had one known reason, and `reason_code` is its code.
+    While the incident lasts, `hint` is the next step that follows from the current reason.
     """
 
     node: str

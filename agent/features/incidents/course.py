@@ -3,16 +3,17 @@
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence, Set
 
-from agent.features.incidents.faults import Fault, Observation
+from msgspec.structs import replace
+
+from agent.features.incidents.faults import MAX_NAMED, Fault, Observation
 from agent.features.incidents.model import ACCESS, SILENT, Episode, Incident, Level, Step, fewest
-from agent.features.incidents.reasons import KnownReason, refined_reason
-from agent.features.incidents.timeline import Timeline
+from agent.features.incidents.reasons import KnownReason, current_reason
+from agent.features.incidents.timeline import REPORT_SECONDS, Timeline
 from store.codes.audit.usable import IO_FAILING
 from store.errors import abbreviate_list, amount, list_nodes
 
 GUEST_REFRESH_SECONDS = 30.0
 """How often the guests of all affected LUNs are read again. In between, only newly affected LUNs are visited."""
-_MAX_NAMED = 3
 
 
 class Course:
@@ -26,7 +27,13 @@ class Course:
         self._failed: set[str] = set()
         self._stage: object = None
         self.timeline = Timeline(episode)
-        self._reason = KnownReason()
+        self._reason = self._widest_reason = KnownReason(episode.incident.reason, episode.incident.reason_code)
+        self._explained = set(episode.incident.luns if episode.incident.reason else ())
+        self._lacked_reports = bool(episode.incident.headline.alternative)
+        """Whether a missing node has left the subject in doubt."""
+        self._suspected: dict[str, float] = {}
+        self._cleared: dict[str, float] = {}
+        """Since when a part may be the cause, and since when such a part works, in seconds from the start of the incident."""
         self.nodes = set(episode.incident.nodes)
         """The nodes on which the failure was last seen."""
 
@@ -52,21 +59,56 @@ class Course:
             self._add(fault, seen, now)
         paths_left = fewest(fault.paths_left for fault in faults)
         incident.fewest_paths = fewest([incident.fewest_paths, paths_left])
-        self._reason = refined_reason(self._reason, main, seen.reasons)
-        incident.reason = self._reason.sentence or incident.reason
-        incident.reason_code = self._reason.code or incident.reason_code
-        message = self._message(main, faults, seen.node_count)
+        self._note_suspects(main, now - incident.start)
+        message = self._message(main, faults, seen.node_count, self._note_reason(faults, seen))
         extent = sum(len(ids) for fault in faults for ids in fault.affected.values())
         harm = (len(self._failed), len(self._queued), main.headline.level, -(paths_left or 0), *main.headline.weight, extent)
         if incident.worst is None or harm > incident.worst[0]:
             incident.worst = (harm, Step(now - incident.start, "worst", message))
         stage = (main.headline.id, main.headline.condition, main.planned, paths_left, bool(self._queued), bool(self._failed))
-        if stage == self._stage:
+        if (stage, self._reason.codes) == self._stage:
             return False
-        self._stage = stage
+        self._stage = (stage, self._reason.codes)
         kind = "relapsed" if relapsed else "changed"
         incident.add_step(now, kind if incident.steps else "began", message)
         return True
+
+    def _note_reason(self, faults: Sequence[Fault], seen: Observation) -> str:
+        """Update the incident's reason, and return the sentence for this moment if the paths have only one reason."""
+        episode, incident = self._episode, self._episode.incident
+        current = current_reason(faults, seen.reasons, episode.links)
+        if current.sentence:
+            self._reason = current
+            episode.reasons |= current.codes
+            self._explained |= current.luns
+            if current.links >= self._widest_reason.links:  # the nodes recover one after the other, which does not narrow the reason
+                self._widest_reason = current
+        covers_subject = bool(incident.headline.id) or incident.luns.keys() <= self._explained
+        incident.reason = self._widest_reason.sentence if covers_subject and len(episode.reasons) <= 1 else ""
+        incident.reason_code = self._widest_reason.code if incident.reason else ""
+        return current.sentence if len(current.codes) == 1 else ""
+
+    def _note_suspects(self, main: Fault, offset: float) -> None:
+        """Remember which parts nobody has seen working. A node that returns may first show its outdated report."""
+        self._lacked_reports |= bool(main.headline.alternative)
+        for part in main.headline.suspects:
+            self._suspected[part] = self._suspected_offset(part, offset)
+        self._cleared = {part: self._cleared.get(part, offset) for part in self._suspected.keys() - main.headline.suspects}
+
+    def _suspected_offset(self, part: str, offset: float) -> float:
+        has_worked = offset - self._cleared.get(part, offset) > REPORT_SECONDS
+        return offset if has_worked else self._suspected.get(part, offset)
+
+    def suspected_since(self, part: str, now: float) -> float:
+        """Return since when the failure can have been that of this part, or `now`."""
+        start = self._episode.incident.start
+        return start + self._suspected_offset(part, now - start)
+
+    def widen(self, part: str, now: float) -> None:
+        """Note that the incident gets a wider subject. A part counts as down since it was last seen working."""
+        incident, since = self._episode.incident, self.suspected_since(part, now)
+        incident.partly_observed |= now - since > REPORT_SECONDS and self._lacked_reports
+        self.timeline.widen(since - incident.start)
 
     def record_harm(self, faults: Sequence[Fault], seen: Observation, now: float, was_unknown: Callable[[str], bool]) -> None:
         """Update the spans, after `record` if there are faults. `was_unknown(node)` refers to the previous observation."""
@@ -86,7 +128,7 @@ class Course:
             was_unknown=lambda node: incident.headline.family != SILENT and was_unknown(node),
         )
         if is_first and incident.spans:
-            incident.partly_observed |= all(span.borders_gap for span in incident.spans)
+            incident.partly_observed |= any(span.borders_gap for span in incident.spans)
         for node, luns in self.timeline.stopped().items() if incident.headline.family == ACCESS else ():  # including the hidden ones
             self._queued |= luns & seen.queued[node]
             self._failed |= luns & seen.failed[node]
@@ -114,10 +156,16 @@ class Course:
         episode, incident, current = self._episode, self._episode.incident, main.headline
         if current.rank > incident.headline.rank:
             if (current.level, current.id) != (incident.headline.level, incident.headline.id):
-                self.timeline.widen(now - incident.start)
+                self.widen(current.id, now)
             incident.headline, episode.narrowed_at = current, None
             if current.level is not Level.PROBLEM:
                 incident.parts.clear()  # a host port is not at fault because its node was the first to notice
+        elif self._settles_doubt(main):
+            incident.headline = current
+            incident.parts.clear()
+        elif main.links >= episode.links and not incident.headline.suspects <= current.suspects:
+            # A part that works while the whole failure lasts is not its cause.
+            incident.headline = replace(incident.headline, suspects=incident.headline.suspects & current.suspects)
         is_other_part = current.level is Level.PART and current.id != incident.headline.id
         # A part has not recovered just because its links now belong to another cause, or because their node is silent.
         other_nodes = {link[0] for link in episode.links - main.part_links - seen.down_links} if is_other_part else ()
@@ -129,6 +177,13 @@ class Course:
         incident.failures += relapsed
         incident.planned &= main.planned
         return relapsed
+
+    def _settles_doubt(self, main: Fault) -> bool:
+        """Return whether the failure is unchanged, but a node that has returned confirms or clears its subject."""
+        former, current = self._episode.incident.headline, main.headline
+        if not self._lacked_reports or current.alternative or current.rank != former.rank or main.links != self._episode.links:
+            return False
+        return bool(former.alternative) if current.id == former.id else former.id not in current.suspects
 
     def _add(self, fault: Fault, seen: Observation, now: float) -> None:
         episode, incident = self._episode, self._episode.incident
@@ -160,14 +215,16 @@ class Course:
         elif fault.headline.code == IO_FAILING:
             self._failed |= _note_stopped(incident, fault, fault.affected)
 
-    def _message(self, main: Fault, faults: Sequence[Fault], node_count: int) -> str:
+    def _message(self, main: Fault, faults: Sequence[Fault], node_count: int, reason: str) -> str:
         sentences = [main.message]
         if not main.message:
             alike = [fault for fault in faults if fault.headline.code == main.headline.code]
-            nodes = list_nodes(sorted({node for fault in alike for node in fault.affected}), node_count, _MAX_NAMED)
+            nodes = list_nodes(sorted({node for fault in alike for node in fault.affected}), node_count, MAX_NAMED)
             ids = set().union(*(fault.resources for fault in alike))
-            names = abbreviate_list([self._episode.incident.luns.get(name, name) for name in sorted(ids)], _MAX_NAMED)
+            names = abbreviate_list([self._episode.incident.luns.get(name, name) for name in sorted(ids)], MAX_NAMED)
             sentences = [f"{names} on {nodes}: {main.headline.condition}."]
+        if reason:
+            sentences.append(f"{reason}.")
         if self._queued:
             sentences.append(f"I/O is queued on {amount(len(self._queued), 'LUN')}.")
         if self._failed:

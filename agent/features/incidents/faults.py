@@ -31,9 +31,12 @@ from store.codes.entry import Code, Severity
 from store.codes.finding import decode_note
 from store.codes.host import DAEMON_CODES
 from store.codes.table import FOLLOWS_LUN, FOLLOWS_PATH_LOSS, HANGS_IO, LACKS_DEVICE, NO_INCIDENT, STOPS_IO, lookup_condition, worst_first
+from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, Freshness
 
+MAX_NAMED = 3
+"""A step lists this many LUNs or nodes."""
 _UNUSABLE_CODES = STOPS_IO | HANGS_IO | LACKS_DEVICE
 _PATH_CODES = FOLLOWS_PATH_LOSS | {maps.PATH_PHANTOM, maps.ANA_INACCESSIBLE, maps.SESSION_WITHOUT_PATH}
 _PATH_CODES |= {maps.FEWER_THAN_PEERS, maps.UNLIKE_PEER}
@@ -150,6 +153,31 @@ class Observation:
         unknown = (CellState.UNKNOWN, CellState.PENDING)
         return any(situation.fields.state in unknown and not resources.isdisjoint(ids) for situation, ids in self._situations(node))
 
+    def why_unknown(self, nodes: Set[str]) -> str:
+        """Return the sentences that say why the state of these nodes' LUNs is unknown."""
+        by_cause = defaultdict(list)
+        for node in sorted(nodes):
+            if self._freshness.get(node) is not Freshness.FRESH:
+                by_cause["No reports arrive from {}."].append(node)
+            elif node in self._maintenance:
+                by_cause["The state is not checked during the maintenance of {}."].append(node)
+            else:
+                by_cause["The agent on {} cannot read the state of the LUNs."].append(node)
+        return " ".join(sentence.format(abbreviate_list(names, MAX_NAMED)) for sentence, names in by_cause.items())
+
+    def without_paths(self, luns: Set[str], nodes: Iterable[str]) -> set[str]:
+        """Return those LUNs and subsystems to which none of these nodes has a working path."""
+        rest = set(luns)
+        for node in (self._san.nodes[name] for name in nodes if name in self._san.nodes):
+            for pattern, members in node.groups:
+                if pattern.paths_up or pattern.truncated:
+                    rest.difference_update(members, (node.subsystems.get(lun) for lun in members))
+        return rest
+
+    def any_works(self, links: Set[tuple[str, str, str]]) -> bool:
+        """Return whether one of these links has a working path."""
+        return any(status.paths_up for link, status in self._san.links.items() if link in links)
+
     def has_reported(self, node: str) -> bool:
         """Return whether this agent has any report of a node, however old."""
         return self._view.cell(node, NODE_FACTS, "node") is not None
@@ -262,10 +290,19 @@ class Observation:
         name = f"all ports of {part.name}" if part.kind is PartKind.HOST else part.title
         weight = (len(links), len(cause.links & links))
         headline = Headline(family, Level.PART, maps.COMMON_CAUSE, condition, "part", part.id, name, weight, suspects)
+        # Only a second node can tell a part of one node from a part that the nodes share.
+        alternative = next((other.title for other in cause.parts if bool(other.node) != bool(part.node)), "")
+        if down and alternative and self._lacks_reports(set().union(*cause.affected.values())):
+            headline = replace(headline, alternative=alternative)
         planned = bool(self._view.san_maintenance()) and any(item.id == cause.id and item.planned for item in self._view.outages().causes)
         fault = Fault(headline, cause.affected, cause.message, links, part.links | links, cause.paths_left, not cause.paths_left, planned)
         shares, dead = self._shares(cause)
         return fault._replace(part_shares=shares).without(dead)
+
+    def _lacks_reports(self, luns: Set[str]) -> bool:
+        """Return whether some node is silent, or does not know the state of these LUNs."""
+        has_silent_node = any(state is not Freshness.FRESH for state in self._freshness.values())
+        return has_silent_node or any(self.is_unknown(node, luns) for node in self._watched)
 
     def _shares(self, cause: Cause) -> tuple[list[Share], dict[str, set[str]]]:
         """Return the harm of a cause, and by node the LUNs that have no path for a reason of their own. Those have their own fault."""
@@ -356,9 +393,10 @@ class Observation:
                 continue
             if paths_left == 0 or (code in _UNUSABLE_CODES and not affected <= self._recovering[node]):
                 yield _problem(ACCESS, Level.UNUSABLE, kind, code, node, affected, links)._replace(paths_left=paths_left)
-            elif code not in _UNUSABLE_CODES:
+            elif code not in _UNUSABLE_CODES or not links <= self.down_links:
                 why = self._view.outages().explained.get(node, {}).get(min(affected))
-                fault = _problem(ACCESS, Level.PROBLEM, kind, code, node, affected, links - self.down_links)
+                remaining = maps.PATH_FAILED if code in _UNUSABLE_CODES else code  # the LUN is recovering, but not on all paths
+                fault = _problem(ACCESS, Level.PROBLEM, kind, remaining, node, affected, links - self.down_links)
                 yield fault._replace(paths_left=paths_left, planned=why is not None and why.planned)
         if rest and code in _UNUSABLE_CODES:
             yield _problem(ACCESS, Level.UNUSABLE, kind, code, node, rest)

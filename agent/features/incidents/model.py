@@ -44,6 +44,8 @@ class Headline(Struct, frozen=True):
     weight: tuple[int, ...] = ()
     suspects: frozenset[str] = frozenset()
     """The IDs of the parts whose failure can look like this. No node has a working path through them."""
+    alternative: str = ""
+    """The part that may have failed instead, if only a node that does not report could tell."""
 
     @property
     def rank(self) -> tuple[int, ...]:
@@ -129,9 +131,9 @@ class Incident(Struct):
     anchor: Anchor | None = None
     """While the clock is behind the anchor, `start` is earlier than the anchor's, so that the incident's own time keeps running."""
     reason: str = ""
-    """The sentence that says why the paths were down, if a node has found that out."""
+    """The sentence that says why the paths were down, if all failures had this one reason. The steps contain every reason."""
     reason_code: str = ""
-    """The code of that reason. Older records have only the sentence."""
+    """The code of that reason. It counts only together with the sentence."""
 
     @property
     def end(self) -> float:
@@ -219,6 +221,7 @@ def combined(first: Incident, second: Incident) -> Incident:
         result.spans = first.spans + copied(second.spans, list(second.luns), list(result.luns), delay)
     if not first.is_open:
         result.failures += second.failures
+        result.reason = first.reason if first.reason == second.reason else ""
         result.up_seconds += second.start - first.end
     continued = "changed" if first.is_open else "relapsed"
     for step in second.steps:
@@ -272,6 +275,8 @@ class Episode(Struct, eq=False):
     links: set[tuple[str, str, str]] = set()
     narrowed_at: float | None = None
     """Since when only a remainder of the failure is left."""
+    reasons: set[str] = set()
+    """The codes of all reasons that its paths have had."""
 
 
 class TrackerState(Struct):

@@ -1,6 +1,6 @@
 """The reason of an incident's down paths, and the next step while it lasts. Only the reason is stored, because commands go out of date."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence, Set
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.problem import Problem
@@ -12,23 +12,31 @@ from agent.responses.incidents import IncidentDetailJson
 
 
 class KnownReason(NamedTuple):
-    """A reason with its sentence, and the number of links that have it."""
+    """The most common reason with its code, the number of links that have it, the codes of all reasons, and their LUNs."""
 
-    code: str = ""
     sentence: str = ""
+    code: str = ""
     links: int = 0
+    codes: frozenset[str] = frozenset()
+    luns: frozenset[str] = frozenset()
 
 
-def refined_reason(before: KnownReason, fault: Fault, reasons: Reasons) -> KnownReason:
-    """Return the latest reason of a fault in its widest form. The nodes recover one after the other, which does not narrow it."""
-    if not reasons or fault.headline.family != ACCESS:
-        return before
-    paths = [item for item in reasons.of_problem(fault.affected) if item.link in fault.links]
+def current_reason(faults: Sequence[Fault], reasons: Reasons, failed_links: Set[tuple[str, str, str]]) -> KnownReason:
+    """Return why the paths of these faults are down. `failed_links` are all links that the failure has had so far."""
+    paths = []
+    for fault in faults if reasons else ():
+        if fault.headline.family == ACCESS:
+            paths += [item for item in reasons.of_problem(fault.affected) if item.link in fault.links and item not in paths]
     step = reason_step(paths, reasons, "")
     if step is None or not step.reason:
-        return before
-    current = KnownReason(step.reason, step.fact, sum(item.entry.reason == step.reason for item in paths))
-    return before if current.code == before.code and current.links < before.links else current
+        return KnownReason()
+    links = {item.link for item in paths if item.entry.reason == step.reason}
+    nodes, ports = {link.node for link in links}, {link.array_port for link in links}
+    if step.key.endswith(".alone") and any(port in ports and node not in nodes for node, _, port in failed_links):
+        step = step._replace(key=step.reason)  # the other nodes have only recovered sooner
+    known = [item for item in paths if item.entry.reason]
+    luns = frozenset[str]().union(*(item.luns for item in known))
+    return KnownReason(step.fact, step.reason, len(links), frozenset(item.entry.reason for item in known), luns)
 
 
 def next_step(incident: IncidentDetailJson, problems: Iterable[Problem]) -> str | None:

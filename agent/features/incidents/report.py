@@ -41,7 +41,8 @@ def _whole_seconds(seconds: float) -> int:
 def _what(incident: Incident, subject: str, failures: int) -> str:
     headline, repeated = incident.headline, failures > 1
     if headline.level is Level.PART or headline.condition == UNREACHABLE:
-        return f"{subject} {headline.condition}" + (f" {failures} times" if repeated else "")
+        doubt = f" (or {headline.alternative})" if headline.alternative else ""
+        return f"{subject}{doubt} {headline.condition}" + (f" {failures} times" if repeated else "")
     return f"{subject}: {headline.condition}" + (f" ({failures} times)" if repeated else "")
 
 
@@ -102,7 +103,7 @@ def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
     """Return an incident with its course. `node` has recorded it."""
 
     def steps_json(steps: Iterable[Step]) -> list[IncidentStepJson]:
-        ordered = sorted(steps, key=lambda step: (round(step.offset, 3), step.kind in ("unobserved", "recovered")))
+        ordered = sorted(steps, key=lambda step: (round(step.offset, 3), step.kind in ("unobserved", "recovered", "ended")))
         return [{"at": format_timestamp(incident.start + step.offset), "kind": step.kind, "message": step.message} for step in ordered]
 
     def stopped_json(lun: str, times: StoppedIo) -> StoppedIoJson:
@@ -123,7 +124,7 @@ def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
         **Lines({}).json(whole, whole.of_incident(), limit("incident_names")),
         "node": node,
         "reason": incident.reason or None,
-        "reason_code": incident.reason_code or None,
+        "reason_code": (incident.reason and incident.reason_code) or None,
         "hint": None,
         "before": steps_json(incident.before),
         "course": steps_json(course),

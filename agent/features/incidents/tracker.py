@@ -6,6 +6,7 @@ An *episode* is one uninterrupted failure. An incident consists of the episodes 
 |--|--|--|
 | none | a fault belongs to no episode | open |
 | open | a wider fault contains it soon after its last growth (`_spread_seconds`) | open, under the wider name |
+| open | some of its LUNs lose all paths | open, and these LUNs get an episode of their own |
 | open | a wider fault contains it later, or its nodes do not report | open, unchanged |
 | open | only a remainder of the failure is left | narrowed |
 | narrowed | the whole failure returns | open, with one more failure |
@@ -22,11 +23,12 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence, Set
 
 from agent.features.incidents.course import Course
-from agent.features.incidents.faults import Fault, Observation
+from agent.features.incidents.faults import MAX_NAMED, Fault, Observation
 from agent.features.incidents.gaps import GapTracker
 from agent.features.incidents.model import ACCESS, SICK, SILENT, Episode, Incident, Level, Step, TrackerState, combined
 from agent.features.incidents.moving import anchor, follow_step
 from store.codes.maps import FLAPPING, PATH_MARGINAL, SUSPENDED
+from store.errors import abbreviate_list
 from store.limits import limit
 
 JOIN_SECONDS = 600.0
@@ -84,8 +86,9 @@ class Tracker:
         for episode in state.episodes:
             self._courses[episode].advance(0.0 if after_gap else now - state.seen_at, now)
         self._assigned.clear()
+        unusable = set[str]().union(*(fault.resources for fault in seen.faults if fault.headline.level is Level.UNUSABLE))
         for fault in sorted(seen.faults, key=lambda fault: fault.headline.rank, reverse=True):
-            self._assign(fault, now)
+            self._assign(fault, unusable, now)
         # The LUNs that have an incident of their own for their stopped I/O come first, so that the incidents of parts leave them out.
         dead: dict[str, set[str]] = defaultdict(set)
         for episode in sorted(state.episodes, key=self._level):
@@ -98,7 +101,7 @@ class Tracker:
             has_ended = not faults and not self._is_hidden(episode, seen, now)
             course.record_harm(faults, seen, now, lambda node: after_gap or node in silent)
             if has_ended:
-                self._recover(episode, now, after_gap=after_gap)
+                self._recover(episode, seen, now, after_gap=after_gap)
                 continue
             if incident.headline.level is Level.UNUSABLE:
                 for node, luns in course.timeline.stopped().items():
@@ -136,7 +139,8 @@ class Tracker:
 
     # -- finding the episode of a fault -------------------------------------------------------------------------------
 
-    def _assign(self, fault: Fault, now: float) -> None:
+    def _assign(self, fault: Fault, unusable: Set[str], now: float) -> None:
+        """Find or begin the episode of a fault. `unusable` are all resources that some node cannot use now."""
         family = [episode for episode in self.state.episodes if episode.incident.headline.family == fault.headline.family]
         # The narrowest episode comes first, so that a wider one ends when only an older failure is left.
         family.sort(key=lambda episode: (episode.incident.headline.level, len(episode.links)))
@@ -148,10 +152,21 @@ class Tracker:
                 return
             owners = [episode for episode in family if _gathers(episode, fault, now)][:1]
         # During a recovery, the remainder of a failure must not swallow other episodes.
-        if not owners or not fault.links <= owners[0].links:
+        is_unusable = fault.headline.level is Level.UNUSABLE
+        if not owners or is_unusable or not fault.links <= owners[0].links:
             others = [episode for episode in family if episode not in owners and episode not in self._assigned]
-            owners += [episode for episode in others if _has_spread(episode, fault, now)]
+            if is_unusable:  # such an incident lists only LUNs that have become unusable, and each of them has only one
+                taken = (episode for episode in family if episode not in owners and self._level(episode) is Level.UNUSABLE)
+                free = set(unusable).difference(*map(self._resources, taken))
+                others = [episode for episode in others if episode.incident.luns.keys() <= free]
+            for episode in others:
+                if _has_spread(episode, fault, self._courses[episode].suspected_since(fault.headline.id, now)):
+                    owners.append(episode)
         self._assigned[self._merge(owners, now) if owners else self._begin(fault, now)].append(fault)
+
+    def _resources(self, episode: Episode) -> set[str]:
+        """Return an episode's resources, with those that this observation has added."""
+        return episode.incident.resources.union(*(fault.resources for fault in self._assigned.get(episode, ())))
 
     def _assign_known_resources(self, fault: Fault, family: Sequence[Episode]) -> Fault:
         """Assign a problem's resources to the episodes that already have them, and return the problem of the other resources."""
@@ -164,6 +179,8 @@ class Tracker:
             owned = _owned(episode, fault, rest)
             if fault.headline.family == SICK:
                 owned |= rest & set().union(*(other.resources for other in self._assigned.get(episode, ())))
+            elif fault.headline.level is Level.UNUSABLE and self._level(episode) is Level.UNUSABLE:
+                owned |= rest & self._resources(episode)  # its headline may not have followed this observation yet
             if owned:
                 self._assigned[episode].append(_restricted(fault, owned))
                 rest -= owned
@@ -181,25 +198,27 @@ class Tracker:
         widest = max((episode.incident.headline for episode in episodes), key=lambda headline: headline.rank)
         for episode in episodes:
             if (episode.incident.headline.level, episode.incident.headline.id) != (widest.level, widest.id):
-                self._courses[episode].timeline.widen(now - episode.incident.start)
+                self._courses[episode].widen(widest.id, now)
         for other in others:
             self._courses[other].timeline.close()
             first.incident = combined(first.incident, other.incident)
             first.links |= other.links
+            first.reasons |= other.reasons
             self._assigned[first] += self._assigned.pop(other, [])
             self._remove(other)
         return first
 
     # -- following an episode to its end ------------------------------------------------------------------------------
 
-    def _recover(self, episode: Episode, now: float, *, after_gap: bool) -> None:
-        incident = episode.incident
+    def _recover(self, episode: Episode, seen: Observation, now: float, *, after_gap: bool) -> None:
+        """End an episode that has no fault any more."""
+        incident, at, message = episode.incident, now, "The failure has ended."
         if after_gap and incident.anchor is not None:
-            self._end(
-                episode, incident.start + incident.anchor.seconds, "The failure ended at an unknown time during the unobserved period."
-            )
+            at, message = incident.start + incident.anchor.seconds, "The failure ended at an unknown time during the unobserved period."
+        if doubt := _not_recovered(episode, seen):
+            self._end(episode, at, doubt, "ended")
         else:
-            self._end(episode, now, "The failure has ended.")
+            self._end(episode, at, message)
 
     def _split_off(self, episode: Episode, narrowed_at: float, faults: Sequence[Fault], seen: Observation, now: float) -> None:
         """End an episode of which only a remainder is left, and begin one for the remainder."""
@@ -225,17 +244,17 @@ class Tracker:
         if episode.incident.headline.level is Level.UNUSABLE:
             known.update(node for node in course.nodes if seen.have_paths(node, resources))
         if not known and episode.narrowed_at is None:
-            course.record_unknown(now, "The affected nodes are in maintenance or do not report the state.")
+            course.record_unknown(now, seen.why_unknown(course.nodes))
             return True
         if family != ACCESS:
             return any(seen.is_masked(node, resources) for node in known)
         links = {link for link in episode.links if link[0] in known}
         return bool(links) and links <= seen.down_links
 
-    def _end(self, episode: Episode, at: float, message: str) -> None:
+    def _end(self, episode: Episode, at: float, message: str, kind: str = "recovered") -> None:
         incident = episode.incident
         incident.seconds, incident.is_open = at - incident.start, False
-        incident.add_step(at, "recovered", message)
+        incident.add_step(at, kind, message)
         self._courses[episode].timeline.close()
         self._remove(episode)
         if _counts(episode):
@@ -257,6 +276,19 @@ class Tracker:
 
 def _counts(episode: Episode) -> bool:
     return not episode.minor or episode.incident.seconds >= MINOR_SECONDS
+
+
+def _not_recovered(episode: Episode, seen: Observation) -> str:
+    """Return why the end of an episode is no recovery, or an empty string."""
+    incident = episode.incident
+    if incident.headline.family != ACCESS:
+        return ""
+    if not incident.headline.id and (luns := seen.without_paths(incident.luns.keys(), incident.nodes)):
+        names = abbreviate_list(sorted(incident.luns[lun] for lun in luns), MAX_NAMED)
+        return f"No path to {names} is seen working. Another incident may follow, unless the LUN is no longer monitored."
+    if episode.links and not seen.any_works(episode.links):
+        return "None of the failed paths is seen working. Another incident may follow, unless the paths are no longer expected."
+    return ""
 
 
 def _restricted(fault: Fault, resources: Set[str]) -> Fault:
@@ -320,6 +352,8 @@ def _is_relapse(earlier: Incident, later: Incident) -> bool:
         return False  # one of the two was recorded with a wrong clock
     if len(earlier.spans or ()) > limit("incident_spans") // 2:  # a new incident keeps the figures exact
         return False
+    if first.alternative or second.alternative:  # a doubtful failure does not count for a part that has certainly failed
+        return (first.id, first.alternative) == (second.id, second.alternative)
     if first.id or second.id:
         return first.id == second.id or first.id in second.suspects or second.id in first.suspects
     return first.level is second.level and not earlier.resources.isdisjoint(later.resources)

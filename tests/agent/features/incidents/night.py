@@ -4,12 +4,32 @@ import contextlib
 import json
 import tempfile
 import time
+from dataclasses import dataclass, field
 from pathlib import Path
 from unittest.mock import patch
 
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, VirtualCluster
 from tests.agent.cluster.san.setups.hosts import Hosts
+
+
+@dataclass
+class NightHosts(Hosts):
+    """Hosts on which single paths can fail. `down` has their nodes and devices, and whether they are `offline` or `refused`."""
+
+    down: list[tuple[str, str, str]] = field(default_factory=list)
+
+    def paths(self, node, lun, how):
+        """Return an item for `down` for each path of a LUN."""
+        return [(node, self.device(list(self.wwids).index(lun), link), how) for link in self.links(node)]
+
+    def lun_file(self, node):
+        text = super().lun_file(node)
+        for name, dev, how in self.down:
+            state = '"offline"' if how == "offline" else '"failed"\nfault = "lun-refused"'
+            if name == node:
+                text = text.replace(f'dev = "{dev}"\nstate = "ready"', f'dev = "{dev}"\nstate = {state}')
+        return text
 
 
 class Night:
@@ -41,6 +61,12 @@ class Night:
         self.write()
         self.cluster.wait(seconds)
 
+    def set_down(self, *paths, seconds=2 * POLL_SECONDS):
+        """Replace the single paths that are down."""
+        self.hosts.down = list(paths)
+        self.write()
+        self.cluster.wait(seconds)
+
     @contextlib.contextmanager
     def stopped(self, node):
         self.cluster.stop(node, "agent")
@@ -53,6 +79,9 @@ class Night:
 
     def incidents(self, *options):
         return self.json("incidents", *options)["incidents"]
+
+    def details(self):
+        return [self.cluster.get(f"/v1/incidents/{incident['id']}") for incident in self.incidents()]
 
     def totals(self, *options):
         """Return the rows of the summary, subjects by their name and guests by their ID."""
@@ -71,7 +100,7 @@ def running_night(setup="", nodes=2):
     """Yield a healthy cluster. The guests 101 to 104 use the LUNs vm-01 to vm-04, on the nodes in turn."""
     with tempfile.TemporaryDirectory(prefix="san-") as directory:
         cluster = VirtualCluster(Path(directory), nodes)
-        hosts = Hosts(cluster.directory, nodes, 4, guests=True, setup=setup)
+        hosts = NightHosts(cluster.directory, nodes, 4, guests=True, setup=setup)
         hosts.write()
         with cluster.running():
             configure(cluster.run, hosts)

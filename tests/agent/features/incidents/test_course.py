@@ -2,6 +2,7 @@
 
 import pytest
 
+from agent.cluster.san.parts import Link
 from agent.features.incidents.faults import Fault
 from agent.features.incidents.model import ACCESS, Headline, Level, TrackerState
 from agent.features.incidents.tracker import Tracker
@@ -17,3 +18,16 @@ def test_a_problem_of_the_whole_cluster_says_so(node_count, nodes):
     for now in (0.0, 60.0):
         tracker.update(seen, now, after_gap=False)
     assert [incident.steps[0].message for incident in tracker.incidents()] == [f"db on {nodes}: no path is left."]
+
+
+@pytest.mark.parametrize(("later_suspects", "failures"), [({"port"}, [2]), (set(), [1, 1])])
+def test_a_failure_is_no_relapse_of_a_part_that_is_then_seen_working(later_suspects, failures):
+    def down(part, suspects):
+        headline = Headline(ACCESS, Level.PART, "common-cause", "down", "part", part, part, suspects=frozenset(suspects))
+        return [Fault(headline, {"n1": {"db"}}, "Down.", frozenset({Link("n1", "host", "port")}))]
+
+    seen, tracker = CausesOnly(scenario(luns=1).san()), Tracker(TrackerState(), str, [])
+    for number, faults in enumerate((down("port", ()), [], down("host", {"port"}), down("host", later_suspects))):
+        seen.faults = faults
+        tracker.update(seen, 10.0 * number, after_gap=False)
+    assert [incident.failures for incident in tracker.incidents()] == failures
