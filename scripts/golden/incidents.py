@@ -53,6 +53,9 @@ def golden_span_records() -> tuple[TrackerState, Incident, Gap]:
     finished.spans = [Span(0, 115, "n2", "3", ("102",), 2), Span(115, 180, "n2", "1", ("102",), 0, is_error=True, is_stopped=True)]
     ongoing = state.episodes[0].incident
     ongoing.spans, ongoing.anchor = [Span(0, 180, "n1", "3", (), 2, is_open=True, borders_gap=True)], Anchor(ongoing.start, 60)
+    finished.reason, finished.reason_code = "The host port hba1 on n2 has no link", "no-link"
+    ongoing.headline = msgspec.structs.replace(ongoing.headline, alternative="array port CT1.FC0")
+    state.episodes[0].reasons = {"no-link"}
     state.silences = {"n3": Gap(ongoing.start, ongoing.start, GapReason.NO_MULTIPATHD, "n3", ("*",))}
     state.boot_id, state.uptime = "golden", 500
     return state, finished, Gap(START + 600, START + 660, GapReason.NODE_UNREACHABLE, "n2", ("102", "db1"))
