@@ -13,6 +13,8 @@ from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
+from agent.reports.silences import maintenance_json
+from agent.reports.watched import watched_json
 from agent.responses.headlines import HeadlineJson, HeadlineProblemJson, HeadlinesJson, ReasonStepJson
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
@@ -38,14 +40,18 @@ _STANDARD_STEPS = {
 
 
 async def headlines_json(node: Node) -> HeadlinesJson:
-    """Return the problems, errors and causes that the status has now."""
+    """Return the state, problems, errors and causes that the status has now."""
     view = node.view
     evidence = await node.problems.current()
-    errors = [finding for finding in node.problems.diagnose(evidence).findings if finding.severity is Severity.ERROR]
+    diagnosis = node.problems.diagnose(evidence)
+    errors = [finding for finding in diagnosis.findings if finding.severity is Severity.ERROR]
     listed = [_headline(view, evidence, error) for error in errors[:MAX_ERRORS]]
     problems = problem_list(evidence).problems
     return {
         "generated": format_timestamp(time.time()),
+        "cluster_state": diagnosis.state.value,
+        "maintenance": maintenance_json(view),
+        "watched": watched_json(node, evidence, problems),
         "problems": [_problem(node, evidence, problem) for problem in problems[:MAX_PROBLEMS]],
         "omitted_problems": dict(Counter(problem.severity.value for problem in problems[MAX_PROBLEMS:])),
         "errors": listed,

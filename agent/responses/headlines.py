@@ -1,10 +1,11 @@
 """The part of the status that the web page shows on every panel."""
 
+from collections.abc import Mapping
 from typing import NotRequired, TypedDict
 
 from agent.responses.cells import ImpactJson
 from agent.responses.problems import ClusterProblemJson
-from agent.responses.status import OutageJson
+from agent.responses.status import OpenMaintenanceJson, OutageJson
 from store.codes.finding_json import MessageJson
 
 
@@ -46,13 +47,30 @@ class HeadlineProblemJson(ClusterProblemJson):
     reason_step: NotRequired[ReasonStepJson | None]
 
 
+class WatchedJson(TypedDict):
+    """The numbers of nodes, LUNs, paths and guests by state. A state that nothing has is omitted.
+
+    A node has its state, or `maintenance`. An NVMe subsystem counts as one LUN. A path is `up`, `down` or `unknown`.
+    A guest has `no-access` to a LUN, is `affected` by another error or warning, is `unknown` with its node, or is just `running`.
+    """
+
+    nodes: Mapping[str, int]
+    luns: Mapping[str, int]
+    paths: Mapping[str, int]
+    guests: Mapping[str, int]
+
+
 class HeadlinesJson(TypedDict):
     """The worst `problems`, and the numbers of `omitted_problems` by severity.
 
-    `errors` are the findings that are errors, worst first, and `omitted` counts the further ones.
+    `errors` are the findings that are errors, worst first, and `omitted` counts the further ones. `cluster_state` and `maintenance` are
+    those of the status.
     """
 
     generated: NotRequired[str]
+    cluster_state: NotRequired[str]
+    maintenance: NotRequired[list[OpenMaintenanceJson]]
+    watched: NotRequired[WatchedJson]
     problems: NotRequired[list[HeadlineProblemJson]]
     omitted_problems: NotRequired[dict[str, int]]
     errors: list[HeadlineJson]

@@ -54,7 +54,9 @@ OPERATIONS = (
         "`status`, `summary` and `values` for a monitoring plugin; set `luns` to include each LUN",
         query=(QueryParam("lun"), QueryParam("node"), QueryParam("storage"), QueryParam("luns", ParameterKind.FLAG)),
     ),
-    Operation("GET", "/v1/status/headlines", get_headlines, "The worst problems, errors and causes, with the guests that they affect"),
+    Operation(
+        "GET", "/v1/status/headlines", get_headlines, "The state, the counts, and the worst problems with the guests that they affect"
+    ),
     Operation("GET", "/v1/problems/{id}", get_problem, "One problem of the status, with its symptoms and paths"),
     Operation("GET", "/metrics", get_metrics, "This node's metrics, in Prometheus' text format", skip_startup_gate=True),
 )

@@ -71,3 +71,30 @@ async def test_a_step_that_advises_otherwise_is_not_standard(memory_cluster: Any
     node.problems.sources.append(lambda _scope: Contribution(hints={LUNS[3]: "Do not restore the paths"}))
     lun, _ = (await headlines_json(node))["problems"]
     assert lun["hint"].endswith("Do not restore the paths") and lun["standard_step"] is None
+
+
+async def test_the_state_and_the_counts_of_a_healthy_cluster_have_no_zeros(memory_cluster: Any, eventually: Any) -> None:
+    san = San(memory_cluster("n1", "n2", "n3"), eventually)
+    await san.report(ports())
+    headlines = await headlines_json(san.n1.shown())
+    assert (headlines["cluster_state"], headlines["maintenance"]) == (san.n1.status()["cluster_state"], [])
+    watched = {name: dict(counts) for name, counts in headlines["watched"].items()}
+    assert watched == {"nodes": {"online": 3}, "luns": {"healthy": 12}, "paths": {"up": 144}, "guests": {"running": 3}}
+
+
+async def test_a_guest_is_counted_by_the_worst_problem_on_its_own_node(memory_cluster: Any, eventually: Any) -> None:
+    san = San(memory_cluster("n1", "n2", "n3"), eventually)
+    await san.report(lambda node, wwid, port: (node, wwid) == ("n2", LUNS[3]) or (node, wwid, port) == ("n3", LUNS[5], A0))
+    headlines = await headlines_json(san.n1.shown())
+    assert headlines["cluster_state"] == "partial"
+    assert headlines["watched"]["guests"] == {"no-access": 1, "affected": 1, "running": 1}
+    assert headlines["watched"]["luns"] == {"partial": 1, "degraded": 1, "healthy": 10}
+    assert headlines["watched"]["paths"] == {"down": 5, "up": 139}
+
+
+async def test_the_open_maintenances_are_those_of_the_status(memory_cluster: Any, eventually: Any) -> None:
+    san = San(memory_cluster("n1", "n2", "n3"), eventually)
+    await san.report(ports(A0))
+    await san.maintain(A0)
+    [window] = (await headlines_json(san.n1.shown()))["maintenance"]
+    assert [window] == san.n1.status()["maintenance"]

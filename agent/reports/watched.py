@@ -1,0 +1,58 @@
+"""The numbers of nodes, LUNs, paths and guests, which the web page's Overview shows without loading the matrix."""
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+
+from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS
+from agent.cluster.diagnosis.grouped.problem import Problem
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.guests import running_guests
+from agent.node import Node
+from agent.responses.headlines import WatchedJson
+from gossip.runner import boottime_ms
+from store.codes.entry import Severity
+
+
+def watched_json(node: Node, evidence: Evidence, problems: Sequence[Problem]) -> WatchedJson:
+    """Return the counts by state. `problems` are all problems of the evidence."""
+    return {
+        "nodes": _nodes(node),
+        "luns": Counter(row.state.value for kind in KINDS_WITH_PATHS for row in evidence.rows[kind].values()),
+        "paths": _paths(node.view),
+        "guests": _guests(node.view, problems),
+    }
+
+
+def _nodes(node: Node) -> Counter[str]:
+    now, in_maintenance = boottime_ms(), node.view.maintenance()
+    return Counter("maintenance" if name in in_maintenance else node.members.status_of(name, now) for name in node.view.node_names())
+
+
+def _paths(view: ClusterView) -> Counter[str]:
+    counts = Counter[str]()
+    for link in view.san().links.values():
+        counts.update(up=link.paths_up, down=link.paths_down, unknown=link.paths - link.paths_up - link.paths_down)
+    return +counts
+
+
+def _guests(view: ClusterView, problems: Sequence[Problem]) -> Counter[str]:
+    harmed, lost = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
+    for problem in problems:
+        if problem.severity is Severity.INFO:
+            continue
+        for node, names in problem.places.items():
+            harmed[node].update(names)
+        for finding in problem.findings:
+            for node in finding.nodes if finding.code in NO_ACCESS else ():
+                lost[node].update(finding.ids)
+    counts = Counter[str]()
+    for guest in running_guests(view, view.fresh_nodes()):
+        if not guest.current:
+            counts["unknown"] += 1
+        elif not lost[guest.node].isdisjoint(guest.luns):
+            counts["no-access"] += 1
+        else:
+            counts["running" if harmed[guest.node].isdisjoint(guest.luns) else "affected"] += 1
+    return counts
