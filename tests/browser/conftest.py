@@ -198,12 +198,20 @@ def login_link() -> Callable[[Node], str]:
 def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Callable[..., Visit]]:
     """Return a function that opens a node's page in a new browser context, logged in and live.
 
+    The page shows the matrix, or the address `at`. Pass `first_screen` to follow the login link and nothing else.
     The test fails if a page had an unexpected error. Pass `loses` if the test interrupts the page's connection.
     """
     contexts, visits = [], []
 
     def open_page(
-        node: Node, at: str = "", *, log_in: bool = True, loses: bool = False, allowed: tuple[str, ...] = (), **options: Any
+        node: Node,
+        at: str = "",
+        *,
+        log_in: bool = True,
+        first_screen: bool = False,
+        loses: bool = False,
+        allowed: tuple[str, ...] = (),
+        **options: Any,
     ) -> Visit:
         context = browser.new_context(**{"viewport": {"width": 1280, "height": 800}, "locale": "en-GB", **options})
         context.set_default_timeout(WAIT_MS)
@@ -211,11 +219,17 @@ def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Calla
         made = Visit(context.new_page(), [*allowed, *([LOST_CONNECTION] if loses else ())])
         visits.append(made)
         made.listen()
-        if log_in:
+        home = f"http://127.0.0.1:{node.web_port}"
+        if first_screen:
             made.page.goto(login_link(node))
             made.page.wait_for_selector("#connection[data-state=live]")
+        elif log_in:
+            # This saves each test the login page and the Overview.
+            assert context.request.post(f"{home}/login", data={"link": login_link(node).partition("#")[2]}, headers={"Origin": home}).ok
+            made.page.goto(f"{home}/#/multipath")
+            made.page.wait_for_selector("body:has(#connection[data-state=live]) .multipath h1")
             if at:
-                made.page.goto(f"http://127.0.0.1:{node.web_port}/{at}")
+                made.page.goto(f"{home}/{at}")
         return made
 
     yield open_page

@@ -1,4 +1,4 @@
-"""Invented problems for the page's banners."""
+"""Invented problems for the Overview and the problem line."""
 
 from typing import Any
 
@@ -32,6 +32,6 @@ def problem(number: int, severity: str = "warning", **fields: Any) -> dict[str, 
 
 def show_problems(page: Page, problems: list[dict[str, Any]], **fields: Any) -> None:
     """Reload the page with these problems in place of the agent's."""
-    body = {"generated": "2026-01-05T10:04:00Z", "problems": problems, "omitted_problems": {}, "causes": []} | fields
+    body = {"generated": "2026-01-05T10:04:00Z", "cluster_state": "degraded", "problems": problems, "causes": []} | fields
     page.route("**/v1/status/headlines", lambda route: route.fulfill(json=body))
     page.reload()

@@ -10,6 +10,7 @@ from playwright.sync_api import Locator, Page, expect
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import LUN_A, LUN_B, device
 from tests.browser.axe import broken_rules, source
+from tests.browser.navigation import open_panel
 from tests.browser.test_configuration import DEVICE, STALE, go, option, see, write_overrides
 
 Check = Callable[[Page, str], None]
@@ -64,13 +65,13 @@ def test_multipath_nodes_history_and_events(cluster: Cluster, visit: Any, axe: C
     axe(page, "nodes")
     check_dialog(page.get_by_role("switch").first)
 
-    page.locator("#nav").get_by_role("link", name="History").click()
+    open_panel(page, "history")
     page.locator(".entry .opener").first.click()
     page.wait_for_selector(".entry .change")
     axe(page, "history")
     check_dialog(page.get_by_role("button", name="Revert", exact=True))
 
-    page.locator("#nav").get_by_role("link", name="Events").click()
+    open_panel(page, "events")
     page.wait_for_selector(".event")
     page.set_viewport_size({"width": 360, "height": 640})  # the links are closest together at this width
     axe(page, "events")

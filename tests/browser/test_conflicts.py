@@ -152,6 +152,8 @@ def test_a_lun_with_an_open_conflict_is_marked_in_the_matrix_and_leads_to_it(cre
     assert badge.evaluate("(element) => getComputedStyle(element).backgroundColor") != "rgba(0, 0, 0, 0)", (
         "it is loud on the first panel too"
     )
+    expect(page.locator("#problem-line").get_by_role("link", name="1 open conflict")).to_have_attribute("href", "#/conflicts")
+    expect(page.locator("#verdict")).to_contain_text("warning")
     accessible(page)
     page.locator(".grid [tabindex='0']").focus()
     page.keyboard.press("ArrowDown")

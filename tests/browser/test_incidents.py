@@ -10,6 +10,7 @@ from agent.features.incidents.spans import Span
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.san import SimulatedSan
 from tests.agent.features.incidents.seeding import seed_incident
+from tests.browser.navigation import open_panel
 
 PHONE = {"viewport": {"width": 360, "height": 740}, "is_mobile": True, "has_touch": True}
 
@@ -76,7 +77,7 @@ def test_from_a_guest_to_the_incident_of_last_night(
     expect(entries.last.locator(".duration")).to_have_text("24 secs")
 
     # A part, and a guest that no longer runs.
-    page.locator("#nav a").first.click()
+    open_panel(page, "multipath")
     page.locator(".multipath .search").fill("ct1.fc1")
     expect(page.locator(".hits li")).to_contain_text(["Array port CT1.FC1"])
     page.locator(".multipath .search").fill("250")

@@ -12,6 +12,7 @@ import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
+from tests.browser.navigation import open_panel
 
 LISTED, SEEN = range(1, 13), range(13, 18)
 
@@ -72,7 +73,7 @@ class Job:
     wide: bool
 
     def go(self, panel: str) -> None:
-        self.page.locator("#nav").get_by_role("link", name=panel).click()
+        open_panel(self.page, panel.lower())
 
     def press(self, name: str, within: str = "main") -> None:
         self.page.locator(within).get_by_role("button", name=name, exact=True).click()
@@ -95,7 +96,7 @@ def job(request: pytest.FixtureRequest, site: Cluster, visit: Any) -> Job:
     there = aliases(first)
     if changes := [named(n) for n in LISTED if there.get(wwid(n)) != f"vm-{n:02}"] + [removed(n) for n in SEEN if wwid(n) in there]:
         edit(first, *changes)
-    page = visit(first, viewport={"width": request.param, "height": 740}).page
+    page = visit(first, first_screen=True, viewport={"width": request.param, "height": 740}).page
     wait_for("all nodes have applied it", lambda: first.get("/v1/rollout")["done"], 40)
     unlisted = {wwid(n) for n in SEEN}
     wait_for("no node reports a removed LUN", lambda: unlisted.isdisjoint(lun["wwid"] for lun in first.get("/v1/status")["luns"]), 20)
@@ -105,6 +106,7 @@ def job(request: pytest.FixtureRequest, site: Cluster, visit: Any) -> Job:
 
 def test_which_lun_is_on_its_last_path_and_where(job: Job, screenshot: Any) -> None:
     n1, n2, n3 = job.nodes
+    job.go("Multipath")
     expect(job.page.locator(".chip[data-state=healthy] strong")).to_have_text("12")
     down = [(n1, device(2, 0)), (n2, device(9, 0)), *((n3, device(9, path)) for path in range(3))]
     try:
@@ -114,8 +116,9 @@ def test_which_lun_is_on_its_last_path_and_where(job: Job, screenshot: Any) -> N
         job.sees(rows.first.locator(".lun-where"), "n3: 1 of 4 paths +1 more node")
         job.sees(rows.first.locator(".lun-name"), "vm-09")
         job.sees(rows.nth(1).locator(".lun-where"), "n1: 3 of 4 paths")
-        job.took(0)
+        job.took(1)
         if job.wide:
+            expect(job.page.locator("#problem-line")).to_contain_text("vm-09")
             screenshot(job.page, "multipath")
     finally:
         for node, path in down:
@@ -123,12 +126,13 @@ def test_which_lun_is_on_its_last_path_and_where(job: Job, screenshot: Any) -> N
 
 
 def test_find_a_lun_by_the_serial_number_of_the_array(job: Job) -> None:
+    job.go("Multipath")
     job.page.get_by_role("searchbox").fill("PX77Q0007")
     job.sees(job.page.locator(".hits"), "has the serial number PX77Q0007")
     job.press("vm-07", ".hits")
     job.page.wait_for_url(re.compile(wwid(7)))
     expect(job.page.locator(".grid-row .lun-name")).to_have_text(["vm-07"])
-    job.took(1)
+    job.took(2)
 
 
 def test_preview(job: Job) -> None:
@@ -157,11 +161,12 @@ def test_find_the_author_of_a_lun_removal(job: Job) -> None:
     n1, n2, _ = job.nodes
     edit(n2, removed(3), reason="the guest has moved")
     wait_for("n1 has received the edit", lambda: wwid(3) not in aliases(n1))
+    job.go("Multipath")
     job.page.get_by_role("searchbox").fill("vm-03")
     job.page.locator(".hits").get_by_role("link", name="vm-03").click()
     for words in ("LUN vm-03 removed", re.compile(r"\w@n2"), "the guest has moved"):
         job.sees(job.page.locator(".entry").first, words)
-    job.took(1)
+    job.took(2)
 
 
 def test_add_five_named_luns(job: Job, screenshot: Any) -> None:
@@ -197,7 +202,7 @@ def test_resolve_a_conflict(job: Job, site: Cluster) -> None:
     finally:
         site.heal()
     wait_for("the conflict", lambda: n1.get("/v1/conflicts")["conflicts"], 40)
-    job.go("Conflicts")
+    job.page.locator(".overview-activity").get_by_role("link", name="1 open conflict").click()
     for number, cards in ((5, 0), (4, 1)):
         job.page.get_by_role("searchbox").fill(device(number, 0))
         expect(job.page.locator(".conflict:visible")).to_have_count(cards)
@@ -213,14 +218,10 @@ def test_why_a_node_does_not_apply(job: Job) -> None:
     file.write_text("# by hand\n")
     try:
         edit(n1, named(6, "mail"))
-        problem = job.page.locator(".banner", has_text=f"{file.name}: modified outside Pathmesh")
-        job.sees(problem.locator(".banner-title"), "n2")
-        job.sees(problem.locator(".banner-step"), "What to do: Move the file away")
+        problem = job.page.locator(".problem", has_text=f"{file.name}: modified outside Pathmesh")
+        job.sees(problem.locator(".problem-heading"), "n2")
+        job.sees(problem.locator(".problem-step dd"), "Move the file away")
         expect(problem).to_be_in_viewport(ratio=1)
-        assert job.page.locator(".banners").evaluate("(list) => list.scrollHeight <= list.clientHeight"), "it scrolls within itself"
-        problem.hover()
-        job.page.mouse.wheel(0, 1000)
-        expect(job.page.locator(".grid")).to_be_in_viewport(ratio=0.99)
         job.took(0)
     finally:
         file.unlink()

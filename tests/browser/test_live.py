@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import Page, Route
 
 from scripts.cluster.sample import LUN_A, LUN_B, device
+from tests.browser.navigation import open_panel
 
 MATRIX, PATHS, ROLLOUT, STREAM = "**/v1/matrix*", "**/v1/luns/*/paths", "**/v1/rollout/*", "**/v1/events?matrix=true"
 CUT = '{"version": "x", "resources": ['
@@ -86,7 +87,7 @@ def test_the_first_read_is_tried_again_too(cluster: Any, visit: Any) -> None:
     page = opened.page.context.new_page()
     for pattern in (MATRIX, "**/v1/options", "**/v1/whoami"):
         page.route(pattern, lambda route: route.abort())
-    page.goto(f"http://127.0.0.1:{n1.web_port}/")
+    page.goto(f"http://127.0.0.1:{n1.web_port}/#/multipath")
     state(page, "stale")
     banner(page, "Not loaded yet", "Multipath")
     page.goto(f"http://127.0.0.1:{n1.web_port}/#/configuration")
@@ -248,7 +249,7 @@ def test_an_outdated_early_response_is_requested_again(cluster: Any, visit: Any)
     page.on("request", lambda request: asked.append(request.url) if "/v1/matrix" in request.url else None)
     page.route("**/static/live.js", lambda route: held.append(route))
     page.add_init_script(TAKEN)
-    page.goto(f"http://127.0.0.1:{n1.web_port}/", wait_until="commit")
+    page.goto(f"http://127.0.0.1:{n1.web_port}/#/multipath", wait_until="commit")
     page.wait_for_function("() => window.taken")
     page.evaluate("() => { const now = Date.now; Date.now = () => now() + 6000; }")
     assert len(asked) == 1
@@ -323,7 +324,7 @@ def test_a_panel_that_fails_to_load_shows_an_error_and_loads_later(cluster: Any,
     accessible(page)
     page.click("#nav a[href='#/multipath']")
     page.wait_for_selector(".grid-row")
-    page.click("#nav a[href='#/events']")
+    open_panel(page, "events")
     page.wait_for_selector("[data-panel=events] .fault:visible")
     page.get_by_role("button", name="Reload").wait_for()
     page.unroute(missing)
@@ -346,12 +347,12 @@ def test_all_panels_are_preloaded(cluster: Any, visit: Any) -> None:
     page.wait_for_function(
         """() => {
           const links = [...document.querySelectorAll('link[rel=stylesheet]')];
-          return links.length >= 6 && links.every(({ sheet }) => sheet !== null);
+          return links.length >= 12 && links.every(({ sheet }) => sheet !== null);
         }"""
     )
     page.route("**/static/**", lambda route: route.abort())
     for panel in panels:
-        page.click(f"#nav a[href='#/{panel}']")
+        open_panel(page, panel)
         page.wait_for_selector(f"[data-panel={panel}]:visible h1")
         assert page.locator(f"[data-panel={panel}] .fault:visible").count() == 0
 
@@ -464,7 +465,7 @@ def test_a_rollout_that_waits_for_an_offline_node_is_not_polled(cluster: Any, vi
 
     reporter = "fresh"
     page.route(ROLLOUT, answered)
-    page.click("#nav a[href='#/history']")
+    open_panel(page, "history")
     page.wait_for_selector(".newest [data-rollout=unknown]")
     for _ in range(300):
         if len(asked) >= 3:

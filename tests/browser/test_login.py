@@ -18,8 +18,8 @@ def home(node: Any) -> str:
 
 def test_a_link_logs_in_and_leaves_no_trace_of_itself(cluster: Any, visit: Any, login_link: Any, accessible: Any) -> None:
     node = cluster.nodes[0]
-    page = visit(node).page
-    page.wait_for_selector(".grid-row")
+    page = visit(node, first_screen=True).page
+    page.wait_for_selector(".tile")
     page.wait_for_url(lambda url: url.rstrip("/") == home(node))  # the secret is not in the address any more
     page.wait_for_selector("#where:text-is('demo · n1')")
     accessible(page)
@@ -160,7 +160,7 @@ def test_a_read_only_user_sees_the_page_and_can_change_nothing(cluster: Any, vis
     node = cluster.nodes[0]
     page = visit(node, log_in=False, allowed=("status of 403",)).page
     page.goto(reader_link)
-    page.wait_for_selector(".grid-row")
+    page.wait_for_selector(".tile")
     page.goto(f"{home(node)}/#/configuration")
     page.get_by_text("You have read-only access").wait_for()
     accessible(page)

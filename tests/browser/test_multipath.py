@@ -10,6 +10,7 @@ from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.relay import Relays
 from scripts.cluster.sample import LUN_A, LUN_B, device, path_id
+from tests.browser.navigation import open_panel
 
 HOSTILE = {
     "markup": "<img src=x onerror=alert(1)>",
@@ -142,17 +143,17 @@ def _expected(viewer: Node, wwid: str, node: str) -> int:
     return int(lun["nodes"][node]["paths"]["expected"])
 
 
-def test_a_node_whose_apply_fails_has_a_banner_with_a_hint(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_a_node_whose_apply_fails_has_a_problem_with_a_hint(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, _, n3 = cluster.nodes
-    page = visit(n1).page
+    page = visit(n1, "#/overview").page
     n3.stop("host", signal.SIGTERM)
     try:
-        problem = page.locator(".banner:visible", has_text="n3").filter(has_text="multipath-tools")
-        problem.locator(".banner-step:has-text('What to do')").wait_for(timeout=15_000)
+        problem = page.locator(".problem:visible", has_text="n3").filter(has_text="multipath-tools")
+        problem.locator(".problem-step:has-text('What to do')").wait_for(timeout=15_000)
         accessible(page)
     finally:
         n3.start_host()
-    page.locator(".banner[data-state=failed]", has_text="n3").first.wait_for(state="detached", timeout=20_000)
+    page.locator(".problem[data-state=failed]", has_text="n3").first.wait_for(state="detached", timeout=20_000)
 
 
 @pytest.fixture
@@ -172,6 +173,7 @@ def test_a_lost_connection_is_reported_and_resumed_from_the_last_event(
     page = visit(n1, log_in=False, loses=True).page
     page.add_init_script(LAST_EVENT)
     page.goto(login_link(n1).replace(str(n1.web_port), str(port)))
+    open_panel(page, "multipath")
     open_row(page, LUN_A)
     element = cell(page, LUN_A, "n2").element_handle()
     newest = n1.get("/v1/events?limit=1")["next"]
@@ -224,7 +226,7 @@ def test_an_offline_node_is_shown_as_unknown_and_reported(cluster: Any, visit: A
     page = visit(n1).page
     n2.stop("agent", signal.SIGKILL)
     try:
-        page.wait_for_selector(".banner:has-text('n2'):has-text('offline')", timeout=30_000)
+        page.wait_for_selector("#problem-line:has-text('n2'):has-text('offline')", timeout=30_000)
         shows(page, LUN_A, "n2", "unknown")
         assert cell(page, LUN_A, "n2").inner_text().split() == ["?", "(healthy)"]
         assert "last known: healthy" in str(cell(page, LUN_A, "n2").get_attribute("aria-label"))
@@ -234,7 +236,7 @@ def test_an_offline_node_is_shown_as_unknown_and_reported(cluster: Any, visit: A
         n2.start_agent()
     cluster.wait_online()
     shows(page, LUN_A, "n2", "healthy")
-    page.wait_for_selector(".banner:has-text('n2'):has-text('offline')", state="detached")
+    page.wait_for_selector("#problem-line:visible:has-text('n2'):has-text('offline')", state="detached")
 
 
 # -- filters and order ------------------------------------------------------------------------------------------------
@@ -361,7 +363,7 @@ def test_the_printed_page_has_every_row(cluster: Any, visit: Any) -> None:
     page.emulate_media(media="print")
     page.wait_for_selector(".grid.printing")
     assert page.locator(".grid-row:visible").count() == 2
-    assert page.locator("nav").is_hidden() and page.locator(".search").is_hidden()
+    assert page.locator("#nav").is_hidden() and page.locator(".search").is_hidden()
     tops = [page.locator(".grid-row").nth(n).bounding_box()["y"] for n in range(2)]
     assert tops[0] < tops[1]
     assert len(page.pdf()) > 5000

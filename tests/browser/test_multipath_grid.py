@@ -268,10 +268,7 @@ def test_fewest_paths_come_first_and_the_row_names_the_node(open_altered: Any, a
     page = open_altered(_sixteen)
     names, wheres = page.locator(".lun-name"), page.locator(".lun-where:visible")
     expect(names).to_have_text(["g-down", "f-one", "e-accepted", "d-two", "c-three", "b-silent", "a-well"])
-    expect(page).to_have_title(re.compile(r"^\(5\) Multipath"))
     expect(row(page, f"{ARRAY}e-accepted").locator(".mark")).to_have_attribute("data-state", "last-path")
-    icon = page.evaluate("() => document.querySelector('link[rel=icon]').href")
-    assert icon.endswith("/failed-5.svg") and ">5<" in page.request.get(icon).text()
     for width in (1920, 1280, 360):
         page.set_viewport_size({"width": width, "height": 740})
         expect(page.locator(".head.array")).to_be_visible(visible=width == 1920)
@@ -305,8 +302,8 @@ def test_a_failing_row_moves_up_unless_the_mouse_is_aiming(cluster: Any, visit: 
     expect(row(page, LUN_B).locator(".lun-where")).to_have_text("n2: 0 of 2 paths")
     assert page.evaluate("() => document.getAnimations().length") == 0, "a flash is no work for every frame"
     if mouse != "resting":
-        expect(page.locator("#errors")).to_be_visible()
-        assert page.locator(".banner[data-state=failed]").count() == 0, "a new banner would move the rows"
+        expect(page.locator("#verdict")).to_have_attribute("data-state", "failed")
+        assert page.locator("#problem-line[data-state=failed]").count() == 0, "a new line would move the rows"
         assert names.all_inner_texts() == ["vmpool-a", "vmpool-b"]
         page.evaluate("() => clearInterval(window.moves)")
     if mouse == "pressed":
@@ -315,7 +312,7 @@ def test_a_failing_row_moves_up_unless_the_mouse_is_aiming(cluster: Any, visit: 
         page.mouse.up()
         expect(row(page, LUN_A).locator("button.lun")).to_have_attribute("aria-expanded", "true")
     expect(names).to_have_text(["vmpool-b", "vmpool-a"])
-    expect(page.locator(".banner[data-state=failed]").first).to_be_visible()
+    expect(page.locator("#problem-line[data-state=failed]")).to_be_visible()
 
 
 def test_the_tab_counts_problems_on_any_panel_and_while_hidden(cluster: Any, visit: Any) -> None:
@@ -326,11 +323,14 @@ def test_the_tab_counts_problems_on_any_panel_and_while_hidden(cluster: Any, vis
     n1.ask_host(f"fail path {device(0, 1)}")
     expect(page).to_have_title(re.compile(r"^\(1\) History"))
     page.evaluate("Object.defineProperty(document, 'hidden', {value: true}); document.dispatchEvent(new Event('visibilitychange'))")
-    n1.ask_host(f"fail path {device(1, 1)}")
-    wait_for("the agent knows", lambda: n1.get("/v1/status")["counts"]["degraded"] == 2)
+    for fabric in (1, 2):
+        n1.ask_host(f"fail path {device(1, fabric)}")
+    wait_for("the agent knows", lambda: [item["severity"] for item in n1.get("/v1/status")["problems"]] == ["error", "warning"], 30)
     page.clock.fast_forward(20_000)
     expect(page).to_have_title(re.compile(r"^\(2\) History"))
-    page.route("**/v1/matrix?*", lambda route: route.abort("connectionrefused"))
+    icon = page.evaluate("() => document.querySelector('link[rel=icon]').href")
+    assert icon.endswith("/failed-2.svg") and ">2<" in page.request.get(icon).text()
+    page.route("**/v1/status/headlines", lambda route: route.abort("connectionrefused"))
     page.clock.fast_forward(20_000)
     expect(page).to_have_title(re.compile(r"^\(2\?\) History"))
     now = page.evaluate("async () => (await import('/static/strings.js')).formatTime(new Date())")

@@ -1,4 +1,4 @@
-"""The banners of problems: their content, their number on each panel and screen, and their translation."""
+"""The problems on the Overview and on the other panels: their content, their number and their translation."""
 
 import re
 from typing import Any
@@ -6,79 +6,79 @@ from typing import Any
 from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Cluster
+from tests.browser.navigation import open_panel
 from tests.browser.problems import problem, show_problems
 
 MARKUP = "<img src=x onerror=alert(1)>"
 
 
-def test_a_banner_has_the_words_of_the_status_as_text(cluster: Cluster, visit: Any, axe: Any) -> None:
+def test_a_problem_has_the_words_of_the_status_as_text(cluster: Cluster, visit: Any, axe: Any) -> None:
     guests = [{"type": "vm", "id": 104, "name": MARKUP, "node": "n2"}]
-    impact = {"guests": guests, "more_guests": 2, "guests_unknown": ["n3"], "storages": ["vmdata"]}
-    page = visit(cluster.nodes[0], loses=True).page
-    without_guests = problem(2, since_before=True, guests_unknown=["n3"])
-    show_problems(page, [problem(1, "error", message=MARKUP, hint=MARKUP, **impact), without_guests, problem(3, "info")])
-    error, warning = page.locator(".banner:visible").first, page.locator(".banner:visible").last
-    expect(error.locator(".banner-title")).to_have_text(MARKUP)
-    expect(error.locator(".banner-step")).to_have_text(f"What to do: {MARKUP}")
-    expect(error).to_contain_text(re.compile(r"Error 00000001Since .* \(4 mins?\)"))
-    expect(error).to_contain_text(f"Guests: VM 104 ({MARKUP}) on n2 and 2 more; others may be affected on n3 · Storage: vmdata")
-    expect(warning).to_contain_text(re.compile(r"Warning 00000002Since .* \(at least 4 min"))
-    expect(warning).not_to_contain_text("Guests")
+    impact = {"guests": guests, "more_guests": 2, "guests_unknown": ["n3"], "storages": ["vmdata", "`rm all`"]}
+    page = visit(cluster.nodes[0], "#/overview", loses=True).page
+    error = problem(1, "error", message=MARKUP, hint=f"{MARKUP} Check `rm all` with `pathmesh status`", **impact)
+    show_problems(page, [error, problem(2, since_before=True, guests_unknown=["n3"]), problem(3, "info")])
+    first, second = page.locator(".problem:visible").first, page.locator(".problem:visible").last
+    expect(first.get_by_role("heading")).to_have_text(MARKUP)
+    expect(first.locator(".problem-step bdi")).to_have_text(f"{MARKUP} Check `rm all` with pathmesh status")
+    expect(first.locator(".command code")).to_have_text(["pathmesh status"])
+    expect(first.locator(".problem-meta")).to_have_text(re.compile(r"Error Since .* \(4 mins?\) 00000001 Show the paths"))
+    expect(first.locator(".problem-guests dd > *")).to_have_text([f"VM 104 ({MARKUP}) on n2", "and 2 more", "others may be affected on n3"])
+    expect(first.locator(".problem-storages dd")).to_have_text("vmdata, `rm all`")
+    expect(second.locator(".problem-meta")).to_contain_text(re.compile(r"Warning Since .* \(at least 4 min"))
+    expect(second.locator(".problem-guests")).to_have_attribute("hidden", "")
     page.get_by_text("More: 1 note").click()
-    expect(page.locator(".banner:visible")).to_have_count(3)
+    expect(page.locator(".problem:visible")).to_have_count(3)
     axe(page, "problems")
 
 
-def test_many_problems_leave_room_for_the_panel(cluster: Cluster, visit: Any, accessible: Any) -> None:
-    page = visit(cluster.nodes[0], loses=True).page
+def test_many_problems_are_folded_and_other_panels_show_one_line(cluster: Cluster, visit: Any, accessible: Any) -> None:
+    page = visit(cluster.nodes[0], "#/overview", loses=True).page
     problems = [problem(number, "error" if number < 2 else "warning") for number in range(50)]
+    problems[0]["message"] = "A long message. " * 20
     show_problems(page, problems, omitted_problems={"warning": 7, "info": 1})
-    shown, summary = page.locator(".banner:visible code"), page.locator(".banners summary")
-    expect(shown).to_have_text(["00000000", "00000001", "00000002"])
-    expect(summary).to_have_text("More: 54 warnings, 1 note")
-    expect(page.locator("#errors")).to_have_text("2 errors")
-
-    page.set_viewport_size({"width": 360, "height": 740})
-    expect(summary).to_have_text("More: 1 error, 55 warnings, 1 note")
-    expect(page.locator(".grid-row").first).to_be_in_viewport()
+    shown, summary, line = page.locator(".problem-id:visible"), page.locator(".overview-problems summary"), page.locator("#problem-line")
+    expect(shown).to_have_text([item["id"] for item in problems[:5]])
+    expect(summary).to_have_text("More: 52 warnings, 1 note")
+    expect(page.locator("#verdict")).to_have_text("2 errors, 55 warnings")
+    expect(page).to_have_title(re.compile(r"^\(57\) Overview"))
+    expect(line).to_be_hidden()
     summary.click()
     expect(shown).to_have_text([item["id"] for item in problems])
-    expect(page.locator(".banners")).to_contain_text("And 8 more")
+    expect(page.locator(".overview-problems")).to_contain_text("And 8 more")
+
+    open_panel(page, "multipath")
+    expect(line).to_contain_text(re.compile("A long message.*More: 1 error, 55 warnings"))
+    page.set_viewport_size({"width": 360, "height": 740})
+    expect(page.locator(".grid-row").first).to_be_in_viewport()
+    assert line.bounding_box()["height"] < 40
     accessible(page)
+    line.get_by_role("link").press("Enter")
+    expect(shown.first).to_be_in_viewport()
 
 
-def test_other_panels_show_problems_only_while_there_is_an_error(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0], loses=True).page
-    show_problems(page, [problem(1)])
-    expect(page.locator(".banner:visible")).to_have_count(1)
-    page.locator("#nav").get_by_role("link", name="Nodes").click()
-    expect(page.locator("[data-panel=nodes] .banners")).to_have_attribute("hidden", "")
-    show_problems(page, [problem(0, "error"), problem(1)])
-    expect(page.locator("[data-panel=nodes] .banner:visible code")).to_have_text(["00000000"])
-
-
-def test_german_banners_keep_what_only_the_agent_can_say(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0], loses=True, locale="de-DE").page
+def test_german_problems_keep_what_only_the_agent_can_say(cluster: Cluster, visit: Any) -> None:
+    page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
     cause = {"id": "host:n2", "kind": "down", "parts": ["host:n2"], "paths": 8, "luns": 4, "nodes": 1, "paths_left": 0}
     of_cause = problem(2, cause="host:n2", paths_left=3, standard_step="down")
     show_problems(page, [problem(1, "error", code="no-paths", io_waits=True), of_cause], causes=[cause])
-    error, warning = page.locator(".banner").first, page.locator(".banner").last
-    expect(error.locator(".banner-title")).to_have_text("die Map hat keine Pfade: vm-01 auf n2. I/O hängt.")
-    expect(error.locator("[lang=en]")).to_have_text(["Problem 1.", "Step 1"])
+    error, warning = page.locator(".problem").first, page.locator(".problem").last
+    expect(error.get_by_role("heading")).to_have_text("die Map hat keine Pfade: vm-01 auf n2. I/O hängt.")
+    expect(error.locator("[lang=en]")).to_have_text(["Problem 1.", "Step 1."])
     expect(warning).to_contain_text("Die LUNs ohne weiteren Fehler haben noch mindestens 3 Pfade.")
     expect(warning).to_contain_text("Prüfen Sie diese Komponente")
     expect(warning).not_to_contain_text("Problem 2.")
 
 
 def test_the_step_of_a_reason_is_translated_unless_it_is_unknown(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0], loses=True, locale="de-DE").page
+    page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
     values = {"nodes": "n2", "ports": MARKUP, "details": "pathmesh status 00000001"}
     step = {"key": "candidates.alone", "values": values, "candidates": ["tcp-dropped", "no-route"], "has_others": True}
     show_problems(page, [problem(1, reason_step=step), problem(2, reason_step=step | {"key": "of-a-later-version"})])
-    known, unknown = page.locator(".banner-step").first, page.locator(".banner-step").last
+    known, unknown = page.locator(".problem-step dd").first, page.locator(".problem-step dd").last
     expect(known).to_contain_text(f"Die Verbindung von n2 zu {MARKUP} ist unterbrochen")
     expect(known).to_contain_text("Mögliche Gründe: TCP wird verworfen; es gibt keine Route.")
-    expect(known).to_contain_text("„pathmesh status 00000001“ listet die übrigen Pfade auf.")
+    expect(known).to_contain_text("pathmesh status 00000001 listet die übrigen Pfade auf.")
     expect(unknown).to_contain_text("Step 2")
 
 

@@ -20,6 +20,7 @@ from playwright.sync_api import Page
 from scripts.cluster.nodes import Cluster, Node, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, device
+from tests.browser.navigation import open_panel
 
 EXAMPLE = Path(__file__).parents[2] / "packaging" / "pathmesh.nginx.conf"
 HOST = "pathmesh.localhost"
@@ -125,6 +126,7 @@ def test_login_live_updates_and_an_edit_through_nginx(cluster: Cluster, proxy: P
     [cookie] = page.context.cookies()
     assert cookie["secure"] and cookie["httpOnly"] and cookie["name"].startswith("__Host-")
 
+    open_panel(page, "multipath")
     wait_for_state(page, "healthy")
     other.ask_host(f"fail path {device(0, 1)}")
     wait_for_state(page, "degraded")

@@ -1,4 +1,4 @@
-"""The SAN panel, the banners and the folded events on the simulated SAN of `scripts/demo --san`."""
+"""The SAN panel, the problem line and the folded events on the simulated SAN of `scripts/demo --san`."""
 
 import re
 from typing import Any
@@ -7,6 +7,7 @@ from playwright.sync_api import Locator, Page, expect
 
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.san import SimulatedSan
+from tests.browser.navigation import open_panel
 
 SLOW_MS = 30_000
 
@@ -21,7 +22,7 @@ def skip_settling(page: Page) -> None:
 
 
 def go(page: Page, panel: str) -> None:
-    page.locator("#nav").get_by_role("link", name=panel).click()
+    open_panel(page, panel.lower())
 
 
 def test_an_array_port_fails_and_then_the_rest_of_the_san(
@@ -32,22 +33,24 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
     page = visit(n1, loses=True, viewport={"width": 1280, "height": 720}).page
     skip_settling(page)
     expect(page.locator(".grid-row").first).to_be_visible()
-    expect(page.locator(".banner:visible")).to_have_count(0)
+    expect(page.locator("#problem-line")).to_be_hidden()
 
-    # One banner names the cause, and leads to the part.
+    # One line names the cause, and leads through the Overview to the part.
     san.fail("CT0.FC0")
     san.write()
-    banner = page.locator(".banner:visible")
-    expect(banner).to_contain_text(["All 36 paths to array port CT0.FC0 are down (12 LUNs, 3 nodes)"], timeout=SLOW_MS)
-    expect(banner).to_have_count(1)
-    expect(banner).to_contain_text(re.compile(r"Since .*Guests: VM 101 \(web1\) on n1, .*8 more.*What to do: "), timeout=SLOW_MS)
-    expect(banner).to_contain_text("The array port CT0.FC0 is no longer visible to n1, n2, n3 in the fabric", timeout=SLOW_MS)
-    expect(page.locator("#errors")).to_be_hidden()
+    line = page.locator("#problem-line")
+    expect(line).to_contain_text("All 36 paths to array port CT0.FC0 are down (12 LUNs, 3 nodes)", timeout=SLOW_MS)
+    expect(page.locator("#verdict")).to_have_text("1 warning")
     page.locator("button.lun").first.click()
     expect(page.locator(".port h4").first).to_contain_text("n1-hba0")
     expect(page.locator(".path[data-state=failed] .target")).to_have_text(["CT0.FC0"] * 3)
     page.locator("button.lun").first.click()
-    banner.get_by_role("link").click()
+    line.get_by_role("link").click()
+    problem = page.locator(".problem:visible")
+    expect(problem).to_have_count(1)
+    expect(problem).to_contain_text(re.compile(r"Since .*GuestsVM 101 \(web1\) on n1.*9 more.*What to do"), timeout=SLOW_MS)
+    expect(problem).to_contain_text("The array port CT0.FC0 is no longer visible to n1, n2, n3 in the fabric", timeout=SLOW_MS)
+    problem.get_by_role("link", name="Show in the SAN").click()
     expect(part(page, "CT0.FC0")).to_have_attribute("aria-pressed", "true")
     expect(page.locator(".san-canvas .wire[data-state=failed]:not(.dimmed)")).to_have_count(1)
     answer = page.locator(".san-answer")
@@ -59,7 +62,8 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
     page.get_by_label("Reason").fill("firmware")
     page.get_by_role("button", name="Start", exact=True).click()
     expect(page.locator(".san-facts")).to_contain_text("firmware", timeout=SLOW_MS)
-    expect(banner).to_contain_text("This is planned maintenance")
+    expect(line).to_contain_text("This is planned maintenance")
+    expect(page.locator("#verdict")).to_have_text("Maintenance")
     page.get_by_role("button", name="End maintenance").click()
     go(page, "History")
     expect(page.locator(".entry .what")).to_contain_text(["Maintenance of CT0 ended", "Maintenance of CT0 started", "Labels of port CT"])
@@ -90,7 +94,7 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
 
     part(page, "CT1.FC0").click()
     page.get_by_role("button", name="Edit labels").click()
-    page.get_by_label("Name", exact=True).fill("<b>left</b>")
+    page.get_by_role("dialog").get_by_label("Name", exact=True).fill("<b>left</b>")
     axe(page, "labels")
     page.get_by_role("button", name="Save labels").click()
     expect(page.locator(".san-selection h2")).to_have_text("Array port <b>left</b>")
@@ -107,8 +111,8 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
 
     german = visit(n1, "#/san", loses=True, locale="de-DE", viewport={"width": 360, "height": 740}).page
     skip_settling(german)
-    expect(german.locator(".banner-title:visible")).to_contain_text("Controller CT0")
-    expect(german.locator(".banner-title:visible")).to_contain_text("72 Pfade")
+    expect(german.locator(".line-title")).to_contain_text("Controller CT0")
+    expect(german.locator(".line-title")).to_contain_text("72 Pfade")
     expect(german.locator(".san-diagram")).to_be_hidden()
     german.get_by_role("button", name="Controller CT0", exact=True).click()
     expect(german.locator(".san-verdict")).to_contain_text("Ja.")
@@ -117,22 +121,14 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
 
     san.fail("vm-03")
     san.write()
-    hanging = page.locator(".banner[data-state=failed]")
-    expect(hanging).to_contain_text(["LUN vm-03 has no path on n1, n2, n3. I/O is waiting."], timeout=SLOW_MS)
-    expect(hanging).to_have_count(1)
-    # In a cluster that has just started, the problem may be older, so its duration appears only after 10 s.
-    expect(hanging).to_contain_text(re.compile(r"Since .*Guest: VM 103 \(mail1\) on n3.*What to do"), timeout=SLOW_MS)
-    shown = [problem["id"] for problem in n1.get("/v1/status")["problems"]]
-    expect(page.locator(".banner code")).to_have_text(shown)
-    assert len(shown) == 2, "the controller and the LUN"
-    axe(page, "banners")
-    for tab in page.locator("#nav a").all():
+    expect(line).to_contain_text("LUN vm-03 has no path on n1, n2, n3. I/O is waiting.", timeout=SLOW_MS)
+    for tab in page.locator("#nav a").all()[1:]:
         tab.click()
-        panel = page.locator(f"[data-panel={tab.get_attribute('href').removeprefix('#/')}]")
-        expect(panel.locator(".banner:visible").first).to_contain_text("LUN vm-03 has no path")
-        expect(page.locator("#errors")).to_have_text("1 error")
-    expect(german.locator(".banner:visible")).to_contain_text(re.compile("LUN vm-03 hat .* I/O hängt.*Prüfen Sie auf dem Array"))
-    for tab in german.locator("#nav a, #errors").all():
+        expect(page.locator(f"[data-panel={tab.get_attribute('href').removeprefix('#/')}] h1:visible")).to_be_visible()
+        expect(line).to_be_visible()
+        expect(page.locator("#verdict")).to_have_text("1 error, 1 warning")
+    expect(german.locator(".line-title")).to_contain_text(re.compile("LUN vm-03 hat .* I/O hängt"))
+    for tab in german.locator("#nav a, #verdict").all():
         expect(tab).to_be_in_viewport(ratio=0.99)
     accessible(german)
 

@@ -7,6 +7,7 @@ from playwright.sync_api import Page, Route, expect
 
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import device
+from tests.browser.navigation import open_panel
 from tests.browser.problems import problem, show_problems
 
 LUNS = 40
@@ -136,7 +137,9 @@ def test_causes_whose_ports_are_up_are_drawn_and_the_graphs_follow_the_selection
     page.route("**/v1/san/traffic", lambda route: route.fulfill(json={"node": "pve01", "seconds": 3600, "links": links, "omitted": 0}))
     show_problems(page, [problem(number, cause=cause["id"], paths_left=4) for number, cause in enumerate(causes)], causes=causes)
     open_large_san(page, causes=causes)
-    expect(page.locator(".banner-title")).to_contain_text(["sind langsam", "fallen wiederholt aus", "sind langsam", "keinen Pfad"])
+    open_panel(page, "overview")
+    expect(page.locator(".problem-heading")).to_contain_text(["sind langsam", "fallen wiederholt aus", "sind langsam", "keinen Pfad"])
+    open_panel(page, "san")
     expect(page.locator(f".san-part[data-part='{flapping}']")).to_contain_text("instabil")
     expect(page.locator(".san-canvas .wire[data-state=degraded]")).to_have_count(2 + 1 + 1 + 2)
     expect(page.locator(".san-luns")).to_contain_text("40 LUNs: kein Pfad")

@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import Browser, Locator, Page, Route, expect
 
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
+from tests.browser.navigation import open_panel
 
 GROWING, OLD, DEAD, NEW = LUNS = [f"3600140500000000{letter}0000000000000001" for letter in "abcd"]
 NAMES = {GROWING: "growing", OLD: "old", DEAD: "dead"}
@@ -49,7 +50,7 @@ def nodes(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterato
 
 def open_dialog(page: Page, wwid: str, action: str) -> Locator:
     """Open a LUN's row and one of its dialogs, and wait for the dry run."""
-    page.locator("#nav a").first.click()
+    open_panel(page, "multipath")
     row = page.locator(f".grid-row[data-key='multipath.map {wwid}'] button.lun")
     if row.get_attribute("aria-expanded") != "true":
         row.click()
@@ -104,7 +105,7 @@ def test_a_resize_waits_for_a_path_and_can_be_cancelled_and_repeated(nodes: list
     open_dialog(page, GROWING, "Resize").get_by_role("button", name="Resize").click()
     expect_states(newest_task(page), "done", "done", "done")
     expect(task.locator("[data-node=n2]")).to_contain_text("size: 2 GiB")
-    page.locator("#nav").get_by_role("link", name="Events").click()
+    open_panel(page, "events")
     cancelled = page.locator(".event[data-kind=task-finished]", has_text="Resize growing: cancelled")
     cancelled.get_by_role("link", name=re.compile("^Task")).click()
     expect(page.locator(".tasks .opener:focus .state")).to_have_text("cancelled")
@@ -192,7 +193,7 @@ def test_an_explanation_replaces_the_buttons(nodes: list[Node], visit: Any, path
     page.locator(f".grid-row[data-key='multipath.map {GROWING}'] button.lun").click()
     expect(page.locator(".lun-actions")).to_contain_text(explanation)
     expect(page.locator(".lun-actions button:visible:not(.copy)")).to_have_count(0)
-    page.locator("#nav").get_by_role("link", name="Tasks").click()
+    open_panel(page, "tasks")
     expect(page.locator(".tasks .row-of-controls")).to_contain_text(explanation)
     expect(page.locator(".tasks .row-of-controls > button")).to_be_hidden()
 

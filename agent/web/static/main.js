@@ -6,8 +6,10 @@ import { keepFocus } from "./focus.js";
 import { Headlines } from "./headlines.js";
 import { LiveConnection, LiveResource } from "./live.js";
 import { loaders } from "./loaders.js";
-import { DEFAULT_PANEL, detailModule, panelModule, PANELS, preload } from "./panels.js";
-import { ProblemBanners } from "./problems/banners.js";
+import { Navigation } from "./navigation.js";
+import { cardsModule, DEFAULT_PANEL, detailModule, panelModule, PANELS, preload } from "./panels.js";
+import { ProblemLine } from "./problems/line.js";
+import { verdictOf } from "./problems/verdict.js";
 import { formatTime, localize, t } from "./strings.js";
 import { setTabTitle, startTabCounter } from "./tab_counter.js";
 import { commandText } from "./widgets/command.js";
@@ -17,12 +19,13 @@ import { dismissErrors, formatError, notice } from "./widgets/notices.js";
 const PANEL_BY_RESOURCE = {
   matrix: "multipath", luns: "multipath", san: "san", config: "configuration", overrides: "configuration", options: "configuration", storages: "configuration",
   render: "configuration", conflicts: "conflicts", history: "history", rollout: "history", nodes: "nodes", members: "nodes", cluster: "nodes", events: "events",
-  guests: "guests", tasks: "tasks", incidents: "incidents", status: "multipath", trials: "history",
+  guests: "guests", tasks: "tasks", incidents: "incidents", status: "overview", audit: "audit", trials: "history",
 };
 /** How long reconnecting may take before the banner appears. */
 const BANNER_DELAY_MS = 1000;
 
 const live = new LiveConnection();
+const navigation = new Navigation(document.getElementById("nav"), document.getElementById("subnav"));
 
 /** The context that is passed to every panel. */
 const app = {
@@ -37,12 +40,12 @@ const app = {
   conflicts: new LiveResource(live, "/v1/conflicts", ["conflict-opened", "conflict-resolved", "edit", "late-edit", "snapshot-taken"]),
   /** `/v1/trials`, reloaded after each edit. */
   trials: new LiveResource(live, "/v1/trials", ["edit", "late-edit", "snapshot-taken"]),
-  /** The cluster's current problems. */
+  /** The cluster's state and its current problems. */
   headlines: new Headlines(live, (error) => app.showError(error)),
-  /** The banners of these problems. */
-  banners: null,
+  /** The line that leads from the other panels to the Overview. */
+  problemLine: null,
   /** Set the badge on a panel's navigation link, with a description for screen readers. "" removes the badge. */
-  badge,
+  badge: (panel, label, description) => navigation.setBadge(panel, label, description),
   /** Return the URL parameters of the current panel. */
   parameters: () => parseRoute().parameters,
   /** Navigate to a panel. */
@@ -55,9 +58,10 @@ const app = {
   },
   /** Set the URL parameters that a panel's navigation link opens it with. */
   setLinkParameters(panel, parameters) {
-    attr(links.get(panel), "href", address(panel, parameters));
+    navigation.setAddress(panel, address(panel, parameters));
   },
   address,
+  cardsModule,
   detailModule,
   /** Show a notice for a few seconds. */
   notice,
@@ -67,7 +71,7 @@ const app = {
     else if (error.status !== 401) notice(formatError(error), { error });
   },
 };
-app.banners = new ProblemBanners(app);
+app.problemLine = new ProblemLine(app, document.getElementById("problem-line"));
 
 function address(panel, parameters = {}) {
   const query = new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== "" && value !== null && value !== undefined));
@@ -82,31 +86,8 @@ function parseRoute() {
 // -- panels ------------------------------------------------------------------------------------------------------------
 
 const main = document.getElementById("main");
-const links = new Map();
 const mounted = new Map();
 let currentPanel = null;
-
-function buildNavigation() {
-  const list = h("ul");
-  for (const name of Object.keys(PANELS)) {
-    const link = h("a", { href: `#/${name}` }, t(`nav.${name}`));
-    links.set(name, link);
-    list.append(h("li", {}, link));
-  }
-  document.getElementById("nav").append(list);
-}
-
-function badge(panel, label, description = "") {
-  const link = links.get(panel);
-  let element = link.querySelector(".nav-badge");
-  if (!label) {
-    element?.remove();
-    return;
-  }
-  if (!element) link.append((element = h("span", { class: "nav-badge" }, h("span", { "aria-hidden": "true" }), h("span", { class: "visually-hidden" }))));
-  text(element.firstElementChild, label);
-  text(element.lastElementChild, `, ${description}`);
-}
 
 /** Return the names of the panels that have unsaved input, according to their `unsaved()` method. */
 const unsavedPanels = () => [...mounted].filter(([, { view }]) => view?.unsaved?.()).map(([name]) => name);
@@ -139,7 +120,7 @@ function showLoadFailure(name, panel) {
 
 async function route() {
   const { panel: name } = parseRoute();
-  for (const [linkName, link] of links) attr(link, "aria-current", linkName === name ? "page" : null);
+  navigation.show(name);
   setTabTitle(`${t(`nav.${name}`)} · ${app.me?.cluster ? escapeInvisible(app.me.cluster) : "Pathmesh"}`);
   const switched = currentPanel !== name;
   if (switched && currentPanel !== null) {
@@ -165,17 +146,18 @@ async function route() {
     panel.section.hidden = true;
     return;
   }
-  app.banners.moveTo(panel.section, panel.view);
+  app.problemLine.follow(panel.view);
   panel.view?.show?.(app.parameters());
   if (switched || needsMount) panel.view?.shown?.();
 }
 
-function showErrorCount() {
-  const n = app.headlines.count("error");
-  const count = document.getElementById("errors");
-  count.hidden = n === 0;
-  attr(count, "href", address(DEFAULT_PANEL));
-  text(count, t("banner.count.error", { n }));
+function showVerdict() {
+  const { style, label } = verdictOf(app.headlines);
+  const link = document.getElementById("verdict");
+  attr(link, "href", address(DEFAULT_PANEL));
+  attr(link, "data-state", style);
+  attr(link.closest("header"), "data-verdict", style);
+  text(link, label);
 }
 
 // -- connection status and session -------------------------------------------------------------------------------------
@@ -236,13 +218,13 @@ function showSelf(me) {
 }
 
 localize(document);
-buildNavigation();
 keepFocus(main);
 showConnection();
+showVerdict();
 live.on("state", showConnection);
 loaders.recovered = (error) => dismissErrors((shownError) => formatError(shownError) === formatError(error));
 app.self.on("changed", showSelf);
-app.headlines.on("changed", showErrorCount);
+app.headlines.on("changed", showVerdict);
 addEventListener("hashchange", route);
 // Ask before the user leaves the page with unsaved input.
 let leaving = false;
@@ -266,11 +248,11 @@ document.querySelector(".skip").addEventListener("click", (event) => {
   event.preventDefault();
   main.focus();
 });
-app.conflicts.on("changed", ({ conflicts: { length: n } }) => badge("conflicts", n || "", t("shell.conflicts", { n })));
-app.trials.on("changed", ({ trials }) => badge("history", trials.length ? t("trial.badge") : "", t("trial.is-open")));
+app.conflicts.on("changed", ({ conflicts: { length: n } }) => app.badge("conflicts", n || "", t("overview.conflicts", { n })));
+app.trials.on("changed", ({ trials }) => app.badge("history", trials.length ? t("trial.badge") : "", t("trial.is-open")));
 // Resources load after the stream connects, so that no event is missed in between. If the stream fails, load them anyway.
 live.on("state", (state) => state === "stale" && app.me === null && [app.self, app.nodes, app.conflicts].forEach((resource) => resource.reload()));
-startTabCounter(app);
+startTabCounter(app.headlines);
 live.start();
 await route();
 live.on("resumed", () => {

@@ -2,12 +2,12 @@
 
 import { afterPaint, h } from "./dom.js";
 import { loaders } from "./loaders.js";
-import { mount } from "./panels/multipath.js";
 
-/** The panels in navigation order, routed as `#/name?parameters`. Each module exports `mount(root, app)`, called when it is first shown. */
+/** The panels, routed as `#/name?parameters`. Each module exports `mount(root, app)`, called when it is first shown. */
 export const PANELS = {
-  multipath: async () => ({ mount }),
+  overview: () => import("./panels/overview.js"),
   guests: () => import("./panels/guests.js"),
+  multipath: () => import("./panels/multipath.js"),
   san: () => import("./panels/san.js"),
   incidents: () => import("./panels/incidents.js"),
   audit: () => import("./panels/audit.js"),
@@ -19,7 +19,9 @@ export const PANELS = {
   events: () => import("./panels/events.js"),
 };
 export const DEFAULT_PANEL = Object.keys(PANELS)[0];
-/** Stylesheets that the default panel does not need and must not wait for. */
+/** The panels that `index.html` has all styles for. */
+const STYLED_PANELS = [DEFAULT_PANEL, "multipath"];
+/** Stylesheets that these panels do not need and must not wait for. */
 const LAZY_STYLES = ["audit.css", "configuration.css", "guests.css", "lists.css", "history.css", "incidents.css", "nodes.css", "san.css", "tasks.css"];
 const POLL_MS = 100;
 const MAX_POLLS = 50;
@@ -54,14 +56,20 @@ function loadStyle(name) {
 /** Load a panel's module and the stylesheets that it needs. */
 export async function panelModule(name) {
   // A browser may cache a failed import, so a retry uses a different URL.
-  const module = loadOnce(name, () => (failures && name !== DEFAULT_PANEL ? import(`./panels/${name}.js?${failures}`) : PANELS[name]()));
-  const [loaded] = await Promise.all([module, ...(name === DEFAULT_PANEL ? [] : LAZY_STYLES.map(loadStyle))]);
+  const module = loadOnce(name, () => (failures ? import(`./panels/${name}.js?${failures}`) : PANELS[name]()));
+  const [loaded] = await Promise.all([module, ...(STYLED_PANELS.includes(name) ? [] : LAZY_STYLES.map(loadStyle))]);
   return loaded;
 }
 
 /** Load the module for expanded matrix rows, which the first paint does not need. */
 export async function detailModule() {
   const [module] = await Promise.all([loadOnce("detail", () => import("./multipath/detail.js")), loadStyle("tasks.css")]);
+  return module;
+}
+
+/** Load the module for the Overview's cards, which its verdict does not wait for. */
+export async function cardsModule() {
+  const [module] = await Promise.all([loadOnce("cards", () => import("./overview/cards.js")), loadStyle("san.css"), loadStyle("incidents.css")]);
   return module;
 }
 
@@ -72,6 +80,6 @@ export async function preload() {
     if (!loaders.busy) break; // visible data has priority
   }
   if (!document.hidden) await new Promise(afterPaint);
-  await detailModule().catch(() => {});
+  for (const load of [cardsModule, detailModule]) await load().catch(() => {});
   for (const name of Object.keys(PANELS)) await panelModule(name).catch(() => {}); // a failure is reported when the panel is opened
 }

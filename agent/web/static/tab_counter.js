@@ -1,12 +1,8 @@
-// Shows the number of LUNs with problems in the browser tab's title and icon, on every panel and also while the page is hidden.
+// Shows the number of errors and warnings in the browser tab's title and icon, on every panel and also while the page is hidden.
 
 import { attr } from "./dom.js";
-import { hasProblem, isDown } from "./multipath/cells.js";
-import { Matrix } from "./multipath/matrix.js";
 import { formatNumber } from "./strings.js";
 
-/** The polling interval of a hidden page, which has no event stream. */
-const HIDDEN_POLL_MS = 20_000;
 /** The icon has room for one digit. */
 const MAX_ICON_COUNT = 9;
 
@@ -21,21 +17,15 @@ export function setTabTitle(newTitle) {
 }
 
 /** Keep the count up to date. A count that may be stale gets a question mark. */
-export function startTabCounter(app) {
+export function startTabCounter(headlines) {
   const icon = document.querySelector("link[rel=icon]");
   const defaultIcon = icon.getAttribute("href");
-  const matrix = (app.matrix ??= new Matrix(app.live, app.showError));
-
-  function show() {
-    const problemRows = [...matrix.values()].filter(hasProblem);
-    const isStale = matrix.failing || (!document.hidden && ["stale", "logged-out"].includes(app.live.state));
-    count = `${problemRows.length ? formatNumber(problemRows.length) : ""}${isStale ? "?" : ""}`;
+  headlines.on("changed", () => {
+    const n = headlines.count("error") + headlines.count("warning");
+    const isStale = headlines.state !== null && !headlines.isCurrent;
+    count = `${n ? formatNumber(n) : ""}${isStale ? "?" : ""}`;
     setTabTitle(baseTitle);
-    const iconName = `${problemRows.some(isDown) ? "failed" : "degraded"}-${problemRows.length > MAX_ICON_COUNT ? "many" : problemRows.length}`;
-    attr(icon, "href", problemRows.length ? `/static/icons/${iconName}.svg` : defaultIcon);
-  }
-
-  matrix.on("changed", show);
-  app.live.on("state", show);
-  setInterval(() => document.hidden && matrix.load().then(show), HIDDEN_POLL_MS);
+    const iconName = `${headlines.count("error") ? "failed" : "degraded"}-${n > MAX_ICON_COUNT ? "many" : n}`;
+    attr(icon, "href", n ? `/static/icons/${iconName}.svg` : defaultIcon);
+  });
 }

@@ -25,15 +25,24 @@ def test_every_file_is_served() -> None:
     assert all(file.etag.startswith('"') and file.media_type in MEDIA_TYPES.values() for file in FILES.values())
 
 
-def test_the_first_paint_preloads_exactly_the_files_it_needs() -> None:
-    needed, todo = set(), ["main.js"]
+def with_imports(module: str) -> set[str]:
+    """Return a module and all modules that it imports statically."""
+    needed, todo = set(), [module]
     while todo:
         name = todo.pop()
         if name not in needed:
             needed.add(name)
             targets = re.findall(r'^(?:import|export) .*from "([^"]+)";', FILES[name].data.decode(), re.MULTILINE)
             todo += [posixpath.normpath(posixpath.join(posixpath.dirname(name), target)) for target in targets]
-    assert set(re.findall(r'"/static/([^"]+\.js)"', TEXT["index.html"])) == needed, "see the modulepreload links of index.html"
+    return needed
+
+
+@pytest.mark.parametrize("panel", ["overview", "multipath"])
+def test_the_first_paint_preloads_exactly_the_files_it_needs(panel: str) -> None:
+    shell = with_imports("main.js")
+    assert set(re.findall(r'"/static/([^"]+\.js)"', TEXT["index.html"])) == shell, "see the modulepreload links of index.html"
+    listed = TEXT["prefetch.js"].partition(f"{panel.upper()}_MODULES = [")[2].partition("]")[0]
+    assert set(re.findall(r'"([^"]+)"', listed)) == with_imports(f"panels/{panel}.js") - shell, "see the lists of prefetch.js"
 
 
 def test_only_files_of_the_page_are_served(tmp_path: Path) -> None:

@@ -52,9 +52,6 @@ export const pathsLeft = (cell) => (cell.state === "degraded" ? cell.usable ?? 0
 /** Return whether a row is urgent: the LUN does not work on some node, or its data is at risk. */
 export const isDown = ({ state, flags }) => state === "failed" || state === "partial" || flags.some(isCritical);
 
-/** Return whether a row has, or may have, a problem. Accepted path losses do not count. */
-export const hasProblem = (row) => isDown(row) || !["healthy", "pending", "unused"].includes(row.state);
-
 /** Rank a cell by severity, lowest for the worst. Working cells rank by their remaining paths. A healthy cell ranks as Infinity. */
 function severityRank(cell) {
   const { state, flags } = cell;

@@ -3,8 +3,8 @@
 import { get } from "../api.js";
 import { Store } from "../live.js";
 import { createLoader, throttle } from "../loaders.js";
+import { MATRIX_PATH, takePrefetched } from "../prefetch.js";
 import { onLastPath, pathsLeft } from "./cells.js";
-import { takePrefetchedMatrix } from "./prefetch.js";
 
 const MAX_MARKS = 100;
 /** The first change is loaded immediately. Changes that follow within this interval are loaded together. */
@@ -74,8 +74,6 @@ function markReceived(version) {
 export class Matrix extends Store {
   version = null;
   loaded = false;
-  /** Whether the last load failed. */
-  failing = false;
   /** The freshness of each node's report, as `{state, age_seconds}` by name. */
   nodes = new Map();
   #live;
@@ -83,26 +81,16 @@ export class Matrix extends Store {
   constructor(live, onError) {
     super();
     this.#live = live;
-    this.load = createLoader(() => this.#tryLoad(), onError);
+    this.load = createLoader(() => this.#load(), onError);
     const throttledLoad = throttle(() => live.matrixVersion !== this.version && this.load(), THROTTLE_MS);
     // The stream announces the version whenever it connects, including after a lost connection.
     live.on("matrix", ({ version }) => version !== this.version && throttledLoad());
   }
 
-  async #tryLoad() {
-    try {
-      await this.#load();
-      this.failing = false;
-    } catch (error) {
-      this.failing = true;
-      throw error;
-    }
-  }
-
   async #load() {
     const since = this.version === null ? "" : `&changed_since=${this.version}`;
-    const prefetched = takePrefetchedMatrix();
-    const response = (prefetched && (await prefetched)) ?? (await get(`/v1/matrix?brief=true${since}`));
+    const prefetched = takePrefetched(MATRIX_PATH);
+    const response = (prefetched && (await prefetched)) ?? (await get(MATRIX_PATH + since));
     markReceived(response.version);
     const rows = response.resources.filter((brief) => KINDS.has(brief.kind)).map(parseRow);
     if (since === "" || response.whole) {

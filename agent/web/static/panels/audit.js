@@ -1,9 +1,10 @@
 // The Audit panel: the report of `pathmesh audit`, with the verdict first and then the worst findings.
 
 import { get } from "../api.js";
+import { allWarnings, auditVerdict, openWarnings, translated } from "../audit_verdict.js";
 import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
-import { formatTime, language, t } from "../strings.js";
+import { formatTime, t } from "../strings.js";
 import { command, messageView } from "../widgets/command.js";
 
 /** The state whose icon and colour each status uses. */
@@ -68,13 +69,13 @@ class Audit {
     }
   }
 
-  #paint({ verdict, examined, summary, checks, cannot_see: blindSpots }) {
+  #paint(report) {
+    const { verdict, examined, checks, cannot_see: blindSpots } = report;
     const encoded = JSON.stringify([verdict, examined, checks, blindSpots]);
     if (encoded === this.#painted) return;
     this.#painted = encoded;
-    const warnings = checks.flatMap((check) => check.warnings.map((warning) => ({ ...warning, code: check.code })));
-    const open = warnings.filter(({ accepted }) => !accepted).sort((a, b) => rank(a) - rank(b));
-    text(this.summary, t(`audit.verdict.${verdict}`, { n: open.length || summary.not_checked }));
+    const [warnings, open] = [allWarnings(report), openWarnings(report)];
+    text(this.summary, auditVerdict(report).words);
     const counts = Object.entries(examined).filter(([kind, n]) => n || kind === "nodes");
     text(this.examined, t("audit.examined", { list: counts.map(([kind, n]) => t(`audit.count.${kind}`, { n })).join(", ") }));
 
@@ -93,9 +94,6 @@ class Audit {
   }
 }
 
-/** Errors come first, then what is broken now, then the weaknesses. */
-const rank = ({ severity, broken }) => (severity === "error" ? 0 : 2) + (broken ? 0 : 1);
-const translated = (item, field) => item[language === "de" ? `${field}_de` : field];
 const located = (where, message) => (where ? `${where}: ${message}` : message);
 
 function item(status, code, title, ...content) {

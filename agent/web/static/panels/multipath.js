@@ -21,7 +21,6 @@ export function mount(root, app) {
 }
 
 class Multipath {
-  showsWarnings = true;
   #app;
   #matrix;
   #grid;
@@ -44,7 +43,7 @@ class Multipath {
       onSort: (column) => this.#sort(column),
       onSettled: () => {
         this.#arrange();
-        app.banners.paint();
+        app.problemLine.paint();
       },
     });
     this.#build(root);
@@ -57,11 +56,11 @@ class Multipath {
     this.#san.on("changed", () => this.#paintPartFilter());
     app.conflicts.on("changed", () => this.#linkConflicts());
     if (app.conflicts.value) this.#linkConflicts();
-    if (this.#matrix.loaded) requestAnimationFrame(() => this.#onRowsChanged(null)); // the tab counter has already loaded the matrix
+    if (this.#matrix.loaded) requestAnimationFrame(() => this.#onRowsChanged(null)); // the Configuration panel has already loaded the matrix
     this.#matrix.load();
   }
 
-  /** Whether the banners must not change, because they would move the grid under the pointer. */
+  /** Whether the problem line must not appear or disappear, because it would move the grid under the pointer. */
   get holdsLayout() {
     return this.#grid.pointerActive;
   }

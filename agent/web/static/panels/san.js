@@ -14,7 +14,6 @@ export function mount(root, app) {
 }
 
 class SanPanel {
-  showsWarnings = true;
   #app;
   #source;
   #selected = "";
@@ -26,7 +25,7 @@ class SanPanel {
     root.classList.add("san");
     const toggle = (id) => this.#select(id === this.#selected ? "" : id);
     this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
-    this.diagram = new Diagram(toggle, (wwid) => app.matrix?.get(`multipath.map ${wwid}`)?.name ?? wwid);
+    this.diagram = new Diagram(toggle, (wwid) => app.headlines.deadLunName(wwid));
     this.traffic = new Traffic(app);
     this.table = new PartTable(toggle);
     this.selection = new Selection(app, () => this.#select(""));
@@ -35,6 +34,7 @@ class SanPanel {
     this.layout.addEventListener("keydown", ({ key }) => key === "Escape" && this.#select(""));
     root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nav.san")), this.summary), this.empty, this.layout);
     this.#source.on("changed", () => this.#paint());
+    app.headlines.on("changed", () => this.#paint());
     app.live.on("me", () => this.#paint());
   }
 

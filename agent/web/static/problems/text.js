@@ -1,8 +1,9 @@
 // The words of a problem. In English, the message and the next step are the agent's. In other languages they are built from its fields.
 
-import { guestLabel } from "../multipath/guests.js";
+import { attr } from "../dom.js";
 import { translateCause } from "../san/causes.js";
 import { codeText, formatAge, formatTime, language, t, tOr } from "../strings.js";
+import { commandText } from "../widgets/command.js";
 
 /** The state whose icon and colour each severity uses, the worst first. */
 export const SEVERITY_STATES = { error: "failed", warning: "degraded", info: "pending" };
@@ -25,7 +26,7 @@ export function describeProblem(problem, cause, parts) {
 function translate(problem, cause, parts) {
   const title = cause ? parts && translateCause(cause, parts, problem) : codeTitle(problem);
   if (!title) return null;
-  return [title, cause?.maintenance && t("banner.planned"), problem.io_waits && t("banner.hanging")].filter(Boolean).join(" ");
+  return [title, cause?.maintenance && t("problem.planned"), problem.io_waits && t("problem.hanging")].filter(Boolean).join(" ");
 }
 
 function codeTitle({ code, names, count, nodes }) {
@@ -37,8 +38,8 @@ function codeTitle({ code, names, count, nodes }) {
 export function nextStep({ hint, standard_step: step, reason_step: ofReason }) {
   let translation = null;
   if (language !== "en" && ofReason) translation = translateReason(ofReason);
-  else if (language !== "en" && step !== null) translation = tOr(`banner.next.${step}`, null);
-  return { words: translation ?? hint, localized: translation !== null };
+  else if (language !== "en" && step !== null) translation = tOr(`problem.next.${step}`, null);
+  return { words: translation ?? (/[.`]$/.test(hint) ? hint : `${hint}.`), localized: translation !== null };
 }
 
 function translateReason({ key, values, candidates, has_others: hasOthers }) {
@@ -51,23 +52,22 @@ function translateReason({ key, values, candidates, has_others: hasOthers }) {
 export function durationText({ since, since_before: mayBeOlder }, now) {
   const seconds = Math.max(0, (Date.parse(now) - Date.parse(since)) / 1000);
   if (mayBeOlder && seconds < MIN_INEXACT_SECONDS) return "";
-  return t(mayBeOlder ? "banner.since-before" : "banner.since", { since: formatTime(since), duration: formatAge(seconds) });
+  return t(mayBeOlder ? "problem.since-before" : "problem.since", { since: formatTime(since), duration: formatAge(seconds) });
 }
 
-/** Return the affected guests and storages, or "" if there are none. */
-export function impactText({ guests, more_guests: moreGuests, guests_unknown: unknown, storages }) {
-  const total = guests.length + moreGuests;
-  const ofGuests = [];
-  if (total) ofGuests.push(abbreviate(guests.map((guest) => `${guestLabel(guest)} ${t("search.on", { nodes: guest.node })}`), total));
-  // Without a guest or a storage, nothing suggests that guests use these LUNs.
-  if (unknown.length && (total || storages.length)) ofGuests.push(t(total ? "banner.guests-others" : "banner.guests-unknown", { nodes: abbreviate(unknown) }));
-  return [
-    ofGuests.length > 0 && t("banner.guests", { n: total, guests: ofGuests.join("; ") }),
-    storages.length > 0 && t("banner.storages", { n: storages.length, storages: abbreviate(storages) }),
-  ].filter(Boolean).join(" · ");
+/** Return the users' texts that the words of a problem may quote. Their backticks mark no command. */
+export function userTexts({ names, guests, storages }) {
+  return [...names, ...storages, ...guests.map(({ name }) => name)].filter((name) => name?.includes("`"));
 }
 
-function abbreviate(names, total = names.length) {
+/** Show a result of `describeProblem` or `nextStep`. The options are those of `commandText`. */
+export function paintWords(element, { words, localized }, options) {
+  commandText(element, words, options);
+  attr(element, "lang", localized ? null : "en");
+}
+
+/** Return the first names as a list, and the number of the others. */
+export function abbreviate(names, total = names.length) {
   const shown = names.slice(0, MAX_NAMES);
   return shown.join(", ") + (total > shown.length ? t("events.text.and-more", { n: total - shown.length }) : "");
 }

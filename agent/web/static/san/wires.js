@@ -46,20 +46,20 @@ export function bundleLinks(model, selected) {
   return lines.sort((a, b) => b.dimmed - a.dimmed || DRAWING_ORDER.indexOf(a.state) - DRAWING_ORDER.indexOf(b.state));
 }
 
-/** Draw the lines into `svg`, between the elements that `elements` has for their ends. */
-export function drawWires(svg, lines, elements) {
+/** Draw the lines into `svg`, between the elements that `elements` has for their ends. A line is straight around its mark. */
+export function drawWires(svg, lines, elements, markOffset = MARK_OFFSET) {
   const origin = svg.getBoundingClientRect();
   const boxes = new Map([...elements].map(([key, element]) => [key, element.getBoundingClientRect()]));
   const point = (key, edge) => [boxes.get(key)[edge] - origin.left, (boxes.get(key).top + boxes.get(key).bottom) / 2 - origin.top];
   syncChildren(svg, lines.filter(({ from, to }) => boxes.has(from) && boxes.has(to)), ({ key }) => key, createWire, (wire, { from, to, state, side, dimmed }) => {
     const [[x1, y1], [x2, y2]] = [point(from, "right"), point(to, "left")];
-    const [start, end, middle] = [x1 + 2 * MARK_OFFSET, x2 - 2 * MARK_OFFSET, (x1 + x2) / 2];
+    const [start, end, middle] = [x1 + 2 * markOffset, x2 - 2 * markOffset, (x1 + x2) / 2];
     const [line, mark] = wire.children;
     attr(wire, "data-state", styleOf(state));
     attr(wire, "class", dimmed ? "wire dimmed" : "wire");
     attr(line, "d", side === "from" ? `M${x1} ${y1}H${start}C${middle} ${y1} ${middle} ${y2} ${x2} ${y2}` : `M${x2} ${y2}H${end}C${middle} ${y2} ${middle} ${y1} ${x1} ${y1}`);
     attr(mark, "d", MARKS[state] ?? null);
-    attr(mark, "transform", side === "from" ? `translate(${x1 + MARK_OFFSET} ${y1})` : `translate(${x2 - MARK_OFFSET} ${y2})`);
+    attr(mark, "transform", side === "from" ? `translate(${x1 + markOffset} ${y1})` : `translate(${x2 - markOffset} ${y2})`);
   });
 }
 

@@ -1,0 +1,23 @@
+// The verdict of an audit report and its open warnings, for the Audit panel and the Overview.
+
+import { language, t } from "./strings.js";
+
+/** Errors come first, then what is broken now, then the weaknesses. */
+const rank = ({ severity, broken }) => (severity === "error" ? 0 : 2) + (broken ? 0 : 1);
+
+/** Return a field of the report in the page's language. */
+export const translated = (item, field) => item[language === "de" ? `${field}_de` : field];
+
+/** Return all warnings, each with the `code` of its check. */
+export const allWarnings = ({ checks }) => checks.flatMap((check) => check.warnings.map((warning) => ({ ...warning, code: check.code })));
+
+/** Return the warnings that are not accepted, the worst first. */
+export const openWarnings = (report) => allWarnings(report).filter(({ accepted }) => !accepted).sort((a, b) => rank(a) - rank(b));
+
+/** Return the verdict as `{words, style}`. `style` is the state whose icon and colour it uses. */
+export function auditVerdict(report) {
+  const open = openWarnings(report);
+  const words = t(`audit.verdict.${report.verdict}`, { n: open.length || report.summary.not_checked });
+  if (open.length > 0) return { words, style: open[0].severity === "error" ? "failed" : "degraded" };
+  return { words, style: report.verdict === "passed" ? "healthy" : "unknown" };
+}

@@ -1,0 +1,148 @@
+// The problems of the Overview, the worst first: what is broken, since when, who is affected and what to do.
+
+import { attr, button, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
+import { guestLabel } from "../multipath/guests.js";
+import { acceptProblem, canAccept } from "../problems/accept.js";
+import { abbreviate, describeProblem, durationText, nextStep, paintWords, SEVERITY_STATES, userTexts } from "../problems/text.js";
+import { countsText, isNotable } from "../problems/verdict.js";
+import { isListedPart } from "../san/causes.js";
+import { sanSource } from "../san/source.js";
+import { t } from "../strings.js";
+
+/** Further problems are folded, so that the rest of the Overview stays within reach on a phone. */
+const MAX_UNFOLDED = 5;
+const MAX_GUESTS = 3;
+
+export class ProblemList {
+  #app;
+  #san;
+
+  constructor(app) {
+    this.#app = app;
+    this.#san = sanSource(app);
+    this.worst = h("div", { class: "problem-list" });
+    this.summary = h("summary");
+    this.others = h("div", { class: "problem-list" });
+    this.omitted = h("p", { class: "muted" });
+    this.folded = h("details", {}, this.summary, this.others, this.omitted);
+    this.element = h("section", { class: "overview-problems", "aria-label": t("overview.problems"), hidden: true }, this.worst, this.folded);
+    // The SAN's card loads the names of the parts, which the translation of a cause needs.
+    this.#san.on("changed", () => this.element.offsetParent !== null && this.paint());
+  }
+
+  paint() {
+    const { headlines } = this.#app;
+    const worst = headlines.problems.filter(isNotable).slice(0, MAX_UNFOLDED);
+    const others = headlines.problems.filter((problem) => !worst.includes(problem));
+    this.element.hidden = headlines.problems.length === 0;
+    this.element.classList.toggle("only-notes", worst.length === 0);
+    this.#paintList(this.worst, worst);
+    this.#paintList(this.others, others);
+    this.folded.hidden = others.length === 0;
+    const counts = countsText(headlines, { severities: Object.keys(SEVERITY_STATES), shown: worst });
+    text(this.summary, worst.length > 0 ? t("problem.more", { counts }) : counts);
+    const omitted = Object.values(headlines.omitted).reduce((sum, n) => sum + n, 0);
+    this.omitted.hidden = omitted === 0;
+    paintWords(this.omitted, { words: t("problem.omitted", { n: omitted }), localized: true });
+  }
+
+  #paintList(parent, problems) {
+    syncChildren(parent, problems, ({ id }) => id, ({ id }) => new ProblemCard(this.#app, id).element,
+      (element, problem) => cards.get(element).update(problem, this.#san.value?.parts));
+  }
+}
+
+const cards = new WeakMap();
+
+class ProblemCard {
+  #app;
+
+  constructor(app, id) {
+    this.#app = app;
+    this.icon = stateIcon("");
+    this.severity = h("span");
+    this.duration = h("span", { class: "problem-since" });
+    this.title = isolated("");
+    this.original = isolated("");
+    this.guests = h("ul");
+    this.moreGuests = h("a", { href: app.address("guests") });
+    this.unknownGuests = isolated("", { class: "muted" });
+    this.storages = isolated("");
+    this.step = isolated("");
+    this.link = h("a", { class: "problem-link" });
+    this.accept = button(t("accept.open"), () => this.#accept(id), { class: "small problem-accept" });
+    this.rows = {
+      guests: createRow("guests", this.guests, this.moreGuests, this.unknownGuests),
+      storages: createRow("storages", this.storages),
+      step: createRow("step", this.step, this.accept),
+    };
+    this.element = h("article", { class: "card problem" },
+      h("h2", { class: "problem-heading" }, this.title), h("p", { class: "problem-original" }, this.original),
+      h("p", { class: "problem-meta" }, h("span", { class: "problem-severity" }, this.icon, this.severity), " ", this.duration, " ", h("code", { class: "problem-id" }, id), " ", this.link),
+      h("dl", {}, Object.values(this.rows)));
+    cards.set(this.element, this);
+  }
+
+  /** `parts` are those of the SAN, if they have been loaded. */
+  update(problem, parts) {
+    const { headlines, me } = this.#app;
+    const cause = headlines.causes.find(({ id }) => id === problem.cause);
+    const options = { literals: userTexts(problem) };
+    const description = describeProblem(problem, cause, parts);
+    for (const styled of [this.element, this.icon]) attr(styled, "data-state", SEVERITY_STATES[problem.severity]);
+    text(this.severity, t(`configuration.severity.${problem.severity}`));
+    text(this.duration, durationText(problem, headlines.generated));
+    paintWords(this.title, description, { ...options, copy: false });
+    paintWords(this.original, { words: description.original, localized: false }, options);
+    this.original.parentElement.hidden = !description.original;
+    this.#paintGuests(problem);
+    this.rows.storages.hidden = problem.storages.length === 0;
+    text(this.storages, abbreviate(problem.storages));
+    this.rows.step.hidden = !problem.hint;
+    paintWords(this.step, nextStep(problem), options);
+    const [label, panel, parameters] = destinationOf(problem, cause) ?? [];
+    this.link.hidden = !panel;
+    text(this.link, label);
+    attr(this.link, "href", panel ? this.#app.address(panel, parameters) : null);
+    this.accept.hidden = !canAccept(problem) || !me?.may_write;
+  }
+
+  /** List the first guests. The agent puts those without a path first. */
+  #paintGuests({ guests, more_guests: omitted, guests_unknown: unknownOn, storages }) {
+    const shown = guests.slice(0, MAX_GUESTS);
+    const more = guests.length + omitted - shown.length;
+    // Without a guest or a storage, nothing suggests that guests use these LUNs.
+    const mayHaveOthers = unknownOn.length > 0 && shown.length + more + storages.length > 0;
+    this.rows.guests.hidden = shown.length + more === 0 && !mayHaveOthers;
+    syncChildren(this.guests, shown, (guest) => JSON.stringify(guest), (guest) => this.#createGuest(guest));
+    this.moreGuests.hidden = more === 0;
+    text(this.moreGuests, t(shown.length > 0 ? "search.more" : "audit.count.guests", { n: more }));
+    text(this.unknownGuests, mayHaveOthers ? t(shown.length + more > 0 ? "problem.guests-others" : "problem.guests-unknown", { nodes: abbreviate(unknownOn) }) : "");
+  }
+
+  #createGuest(guest) {
+    const href = this.#app.address("guests", { guest: guest.id ?? guest.name, node: guest.node });
+    return h("li", {}, h("a", { class: "problem-guest", href }, isolated(guestLabel(guest)), " ", isolated(t("search.on", { nodes: guest.node }), { class: "muted" })));
+  }
+
+  async #accept(id) {
+    this.accept.disabled = true;
+    try {
+      if (await acceptProblem(id)) this.#app.notice(t("accept.done"));
+    } catch (error) {
+      this.#app.showError(error);
+    } finally {
+      this.accept.disabled = false;
+    }
+  }
+}
+
+const createRow = (name, ...content) => h("div", { class: `problem-${name}` }, h("dt", {}, t(`problem.row.${name}`)), h("dd", {}, content));
+
+/** Return `[label, panel, parameters]` for the panel that shows what is broken, or null. */
+function destinationOf({ code, ids, nodes }, cause) {
+  if (code === "conflicts") return [t("problem.show.conflicts"), "conflicts"];
+  if (cause?.parts.length) return [t("san.cause.show"), "san", { part: cause.parts.find(isListedPart) }];
+  if (ids.length > 0) return [t("problem.show.paths"), "multipath", { q: ids.length === 1 ? ids[0] : "" }];
+  return nodes.length > 0 ? [t("problem.show.nodes", { n: nodes.length }), "nodes", { node: nodes.length === 1 ? nodes[0] : "" }] : null;
+}
