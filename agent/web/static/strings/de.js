@@ -44,7 +44,7 @@ export default {
   "problem.guests-others": "möglicherweise weitere auf {nodes}",
   "problem.guests-unknown": "unbekannt auf {nodes}",
   "problem.next.down": "Prüfen Sie diese Komponente und ihre Verbindungen.",
-  "problem.next.flapping": "Prüfen Sie diese Komponente, ihre Kabel und ihre Transceiver, bei iSCSI auch die MTU im Audit. Die Warnung endet nach zehn Minuten ohne Ausfall.",
+  "problem.next.flapping": "Falls die Vorfälle keinen anderen Grund nennen, prüfen Sie diese Komponente, ihre Kabel und ihre Transceiver, bei iSCSI auch die MTU im Audit. Die Warnung endet nach zehn Minuten ohne Ausfall.",
   "problem.next.sick": "Prüfen Sie diese Komponente und ihre Verbindungen auf Fehler und Überlast.",
   "problem.next.lun": "Prüfen Sie auf dem Array, ob die LUN online und diesen Hosts zugeordnet ist.",
   "problem.next.planned": "Während der Wartung ist nichts zu tun.",

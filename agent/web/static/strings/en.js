@@ -44,7 +44,7 @@ export default {
   "problem.guests-others": "others may be affected on {nodes}",
   "problem.guests-unknown": "unknown on {nodes}",
   "problem.next.down": "Check this part and its connections.",
-  "problem.next.flapping": "Check this part, its cables and its optics. For iSCSI, also check the MTU in the audit. The warning ends after ten minutes without a failure.",
+  "problem.next.flapping": "Unless the incidents show another reason, check this part, its cables and its optics. For iSCSI, also check the MTU in the audit. The warning ends after ten minutes without a failure.",
   "problem.next.sick": "Check this part and its connections for errors and congestion.",
   "problem.next.lun": "On the array, check that the LUN is online and mapped to these hosts.",
   "problem.next.planned": "No action is required during the maintenance.",
