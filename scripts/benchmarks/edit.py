@@ -1,139 +1,93 @@
-"""Edit latency benchmark: a 10 kB edit, from one node's local API to its commit on the last of eight agents."""
+"""Edit latency benchmark: a 10 kB edit, from one node's local API to its commit on the last of eight agents, beside etcd and the limit."""
 
 import contextlib
 import json
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from statistics import median
 
 from scripts.benchmarks.limit import Limit
-from scripts.benchmarks.support.baseline import Baseline, with_baseline
+from scripts.benchmarks.support.baseline import NO_REGRESSION, Baseline
 from scripts.benchmarks.support.etcd import etcd_cluster
-from scripts.benchmarks.support.harness import TimedClient, TraceReader, hostless_cluster, log_progress
+from scripts.benchmarks.support.harness import TimedClient, TraceReader, hostless_cluster, require_ok
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster
 
-NODES = 8
 EDIT_BYTES = 10_000
 WARM_UP = 3
-QUIET_MS = 400
 ROUND_SECONDS = 0.2
 """A delay longer than most rounds, so that traces are not fetched while they are being written."""
-DEBOUNCE_SECONDS = 2.0
 REST_SECONDS = 0.1
 """The pause before each timed round, so that all compared systems start on an idle machine."""
+_KEY = f"wwid/3600140500000000a{0:016x}"
 
 
 def measure(quick: bool, baseline: Baseline) -> list[ResultRow]:
-    """Compare eight agents with eight of the baseline. A full run also compares configurations of different sizes."""
-    rows = _latency_rows(NODES, 64 if quick else 160, NODES, baseline)
-    return rows if quick else [*rows, *_size_rows(NODES, (1, 1_000, 4_000), 24, WARM_UP)]
+    """Compare eight agents with etcd doing the same job, and with etcd as it is usually run."""
+    return _rows(8, 3, 48 if quick else 160, baseline)
 
 
-def attempt() -> list[ResultRow]:
+def attempt(baseline: Baseline) -> list[ResultRow]:
     """Run a single round with two agents, as a smoke test."""
-    return [*_latency_rows(2, 1, 0, None), *_size_rows(2, (1, 2), 1, 0)]
+    return _rows(2, 1, 1, baseline)
 
 
-class _ClusterTimer:
-    """A cluster with a given number of sections, and its measured latencies in milliseconds."""
+class _EditTimer:
+    """The clients of a cluster with one LUN. The nodes take turns."""
 
-    def __init__(self, cluster: Cluster, sections: int) -> None:
-        self.sections = sections
-        self.committed: list[float] = []
-        self.answered: list[float] = []
+    def __init__(self, cluster: Cluster, stack: contextlib.ExitStack) -> None:
         self._traces = TraceReader(cluster.nodes)
-        self._wires = [TimedClient(node.socket) for node in cluster.nodes]
-        self._write(self._wires[0], [{"key": _key(n), "set": {"alias": f"lun-{n}"}} for n in range(sections)])
+        self._wires = [stack.enter_context(contextlib.closing(TimedClient(node.socket))) for node in cluster.nodes]
+        self._edits = 0
+        self._write({"alias": "lun-0"})
 
-    def round(self, number: int) -> None:
-        change = {"key": _key(number * 37 % self.sections), "set": {"comment": os.urandom(EDIT_BYTES // 2).hex()}}
-        committed, answered = self._write(self._wires[number % len(self._wires)], [change])
-        self.committed.append(committed)
-        self.answered.append(answered)
+    def round(self) -> float:
+        """Write a new comment, and return the milliseconds until the last node has committed it."""
+        return self._write({"comment": os.urandom(EDIT_BYTES // 2).hex()})
 
-    def settle(self) -> None:
-        """Wait for the debounce and the host poll that follow an edit, so that they do not affect the next round."""
-        time.sleep(DEBOUNCE_SECONDS)
-        self._traces.wait_quiet(QUIET_MS)
-
-    def close(self) -> None:
-        for wire in self._wires:
-            wire.close()
-
-    def _write(self, wire: TimedClient, changes: list[dict[str, object]]) -> tuple[float, float]:
-        time.sleep(REST_SECONDS)
-        digest = wire.request("GET", "/v1/config").etag
-        reply = wire.request("POST", "/v1/config/edits", {"changes": changes}, {"if-match": digest})
-        if reply.status != 200:
-            raise AssertionError(f"the edit was refused: {reply.status} {reply.body[:300]!r}")
+    def _write(self, options: dict[str, str]) -> float:
+        self._edits += 1
+        wire = self._wires[self._edits % len(self._wires)]
+        headers = {"if-match": wire.request("GET", "/v1/config").etag}
+        reply = require_ok(wire.request("POST", "/v1/config/edits", {"changes": [{"key": _KEY, "set": options}]}, headers))
         time.sleep(ROUND_SECONDS)
         stamps = self._traces.wait_stamps("edit", json.loads(reply.body)["edit"])
-        return (max(stamps.values()) - reply.began_ns) / 1e6, reply.milliseconds
-
-
-def _key(number: int) -> str:
-    return f"wwid/3600140500000000a{number:016x}"
+        return (max(stamps.values()) - reply.began_ns) / 1e6
 
 
 @contextlib.contextmanager
-def _timed_cluster(nodes: int, sections: int) -> Iterator[_ClusterTimer]:
-    with hostless_cluster(nodes) as cluster, contextlib.closing(_ClusterTimer(cluster, sections)) as timer:
-        yield timer
+def _edit_timer(nodes: int) -> Iterator[_EditTimer]:
+    with hostless_cluster(nodes) as cluster, contextlib.ExitStack() as stack:
+        yield _EditTimer(cluster, stack)
 
 
-def _latency_rows(nodes: int, rounds: int, warm_up: int, baseline: Baseline | None) -> list[ResultRow]:
-    """Run interleaved rounds of the raw limit, etcd, the current agents and the baseline's.
-
-    A difference of 5 % shows only in many rounds, so they do not wait for the debounce. With one section, little work follows it.
-    """
-    with contextlib.ExitStack() as stack:
-        clusters = [stack.enter_context(_timed_cluster(nodes, 1))]
-        if baseline is not None:
-            with baseline.activated():
-                clusters.append(stack.enter_context(_timed_cluster(nodes, 1)))
-        limit, etcd = stack.enter_context(Limit(n=nodes, size=EDIT_BYTES)), stack.enter_context(etcd_cluster(nodes))
-        limit_ms, etcd_ms = [], []
-        for number in range(warm_up + rounds):
-            time.sleep(REST_SECONDS)
-            limit_ms.append(limit.round() * 1e3)
-            if etcd is not None:
+def _rows(nodes: int, few_members: int, rounds: int, baseline: Baseline) -> list[ResultRow]:
+    """Run interleaved rounds of all systems. They do not wait for the debounce, because little work follows it with one LUN."""
+    with (
+        baseline.both(partial(_edit_timer, nodes)) as (current, earlier),
+        Limit(n=nodes, size=EDIT_BYTES) as limit,
+        etcd_cluster(nodes, tls=True) as same_job,
+        etcd_cluster(few_members, tls=False) as usual,
+    ):
+        systems: dict[str, Callable[[], float]] = {
+            "current": current.round,
+            "earlier": earlier.round,
+            "limit": lambda: limit.round() * 1e3,
+            "same job": partial(same_job.round, EDIT_BYTES),
+            "usual": partial(usual.round, EDIT_BYTES),
+        }
+        measured: dict[str, list[float]] = {name: [] for name in systems}
+        for number in range(WARM_UP + rounds):
+            for name in reversed(systems) if number % 2 else systems:
                 time.sleep(REST_SECONDS)
-                etcd_ms.append(etcd.round(EDIT_BYTES))
-            for cluster in reversed(clusters) if number % 2 else clusters:
-                cluster.round(number)
-    limits = tuple(limit_ms[warm_up:])
-
-    def rows_of(cluster: _ClusterTimer) -> list[ResultRow]:
-        committed = tuple(cluster.committed[warm_up:])
-        return [
-            ResultRow(f"edit: 10 kB -> committed on the last of {nodes}", "ms", committed, Target(Statistic.BASELINE, 1.05), limits),
-            ResultRow("edit: 10 kB -> answered to the client", "ms", tuple(cluster.answered[warm_up:])),
-        ]
-
-    rows = rows_of(clusters[0])
-    if baseline is not None:
-        rows = with_baseline(rows, {row.name: row.median for row in rows_of(clusters[1])})
-    if etcd_ms:
-        rows.append(ResultRow(f"edit: etcd, applied on the last of {nodes}", "ms", tuple(etcd_ms[warm_up:]), limit=limits))
-    return rows
-
-
-def _size_rows(nodes: int, sizes: tuple[int, ...], rounds: int, warm_up: int) -> list[ResultRow]:
-    """Run interleaved rounds of one cluster per number of sections, and compare each with the first."""
-    with contextlib.ExitStack() as stack:
-        clusters = [stack.enter_context(_timed_cluster(nodes, size)) for size in sizes]
-        for number in range(warm_up + rounds):
-            for index, cluster in enumerate(clusters):
-                if number:
-                    clusters[index - 1].settle()
-                cluster.round(number)
-            if number % 5 == 4:
-                log_progress(f"edit: {number + 1} of {warm_up + rounds} rounds")
-    smallest_ms = median(clusters[0].committed[warm_up:])
-    rows = []
-    for cluster in clusters[1:]:
-        times = tuple(ms / smallest_ms for ms in cluster.committed[warm_up:])
-        rows.append(ResultRow(f"edit: among {cluster.sections:,} sections, against among 1", "x", times, Target(Statistic.MEDIAN, 1.5)))
-    return rows
+                measured[name].append(systems[name]())
+    times = {name: tuple(values[WARM_UP:]) for name, values in measured.items()}
+    goal = Target(Statistic.MEDIAN, median(times["usual"]))
+    edit = ResultRow(f"edit: 10 kB -> committed on the last of {nodes}", "ms", times["current"], NO_REGRESSION, times["limit"], goal=goal)
+    return [
+        edit.against(times["earlier"]),
+        ResultRow(f"edit: etcd with TLS, applied on the last of {nodes}", "ms", times["same job"]),
+        ResultRow(f"edit: etcd unencrypted, applied on the last of {few_members}", "ms", times["usual"]),
+    ]

@@ -1,27 +1,25 @@
-"""Health gossip benchmark: delivery rate, latency and CPU cost when ten agents each publish 5 kB of changes per second.
+"""Health gossip benchmark: delivery rate, latency and CPU cost when ten agents each publish changes of three LUNs per second.
 
 Each agent polls its own simulated host once per second. The paths of every LUN fail in turn, so every poll finds every map changed.
 """
 
-import sqlite3
+import contextlib
+import itertools
 import time
 from bisect import bisect_left
+from collections.abc import Iterator
+from functools import partial
 from statistics import median
+from typing import NamedTuple
 
-import msgspec
-
-from scripts.benchmarks.limit import Limit
-from scripts.benchmarks.support.harness import WAIT_SECONDS, BenchTraceEntry, CpuMeter, TraceReader, log_progress, scratch_directory
-from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, Statistic, Target
+from scripts.benchmarks.support.baseline import SOMEWHAT_FASTER, Baseline, with_baseline
+from scripts.benchmarks.support.harness import WAIT_SECONDS, BenchTraceEntry, CpuMeter, TraceReader, scratch_directory
+from scripts.benchmarks.support.table import MIN_ROUNDS, ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
-from store.database.sqlite import DATABASE_FILE_NAME
-from store.health.storage_format import decode_stream
-from store.health.streams import HealthStream
 
 NODES = 10
 CHANGING_WWIDS = tuple(f"3600140500000000c00000000000000{number:02x}" for number in range(3))
 PATHS = 5
-UPDATE_BYTES = 5_000
 POLL_MS = 1_000
 SETTLE_MS = 3_000
 TICK_SECONDS = 0.9
@@ -31,10 +29,33 @@ Position = tuple[int, int]
 """The epoch and sequence number of a health stream."""
 
 
-def measure(quick: bool) -> list[ResultRow]:
-    """Measure the time from a local change to its arrival on the last peer. A superseded update arrives with its successor."""
-    ticks = 20 if quick else 60
-    with scratch_directory() as directory, Limit(n=NODES, size=UPDATE_BYTES, durable="none") as limit:
+class _Round(NamedTuple):
+    """The median CPU time of the agents per minute, each change's latency in milliseconds, and the percentage that was delivered."""
+
+    cpu: float
+    latencies: list[float]
+    delivered: float
+
+
+def measure(quick: bool, baseline: Baseline) -> list[ResultRow]:
+    """Change the hosts of each version's cluster in turn."""
+    with baseline.both(_healthy_cluster) as clusters:
+        current, earlier = baseline.alternate(clusters, partial(_round, ticks=20 if quick else 60), MIN_ROUNDS)
+    return with_baseline(_rows(current), _rows(earlier))
+
+
+def _rows(rounds: tuple[_Round, ...]) -> list[ResultRow]:
+    cpu, latencies, delivered = zip(*rounds, strict=True)
+    return [
+        ResultRow("health: CPU of an agent", "s/min", cpu, SOMEWHAT_FASTER),
+        ResultRow("health: a change -> the last of 9 others", "ms", tuple(itertools.chain(*latencies))),
+        ResultRow("health: delivered", "%", (min(delivered),), Target(Statistic.SHARE, 100)),
+    ]
+
+
+@contextlib.contextmanager
+def _healthy_cluster() -> Iterator[Cluster]:
+    with scratch_directory() as directory:
         cluster = Cluster(directory, NODES, settings={"multipath": {"poll_interval_ms": POLL_MS}})
         for node in cluster.nodes:
             _write_luns(node, 0)
@@ -42,57 +63,31 @@ def measure(quick: bool) -> list[ResultRow]:
             for wwid in CHANGING_WWIDS:
                 cluster.nodes[0].run("lun", "add", wwid)
             wait_for("all nodes are in sync", lambda: _in_sync(cluster), WAIT_SECONDS)
-            traces = TraceReader(cluster.nodes)
-            traces.wait_quiet(SETTLE_MS)
-            steady = CpuMeter(cluster.nodes)
-            time.sleep(ticks * TICK_SECONDS / 2)
-            polling = steady.per_minute()
-            log_progress(f"health: polling alone takes {median(polling.values()):.2f} CPU s/min of an agent")
-            traces.read_new()
-            agents, hosts = CpuMeter(cluster.nodes), CpuMeter(cluster.nodes, "host")
-            limit_ms = _change(cluster, limit, ticks)
-            cpu, simulated = agents.per_minute(), hosts.per_minute()
-            new_entries = traces.wait_quiet(SETTLE_MS)
-            size = _changed_bytes(cluster, _positions(new_entries["n2"])["n1"][-1][0])
-    times, superseded, delivered = _delivery_stats(new_entries)
-    log_progress(f"health: {len(times)} changes, {size} bytes each, the hosts took {median(simulated.values()):.2f} CPU s/min")
-    arrivals = len(times) * (NODES - 1)
-    note = f"{len(times)} changes of {size} bytes in {ticks * TICK_SECONDS:.0f} s; {superseded} of {arrivals} arrivals as a newer one"
-    extra = tuple(cpu[name] - polling[name] for name in cpu)
-    return [
-        ResultRow("health: 5 kB/s -> the last of 9 others", "ms", tuple(times), Target(Statistic.RATIO, 8), tuple(limit_ms)),
-        ResultRow("health: delivered", "%", (delivered,), Target(Statistic.SHARE, 100), note=note),
-        ResultRow(
-            "health: CPU of an agent",
-            "s/min",
-            tuple(cpu.values()),
-            CPU_TARGET,
-            note="the simulated hosts' own CPU is left out",
-        ),
-        ResultRow("health:   of it polling an unchanged host each second", "s/min", tuple(polling.values()), CPU_TARGET),
-        ResultRow("health:   of it the changes", "s/min", extra),
-    ]
+            TraceReader(cluster.nodes).wait_quiet(SETTLE_MS)
+            yield cluster
 
 
-def _change(cluster: Cluster, limit: Limit, ticks: int) -> list[float]:
-    """Change each host once per tick, interleaved with rounds of the raw limit. Return the limit's times in milliseconds."""
-    limit_ms = []
-    step = TICK_SECONDS / (NODES + 1)
-    began = time.monotonic()
+def _round(cluster: Cluster, ticks: int) -> _Round:
+    """Change each host once per tick."""
+    traces = TraceReader(cluster.nodes)
+    traces.read_new()
+    meter, due = CpuMeter(cluster.nodes), time.monotonic()
     for tick in range(1, ticks + 1):
-        for index, node in enumerate(cluster.nodes):
+        for node in cluster.nodes:
             _write_luns(node, tick)
-            if index == tick % NODES:
-                limit_ms.append(limit.round() * 1e3)
-            time.sleep(max(0.0, began + (tick - 1) * TICK_SECONDS + (index + 1) * step - time.monotonic()))
-        time.sleep(max(0.0, began + tick * TICK_SECONDS - time.monotonic()))
-    return limit_ms
+            due += TICK_SECONDS / NODES
+            time.sleep(max(0.0, due - time.monotonic()))
+    cpu = median(meter.per_minute().values())
+    return _Round(cpu, *_delivery_stats(traces.wait_quiet(SETTLE_MS)))
 
 
-def _delivery_stats(new_entries: dict[str, list[BenchTraceEntry]]) -> tuple[list[float], int, float]:
-    """Return each change's latency to the last peer in milliseconds, the count of superseded arrivals, and the percentage delivered."""
+def _delivery_stats(new_entries: dict[str, list[BenchTraceEntry]]) -> tuple[list[float], float]:
+    """Return each change's latency to the last peer in milliseconds, and the percentage delivered.
+
+    A superseded update arrives with its successor.
+    """
     arrivals = {node: _positions(entries) for node, entries in new_entries.items()}
-    times, superseded, arrived, expected = [], 0, 0, 0
+    times, arrived, expected = [], 0, 0
     for name in new_entries:
         for position, own_ns in arrivals[name].get(name, []):
             last, everywhere = 0, True
@@ -106,11 +101,10 @@ def _delivery_stats(new_entries: dict[str, list[BenchTraceEntry]]) -> tuple[list
                     everywhere = False
                     continue
                 arrived += 1
-                superseded += received[index][0] != position
                 last = max(last, received[index][1])
             if everywhere:
                 times.append((last - own_ns) / 1e6)
-    return times, superseded, 100 * arrived / expected
+    return times, 100 * arrived / expected
 
 
 def _positions(entries: list[BenchTraceEntry]) -> dict[str, list[tuple[Position, int]]]:
@@ -122,21 +116,6 @@ def _positions(entries: list[BenchTraceEntry]) -> dict[str, list[tuple[Position,
             epoch, _, seq = position.partition(".")
             positions.setdefault(node, []).append(((int(epoch), int(seq)), at))
     return positions
-
-
-def _changed_bytes(cluster: Cluster, position: Position) -> int:
-    """Return the size of the first node's most recently changed cells, once the second node has stored `position`."""
-    stream = wait_for("the second node has kept the first one's health", lambda: _stored_stream(cluster, position), WAIT_SECONDS)
-    return sum(len(msgspec.msgpack.encode(entry.entry())) for entry in stream.entries.values() if entry.seq == stream.head.seq)
-
-
-def _stored_stream(cluster: Cluster, position: Position) -> HealthStream | None:
-    path = cluster.nodes[1].directory / "state" / DATABASE_FILE_NAME
-    with sqlite3.connect(f"file:{path}?mode=ro", uri=True) as database:
-        (blob,) = database.execute("SELECT stream FROM health WHERE node = ?", (cluster.nodes[0].name,)).fetchone()
-    database.close()
-    stream = decode_stream(blob, 0)
-    return stream if stream.head.content >= position else None
 
 
 def _in_sync(cluster: Cluster) -> bool:

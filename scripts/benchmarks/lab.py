@@ -11,7 +11,6 @@ from pathlib import Path
 from scripts.benchmarks.support.harness import log_progress
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.hostlab.checks.fault_latency import FaultTiming, Stopwatch
-from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import running
 from scripts.hostlab.node import Node, begin, each, wait_cells
 from scripts.hostlab.san import lun
@@ -23,14 +22,11 @@ READER = "while :; do dd if=/dev/mapper/measured of=/dev/null bs=4k count=1 ifla
 
 
 def measure(quick: bool) -> list[ResultRow]:
-    """Inject faults on each node in turn. Raise `OSError`, naming the missing part, if the lab is not built."""
+    """Inject faults on each node in turn. Raise `LabError`, naming the missing part, if the lab is not built."""
     rounds = 6 if quick else 15
     names = [f"n{number}" for number in range(1, NODES + 1)]
-    try:
-        with tempfile.TemporaryDirectory(prefix="pathmesh-lab-") as directory, running(Path(directory) / "lab", names) as lab:
-            return _measure([Node(guest) for guest in lab.guests], rounds)
-    except LabError as error:
-        raise OSError(str(error)) from error
+    with tempfile.TemporaryDirectory(prefix="pathmesh-lab-") as directory, running(Path(directory) / "lab", names) as lab:
+        return _measure([Node(guest) for guest in lab.guests], rounds)
 
 
 def _measure(nodes: list[Node], rounds: int) -> list[ResultRow]:

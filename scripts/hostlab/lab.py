@@ -32,15 +32,15 @@ def copy_guest_scripts(share: Path) -> None:
     shutil.copytree(TREE / "scripts" / "hostlab" / "guest", share / "guest", ignore=shutil.ignore_patterns("__pycache__"))
 
 
-def populate_share(share: Path) -> None:
-    """Copy the code into the directory `share`, so that running guests never see a partly edited source tree.
+def populate_share(share: Path, tree: Path = TREE) -> None:
+    """Copy the code of `tree` into the directory `share`, so that running guests never see a partly edited source tree.
 
     Compiling is much faster here than in a guest. A guest with another version of Python adds its own bytecode.
     """
     copy_guest_scripts(share)
-    shutil.copy(TREE / "packaging" / "pathmesh.service", share)
+    shutil.copy(tree / "packaging" / "pathmesh.service", share)
     for package in _PACKAGES:
-        shutil.copytree(TREE / package, share / "code" / package, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(tree / package, share / "code" / package, ignore=shutil.ignore_patterns("__pycache__"))
     compileall.compile_dir(share / "code", quiet=2, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH, stripdir=str(share))
 
 

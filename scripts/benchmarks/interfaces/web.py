@@ -1,57 +1,75 @@
-"""Web page benchmark in Debian's Chromium: the time to paint a changed cell, to load the page and to render many changes.
+"""Web page benchmark in Debian's Chromium: the time until the first paint, and that of a frame while the matrix scrolls.
 
-The page records marks with the browser's clock (Performance API). A change is timed from the moment the agent stored it (agent
-trace, CLOCK_MONOTONIC) to the first frame that shows it. Both clocks run on one machine and are correlated through wall time.
+The page records its first paint as a mark of the Performance API, with the browser's clock.
 """
 
 import contextlib
 import shutil
-import time
-from collections.abc import Callable, Iterator
-from statistics import median
-from typing import Any
+from collections.abc import Iterator
+from functools import partial
+from typing import Any, NamedTuple
 
-from playwright.sync_api import Browser, Page, Route, sync_playwright
+from playwright.sync_api import Browser, Page, sync_playwright
 
-from scripts.benchmarks.interfaces.matrix import NEVER_MS, allow_luns, other_members, write_many_luns, wwid
+from scripts.benchmarks.support.baseline import NO_REGRESSION, Baseline
 from scripts.benchmarks.support.fake_members import add_fake_members
-from scripts.benchmarks.support.harness import TraceReader, log_progress, scratch_directory
-from scripts.benchmarks.support.table import CPU_TARGET, ResultRow
-from scripts.cluster.nodes import Cluster, Node, running, wait_for
+from scripts.benchmarks.support.harness import WAIT_SECONDS, scratch_directory
+from scripts.benchmarks.support.large_cluster import NEVER_MS, agent_with_peers, allow_luns, write_many_luns, wwid
+from scripts.benchmarks.support.table import ResultRow
+from scripts.cluster.nodes import Cluster, Node, wait_for
 
 ARGUMENTS = ("--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking")
-CELLS_PER_ROW = 5
-PAUSE_SECONDS = 0.4
-WINDOW_SECONDS = 1.0
-"""The time allowed for the browser to finish setting up a new window."""
 VIEWPORT = {"width": 1440, "height": 900}
+MATRIX = "#/multipath"
+SCREENS = {"the first screen": "", "the matrix": MATRIX}
+"""The address of each screen. In revisions without an overview, the first screen is the matrix."""
 
-MARKS = "() => performance.getEntriesByType('mark').map(({name, startTime, detail}) => ({name, at: startTime, detail}))"
-ORIGIN = "() => performance.timeOrigin"
-MEASURES = "() => performance.getEntriesByName('matrix-update').map(({duration}) => duration)"
-CLEAR = "() => { performance.clearMarks(); performance.clearMeasures(); }"
-SCROLL_TO_END = """async () => {
+FIRST_PAINT = "() => performance.getEntriesByType('mark').find(({name}) => name.endsWith('-first-paint'))?.startTime"
+MEAN_FRAME = """async () => {
   const grid = document.querySelector(".grid");
-  const times = [];
-  let last = await new Promise(requestAnimationFrame);
-  for (let at = 0; at < grid.scrollHeight; at += 240) {
-    grid.scrollTop = at;
-    const now = await new Promise(requestAnimationFrame);
-    times.push(now - last);
-    last = now;
+  const frames = 40;
+  const began = await new Promise(requestAnimationFrame);
+  let ended;
+  for (let frame = 1; frame <= frames; frame++) {
+    grid.scrollTop = 240 * frame;
+    ended = await new Promise(requestAnimationFrame);
   }
-  return times;
+  return (ended - began) / frames;
 }"""
 
 
-def measure(quick: bool) -> list[ResultRow]:
-    """Measure a real agent's page with cells from simulated members: 200 LUNs on 16 nodes, and 1,000 LUNs on 32 nodes."""
-    with chromium() as browser:
-        return [*_small(browser, 15 if quick else 60, 5 if quick else 15), *_large(browser, 3 if quick else 8)]
+class _Site(NamedTuple):
+    """An agent's page, and the cookies of a login."""
+
+    browser: Browser
+    url: str
+    cookies: Any
+
+    @contextlib.contextmanager
+    def page(self, address: str) -> Iterator[Page]:
+        """Open the address in a new browser context, whose cache is empty."""
+        with self.browser.new_context(viewport=VIEWPORT) as context:
+            context.add_cookies(self.cookies)
+            page = context.new_page()
+            page.goto(self.url + address)
+            yield page
+
+
+def measure(quick: bool, baseline: Baseline) -> list[ResultRow]:
+    """Measure each version's page in turn: 200 LUNs on 16 nodes that are online, and 1,000 LUNs on 32 nodes of which one is."""
+    loads, scrolls = (5, 3) if quick else (15, 7)
+    with _chromium() as browser:
+        with baseline.both(partial(agent_with_peers, 200, 16, web=True)) as ((current, _), (earlier, _)):
+            rows = _first_paint_rows("web 200 x 16", (_log_in(browser, current), _log_in(browser, earlier)), loads, baseline)
+        with baseline.both(partial(_agent_with_stored_peers, 1_000, 32)) as (current, earlier):
+            sites = _log_in(browser, current), _log_in(browser, earlier)
+            rows += _first_paint_rows("web 1,000 x 32", sites, loads, baseline)
+            frames, earlier_frames = baseline.alternate(sites, partial(_frame_ms, luns=1_000), scrolls)
+    return [*rows, ResultRow("web 1,000 x 32: a frame while scrolling", "ms", frames, NO_REGRESSION).against(earlier_frames)]
 
 
 @contextlib.contextmanager
-def chromium() -> Iterator[Browser]:
+def _chromium() -> Iterator[Browser]:
     """Launch a headless browser."""
     program = shutil.which("chromium") or shutil.which("chromium-headless-shell")
     assert program is not None, "there is no chromium: apt install chromium"
@@ -64,136 +82,49 @@ def chromium() -> Iterator[Browser]:
 
 
 @contextlib.contextmanager
-def agent_with_peers(luns: int, nodes: int) -> Iterator[tuple[Node, Callable[[int, int], None]]]:
-    """Yield an agent that receives other members' health over the network, and a function that changes one of their cells."""
-    with scratch_directory() as directory:
+def _agent_with_stored_peers(luns: int, nodes: int) -> Iterator[Node]:
+    """Yield an agent whose peers exist only as stored health in its database."""
+    with scratch_directory() as directory, contextlib.ExitStack() as stack:
         cluster = Cluster(directory, 1, web=True, settings={"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}})
+        stack.callback(cluster.stop)
         node = cluster.nodes[0]
         write_many_luns(node, luns)
-        with running(cluster):
-            allow_luns(node, luns)
-            with other_members(node, luns, nodes - 1) as change:
-                yield node, change
+        node.run("init")
+        add_fake_members(node, nodes - 1, [wwid(number) for number in range(luns)])
+        node.start_host()
+        node.start_agent()
+        allow_luns(node, luns)
+        yield node
 
 
-def _small(browser: Browser, rounds: int, loads: int) -> list[ResultRow]:
-    luns, nodes = 200, 16
-    with agent_with_peers(luns, nodes) as (node, change):
-        first = _first_paints(browser, node, luns, loads)
-        rested = _first_paints(browser, node, luns, loads // 2, WINDOW_SECONDS)
-        page = open_page(browser, node, luns)
-        latencies = _changes(page, node, change, rounds, nodes - 1, luns)
-        bursts = _bursts(page, change, rounds)
-        page.context.close()
-    return [
-        ResultRow("web 200 x 16: a cell changed, from the agent's store to the frame", "ms", latencies, CPU_TARGET),
-        ResultRow("web 200 x 16: first paint", "ms", first, CPU_TARGET),
-        ResultRow("web 200 x 16: first paint in a window that was open before", "ms", rested),
-        ResultRow("web 200 x 16: the frame in which 1,000 cells change", "ms", bursts),
-    ]
-
-
-def _large(browser: Browser, loads: int) -> list[ResultRow]:
-    """Measure a large cluster whose other members exist only as stored health in the agent's database."""
-    luns, nodes = 1000, 32
-    with scratch_directory() as directory:
-        cluster = Cluster(directory, 1, web=True, settings={"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}})
-        node = cluster.nodes[0]
-        write_many_luns(node, luns)
-        try:
-            node.run("init")
-            add_fake_members(node, nodes - 1, [wwid(number) for number in range(luns)])
-            node.start_host()
-            node.start_agent()
-            allow_luns(node, luns)
-            cold, *warm = _first_paints(browser, node, luns, loads + 1)
-            page = open_page(browser, node, luns)
-            frames = page.evaluate(SCROLL_TO_END)
-            page.context.close()
-        finally:
-            cluster.stop()
-    return [
-        ResultRow("web 1,000 x 32: first paint", "ms", tuple(warm), CPU_TARGET),
-        ResultRow("web 1,000 x 32: first paint after the agent's start", "ms", (cold,)),
-        ResultRow("web 1,000 x 32: a frame while scrolling 14,400 pixels a second", "ms", tuple(frames)),
-    ]
-
-
-def open_page(browser: Browser, node: Node, luns: int) -> Page:
-    """Return a page that is logged in and has loaded its rows."""
-    context = browser.new_context(viewport=VIEWPORT)
-    page = context.new_page()
-    page.goto(str(node.ask("POST", "/v1/web/links").json["url"]))
-    page.wait_for_selector("#connection[data-state=live]")
-    page.wait_for_selector(f".grid[aria-rowcount='{luns + 1}']", timeout=60_000)
-    return page
-
-
-def _first_paints(browser: Browser, node: Node, luns: int, loads: int, rest: float = 0) -> tuple[float, ...]:
-    """Return the times from navigation to the first frame with rows. Each load uses a new browser context with an empty cache."""
-    page = open_page(browser, node, luns)
-    cookies = page.context.cookies()
-    page.context.close()
-    times = []
-    for _ in range(loads):
-        context = browser.new_context(viewport=VIEWPORT)
-        context.add_cookies(cookies)  # type: ignore[arg-type]
+def _log_in(browser: Browser, node: Node) -> _Site:
+    with browser.new_context() as context:
         page = context.new_page()
-        time.sleep(rest)
-        page.goto(f"http://127.0.0.1:{node.web_port}/")
-        times.append(_mark(page, "matrix-first-paint")["at"])
-        context.close()
-    return tuple(times)
+        page.goto(str(node.ask("POST", "/v1/web/links").json["url"]))
+        page.wait_for_selector("#connection[data-state=live]", timeout=1000 * WAIT_SECONDS)
+        return _Site(browser, f"http://127.0.0.1:{node.web_port}/", context.cookies())
 
 
-def _mark(page: Page, name: str) -> Any:
-    return wait_for(f"the mark {name}", lambda: next((m for m in page.evaluate(MARKS) if m["name"] == name), None), 30, every=0.02)
+def _first_paint_rows(title: str, sites: tuple[_Site, _Site], loads: int, baseline: Baseline) -> list[ResultRow]:
+    rows = []
+    for screen, address in SCREENS.items():
+        current, earlier = baseline.alternate(sites, partial(_first_paint_ms, address=address), loads)
+        rows.append(ResultRow(f"{title}: first paint of {screen}", "ms", current, NO_REGRESSION).against(earlier))
+    return rows
 
 
-def _changes(page: Page, node: Node, change: Callable[[int, int], None], rounds: int, members: int, luns: int) -> tuple[float, ...]:
-    """Change one visible cell at a time, and return the latencies from the agent's trace entry to the painted frame."""
-    traces = TraceReader([node])
-    shift = time.time_ns() - time.monotonic_ns()
-    origin = float(page.evaluate(ORIGIN))
-    latencies: list[float] = []
-    for number in range(rounds):
-        traces.read_new()
-        page.evaluate(CLEAR)
-        change(number % members, number * 7 % luns)
-        painted = _mark(page, "matrix-painted")
-        entries = [
-            ns for kind, name, ns in traces.read_new()[node.name] if kind == "health" and name.startswith(f"m{number % members + 1}:")
-        ]
-        if not entries:
-            continue  # Another member's change arrived in between.
-        latencies.append(origin + painted["at"] - (entries[0] + shift) / 1e6)
-        time.sleep(PAUSE_SECONDS)
-    log_progress(f"web: {len(latencies)} of {rounds} changes timed, median {median(latencies):.0f} ms")
-    return tuple(latencies)
+def _first_paint_ms(site: _Site, address: str) -> float:
+    with site.page(address) as page:
+        return _wait_for_first_paint(page)
 
 
-def _bursts(page: Page, change: Callable[[int, int], None], rounds: int) -> tuple[float, ...]:
-    """Rewrite the agent's responses so that 1,000 cells change, and return the frame times that the page measures."""
-    degraded = False
+def _wait_for_first_paint(page: Page) -> float:
+    """Return the milliseconds from the navigation to the first frame with the cluster's data."""
+    return float(wait_for("the first paint", lambda: page.evaluate(FIRST_PAINT), WAIT_SECONDS, every=0.05))
 
-    def altered(route: Route) -> None:
-        answer = route.fetch()
-        body = answer.json()
-        whole = route.fetch(url=route.request.url.partition("&changed_since")[0]).json()
-        body["resources"] = [row for row in whole["resources"] if row["kind"] == "multipath.map"]
-        for row in body["resources"]:
-            for name in list(row["cells"])[:CELLS_PER_ROW]:
-                row["cells"][name] = ["degraded", 1, 2, ["path-failed"]] if degraded else ["healthy", 2, 2]
-        route.fulfill(response=answer, json=body)
 
-    page.route("**/v1/matrix?*changed_since*", altered)
-    frame_times: list[float] = []
-    for number in range(rounds):
-        degraded = not degraded
-        page.evaluate(CLEAR)
-        change(0, number)
-        wait_for("the frame is measured", lambda: page.evaluate(MEASURES), 30, every=0.02)
-        frame_times.append(max(page.evaluate(MEASURES)))
-        time.sleep(PAUSE_SECONDS)
-    page.unroute("**/v1/matrix?*changed_since*")
-    return tuple(frame_times)
+def _frame_ms(site: _Site, luns: int) -> float:
+    """Scroll the matrix by 240 pixels in each frame, and return the mean time of a frame."""
+    with site.page(MATRIX) as page:
+        page.wait_for_selector(f".grid[aria-rowcount='{luns + 1}']", timeout=1000 * WAIT_SECONDS)
+        return float(page.evaluate(MEAN_FRAME))

@@ -1,4 +1,4 @@
-"""Memory benchmark: whether the resident memory of an agent levels off while edits, labels, faults and tasks are mixed."""
+"""Memory benchmark: the resident memory of an agent after many edits, labels, faults and tasks."""
 
 import random
 import sys
@@ -10,36 +10,32 @@ from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import add_luns
-from store.limits import limit
 
 NODES = 2
 LUNS = 12
-SAMPLES = 30
+CHANGES = 27_000
+SAMPLES = 10
 COMMENTS_PER_ROUND = 16
 LABELS_PER_ROUND = 4
 TASKS_PER_ROUND = 3
 CHANGES_PER_ROUND = COMMENTS_PER_ROUND + LABELS_PER_ROUND + TASKS_PER_ROUND + 2
 """The other two are an option, and a fault or its end."""
 READ_ROUTES = ("matrix", "san", "san/audit", "tasks", "doctor", "events", "history")
-MAX_KB_PER_CHANGE = 0.4
-"""The growth that counts as level. It allows for the allocator's own variation."""
+MEMORY_TARGET = Target(Statistic.WORST, 130)
 
 
 def measure(quick: bool) -> list[ResultRow]:
-    """Run so many rounds that the retention limits are passed before the last third begins. A full run is four times as long."""
-    rounds_to_fill = max(limit("traces") // CHANGES_PER_ROUND, limit("removed_tasks") // TASKS_PER_ROUND)
-    rounds_per_sample = rounds_to_fill // (SAMPLES * 2 // 3) + 1
-    return _rows(SAMPLES, rounds_per_sample if quick else 4 * rounds_per_sample)
+    """Make so many changes that the logs of changes, events and tasks are full. A quick run makes a quarter, and has no target."""
+    rounds = CHANGES // CHANGES_PER_ROUND
+    return _rows(rounds // 4, Target()) if quick else _rows(rounds, MEMORY_TARGET)
 
 
 def attempt() -> list[ResultRow]:
     """Run three rounds, as a smoke test."""
-    return _rows(3, 1)
+    return _rows(3, Target())
 
 
-def _rows(sample_count: int, rounds_per_sample: int) -> list[ResultRow]:
-    """Compare each agent's highest memory in the last third of the samples with its highest before."""
-    samples: list[list[float]] = []
+def _rows(rounds: int, target: Target) -> list[ResultRow]:
     with scratch_directory() as directory:
         cluster, san = Cluster(directory, NODES), SimulatedSan(directory, NODES, luns=LUNS, guests=True)
         san.write()
@@ -49,18 +45,12 @@ def _rows(sample_count: int, rounds_per_sample: int) -> list[ResultRow]:
                 node.start_agent(prefix=(sys.executable, "-m", short_retention.__name__))
             cluster.wait_online()
             add_luns(cluster, san)
-            for number in range(1, sample_count * rounds_per_sample + 1):
+            for number in range(1, rounds + 1):
                 _play_round(cluster.nodes[0], san, number)
-                if number % rounds_per_sample == 0:
-                    samples.append([rss_mb(node.agent.pid) for node in cluster.nodes if node.agent is not None])
-                    sizes = " and ".join(f"{mb:.1f}" for mb in samples[-1])
-                    log_progress(f"growth: {sizes} MB after {number * CHANGES_PER_ROUND:,} changes")
-    third, changes = sample_count // 3, sample_count * rounds_per_sample * CHANGES_PER_ROUND
-    growth = tuple((max(series[-third:]) - max(series[:-third])) * 1000 / (changes / 3) for series in zip(*samples, strict=True))
-    return [
-        ResultRow(f"growth: memory of an agent after {changes:,} changes", "MB", tuple(samples[-1])),
-        ResultRow("growth: per change, in the last third", "kB", growth, Target(Statistic.WORST, MAX_KB_PER_CHANGE)),
-    ]
+                if (rounds - number) % max(1, rounds // SAMPLES) == 0:
+                    memory = tuple(rss_mb(node.agent.pid) for node in cluster.nodes if node.agent is not None)
+                    log_progress(f"growth: {' and '.join(f'{mb:.1f}' for mb in memory)} MB after {number * CHANGES_PER_ROUND:,} changes")
+    return [ResultRow(f"growth: memory of an agent after {rounds * CHANGES_PER_ROUND:,} changes", "MB", memory, target)]
 
 
 def _play_round(node: Node, san: SimulatedSan, number: int) -> None:

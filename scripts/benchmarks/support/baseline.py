@@ -1,4 +1,4 @@
-"""Earlier revisions, which are measured in the same run as the current code.
+"""An earlier revision, which is measured in the same run as the current code.
 
 The speed of the same code varies by up to 40 % from one hour to the next on a virtual machine. Rows that depend on it are therefore
 compared with a baseline instead of an absolute target.
@@ -10,37 +10,68 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
+from typing import TypeVar
 from unittest.mock import patch
 
-from scripts.benchmarks.support.table import ResultRow
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.revisions import extract_revision
 
-DEFAULT_REVISION = "119270d"
-FABRIC_REVISION = "79bceb6"
-"""The baseline of the fabric failures. `DEFAULT_REVISION` does not find causes in the SAN."""
-RECENT_REVISION = "f55e4791"
-"""The baseline of the replay, the command line and the idle agent. It already has incidents and the audit."""
+DEFAULT_REVISION = "f55e4791"
+NO_REGRESSION = Target(Statistic.BASELINE, 1.3)
+"""The target that guards a time against a regression. Smaller differences can be noise."""
+NO_SLOWER = Target(Statistic.BASELINE, 1.0)
+SOMEWHAT_FASTER = Target(Statistic.BASELINE, 0.8)
+
+_Subject = TypeVar("_Subject")
+_Value = TypeVar("_Value")
 
 
 class Baseline:
     """A copy of the project at another revision, which is extracted into `directory` on first use.
 
-    Both methods raise OSError if the revision is not in the git history.
+    The methods raise OSError if the revision is not in the git history.
     """
 
     def __init__(self, revision: str, directory: Path) -> None:
         self.revision = revision
         self._directory = directory
 
+    def extracted(self) -> Path:
+        """Return the directory with the revision's files."""
+        if not self._directory.exists():
+            extract_revision(self.revision, self._directory)
+        return self._directory
+
     @contextlib.contextmanager
     def activated(self) -> Iterator[None]:
         """Let the agents, simulated hosts and commands that start inside this context run the baseline's code."""
-        if not self._directory.exists():
-            extract_revision(self.revision, self._directory)
-        with patch.dict(os.environ, PYTHONPATH=str(self._directory)):
+        with patch.dict(os.environ, PYTHONPATH=str(self.extracted())):
             yield
+
+    @contextlib.contextmanager
+    def both(self, start: Callable[[], contextlib.AbstractContextManager[_Subject]]) -> Iterator[tuple[_Subject, _Subject]]:
+        """Enter `start()` with the current code and again with the baseline's, and yield both results."""
+        with contextlib.ExitStack() as stack:
+            current = stack.enter_context(start())
+            with self.activated():
+                earlier = stack.enter_context(start())
+            yield current, earlier
+
+    def alternate(
+        self, subjects: tuple[_Subject, _Subject], run: Callable[[_Subject], _Value], rounds: int
+    ) -> tuple[tuple[_Value, ...], tuple[_Value, ...]]:
+        """Call `run` for the two results of `both` in turn, each with its own code, and return the values of each.
+
+        The order changes after each round, so that a machine that is getting slower or faster favours neither version.
+        """
+        values: tuple[list[_Value], list[_Value]] = ([], [])
+        for number in range(rounds):
+            for side in (number % 2, 1 - number % 2):
+                with self.activated() if side else contextlib.nullcontext():
+                    values[side].append(run(subjects[side]))
+        return tuple(values[0]), tuple(values[1])
 
     def add_to(self, rows: Iterable[ResultRow], benchmark: str, quick: bool) -> list[ResultRow]:
         """Run the revision's own version of `benchmark`, and return `rows` with its medians. Raises OSError if it measures nothing."""
@@ -52,9 +83,13 @@ class Baseline:
         measured = json.loads(output.read_text())["rows"] if output.exists() else []
         if not measured:
             raise OSError(f"the benchmark failed at the baseline {self.revision}")
-        return with_baseline(rows, {row["name"]: row["median"] for row in measured})
+        return _with_medians(rows, {row["name"]: row["median"] for row in measured})
 
 
-def with_baseline(rows: Iterable[ResultRow], medians: Mapping[str, float]) -> list[ResultRow]:
-    """Return the rows with the baseline's medians, which are given by the name of the row."""
+def with_baseline(rows: Iterable[ResultRow], earlier: Iterable[ResultRow]) -> list[ResultRow]:
+    """Return the rows with the medians of the baseline's rows of the same names."""
+    return _with_medians(rows, {row.name: row.median for row in earlier})
+
+
+def _with_medians(rows: Iterable[ResultRow], medians: Mapping[str, float]) -> list[ResultRow]:
     return [dataclasses.replace(row, baseline=medians.get(row.name)) for row in rows]

@@ -11,6 +11,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 
+from scripts.benchmarks.support.debian_programs import debian_program
 from scripts.benchmarks.support.harness import WAIT_SECONDS, scratch_directory
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
@@ -54,18 +55,19 @@ class Etcd:
 
 
 @contextlib.contextmanager
-def etcd_cluster(count: int) -> Iterator[Etcd | None]:
-    """Start `count` members with etcd's default settings, which have no encryption. Yield None if etcd is not installed."""
-    program = shutil.which("etcd")
-    if program is None:
-        yield None
-        return
+def etcd_cluster(count: int, *, tls: bool) -> Iterator[Etcd]:
+    """Start `count` members of the installed etcd, or else of Debian's, with the default settings.
+
+    With `tls`, the traffic between the members is encrypted. That of the clients never is, like the traffic on an agent's local socket.
+    """
+    program = shutil.which("etcd") or str(debian_program("etcd-server", "etcd"))
     ports = free_ports(2 * count)
-    urls = [f"http://127.0.0.1:{port}" for port in ports]
+    urls = [f"{'https' if tls and index >= count else 'http'}://127.0.0.1:{port}" for index, port in enumerate(ports)]
     with scratch_directory() as directory, contextlib.ExitStack() as stack:
         for n in range(count):
             options = {
                 "name": f"e{n}",
+                "peer-auto-tls": str(tls).lower(),
                 "data-dir": directory / f"e{n}",
                 "initial-cluster": ",".join(f"e{m}={urls[count + m]}" for m in range(count)),
                 **dict.fromkeys(("listen-client-urls", "advertise-client-urls"), urls[n]),

@@ -64,6 +64,13 @@ class TimedReply:
         return (self.ended_ns - self.began_ns) / 1e6
 
 
+def require_ok(reply: TimedReply) -> TimedReply:
+    """Return the reply. Raises AssertionError unless its status is 200."""
+    if reply.status != 200:
+        raise AssertionError(f"a request was refused: {reply.status} {reply.body[:300]!r}")
+    return reply
+
+
 class TimedClient:
     """A persistent HTTP connection to a node's local socket, opened by the first request.
 
@@ -193,6 +200,12 @@ def cpu_seconds(pid: int) -> float:
     return time.clock_gettime(clock.value)
 
 
+def agent_cpu_seconds(node: Node) -> float:
+    """Return the CPU time of a node's running agent."""
+    assert node.agent is not None
+    return cpu_seconds(node.agent.pid)
+
+
 def rss_mb(pid: int) -> float:
     """Return the resident memory in MB (proc_pid_status(5), VmRSS)."""
     line = next(line for line in Path(f"/proc/{pid}/status").read_text().splitlines() if line.startswith("VmRSS:"))
@@ -200,14 +213,13 @@ def rss_mb(pid: int) -> float:
 
 
 class CpuMeter:
-    """A meter of the CPU time that the nodes' `agent` or `host` processes have used since its creation."""
+    """A meter of the CPU time that the nodes' agents have used since its creation."""
 
-    def __init__(self, nodes: list[Node], what: str = "agent") -> None:
-        self._pids = {node.name: getattr(node, what).pid for node in nodes}
-        self._start = {name: cpu_seconds(pid) for name, pid in self._pids.items()}
+    def __init__(self, nodes: list[Node]) -> None:
+        self._start = [(node, agent_cpu_seconds(node)) for node in nodes]
         self._began = time.monotonic()
 
     def per_minute(self) -> dict[str, float]:
         """Return the CPU seconds per minute for each node."""
         minutes = (time.monotonic() - self._began) / 60
-        return {name: (cpu_seconds(pid) - self._start[name]) / minutes for name, pid in self._pids.items()}
+        return {node.name: (agent_cpu_seconds(node) - start) / minutes for node, start in self._start}

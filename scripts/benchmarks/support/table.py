@@ -1,7 +1,7 @@
 """The result table of a benchmark run: percentiles, targets and verdicts, as text and JSON."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from statistics import median
 from typing import Any
@@ -10,7 +10,6 @@ from typing import Any
 class Statistic(Enum):
     """The statistic of a row that is compared with its target."""
 
-    RATIO = "median / limit"
     BASELINE = "median / baseline"
     MEDIAN = "median"
     WORST = "worst"
@@ -26,8 +25,8 @@ class Target:
     bound: float = 0.0
 
 
-CPU_TARGET = Target(Statistic.BASELINE, 1.15)
-"""The target of the rows whose time depends on the machine's CPU."""
+MIN_ROUNDS = 3
+"""The number of rounds that a comparison with the baseline needs for a verdict."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +41,12 @@ class ResultRow:
     note: str = ""
     baseline: float | None = None
     """The median of the same row at the baseline's revision, if that was measured."""
+    goal: Target = Target()
+    """A stricter bound than the target. Missing it is no failure."""
+
+    def against(self, baseline_values: Iterable[float]) -> "ResultRow":
+        """Return the row with the median of the baseline's rounds."""
+        return replace(self, baseline=median(baseline_values))
 
     @property
     def median(self) -> float:
@@ -53,29 +58,29 @@ class ResultRow:
         return self.median / median(self.limit) if self.limit else None
 
     @property
-    def compared_value(self) -> float | None:
-        """The value that is compared with the target, or None if there is no target."""
-        match self.target.statistic:
-            case Statistic.RATIO:
-                return self.ratio
-            case Statistic.BASELINE:
-                return self.median / self.baseline if self.baseline else None
-            case Statistic.MEDIAN:
-                return self.median
-            case Statistic.WORST:
-                return max(self.values)
-            case Statistic.SHARE:
-                return self.median
-            case Statistic.NOTHING:
-                return None
+    def baseline_ratio(self) -> float | None:
+        """The row's median divided by the baseline's, or None if there is no such ratio."""
+        return self.median / self.baseline if self.baseline else None
 
     @property
     def meets_target(self) -> bool | None:
-        """Whether the target is met, or None if there is no target."""
-        figure = self.compared_value
-        if figure is None:
-            return None
-        return figure >= self.target.bound if self.target.statistic is Statistic.SHARE else figure <= self.target.bound
+        return self.meets(self.target)
+
+    def meets(self, target: Target) -> bool | None:
+        """Return whether the row is within a bound, or None if there is no bound or no sufficient measurement."""
+        match target.statistic:
+            case Statistic.BASELINE:
+                if self.baseline is None or len(self.values) < MIN_ROUNDS:
+                    return None
+                return self.median <= target.bound * self.baseline
+            case Statistic.MEDIAN:
+                return self.median <= target.bound
+            case Statistic.WORST:
+                return max(self.values) <= target.bound
+            case Statistic.SHARE:
+                return self.median >= target.bound
+            case Statistic.NOTHING:
+                return None
 
 
 def percentile(values: Iterable[float], share: float) -> float:
@@ -84,32 +89,30 @@ def percentile(values: Iterable[float], share: float) -> float:
     return ordered[min(len(ordered) - 1, int(len(ordered) * share))]
 
 
-def target_text(row: ResultRow) -> str:
-    """Format the row's target for display."""
-    bound = _number(row.target.bound)
-    match row.target.statistic:
-        case Statistic.RATIO:
-            return f"<= {bound} x limit"
+def target_text(target: Target, unit: str) -> str:
+    """Format a target for display."""
+    bound = _number(target.bound)
+    match target.statistic:
         case Statistic.BASELINE:
-            return f"<= {bound} x baseline"
+            return f"<= {target.bound:g} x baseline"
         case Statistic.MEDIAN:
-            return f"<= {bound} {row.unit}"
+            return f"<= {bound} {unit}"
         case Statistic.WORST:
-            return f"<= {bound} {row.unit} (worst)"
+            return f"<= {bound} {unit} (worst)"
         case Statistic.SHARE:
-            return f">= {bound} {row.unit}"
+            return f">= {bound} {unit}"
         case Statistic.NOTHING:
-            return "-"
+            return ""
 
 
 def table(rows: Sequence[ResultRow]) -> str:
     """Format the rows as an aligned text table, followed by their notes."""
-    head = ("what", "n", "median", "p99", "max", "limit", "ratio", "baseline", "target", "")
+    head = ("what", "n", "median", "p99", "max", "limit", "ratio", "baseline", "ratio", "target", "goal")
     lines = [head, *(_cells(row) for row in rows)]
     widths = [max(len(line[column]) for line in lines) for column in range(len(head))]
     text = [
         "  ".join(
-            cell.ljust(width) if column in (0, 8, 9) else cell.rjust(width)
+            cell.ljust(width) if column in (0, 9, 10) else cell.rjust(width)
             for column, (cell, width) in enumerate(zip(line, widths, strict=True))
         )
         for line in lines
@@ -136,6 +139,8 @@ def rows_json(rows: Iterable[ResultRow]) -> list[dict[str, Any]]:
             "judged": row.target.statistic.value,
             "target": row.target.bound if row.meets_target is not None else None,
             "holds": row.meets_target,
+            "goal": row.goal.bound if row.meets(row.goal) is not None else None,
+            "goal_holds": row.meets(row.goal),
             "note": row.note,
         }
         for row in rows
@@ -153,9 +158,17 @@ def _cells(row: ResultRow) -> tuple[str, ...]:
         _number(median(row.limit)) if row.limit else "-",
         f"{row.ratio:.1f}" if row.ratio is not None else "-",
         _number(row.baseline) if row.baseline is not None else "-",
-        target_text(row),
-        {True: "ok", False: "OVER", None: ""}[row.meets_target],
+        f"{row.baseline_ratio:.2f}" if row.baseline_ratio is not None else "-",
+        _verdict(row, row.target),
+        _verdict(row, row.goal),
     )
+
+
+def _verdict(row: ResultRow, target: Target) -> str:
+    if target.statistic is Statistic.NOTHING:
+        return "-"
+    verdict = {True: "met", False: "MISSED", None: "no verdict"}[row.meets(target)]
+    return f"{target_text(target, row.unit)}: {verdict}"
 
 
 def _number(value: float) -> str:

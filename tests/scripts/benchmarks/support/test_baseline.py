@@ -1,12 +1,14 @@
 """The comparison of benchmark rows with an earlier revision."""
 
+import contextlib
 import json
+import os
 import subprocess
 
 import pytest
 
 from scripts.benchmarks.support.baseline import Baseline
-from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, table
+from scripts.benchmarks.support.table import ResultRow
 from scripts.cluster.nodes import PATHMESH
 
 
@@ -19,12 +21,24 @@ def baseline_that_reports(directory, result):
     return Baseline("abc123", directory)
 
 
-def test_cpu_rows_may_be_15_percent_above_the_row_of_the_same_name(tmp_path):
+def test_rows_get_the_median_of_the_revisions_row_of_the_same_name(tmp_path):
     baseline = baseline_that_reports(tmp_path, {"failed": [], "rows": [{"name": "b", "median": 10}, {"name": "a", "median": 100}]})
-    rows = [ResultRow(name, "ms", (value,), CPU_TARGET) for name, value in (("a", 114), ("b", 11.6), ("new", 5))]
-    compared = baseline.add_to(rows, "idle", quick=True)
-    assert [row.meets_target for row in compared] == [True, False, None]
-    assert table(compared).splitlines()[3].split()[-6:] == ["10", "<=", "1.15", "x", "baseline", "OVER"]
+    rows = [ResultRow(name, "ms", (1.0,)) for name in ("a", "b", "new")]
+    assert [row.baseline for row in baseline.add_to(rows, "idle", quick=True)] == [100, 10, None]
+
+
+def test_the_versions_take_turns_in_changing_order_and_each_with_its_own_code(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", "current")
+    baseline, calls = Baseline("abc123", tmp_path), []
+
+    def run(subject):
+        calls.append(subject)
+        assert os.environ["PYTHONPATH"] == subject
+        return len(calls)
+
+    with baseline.both(lambda: contextlib.nullcontext(os.environ["PYTHONPATH"])) as subjects:
+        assert subjects == ("current", str(tmp_path))
+        assert baseline.alternate(subjects, run, 3) == ((1, 4, 5), (2, 3, 6))
 
 
 def test_a_benchmark_that_fails_at_the_baseline_is_an_error(tmp_path):

@@ -1,4 +1,4 @@
-"""Benchmark of GET /v1/matrix and /v1/status with 1,000 LUNs on 16 nodes, both unchanged and after one cell has changed."""
+"""One real agent with many simulated LUNs, and peers that report the same LUNs."""
 
 import contextlib
 import json
@@ -8,94 +8,51 @@ from collections.abc import Callable, Iterator
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 
-from scripts.benchmarks.interfaces.status import status_rows
-from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TimedReply, log_progress, rss_mb, scratch_directory
+from scripts.benchmarks.support.harness import WAIT_SECONDS, log_progress, scratch_directory
 from scripts.benchmarks.support.many_engines import run_members
-from scripts.benchmarks.support.table import CPU_TARGET, ResultRow
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.ports import free_ports
 
-LUNS = 1_000
-NODES = 16
 PATHS = 2
 NEVER_MS = 3_600_000
-WARM_UP = 5
-PAUSE_SECONDS = 0.3
+QUERY_TIMEOUT_MS = 60_000
+"""A simulated host needs seconds to read a changed file of 4,000 paths. That must not count as a timeout of multipathd."""
+
+ChangeCell = Callable[[int, int], None]
+"""A function that changes the state of one LUN on one peer, given the numbers of the peer and the LUN."""
 
 
-def measure(quick: bool) -> list[ResultRow]:
-    """Run the benchmark with 16 nodes and 1,000 LUNs."""
-    return _rounds(LUNS, NODES, 20 if quick else 80, WARM_UP)
-
-
-def attempt() -> list[ResultRow]:
-    """Run a single round with 3 nodes and 10 LUNs, as a smoke test."""
-    return _rounds(10, 3, 1, 0)
-
-
-def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[ResultRow]:
-    """Measure one real agent with a simulated host. Each other member reports the same number of LUNs over the network."""
-    settings = {"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}}
+@contextlib.contextmanager
+def agent_with_peers(luns: int, nodes: int, *, web: bool = False) -> Iterator[tuple[Node, ChangeCell]]:
+    """Yield an agent that polls only on request, once it has received the healthy LUNs of all other nodes over the network."""
     with scratch_directory() as directory:
-        cluster = Cluster(directory, 1, settings=settings)
+        cluster = Cluster(directory, 1, web=web, settings={"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}})
         node = cluster.nodes[0]
         write_many_luns(node, luns)
         with running(cluster):
             allow_luns(node, luns)
             node.get("/v1/audit?refresh=1")  # the other members copy these facts
-            with other_members(node, luns, nodes - 1) as change:
-                wire = TimedClient(node.socket)
-                whole = _wait_for_full_matrix(wire, luns, nodes)
-                unchanged, changed, full = [], [], []
-                for number in range(warm_up + rounds):
-                    change(number % (nodes - 1), number * 7 % luns)
-                    fresh = _wait_for_change(wire, whole.etag)
-                    again = wire.request("GET", "/v1/matrix", headers={"if-none-match": fresh.etag})
-                    while again.status != 304:
-                        fresh, again = again, wire.request("GET", "/v1/matrix", headers={"if-none-match": again.etag})
-                    body = wire.request("GET", "/v1/matrix")
-                    if number >= warm_up:
-                        changed.append(fresh.milliseconds)
-                        unchanged.append(again.milliseconds)
-                        full.append(body.milliseconds)
-                    whole = fresh
-                    time.sleep(PAUSE_SECONDS)
-                assert node.agent is not None
-                note = f"{len(whole.body) / 1e6:.1f} MB of JSON; the agent holds it all in {rss_mb(node.agent.pid):.0f} MB"
-                wire.close()
-                status = status_rows(f"status {luns:,} x {nodes}", node, wwid(0), lambda n: change(n % (nodes - 1), n * 11 % luns), rounds)
-    return [
-        ResultRow(f"matrix {luns:,} x {nodes}: unchanged since last asked (304)", "ms", tuple(unchanged)),
-        ResultRow(f"matrix {luns:,} x {nodes}: changed, whole body", "ms", tuple(changed), CPU_TARGET, note=note),
-        ResultRow(f"matrix {luns:,} x {nodes}: unchanged, whole body", "ms", tuple(full)),
-        *status,
-    ]
+            with _other_members(node, luns, nodes - 1) as change:
+                wait_for("the agent has all cells", lambda: is_healthy(node, nodes, luns), WAIT_SECONDS, every=1.0)
+                yield node, change
 
 
-def _wait_for_change(wire: TimedClient, etag: str) -> TimedReply:
-    """Return the first response that is not 304. That request bears the cost of updating the matrix."""
-    end = time.monotonic() + WAIT_SECONDS
-    while time.monotonic() < end:
-        reply = wire.request("GET", "/v1/matrix", headers={"if-none-match": etag})
-        if reply.status == 200:
-            return reply
-        time.sleep(0.02)
-    raise AssertionError("a changed cell did not come to the agent")
+def configure_luns(node: Node, luns: int) -> None:
+    """Add the LUNs to the configuration, with no learning window."""
+    sections = [{"type": "wwid", "id": wwid(number), "options": {"alias": f"lun-{number:04}"}} for number in range(luns)]
+    sections.append({"type": "multipath", "id": "san", "options": {}})
+    node.run("defaults", "set", "learn-window=0")
+    config = node.ask("GET", "/v1/config")
+    answer = node.ask("PUT", "/v1/config", {"sections": sections + config.json["sections"]}, if_match=config.digest)
+    if answer.status != 200:
+        raise AssertionError(f"the LUNs were refused: {answer.status} {answer.body[:300]!r}")
 
 
-def _wait_for_full_matrix(wire: TimedClient, luns: int, nodes: int) -> TimedReply:
-    """Wait until the matrix contains all cells of all nodes, and return that response."""
-
-    replies: list[TimedReply] = []
-
-    def complete() -> bool:
-        replies[:] = [wire.request("GET", "/v1/matrix")]
-        rows = [row for row in json.loads(replies[0].body)["resources"] if row["kind"] == "multipath.map"]
-        cells = sum(cell["state"] == "healthy" for row in rows for cell in row["nodes"].values())
-        return len(rows) == luns and cells == luns * nodes
-
-    wait_for("the matrix is complete", complete, WAIT_SECONDS, every=1.0)
-    return replies[0]
+def is_healthy(agent: Node, nodes: int, luns: int) -> bool:
+    """Return whether the agent has applied the configuration, and shows this many healthy LUNs on this many nodes."""
+    if not agent.alive() or agent.get("/v1/apply")["apply"]["state"] != "in-sync":
+        return False
+    return [peer["cells"].get("healthy") for peer in agent.get("/v1/nodes")["nodes"]] == [luns] * nodes
 
 
 def allow_luns(node: Node, luns: int) -> None:
@@ -114,7 +71,7 @@ def allow_luns(node: Node, luns: int) -> None:
 
 
 @contextlib.contextmanager
-def other_members(node: Node, luns: int, members: int) -> Iterator[Callable[[int, int], None]]:
+def _other_members(node: Node, luns: int, members: int) -> Iterator[ChangeCell]:
     """Start other members and wait until they have each other's cells. Yield a function that changes one cell of one member."""
     token_json = node.run("token", "create", "--uses", str(members), "--json").stdout
     listens = [f"tcp://127.0.0.1:{port}" for port in free_ports(members)]

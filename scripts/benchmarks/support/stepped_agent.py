@@ -12,7 +12,9 @@ import asyncio
 import contextlib
 import json
 import sys
-from collections.abc import AsyncIterator, Callable
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import partial
 from typing import Any
 from unittest.mock import patch
 
@@ -80,6 +82,19 @@ class Steps:
     async def stop_audit(self, _: None) -> int:
         """Stop the audit's readers, whose timers would make the number of readings vary. Return the number of tasks."""
         return sum(task.cancel() for task in asyncio.all_tasks() if task.get_name().startswith("audit-"))
+
+    async def time_readers(self, _: None) -> dict[str, float]:
+        """Run each reader of the host as for an admin's request, which uses no cache, and return its CPU time in milliseconds."""
+        host = self._node.host
+        readers: dict[str, Callable[[], Awaitable[object]]] = {"users of the maps": host._storage_loop.refresh_users}
+        readers |= {loop.job.name: partial(loop.job.read, True) for loop in host._readers._loops}
+        readers["health poll"] = partial(self.poll, None)
+        milliseconds = {}
+        for name, read in readers.items():
+            began = time.process_time()
+            await read()
+            milliseconds[name] = 1000 * (time.process_time() - began)
+        return milliseconds
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.closing(writer):

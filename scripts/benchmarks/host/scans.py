@@ -1,0 +1,88 @@
+"""Scan benchmark: the CPU time of each of an agent's readers, on a synthetic host and on one of ten times the size.
+
+The smaller host has the size of the `host` benchmark's guests. Its /sys and /proc are regular files, and it has no LVM.
+"""
+
+from pathlib import Path
+
+from apply.simulated.lun_file import parse_luns
+from apply.simulated.tree.path_devices import path_device_entries
+from scripts.benchmarks.host.large_guest import FILES_PER_PROCESS, LUNS, OTHER_PROCESSES
+from scripts.benchmarks.load.fabric_cluster import Scenario, lun_file
+from scripts.benchmarks.support.steps import step, stepped_node, stop_audit
+from scripts.benchmarks.support.table import ResultRow
+from scripts.cluster.nodes import Node, wait_for
+
+FACTOR = 10
+SHOWN_MS = 2.0
+"""Readers that are faster than this on the larger host share one row."""
+_FIRST_OTHER_PID = 100_000
+
+
+def measure(quick: bool) -> list[ResultRow]:
+    """Measure both sizes. The limit of each row is the smaller host."""
+    return _rows(LUNS, 3 if quick else 9)
+
+
+def attempt() -> list[ResultRow]:
+    """Run one round with 1 and 10 LUNs, as a smoke test."""
+    return _rows(1, 1)
+
+
+def _rows(luns: int, rounds: int) -> list[ResultRow]:
+    small, large = _time_readers(luns, rounds), _time_readers(FACTOR * luns, rounds)
+    slowest_first = sorted(large[0], key=lambda name: -min(times[name] for times in large))
+    shown = [name for name in slowest_first if min(times[name] for times in large) >= SHOWN_MS]
+    others = slowest_first[len(shown) :]
+
+    def row(title: str, names: list[str]) -> ResultRow:
+        values, limit = (tuple(sum(times[name] for name in names) for times in size) for size in (large, small))
+        return ResultRow(f"scans, {FACTOR * luns} against {luns} LUNs: {title}", "ms", values, limit=limit)
+
+    return [*(row(name, [name]) for name in shown), row(f"{len(others)} other readers", others)]
+
+
+def _time_readers(luns: int, rounds: int) -> list[dict[str, float]]:
+    """Return each round's milliseconds by reader."""
+    with stepped_node(lun_file(Scenario(1, luns, guests_per_lun=2)), luns) as node:
+        stop_audit(node)
+        root = node.host_socket.with_name(f"{node.host_socket.name}.host")
+        _add_paths(root, node)
+        _add_processes(root, OTHER_PROCESSES * luns // LUNS)
+
+        def sees_all_guests() -> bool:
+            step(node, "time_readers")
+            return len(node.get("/v1/guests")["guests"]) == 2 * luns
+
+        wait_for("the agent sees all guests", sees_all_guests, 120)
+        return [step(node, "time_readers") for _ in range(rounds)]
+
+
+def _add_paths(root: Path, node: Node) -> None:
+    """Add the path devices below the maps, which the simulated host leaves out."""
+    maps = {file.read_text().strip(): file.parent.parent for file in root.glob("sys/block/dm-*/dm/uuid")}
+    for lun in parse_luns(node.luns.read_bytes(), node.luns):
+        entries, holder = path_device_entries(lun), maps[f"mpath-{lun.wwid}"]
+        for path in lun.paths:
+            entries[f"sys/block/{path.dev}/holders/{holder.name}"] = holder
+            entries[f"sys/block/{holder.name}/slaves/{path.dev}"] = root / "sys/block" / path.dev
+        for name, content in entries.items():
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
+            (root / name).unlink(missing_ok=True)
+            if isinstance(content, Path):
+                (root / name).symlink_to(content)
+            else:
+                (root / name).write_text(content)
+
+
+def _add_processes(root: Path, count: int) -> None:
+    """Add processes that use no disk, and give all processes their open files and one mount namespace."""
+    for pid in range(_FIRST_OTHER_PID, _FIRST_OTHER_PID + count):
+        (root / f"proc/{pid}/fd").mkdir(parents=True)
+    for process in root.glob("proc/[0-9]*"):
+        (process / "ns").mkdir()
+        (process / "ns/mnt").symlink_to("mnt:[1]")
+        (process / "root").symlink_to("/")
+        (process / "mountinfo").write_text("1 1 8:0 / / rw - ext4 /dev/root rw\n")
+        for descriptor in range(100, 100 + FILES_PER_PROCESS):
+            (process / f"fd/{descriptor}").symlink_to(f"socket:[{descriptor}]")
