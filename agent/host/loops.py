@@ -138,6 +138,7 @@ class Host:
             proxmox_dir=settings.proxmox_dir,
             storage_cfg=settings.storage_cfg,
         )
+        users = self._storage_loop.users
         self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
         self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
         self._proxmox: ProxmoxMonitor | None = None
@@ -153,7 +154,7 @@ class Host:
         self._direct_disks: DirectDiskReader | None = None
         self._has_no_devices = False
         if (root := access.polled_root) is not None:
-            scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path))
+            scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path, users.open_files, users.devices))
             names = (
                 GuestNames(settings.proxmox_dir, HostProgramRunner(), time.monotonic, self._state.poll.set)
                 if settings.proxmox_dir
@@ -161,7 +162,9 @@ class Host:
             )
             self._direct_disks = DirectDiskReader(scan, multipath.poll_interval_ms / 1000, self._state.poll.set, names=names)
         snapshot = SharedSnapshot(partial(access.daemon_control, reply_cache))
-        audit_host = AuditHost(name, settings, access, view, records, snapshot, trial=lambda: canary_token(view.config, name))
+        audit_host = AuditHost(
+            name, settings, access, view, records, snapshot, trial=lambda: canary_token(view.config, name), devices=users.devices
+        )
         self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in readers]
         self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
         initiators = DuplicateIqnCheck(name, view) if access.has_tools else None
@@ -222,6 +225,11 @@ class Host:
         if self._proxmox is not None:
             jobs += self._proxmox.jobs
         return jobs
+
+    async def _refresh_readers(self, for_trial: bool) -> None:
+        """Run the slow readers for a request. They must not see a fact that was read before it."""
+        self._storage_loop.users.devices.expire()
+        await self._readers.refresh(for_trial=for_trial)
 
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information and the reasons of down paths."""
@@ -317,7 +325,7 @@ class Host:
             if self._proxmox is not None:
                 await self._proxmox.load()
             await self.tasks.load()
-            scans = (lambda _: self._storage_loop.refresh_users(), lambda for_trial: self._readers.refresh(for_trial=for_trial))
+            scans = (lambda _: self._storage_loop.refresh_users(), self._refresh_readers)
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._readers.run(self._state.polled), name="readers")
                 group.create_task(self._poll_loop.link_ages.serve_requests(scans, self._state.poll.set), name="poll-requests")

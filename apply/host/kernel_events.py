@@ -56,7 +56,7 @@ def is_relevant_event(event: KernelEvent) -> bool:
 def drain_events(monitor: KernelMonitor, on_device: Callable[[str | None], None] = lambda _name: None) -> bool:
     """Read up to `EVENT_BATCH_SIZE` pending events, and return whether any is relevant. Lost events count as relevant.
 
-    `on_device` gets the device name of each relevant event, or None if events were lost. Raise OSError for any other socket error.
+    `on_device` gets the device name of each event, relevant or not, or None if events were lost. Raise OSError for any other socket error.
     """
     relevant = False
     for _ in range(EVENT_BATCH_SIZE):
@@ -71,9 +71,8 @@ def drain_events(monitor: KernelMonitor, on_device: Callable[[str | None], None]
             return True
         if event is None:
             break
-        if is_relevant_event(event):
-            on_device(event.sys_name)
-            relevant = True
+        on_device(event.sys_name)
+        relevant = relevant or is_relevant_event(event)
     return relevant
 
 

@@ -22,6 +22,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from apply.host.sysfs import read_or_empty
+from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, UseKind, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory
 
@@ -57,14 +58,19 @@ class HostUsage:
     unread: tuple[str, ...] = ()
     """The sources that could not be read. If there are any, no map is known to be unused."""
 
+    @property
+    def all_devices(self) -> list[BlockDevice]:
+        """The `devices` and those in `stacked`. A volume that spans several LUNs is repeated."""
+        return [*self.devices, *(device for above in self.stacked.values() for device in above)]
+
     def wwids_by_device_number(self) -> dict[str, str]:
         """Return the WWID of each map and partition, by device number."""
         return {device.number: device.wwid for device in self.devices}
 
 
-def scan_usage(root: Path = Path("/")) -> HostUsage:
+def scan_usage(root: Path = Path("/"), cache: DeviceCache | None = None) -> HostUsage:
     """Scan the host whose /sys and /proc are below `root`. It visits no process, so the caller must also check the open counts."""
-    inventory = Inventory(root)
+    inventory = Inventory(root, cache)
     mapper_devices = inventory.mapper_devices()
     maps = tuple(device for device in mapper_devices if device.wwid)
     by_wwid: dict[str, list[BlockDevice]] = {}
@@ -92,11 +98,12 @@ def _active_volumes(inventory: Inventory) -> tuple[dict[str, tuple[str, ...]], d
     """Return `HostUsage.active` and `HostUsage.direct`."""
     active: dict[str, tuple[str, ...]] = {}
     direct: dict[str, frozenset[tuple[str, str]]] = {}
+    kinds: dict[str, tuple[str, str]] = {}
     for device in inventory.mapper_devices():
         if match := _LV_UUID.fullmatch(device.uuid):
             name = (device.volume,) if match["layer"] in _VOLUME_SUFFIXES else ()
             active[match["group"]] = (*active.get(match["group"], ()), *name)
-            direct[match["group"]] = direct.get(match["group"], frozenset()).union(_disks_below(device, inventory))
+            direct[match["group"]] = direct.get(match["group"], frozenset()).union(_disks_below(device, inventory, kinds))
     return active, direct
 
 
@@ -133,12 +140,17 @@ def holder_text(holder: BlockDevice) -> str:
     return f"pv:{vg_in_dm_name(holder.name)}" if holder.uuid.startswith("LVM-") else f"dm:{holder.name or holder.kernel}"
 
 
-def _disks_below(device: BlockDevice, inventory: Inventory) -> list[tuple[str, str]]:
-    """Return the name and WWID of each disk directly below a logical volume. These are single paths if their LUN should have a map."""
+def _disks_below(device: BlockDevice, inventory: Inventory, kinds: dict[str, tuple[str, str]]) -> list[tuple[str, str]]:
+    """Return the name and WWID of each disk directly below a logical volume. These are single paths if their LUN should have a map.
+
+    `kinds` collects the results of `classify_device` in one scan, because many volumes share a disk.
+    """
     root = inventory.root
     disks = [name for name in inventory.below(device.kernel) if not name.startswith("dm-")]
-    kinds = ((name, classify_device(read_or_empty(root / device.directory / "slaves" / name / "dev"), root)) for name in disks)
-    return [(name, wwid) for name, (kind, wwid) in kinds if kind == "path"]
+    for name in disks:
+        if name not in kinds and (number := read_or_empty(root / device.directory / "slaves" / name / "dev")):
+            kinds[name] = classify_device(number, root)
+    return [(name, kinds[name][1]) for name in disks if name in kinds and kinds[name][0] == "path"]
 
 
 def _wwid_of_disk(disk: Path) -> str:

@@ -200,7 +200,7 @@ class MultipathSettings:
         "auto",
         OneOf("auto", "off"),
         "Whether udev is triggered for the paths of a LUN that was added to the allow-list,",
-        "and whether kernel events trigger an immediate poll.",
+        "and whether kernel events trigger an immediate poll. Without events, each poll reads all devices.",
     )
     storage_tools: str = _setting(
         "auto",

@@ -93,6 +93,10 @@ class UsageSource(Protocol):
 
     def request_scan(self) -> None: ...
 
+    def on_device(self, kernel: str | None) -> None: ...
+
+    def on_listening(self, is_listening: bool) -> None: ...
+
 
 class PollLoop:
     """Loop that polls the host at a fixed interval, and immediately when woken."""
@@ -185,7 +189,18 @@ class PollLoop:
         self._check_notes = check_notes
         self._uevents: UeventWatcher | None = None
         if state.settings.udev == "auto":
-            self._uevents = UeventWatcher(state.poll.set, lambda: self._last_duration, on_device=self._wrong_disks.expire)
+            self._uevents = UeventWatcher(
+                state.poll.set, lambda: self._last_duration, on_device=self._on_device, on_listening=self._on_listening
+            )
+
+    def _on_device(self, kernel: str | None) -> None:
+        self._wrong_disks.expire(kernel)
+        if self._usage is not None:
+            self._usage.on_device(kernel)
+
+    def _on_listening(self, is_listening: bool) -> None:
+        if self._usage is not None:
+            self._usage.on_listening(is_listening)
 
     def on_change(self, change: Publish) -> None:
         """Track new incarnations of peers, and poll immediately if a peer needs another format, its baselines or a new poll."""

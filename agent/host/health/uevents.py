@@ -36,7 +36,7 @@ class UeventWatcher:
     """Listener that calls `on_event()` for kernel uevents. `note` explains why it is not working, and is otherwise empty.
 
     `poll_duration()` returns the seconds that the last poll took. `retry` is the initial retry delay. `on_device` is passed
-    to `drain_events`.
+    to `drain_events`. `on_listening` is called when events begin and cease to arrive.
     """
 
     def __init__(
@@ -45,12 +45,14 @@ class UeventWatcher:
         poll_duration: Callable[[], float] = lambda: 0.0,
         *,
         on_device: Callable[[str | None], None] = lambda _name: None,
+        on_listening: Callable[[bool], None] = lambda _is_listening: None,
         monitor_factory: Callable[[], KernelMonitor] = open_monitor,
         retry: float = UEVENT_RETRY_SECONDS,
     ) -> None:
         self.note = ""
         self._on_event = on_event
         self._on_device = on_device
+        self._on_listening = on_listening
         self._poll_duration = poll_duration
         self._debouncer = Debouncer(0.0, self._poll)
         self._needs_trailing_poll = False
@@ -108,10 +110,12 @@ class UeventWatcher:
 
         fd = monitor.fileno()
         loop.add_reader(fd, readable)
+        self._on_listening(True)
         self._set_note("")
         try:
             return f"kernel events can no longer be received: {await failed}"
         finally:
+            self._on_listening(False)
             loop.remove_reader(fd)
 
     def _set_note(self, note: str) -> None:

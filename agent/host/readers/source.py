@@ -9,6 +9,7 @@ from agent.cluster.view.reported_cells import ReportedCells
 from agent.host.access import HostAccess
 from apply.cells.audit.facts import Facts
 from apply.multipathd.topology import DaemonSnapshot
+from apply.volumes.inventory.device_cache import DeviceCache
 from store.kv import Records
 
 READ_INTERVAL_SECONDS = 300.0
@@ -30,6 +31,8 @@ class AuditHost(NamedTuple):
     """Whether this is the single reading of `pathmesh audit --local`."""
     trial: Callable[[], str] = str
     """Returns the token of the trial in which this node is a canary, or an empty string."""
+    devices: DeviceCache | None = None
+    """The cache for an `Inventory` that visits all devices. It is emptied before a requested reading."""
 
 
 def root_of(host: AuditHost) -> Path:

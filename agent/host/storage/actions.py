@@ -26,6 +26,7 @@ from apply.tasks.writes.users import check_users
 from apply.volumes.checks import base_wwid, check_device, resolve_logical_volumes, resolve_volumes, usable_storage
 from apply.volumes.lv_activate_checks import check_activation
 from apply.volumes.lvm import Lvm
+from apply.volumes.usage import scan_usage
 from apply.volumes.vg_health import single_paths
 from apply.volumes.vg_report import LvmReport
 from store.codes.finding_json import NoticeJson
@@ -126,7 +127,7 @@ class StorageActions:
         if not names and not everything:
             await self._check_exclusive(storage, model, group)
         lvm = self._checked_lvm()
-        self._check_group(storage, model, await lvm.report())
+        await self._check_group(storage, model, await lvm.report())
         if names and (unknown := sorted({*names} - await lvm.volumes(group))):
             message = f"volume group {group} has no volume {abbreviate_list(unknown, _MAX_LISTED)}"
             raise UsageError(message, code="no-such-volume", hint=f"Run `{shell_command('lvs', group)}` to list its volumes")
@@ -344,14 +345,15 @@ class StorageActions:
             command = shell_command("pathmesh", "storage", "status", storage.id)
             raise UsageError(message, code="vg-exists", hint=f"Check `{command}`, or choose another `vgname`")
 
-    def _check_group(self, storage: Storage, model: Model, report: LvmReport) -> None:
+    async def _check_group(self, storage: Storage, model: Model, report: LvmReport) -> None:
         """Verify that the group can be activated: it is unique, complete and on maps, and each map leads to a single disk."""
         remote_luns = {node: group.on for node, group in remote_volume_groups(self._view, self._name, storage.id).items()}
         group, members = check_activation(storage, model, report, self._loop.maps.readable, remote_luns)
         if self._loop.is_stale:
             message = f"the status of the volumes in {group.name} is out of date, because a device scan has failed or is hanging"
             raise UnavailableError(message, code=STORAGES_NOT_LOOKED_AT)
-        if active := single_paths(self._loop.usage.direct, group, model):
+        usage = await run_in_thread(scan_usage, self._root)
+        if active := single_paths(usage.direct, group, model):
             message = f"volumes of {group.name} are active on a single path: {', '.join(active[:_MAX_LISTED])}"
             command = shell_command("pathmesh", "storage", "deactivate", storage.id)
             hint = f"Stop the processes that use them, run `{command}`, then activate the storage again"

@@ -1,67 +1,105 @@
-"""Tracking of processes that hold a map open, beyond its known holders, mounts and swap areas.
+"""Tracking of processes that hold a map or a device above it open, beyond its known holders, mounts and swap areas.
 
-An unexplained open count matters only if two consecutive polls see it, because tools that probe a device open it briefly.
+An unexplained open count matters only if two consecutive polls see it, because tools that probe a device open it briefly. Between
+two polls, only a guest's process counts as a new user.
 """
 
-from collections.abc import Collection, Mapping
-from pathlib import Path
+from collections.abc import Mapping
 
 from apply.volumes.inventory.model import Process
-from apply.volumes.inventory.reader import Inventory
+from apply.volumes.inventory.open_files import OpenFileScanner
 from apply.volumes.usage import HostUsage
 from store.threads import run_in_thread
 
-OPENER_SCAN_POLLS = 30
-"""The number of polls between scans of all processes' open files, which are expensive. A changed count also triggers a scan."""
+_Openers = dict[str, tuple[Process, ...]]
 
 
 class OpenerTracker:
-    """Tracker of the processes that have maps open. `root` contains the host's /proc."""
+    """Tracker of the processes that have the devices of LUNs open. All mappings are keyed by device number."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, open_files: OpenFileScanner) -> None:
         self.openers: Mapping[str, tuple[Process, ...]] = {}
-        """The processes by device number, or none if the opener is no process. An entry is retained while its device cannot be counted."""
+        """The processes of each device, or none if the opener is no process. An entry is retained while its device cannot be counted."""
         self.counted: frozenset[str] = frozenset()
         """The devices whose open state is known.
 
         They were counted in the last two polls, and their count is either explained or was unexplained in both.
         """
-        self._root = root
+        self._open_files = open_files
+        self._uuids: Mapping[str, str] = {}
         self._previously_measured: frozenset[str] = frozenset()
         self._unexplained: Mapping[str, int] = {}
-        self._scan_inputs: tuple[Mapping[str, int], frozenset[int]] = ({}, frozenset())
-        self._polls_since_scan = 0
+        self._scanned_counts: Mapping[str, int] = {}
+        self._scanned_pids: frozenset[int] = frozenset()
+        """The unexplained counts and the agent's probes at the last scan of the processes."""
 
     @property
     def uses(self) -> dict[str, tuple[str, ...]]:
-        """The `open:<program>` uses by device number."""
+        """The `open:<program>` uses of each device."""
         return {number: tuple(f"open:{p.program}" for p in processes) or ("open:process",) for number, processes in self.openers.items()}
 
-    async def update(self, usage: HostUsage, counts: Mapping[str, int], own_pids: frozenset[int] = frozenset()) -> None:
-        """Record the open count of each device, by device number. A device that is absent from `counts` could not be counted.
+    def follow_devices(self, usage: HostUsage) -> None:
+        """Forget the devices that are gone. The kernel gives their numbers to the next new devices."""
+        before, self._uuids = self._uuids, {device.number: device.uuid for device in usage.all_devices}
+        if before == self._uuids:
+            return
+        remaining = {number for number, _ in before.items() & self._uuids.items()}
+        self.openers = {number: processes for number, processes in self.openers.items() if number in remaining}
+        self._unexplained = {number: count for number, count in self._unexplained.items() if number in remaining}
+        self._scanned_counts = {number: count for number, count in self._scanned_counts.items() if number in remaining}
+        self.counted &= remaining
+        self._previously_measured &= remaining
+
+    async def update(
+        self, usage: HostUsage, counts: Mapping[str, int], own_pids: frozenset[int] = frozenset(), *, fresh: bool = False
+    ) -> None:
+        """Record the open counts of a poll. A device that is absent from `counts` could not be counted.
 
         `own_pids` are the agent's probing processes that have not exited. If no other process has a device open, its user is unknown.
+        With `fresh`, the processes are scanned even if no count has changed.
         """
-        numbers = usage.wwids_by_device_number().keys()
-        measured = frozenset(numbers & counts.keys())
-        unexplained = {number: counts[number] for number in measured if counts[number] > usage.explained.get(number, 0)}
+        measured, unexplained = self._measure(usage, counts)
         persistent = {number: count for number, count in unexplained.items() if number in self._unexplained}
-        retained = {number: processes for number, processes in self.openers.items() if number in numbers - measured}
-        before = {number: count for number, count in self._unexplained.items() if number in numbers - measured}
+        retained = {number: processes for number, processes in self.openers.items() if number not in measured}
+        before = {number: count for number, count in self._unexplained.items() if number not in measured}
         newly_open = unexplained.keys() - persistent.keys()
-        self.counted = (self._previously_measured & measured) - newly_open
+        counted = (self._previously_measured & measured) - newly_open
         self._previously_measured, self._unexplained = measured, before | unexplained
-        self._polls_since_scan += 1
-        if (persistent, own_pids) != self._scan_inputs or self._polls_since_scan >= OPENER_SCAN_POLLS:
-            programs = await run_in_thread(find_openers, persistent.keys(), self._root, own_pids)
-            self._scan_inputs, self._polls_since_scan = (persistent, own_pids), 0
-            self.openers = retained | {number: processes for number, processes in programs.items() if processes or not own_pids}
-        else:
-            self.openers = retained | {number: processes for number, processes in self.openers.items() if number in persistent}
-        self.counted -= persistent.keys() - self.openers.keys()
+        found = await self._find_openers(persistent, own_pids, fresh=fresh)
+        self.openers = retained | {number: processes for number, processes in found.items() if processes or not own_pids}
+        self.counted = counted - (persistent.keys() - self.openers.keys())
 
+    async def update_guests(self, usage: HostUsage, counts: Mapping[str, int], own_pids: frozenset[int] = frozenset()) -> None:
+        """Record the guests that have started or stopped since the last poll. This does not count as a poll."""
+        measured, unexplained = self._measure(usage, counts)
+        openers = {number: processes for number, processes in self.openers.items() if number in unexplained or number not in measured}
+        guests = {}
+        for number, processes in (await self._find_openers(unexplained, own_pids, fresh=True)).items():
+            if any(process.guest is not None for process in processes):
+                guests[number] = unexplained[number]
+                openers[number] = tuple(process for process in processes if not process.is_probe)
+        self.openers, self._unexplained = openers, {**self._unexplained, **guests}
+        self.counted = self.counted.union(guests)
+        self._previously_measured = self._previously_measured.union(guests)
 
-def find_openers(numbers: Collection[str], root: Path, own_pids: Collection[int]) -> dict[str, tuple[Process, ...]]:
-    """Return the processes that have each device open, apart from the agent's probes. This call blocks."""
-    processes = Inventory(root).processes
-    return {number: tuple(process for process in processes.openers(number) if process.pid not in own_pids) for number in numbers}
+    def _measure(self, usage: HostUsage, counts: Mapping[str, int]) -> tuple[frozenset[str], dict[str, int]]:
+        """Return the devices that have a count, and the counts that the kernel's uses do not explain."""
+        self.follow_devices(usage)
+        measured = frozenset(self._uuids.keys() & counts.keys())
+        return measured, {number: counts[number] for number in measured if counts[number] > usage.explained.get(number, 0)}
+
+    async def _find_openers(self, counts: Mapping[str, int], own_pids: frozenset[int], *, fresh: bool) -> _Openers:
+        """Return the processes that have each of these devices open, apart from the agent's probes."""
+        is_unchanged = counts.items() <= self._scanned_counts.items() and own_pids == self._scanned_pids
+        found = await self._read(counts, own_pids, fresh=False) if is_unchanged and not fresh else None
+        # The shared result may be from another moment than the counts, so only a new scan may change the openers.
+        if found is None or any(processes != self.openers.get(number, ()) for number, processes in found.items()):
+            found = await self._read(counts, own_pids, fresh=True)
+        self._scanned_counts, self._scanned_pids = counts, own_pids
+        return found
+
+    async def _read(self, counts: Mapping[str, int], own_pids: frozenset[int], *, fresh: bool) -> _Openers:
+        if not counts:
+            return {}
+        openers = (await run_in_thread(lambda: self._open_files.read(fresh=fresh))).openers
+        return {number: tuple(process for process in openers.get(number, ()) if process.pid not in own_pids) for number in counts}

@@ -1,6 +1,7 @@
 """The loop that polls the users of this host's maps: volume groups, mounts and iSCSI sessions.
 
-Kernel files and device-mapper are read in every poll. LVM is queried less often (see `agent.host.storage.lvm_cache`).
+The kernel is read in every poll, after events and after path failures (see `agent.host.storage.users`). LVM is queried less often (see
+`agent.host.storage.lvm_cache`), and never directly after an event, because its probes could make the next step of a detach fail.
 """
 
 import asyncio
@@ -14,16 +15,15 @@ from typing import Any
 import msgspec
 import structlog
 
-from agent.base.debounce import wait_for_event
+from agent.base.debounce import Debouncer, wait_for_event
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.queries.remote_usage import remote_volume_groups
 from agent.host.shared_state import HostState
 from agent.host.storage.guests.names import GuestNames
-from agent.host.storage.guests.tracker import GuestTracker
 from agent.host.storage.iscsi_logins import DiscoveryCredentials, IscsiLogins, SessionKey, login_targets
 from agent.host.storage.lvm_cache import LvmCache, MapSummary
-from agent.host.storage.open_counts import OpenerTracker
+from agent.host.storage.users import UserScanner
 from apply.cells.guests import Guests
 from apply.cells.multipath_map import with_uses
 from apply.cells.storage import DiscoveredVolumeGroups, StorageDetail
@@ -39,17 +39,18 @@ from apply.tasks.storage_lock import read_storage_lock
 from apply.volumes import chap_file
 from apply.volumes.direct.scan import PROBE_SECONDS
 from apply.volumes.lvm import Lvm
-from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage, with_groups
+from apply.volumes.usage import HostUsage, with_groups
 from apply.volumes.vg_health import LvmState, group_cell, groups_by_lun, groups_for_inference
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
-from store.errors import PathmeshError, UnavailableError
+from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, changed_by_identity, content_hash, mark_unknown
 from store.limits import limit
 from store.threads import run_in_thread
 
-OPEN_COUNT_TIMEOUT_SECONDS = 10.0
-OWN_READERS_WAIT_SECONDS = 2.0
-"""How long a poll waits for the agent's own programs to close devices before it reads the open counts."""
+CHANGE_DELAY_SECONDS = 0.2
+"""The delay between an event or a path failure and the scan, so that the health poll and its report come first."""
+CHANGE_PAUSE_FACTOR = 20
+"""The pause after such a scan as a multiple of its duration, up to the poll interval. It bounds the cost of a storm of events."""
 STORAGE_STALE_SECONDS = 90.0
 """How long after its start a poll's result is valid, but at least three intervals. A poll may have to wait for LVM."""
 
@@ -95,8 +96,6 @@ class StorageLoop:
         self._simulated = simulated_root is not None
         self._monotonic = monotonic
         self._wall = wall
-        self.usage = HostUsage()
-        """The users of the maps at the last poll."""
         read_lock = partial(read_storage_lock, HostProgramRunner(), root, storage_cfg)
         self._lvm_cache = LvmCache(self.lvm, read_lock) if self.lvm is not None else None
         self.maps = MapSummary()
@@ -107,15 +106,14 @@ class StorageLoop:
         self._detail_cache: dict[str, tuple[object, object, dict[str, Any]]] = {}
         """By WWID: a detail, its uses, and the combined detail. The combined object is reused while both inputs are unchanged."""
         self._uses: dict[str, tuple[str, ...]] = {}
-        self._kernel_uses: tuple[dict[str, tuple[str, ...]], set[str]] = ({}, set())
         self._lvm_uses: tuple[Mapping[str, Collection[str]], Mapping[str, Collection[str]]] = ({}, {})
         """The volume groups and their copies, by WWID."""
-        self._scan_lock = asyncio.Lock()
         self._map_usage = MapUsage()
         self._scan_requested_at = -math.inf
-        self._openers = OpenerTracker(self._root)
         names = GuestNames(proxmox_dir, HostProgramRunner(), monotonic, self.wake) if proxmox_dir is not None else None
-        self._guest_tracker = GuestTracker(self._root, names)
+        self.users = UserScanner(self._root, programs, names, self._interval, monotonic)
+        self._changes = Debouncer(CHANGE_DELAY_SECONDS)
+        self._has_path_failed = False
         self._guests: Mapping[str, Guests] = {}
         self._created_at = monotonic()
         self._polled_at = -math.inf
@@ -135,20 +133,40 @@ class StorageLoop:
         self._state.storages.set()
 
     def request_scan(self) -> None:
-        """Poll immediately, and trigger a health poll afterwards even if the result is unchanged."""
+        """Poll all devices immediately, and trigger a health poll afterwards even if the result is unchanged."""
+        self.users.devices.expire()
         self._scan_requested_at = self._monotonic()
         self._state.storages.set()
 
+    def on_listening(self, is_listening: bool) -> None:
+        """Record whether this machine's kernel events arrive. They say nothing about a simulated host."""
+        self.users.devices.set_listening(is_listening and not self._simulated)
+
+    def on_device(self, kernel: str | None) -> None:
+        """Schedule the reading of a device that has had an event, or of all devices if events were lost."""
+        self.users.devices.expire(kernel)
+        if self.users.devices.is_listening and (kernel is None or kernel.startswith("dm-")):
+            self._changes.trigger()
+
     async def refresh_users(self) -> None:
         """Scan and publish the users of all maps now, even if a poll is waiting for LVM. A failure is raised."""
-        before = self._kernel_uses[0]
-        if not await self._scan_users():
+        if not self._can_scan:
             return
-        uses, uncertain = self._kernel_uses
-        if uncertain or uses != before:  # a second scan distinguishes a new user from a probe
+        before = self.users.uses
+        await self.users.poll(full=True)
+        if self.users.uncertain or self.users.uses != before:  # a second scan distinguishes a new user from a probe
             await asyncio.sleep(PROBE_SECONDS)
-            await self._scan_users()
+            await self.users.poll()
         self._publish(self._cells, self._polled_at)
+
+    @property
+    def _can_scan(self) -> bool:
+        return (self._programs is not None or self._simulated) and self.users.shows_users
+
+    @property
+    def usage(self) -> HostUsage:
+        """The users of the maps at the last scan."""
+        return self.users.usage
 
     @property
     def uses(self) -> Mapping[str, tuple[str, ...]]:
@@ -186,6 +204,9 @@ class StorageLoop:
         fresh = changed_by_identity(self._polled, maps) if before.polled and self._annotation_inputs == inputs else None
         if fresh is None or not before.is_unchanged_by(fresh):
             self.maps = before.updated([cell for cell in maps if cell.kind == MULTIPATH_MAP])
+        if any(self._has_lost_path(cell) for cell in (maps if fresh is None else fresh)):
+            self._has_path_failed = True
+            self._changes.trigger()
         annotated = {cell.key: self._with_uses(cell, is_current) for cell in (maps if fresh is None else fresh)}
         self._annotated = annotated if fresh is None else self._annotated | annotated
         self._polled, self._annotation_inputs = tuple(maps), inputs
@@ -198,22 +219,45 @@ class StorageLoop:
         if self._programs is None and not self._simulated:
             return
         try:
-            while True:
-                self._state.storages.clear()
-                try:
-                    if self._programs is not None and self._lvm_cache is not None:
-                        await self._poll(self._programs, self._lvm_cache)
-                    else:
-                        await self._poll_simulated_host()
-                except Exception as error:  # the loop must survive whatever the host's files contain
-                    log.error("failed to poll storages", why=str(error), exc_info=not isinstance(error, PathmeshError))
-                await wait_for_event(self._state.storages, self._interval)
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._poll_forever(), name="storage-polls")
+                group.create_task(self._follow_changes(), name="device-changes")
         finally:
-            await self._guest_tracker.stop()
+            await self.users.stop()
             await self._logins.stop()
             await self._discoveries.stop()
 
     # -- polling ------------------------------------------------------------------------------------------------------
+
+    async def _poll_forever(self) -> None:
+        while True:
+            self._state.storages.clear()
+            try:
+                if self._programs is not None and self._lvm_cache is not None:
+                    await self._poll(self._programs, self._lvm_cache)
+                else:
+                    await self._poll_simulated_host()
+            except Exception as error:  # the loop must survive whatever the host's files contain
+                log.error("failed to poll storages", why=str(error), exc_info=not isinstance(error, PathmeshError))
+            await wait_for_event(self._state.storages, self._interval)
+
+    async def _follow_changes(self) -> None:
+        """Scan after events and path failures, even while a poll waits for LVM. The result keeps the age of the last poll."""
+        while True:
+            await self._changes.wait()
+            started, has_path_failed, self._has_path_failed = self._monotonic(), self._has_path_failed, False
+            try:
+                if self._can_scan:
+                    await (self.users.scan_guests() if has_path_failed else self.users.scan_devices())
+                    self._publish(self._cells, self._polled_at)
+            except Exception as error:  # as above
+                log.error("failed to scan the users of maps", why=str(error), exc_info=not isinstance(error, PathmeshError))
+            self._changes.pause(min(CHANGE_PAUSE_FACTOR * (self._monotonic() - started), self._interval))
+
+    def _has_lost_path(self, cell: Cell) -> bool:
+        """Return whether a map has fewer usable paths than in the previous health poll."""
+        before = self._annotated.get(cell.key) if cell.kind == MULTIPATH_MAP else None
+        return before is not None and _usable_paths(cell) < _usable_paths(before)
 
     async def _poll(self, programs: ProgramRunner, lvm_cache: LvmCache) -> None:
         desired = await self._desired_config() if self._desired_config is not None else self._view.host_config
@@ -221,7 +265,7 @@ class StorageLoop:
         is_hold_unknown = desired is None and self._view.config.is_held(self._state.name)
         started, model = self._monotonic(), self._view.host_config.model
         local_storages = self._local_storages()
-        await self._scan_users()
+        await self.users.poll()
         lvm_storages = [storage for storage in local_storages if storage.type == Scope.LVM]
         lvm_cache.note_found_elsewhere(frozenset(storage.id for storage in lvm_storages if self._remote_luns(storage, lvm_cache.state)))
         await lvm_cache.refresh(self.usage, self.maps, lvm_storages, self._shared_groups(model, lvm_storages))
@@ -240,26 +284,9 @@ class StorageLoop:
     async def _poll_simulated_host(self) -> None:
         """Poll the users of a simulated host's maps, if it shows them. It has no LVM and no iSCSI."""
         started = self._monotonic()
-        if await self._scan_users():
+        if self.users.shows_users:
+            await self.users.poll()
             self._publish([], started)
-
-    async def _scan_users(self) -> bool:
-        """Read the users of all maps from the kernel. Return False if the host does not show them."""
-        async with self._scan_lock:
-            counts_file = self._root / "run" / "open-counts"
-            if self._programs is None and not (self._simulated and counts_file.exists()):
-                return False
-            usage = await run_in_thread(scan_usage, self._root)
-            if self._programs is None:
-                own_pids, counts = frozenset[int](), parse_open_counts(counts_file.read_text())
-            else:
-                own_pids = await self._programs.wait_for_readers(OWN_READERS_WAIT_SECONDS)
-                counts = await _open_counts(usage, self._programs)
-            await self._openers.update(usage, counts, own_pids)
-            await self._guest_tracker.update(usage, counts, self._openers, own_pids)
-            self.usage = usage
-            self._kernel_uses = self._with_openers(usage)
-            return True
 
     def _local_storages(self) -> list[Storage]:
         return [storage for storage in self._view.host_config.model.storages.values() if is_enabled_on(storage, self._state.name)]
@@ -288,21 +315,12 @@ class StorageLoop:
         self._lvm_uses = (groups, copies)
         self._publish(cells, started)
 
-    def _with_openers(self, usage: HostUsage) -> tuple[dict[str, tuple[str, ...]], set[str]]:
-        """Return the uses that the kernel shows by WWID, and the maps that may have further ones."""
-        uses, opened, uncertain = dict(usage.uses), self._openers.uses, set()
-        for device in usage.devices:
-            uses[device.wwid] += opened.get(device.number, ())
-            if usage.unread or device.number not in self._openers.counted:
-                uncertain.add(device.wwid)
-        return uses, uncertain
-
     def _publish(self, cells: list[Cell], started: float) -> None:
         """Store the latest uses and the cells of the poll that began at `started`. Trigger a health poll if they changed."""
-        kernel_uses, uncertain = self._kernel_uses
+        kernel_uses, uncertain = self.users.uses, self.users.uncertain
         uses = {wwid: map_uses for wwid, map_uses in with_groups(kernel_uses, *self._lvm_uses).items() if map_uses or wwid not in uncertain}
         changed = uses != self._uses or [*map(content_hash, cells)] != [*map(content_hash, self._cells)]
-        guests_changed, self._guests = self._guest_tracker.by_wwid != self._guests, self._guest_tracker.by_wwid
+        guests_changed, self._guests = self.users.guests != self._guests, self.users.guests
         if self._scan_requested_at > self._polled_at:
             self._state.poll.set()
         self._uses, self._cells, self._polled_at = uses, cells, started
@@ -338,12 +356,6 @@ class StorageLoop:
         return msgspec.structs.replace(cell, detail=cached[2])
 
 
-async def _open_counts(usage: HostUsage, programs: ProgramRunner) -> dict[str, int]:
-    """Return the open count of each device-mapper device by device number, or an empty dict if dmsetup fails."""
-    if not usage.devices:
-        return {}
-    try:
-        output = await programs.run(*OPEN_COUNTS_COMMAND, seconds=OPEN_COUNT_TIMEOUT_SECONDS)
-    except UnavailableError:
-        return {}
-    return {} if output.status else parse_open_counts(output.stdout)
+def _usable_paths(cell: Cell) -> int:
+    usable: int = cell.detail.get("paths", {}).get("usable", 0)
+    return usable

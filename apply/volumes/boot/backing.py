@@ -7,12 +7,11 @@ from typing import NamedTuple
 
 from apply.multipathd.topology import sanitize
 from apply.volumes.direct.disks import HostDisks, IdentifyPath
-from apply.volumes.inventory.model import BlockDevice
+from apply.volumes.inventory.model import BlockDevice, whole_disk
 from apply.volumes.inventory.reader import Inventory
 
 CLUSTER_FILE_SYSTEMS = frozenset({"gfs", "gfs2", "ocfs2", "lustre"})
 """The file systems on block devices that several hosts mount at once. systemd treats them as network file systems."""
-_PARTITION = re.compile(r"(sd[a-z]+)[0-9]+|((?:md[0-9]+|nvme[0-9]+n[0-9]+))p[0-9]+")
 _PLUGIN_MOUNT = re.compile(
     r"/(?:kubelet|kubernetes\.io|csi|docker/plugins|docker/volumes|docker-volumes|rexray|lib/nova/mnt|lib/lxc|storage-pools)/|^/(?:rhev|run)/"
 )
@@ -35,7 +34,7 @@ class Backings:
 
     def of(self, kernel: str) -> Backing:
         """Return the backing of the device with this kernel name. It has no LUN if the device is local or does not exist."""
-        luns, disks = set(), set()
+        luns, disks = set[str](), set[str]()
         for device in self._lowest(kernel):
             if device.is_map:
                 luns.add(sanitize(device.wwid))
@@ -88,9 +87,3 @@ class Backings:
             pending += below
             if not below:
                 yield device
-
-
-def whole_disk(kernel: str) -> str:
-    """Return the name of the disk that has a partition, or else the given name."""
-    match = _PARTITION.fullmatch(kernel)
-    return match[1] or match[2] if match else kernel

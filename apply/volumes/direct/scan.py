@@ -3,7 +3,6 @@
 Uses have the form that `apply.volumes.usage` defines, with the additional kind `md:<array>`.
 """
 
-import math
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -16,12 +15,12 @@ from apply.cells.direct_disks import DirectDisk, DirectDiskReport
 from apply.cells.guests import Guest, Guests
 from apply.multipathd.topology import sanitize
 from apply.volumes.direct.disks import Disk, HostDisks, IdentifyPath, Transport
-from apply.volumes.inventory.model import BlockDevice, Process, Use, UseKind, guests_on
+from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.inventory.model import BlockDevice, Use, UseKind, guests_on
+from apply.volumes.inventory.open_files import OpenFiles, OpenFileScanner
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.usage import bounded_uses, can_run_guests, holder_text
 
-OPENER_SCAN_SECONDS = 60.0
-"""The time between scans of all processes, which are expensive. A new disk or a changed result triggers one earlier."""
 PROBE_SECONDS = 0.5
 """A program that has closed a device again after this time was only probing it."""
 
@@ -41,50 +40,44 @@ class _Path(NamedTuple):
         return (*self.devices, *self.holders, *self.above)
 
 
-class _ProcessScan(NamedTuple):
-    """The result of one scan of all processes, by device number."""
-
-    openers: Mapping[str, Sequence[Process]] = {}
-    mounted: frozenset[str] = frozenset()
-    unread: tuple[str, ...] = ()
-
-    def programs(self) -> set[tuple[str, str]]:
-        """Return each device with each program that has it open."""
-        return {(number, process.program) for number, processes in self.openers.items() for process in processes}
-
-
 class DirectDiskScanner:
-    """Finds the path devices in use on the host whose /sys, /proc, /dev and /run are below `root`."""
+    """Finds the path devices in use on the host whose /sys, /proc, /dev and /run are below `root`.
+
+    An agent passes the `open_files` and the `devices` that its scans share.
+    """
 
     def __init__(
         self,
         root: Path,
         identify: IdentifyPath,
-        monotonic: Callable[[], float] = time.monotonic,
+        open_files: OpenFileScanner | None = None,
+        devices: DeviceCache | None = None,
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
         self._root = root
-        self._monotonic = monotonic
+        self._open_files = open_files or OpenFileScanner(root)
+        self._devices = devices
         self._sleep = sleep
         self._disks = HostDisks(root, identify)
-        self._processes = _ProcessScan()
+        self._processes = OpenFiles()
+        """The part of the last scan of all processes that concerns the paths."""
         self._scanned_numbers: frozenset[str] = frozenset()
-        self._processes_due = -math.inf
+        self._was_seen_twice = False
 
     def scan(self, mapped: Mapping[str, str], own_pids: Collection[int] = (), *, full: bool = False) -> DirectDiskReport:
         """Return the disks in use. Their guests are not yet sorted or bounded, and Proxmox VE's have no names. This call blocks.
 
         `mapped` has the WWID of each path that multipathd has in a map, and `own_pids` are the agent's probes. A `full` scan uses no
-        cached users.
+        cached devices or users.
         """
-        inventory = Inventory(self._root)
+        inventory = Inventory(self._root, None if full else self._devices)
         try:
             luns = self._san_luns(inventory, mapped)
         except OSError as error:
             return DirectDiskReport([], False, unread=[f"/sys/block ({error.strerror})"])
         numbers = frozenset(device.number for paths in luns for path in paths for device in path.stack)
-        if full or numbers != self._scanned_numbers or self._monotonic() >= self._processes_due:
-            self._update_processes(numbers, own_pids)
+        # Only a result that was seen twice is reused, so reusing it never prolongs a short use.
+        self._update_processes(numbers, own_pids, fresh=full or numbers != self._scanned_numbers or not self._was_seen_twice)
         disks = [disk for paths in luns for disk in self._used_disks(inventory, paths)]
         unread = sorted({*inventory.unread, *self._processes.unread})
         return DirectDiskReport(disks, not unread, unread=unread)
@@ -164,29 +157,29 @@ class DirectDiskScanner:
             complete = complete and (has_no_others or not can_run_guests(self._root))
         return Guests(tuple(guests), 0, complete)
 
-    def _update_processes(self, numbers: frozenset[str], own_pids: Collection[int]) -> None:
-        scan = self._scan_processes(numbers, own_pids)
-        if not scan.programs() <= self._processes.programs():
+    def _update_processes(self, numbers: frozenset[str], own_pids: Collection[int], *, fresh: bool) -> None:
+        scan = self._scan_processes(numbers, own_pids, fresh=fresh)
+        if not _programs(scan) <= _programs(self._processes):
             self._sleep(PROBE_SECONDS)
-            lasting = scan.programs() & self._scan_processes(numbers, own_pids).programs()
-            openers = {number: [p for p in processes if (number, p.program) in lasting] for number, processes in scan.openers.items()}
+            lasting = _programs(scan) & _programs(self._scan_processes(numbers, own_pids, fresh=True))
+            openers = {number: tuple(p for p in of_path if (number, p.program) in lasting) for number, of_path in scan.openers.items()}
             scan = scan._replace(openers=openers)
-        # Only a result that was seen twice is cached, so the cache never prolongs a short use.
-        self._processes_due = self._monotonic() + OPENER_SCAN_SECONDS if scan == self._processes else -math.inf
+        self._was_seen_twice = scan == self._processes
         self._processes, self._scanned_numbers = scan, numbers
 
-    def _scan_processes(self, numbers: frozenset[str], own_pids: Collection[int]) -> _ProcessScan:
+    def _scan_processes(self, numbers: frozenset[str], own_pids: Collection[int], *, fresh: bool) -> OpenFiles:
         if not numbers:
-            return _ProcessScan()
-        inventory = Inventory(self._root)
-        openers: dict[str, list[Process]] = {}
-        for number in numbers:
-            for process in inventory.processes.openers(number):
-                if not process.is_probe and process.pid not in own_pids:
-                    openers.setdefault(number, []).append(process)
-        # Each scan reads the agent's own mounts. If they were cached, they would appear as foreign mounts after an unmount.
-        foreign = (numbers & inventory.processes.mounted) - inventory.mounted
-        return _ProcessScan(openers, foreign, inventory.unread)
+            return OpenFiles()
+        scan, openers = self._open_files.read(fresh=fresh), {}
+        for number in numbers & scan.openers.keys():
+            if users := tuple(process for process in scan.openers[number] if not process.is_probe and process.pid not in own_pids):
+                openers[number] = users
+        return OpenFiles(openers, numbers & scan.mounted, scan.unread)
+
+
+def _programs(scan: OpenFiles) -> set[tuple[str, str]]:
+    """Return each device with each program that has it open."""
+    return {(number, process.program) for number, processes in scan.openers.items() for process in processes}
 
 
 def confirm_uses(disks: Collection[DirectDisk], previous: Collection[DirectDisk]) -> list[DirectDisk]:

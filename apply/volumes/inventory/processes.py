@@ -44,6 +44,11 @@ class Processes:
         # A probe such as blkid can end between the scan and the reading of its name. Without a name, it would count as a guest.
         return [process for process in found if process.name or not self._has_ended(process.pid)]
 
+    @property
+    def open_devices(self) -> Collection[str]:
+        """The numbers of the block devices that any process has open."""
+        return self._pids_by_device.keys()
+
     def file_users(self, places: Collection[str]) -> dict[str, set[Process]]:
         """Return the processes with open files below these mount points, by the innermost mount point."""
         users: dict[str, set[Process]] = {}

@@ -9,13 +9,14 @@ A device has three kinds of user:
 A device is unused only if all three are empty, and `unread` is empty afterwards.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.zfs_pools import imported_pools
 from apply.volumes.inventory.claims import kernel_claims
+from apply.volumes.inventory.device_cache import DeviceCache, DeviceFacts
 from apply.volumes.inventory.ext4 import Ext4Mounts
 from apply.volumes.inventory.files import KernelFiles, kernel_name
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind
@@ -33,10 +34,14 @@ class _FileSystem(NamedTuple):
 
 
 class Inventory:
-    """One scan of the host below `root`. Facts are read on first use and then cached, so create an instance per scan. All calls block."""
+    """One scan of the host below `root`. Facts are read on first use and then cached, so create an instance per scan. All calls block.
 
-    def __init__(self, root: Path) -> None:
+    A periodic scan passes the agent's `cache`, which is ignored if it belongs to another root, as on a simulated host.
+    """
+
+    def __init__(self, root: Path, cache: DeviceCache | None = None) -> None:
         self.root = root
+        self._cache = cache
         self._files = KernelFiles(root)
         self._devices: dict[str, BlockDevice] = {}
         self.processes = Processes(self._files)
@@ -52,7 +57,10 @@ class Inventory:
     def device(self, kernel: str) -> BlockDevice:
         """Return the device with this name in /sys/block."""
         if kernel not in self._devices:
-            self._devices[kernel] = self._read_device(kernel, f"sys/block/{kernel}")
+            facts = self._facts_of(kernel)
+            device = self._devices[kernel] = facts.device or self._read_device(kernel, f"sys/block/{kernel}")
+            if device.number and self._is_complete:
+                facts.device = device
         return self._devices[kernel]
 
     def mapper_devices(self) -> list[BlockDevice]:
@@ -69,7 +77,9 @@ class Inventory:
 
     def with_partitions(self, disk: str) -> list[BlockDevice]:
         """Return a disk followed by its partitions, or nothing if the disk does not exist."""
-        directory = f"sys/block/{disk}"
+        directory, facts = f"sys/block/{disk}", self._facts_of(disk)
+        if facts.partitions is not None:
+            return [self.device(disk), *facts.partitions]
         entries = self._files.names(directory)
         if not entries:
             return []
@@ -78,6 +88,8 @@ class Inventory:
         for device in devices:
             if not device.number and (self.root / device.directory).exists():
                 self._files.unread.add(f"/{device.directory}/dev (no device number)")
+        if self._is_complete:
+            facts.partitions = tuple(partitions)
         return devices
 
     def holders(self, device: BlockDevice) -> list[BlockDevice]:
@@ -95,14 +107,34 @@ class Inventory:
                     stacked.append(holder)
         return stacked
 
-    def below(self, kernel: str) -> list[str]:
+    def below(self, kernel: str) -> Sequence[str]:
         """Return the kernel names of the devices on which a device is stacked directly."""
-        return self._files.names(f"sys/block/{kernel}/slaves")
+        facts = self._facts_of(kernel)
+        below = self._files.names(f"sys/block/{kernel}/slaves") if facts.below is None else facts.below
+        if self._is_complete:
+            facts.below = below
+        return below
 
     def writes_and_reads(self, device: BlockDevice) -> tuple[int, int]:
         """Return the numbers of completed writes and reads (Documentation/block/stat.rst)."""
         fields = self._files.text(f"{device.directory}/stat").split()
         return (int(fields[4]), int(fields[0])) if len(fields) > 4 and (fields[0] + fields[4]).isdecimal() else (0, 0)
+
+    def _facts_of(self, kernel: str) -> DeviceFacts:
+        """Return a device's entry in the cache. Get it before reading a fact, so that an event in between discards the fact."""
+        cached = self._cached_facts
+        if cached is None:
+            return DeviceFacts()
+        return cached.get(kernel) or cached.setdefault(kernel, DeviceFacts())
+
+    @cached_property
+    def _cached_facts(self) -> dict[str, DeviceFacts] | None:
+        return self._cache.begin_scan() if self._cache is not None and self._cache.root == self.root else None
+
+    @property
+    def _is_complete(self) -> bool:
+        """Whether no read has failed so far. A cached gap would look like an unused device in the next scan."""
+        return not self._files.unread
 
     @cached_property
     def _block_names(self) -> list[str]:

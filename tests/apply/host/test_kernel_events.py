@@ -82,10 +82,10 @@ def test_reading_reports_whether_a_relevant_event_arrived(answers: list[Any], ex
     assert drain_events(FakeMonitor(*answers)) is expected
 
 
-def test_the_devices_of_relevant_events_are_passed_on_and_lost_events_concern_all() -> None:
+def test_the_devices_of_all_events_are_passed_on_and_lost_events_concern_all() -> None:
     names: list[str | None] = []
     drain_events(FakeMonitor(DISK, LOOP, FakeEvent("block", "change", "sdb"), OSError(errno.ENOBUFS, "lost")), names.append)
-    assert names == ["sda", "sdb", None]
+    assert names == ["sda", LOOP.sys_name, "sdb", None]
 
 
 def test_an_event_storm_does_not_starve_other_tasks() -> None:

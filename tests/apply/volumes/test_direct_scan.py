@@ -1,5 +1,6 @@
 """Finding the disks that are in use without a map, on a directory that stands for the host."""
 
+import math
 import shutil
 from pathlib import Path
 from typing import Any
@@ -19,7 +20,9 @@ from apply.cells.direct_disks import (
 )
 from apply.cells.guests import Guest, Guests
 from apply.health.identify_paths import identify_path
-from apply.volumes.direct.scan import OPENER_SCAN_SECONDS, DirectDiskScanner, confirm_uses
+from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
+from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.inventory.open_files import MIN_PAUSE_SECONDS, OpenFileScanner
 from apply.volumes.usage import bounded_uses
 from scripts.golden.host.direct_disks import DISK, REPORT
 from store.health.cells import Cell, canonical_body
@@ -34,7 +37,8 @@ class Host:
 
     def __init__(self, root: Path) -> None:
         self.root, self.now = root, 0.0
-        self.scanner = DirectDiskScanner(root, identify_path, lambda: self.now, lambda _: None)
+        self.open_files = OpenFileScanner(root, lambda: self.now, lambda: 0.0)
+        self.scanner = DirectDiskScanner(root, identify_path, self.open_files, sleep=lambda _: None)
         (root / "sys/block").mkdir(parents=True)
         (root / "etc").mkdir()
         self.mount()
@@ -214,13 +218,23 @@ def test_open_files_are_scanned_rarely_or_on_request_and_probes_are_ignored(host
     assert host.scan() == []
     host.process(7, "fdisk", "sdb")
     assert host.scan() == []
-    host.now = OPENER_SCAN_SECONDS
+    host.now = MIN_PAUSE_SECONDS
     assert host.scan() == [("sdb", 2, ["open:fdisk"])]
     shutil.rmtree(host.root / "proc/7")
     assert host.scan() == host.scan() == []
     host.process(8, "dd", "sdb")
     assert not host.scanner.scan({}, {8}, full=True).disks
     assert host.scanner.scan({}, full=True).disks
+
+
+def test_a_requested_scan_uses_no_cached_device(host: Host) -> None:
+    host.disks("sda sdb")
+    devices = DeviceCache(host.root, math.inf)
+    devices.set_listening(True)
+    host.scanner = DirectDiskScanner(host.root, identify_path, host.open_files, devices)
+    assert host.scan() == []
+    host.write("sys/block/sdb/holders/md0")
+    assert host.scan() == [] and host.scanner.scan({}, full=True).disks
 
 
 def test_an_unknown_program_that_closes_the_disk_immediately_is_no_user(host: Host) -> None:

@@ -21,6 +21,7 @@ from apply.volumes.direct_use import direct_use
 from apply.volumes.in_use import HostUsageCheck
 from apply.volumes.inventory.claims import kernel_claims
 from apply.volumes.inventory.files import KernelFiles
+from apply.volumes.inventory.open_files import OpenFileScanner
 from apply.volumes.inventory.processes import Processes
 from apply.volumes.usage import scan_usage
 from tests.apply.volumes.test_direct_scan import Host
@@ -108,7 +109,7 @@ async def pruning(host: Any) -> object:
 
 
 async def map_report(host: LunHost) -> object:
-    usage, openers = scan_usage(host.root), OpenerTracker(host.root)
+    usage, openers = scan_usage(host.root), OpenerTracker(OpenFileScanner(host.root))
     for _ in range(2):
         await openers.update(usage, {"253:0": host.open_count})
     return usage.uses.get(WWID) or openers.uses or usage.unread

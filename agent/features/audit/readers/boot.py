@@ -207,7 +207,7 @@ class BootLunReader:
 
     async def _guest_groups(self, requested: bool) -> tuple[list[GuestGroup], str]:
         """Return the guests' active volume groups, and the reason if there may be more."""
-        inventory = Inventory(self._root)
+        inventory = Inventory(self._root, self._host.devices)
         active = await run_in_thread(active_groups, inventory)
         fingerprint = hash((*(volume.uuid for group in active for volume in group.volumes), time.monotonic() // GUEST_SCAN_SECONDS))
         if not requested and self._guest_scan is not None and self._guest_scan[0] == fingerprint:

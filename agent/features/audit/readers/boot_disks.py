@@ -30,7 +30,7 @@ class DiskClaimReader:
         by_content, by_name = set[str](), set[str]()
         for entry in read_references(self._root):
             (by_content if entry.device.startswith(_BY_CONTENT) else by_name).add(kernel_name(entry.device, self._root))
-        paths, inventory = self._host.access.paths, Inventory(self._root)
+        paths, inventory = self._host.access.paths, Inventory(self._root, self._host.devices)
         try:
             return disk_claims(snapshot, paths, inventory, found_by_content=by_content - by_name, system_mounts=SYSTEM_MOUNTS)
         except WwidsError as error:

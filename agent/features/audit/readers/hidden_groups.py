@@ -82,7 +82,7 @@ class NeededGroupReader:
 
     def _needed_groups(self, of_storages: Collection[str]) -> tuple[dict[str, NeededGroup], list[str]]:
         """Return the needed groups by UUID, and the reasons why there may be more. This call blocks."""
-        inventory = Inventory(self._root)
+        inventory = Inventory(self._root, self._host.devices)
         references, unread = read_boot_entries(self._root)
         backings = Backings(inventory, identify_path)
         of_entries = {kernel_name(item.device, self._root) for item in references if item.entry and item.entry.starts_at_boot}

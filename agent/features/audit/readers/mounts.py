@@ -21,14 +21,14 @@ from apply.host.sysfs import read_or_empty
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import BootEntry, Reference, read_references
-from apply.volumes.boot.backing import Backing, Backings, whole_disk
+from apply.volumes.boot.backing import Backing, Backings
 from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.mount_units import UNIT_DIRECTORY
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.files import KernelFiles, kernel_name
-from apply.volumes.inventory.model import BlockDevice
+from apply.volumes.inventory.model import BlockDevice, whole_disk
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.limits import limit
 from store.threads import run_in_thread

@@ -110,7 +110,7 @@ class NeededLunReader:
 
     def _scan(self, boot: str, retired: Collection[str], mounted_elsewhere: Collection[tuple[str, str]]) -> tuple[Scan, str]:
         """Return the state of the host, and the reason if it may have further needs. This call blocks."""
-        backings = Backings(Inventory(self._root), identify_path)
+        backings = Backings(Inventory(self._root, self._host.devices), identify_path)
         entries, unread = read_boot_entries(self._root)
         users = [(NeedKind.ENTRY, item.device, item.entry.target) for item in entries if item.entry and item.entry.starts_at_boot]
         users += [(NeedKind.GUEST, item.device, item.guest) for item in self._guests]

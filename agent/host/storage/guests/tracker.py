@@ -23,20 +23,15 @@ class GuestTracker:
         """The guests on each map. A map is absent if nothing is known about its guests."""
         self._root = root
         self._names = names
-        self._stacked_openers = OpenerTracker(root)
 
-    async def update(
-        self, usage: HostUsage, counts: Mapping[str, int], map_openers: OpenerTracker, own_pids: frozenset[int] = frozenset()
-    ) -> None:
-        """Derive the guests from one poll. `counts` has the open counts by device number, and `map_openers` is already updated."""
-        stacked = tuple(device for devices in usage.stacked.values() for device in devices)
-        await self._stacked_openers.update(HostUsage(stacked, explained=usage.explained), counts, own_pids)
-        devices = [(device.wwid, device, map_openers) for device in usage.devices]
-        devices += [(wwid, device, self._stacked_openers) for wwid, above in usage.stacked.items() for device in above]
+    def update(self, usage: HostUsage, tracker: OpenerTracker) -> None:
+        """Derive the guests from one scan, with which `tracker` is already updated."""
+        devices = [(device.wwid, device) for device in usage.devices]
+        devices += [(wwid, device) for wwid, above in usage.stacked.items() for device in above]
         guests: dict[str, set[Guest]] = {device.wwid: set() for device in usage.devices}
         uncounted: set[str] = set()
         hidden: set[str] = set()
-        for wwid, device, tracker in devices:
+        for wwid, device in devices:
             if usage.unread or device.number not in tracker.counted:
                 uncounted.add(wwid)
             openers = tracker.openers.get(device.number)

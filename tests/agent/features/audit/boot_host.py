@@ -91,7 +91,7 @@ class BootHost(IscsiTree):
         access = SimpleNamespace(
             is_real=False, is_proxmox_host=False, programs=self.programs, paths=HostPaths(root / "etc/multipath", root)
         )
-        host = SimpleNamespace(node="n1", settings=settings, access=access, snapshot=self.snapshot, is_local=True)
+        host = SimpleNamespace(node="n1", settings=settings, access=access, snapshot=self.snapshot, is_local=True, devices=None)
         return [await source.reader(host).read(True) for source in sources]
 
     async def results(self, config=None, cells=(), **others):

@@ -62,7 +62,9 @@ class MountHost(BootHost):
         pve = self.root / "etc/pve"
         settings = SimpleNamespace(simulated_root=self.root, proxmox_dir=pve, storage_cfg=pve / "storage.cfg")
         cells = GivenCells(self.cells)
-        return SimpleNamespace(node="n1", settings=settings, access=self.access, records=self.records, cells=cells, is_local=False)
+        return SimpleNamespace(
+            node="n1", settings=settings, access=self.access, records=self.records, cells=cells, is_local=False, devices=None
+        )
 
     def run_check(self, code, *facts, config=None):
         [check] = [check for check in CHECKS if check.code == code]

@@ -346,12 +346,13 @@ async def test_a_uevent_triggers_a_poll(
     memory_cluster: Any, tmp_path: Path, eventually: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     report_baselines: list[Callable[[], None]] = []
+    on_device: list[Callable[[str], None]] = []
 
     class Kernel:
         note = ""
 
-        def __init__(self, moved: Callable[[], None], took: Callable[[], float], on_device: Callable[[str], None]) -> None:
-            assert isinstance(on_device.__self__, WrongDiskTracker)
+        def __init__(self, moved: Callable[[], None], took: Callable[[], float], **listeners: Any) -> None:
+            on_device.append(listeners["on_device"])
             report_baselines.append(moved)
             assert took() == 0.0
 
@@ -369,6 +370,10 @@ async def test_a_uevent_triggers_a_poll(
     await eventually("it looked again", lambda: watched.daemon.asked == 2)
     running.cancel()
     await asyncio.wait([running])
+    expired: list[str] = []
+    monkeypatch.setattr(WrongDiskTracker, "expire", lambda _, dev: expired.append(dev))
+    on_device[0]("sdb")
+    assert expired == ["sdb"]
 
 
 async def test_unavailable_uevents_are_a_note(

@@ -245,3 +245,14 @@ async def test_a_real_uevent_is_received_promptly(monkeypatch: pytest.MonkeyPatc
     finally:
         running.cancel()
         await asyncio.wait([running])
+
+
+async def test_the_listener_learns_when_events_begin_and_cease_to_arrive(pipe: PipeMonitor) -> None:
+    states: list[bool] = []
+    running = asyncio.create_task(UeventWatcher(lambda: None, on_listening=states.append, monitor_factory=lambda: pipe, retry=3600).run())
+    await until("it listens", lambda: states == [True])
+    pipe.error = OSError(errno.EBADF, "Bad file descriptor")
+    pipe.send()
+    await until("it has stopped", lambda: states == [True, False])
+    running.cancel()
+    await asyncio.wait([running])

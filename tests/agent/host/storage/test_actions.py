@@ -544,6 +544,17 @@ async def test_nothing_is_activated_based_on_an_outdated_scan(rig: Rig) -> None:
     assert rig.changes() == [] and await rig.actions.deactivate("vm")
 
 
+async def test_a_volume_that_is_active_on_a_path_is_found_without_a_poll(rig: Rig) -> None:
+    rig.reports(GROUP | {"vg_uuid": "g" * 32})
+    volume, disk = rig.root / "sys/block/dm-7", rig.root / "sys/block/sdx"
+    files = {volume / "dm/uuid": f"LVM-{'g' * 64}", volume / "slaves/sdx/dev": "8:7", disk / "device/wwid": f"naa.{A[1:]}"}
+    for file, text in files.items():
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+    (rig.root / "sys/dev/block/8:7").symlink_to(disk)
+    assert (await refused(rig.actions.activate("vm", ["lv"]))).code == "lv-on-path" and rig.changes() == []
+
+
 async def test_lvm_is_not_run_where_storage_tools_are_off(rig: Rig) -> None:
     rig.actions._loop = StorageLoop(host_state(), rig.view, None)
     assert (await refused(rig.actions.activate("vm", ["lv"]))).code == "storage-tools-off"

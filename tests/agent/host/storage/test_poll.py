@@ -11,7 +11,7 @@ import pytest
 
 from agent.base.settings.schema import MultipathSettings
 from agent.host.shared_state import HostState
-from agent.host.storage import poll
+from agent.host.storage import poll, users
 from agent.host.storage.iscsi_logins import FIRST_LOGIN_SECONDS
 from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS
 from agent.host.storage.poll import StorageLoop
@@ -35,7 +35,9 @@ TGT = {"type": "iscsi", "target": IQN, "portals": "10.0.1.10,10.0.2.10", "multip
 class Rig:
     """A fake host with its programs and configuration, and the storage loop that polls it."""
 
-    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any, mode: str = "manage") -> None:
+    def __init__(
+        self, directory: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any, mode: str = "manage", poll_interval_ms: int = 10
+    ) -> None:
         self.root, self.programs = directory / "root", directory / "programs"
         for name in ("sys/block", "sys/dev/block", "proc/self"):
             (self.root / name).mkdir(parents=True)
@@ -51,7 +53,7 @@ class Rig:
         )
         self.scans = 0
         self.chap_file = directory / "chap.toml"
-        self.state = HostState("n1", MultipathSettings(mode=mode, poll_interval_ms=10, chap_file=self.chap_file))
+        self.state = HostState("n1", MultipathSettings(mode=mode, poll_interval_ms=poll_interval_ms, chap_file=self.chap_file))
         self.now = 0.0
         self.volumes: list[dict[str, str]] = []
         """The rows that `lvm lvs` returns."""
@@ -75,11 +77,11 @@ class Rig:
             wall=lambda: 5.0,
         )
 
-        def counted(root: Path) -> Any:
+        def counted(*arguments: Any) -> Any:
             self.scans += 1
-            return scan_usage(root)
+            return scan_usage(*arguments)
 
-        monkeypatch.setattr(poll, "scan_usage", counted)
+        monkeypatch.setattr(users, "scan_usage", counted)
 
     def configure(self, document: Mapping[str, Mapping[str, str]]) -> None:
         self.view.config = self.view.host_config = SimpleNamespace(model=build_model(document, {}), members=self.members)
@@ -104,6 +106,7 @@ class Rig:
         (self.root / f"sys/dev/block/253:{number}").symlink_to(device)
         for below in on:
             (self.root / f"sys/block/dm-{below}/holders/dm-{number}").touch()
+            (device / f"slaves/dm-{below}").mkdir(parents=True)
         (device / "dm/uuid").write_text(uuid)
 
     def reports(self, *rows: Mapping[str, str]) -> None:
@@ -200,7 +203,7 @@ async def test_a_report_that_a_map_is_unused_expires_when_scans_stop(rig: Rig, m
     rig.dm(1, f"mpath-{B}", "other")
     rig.dm(2, "LVM-" + "a" * 64, "vg-lv", 1)
     await rig.until("the usage is reported", lambda: rig.used_by() == [] and rig.used_by(B) == ["pv:vg"])
-    monkeypatch.setattr(poll, "scan_usage", lambda _: 1 / 0)
+    monkeypatch.setattr(users, "scan_usage", lambda *_: 1 / 0)
     rig.now += poll.STORAGE_STALE_SECONDS + 1
     await rig.until("it is not known any more", lambda: rig.used_by() is None)
     assert rig.used_by(B) == ["pv:vg"], "a map in use is still reported"
@@ -230,7 +233,7 @@ async def test_storages_do_not_stay_healthy_when_scans_stop(rig: Rig, monkeypatc
     await rig.until(
         "the storages are reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy" and "groups" in rig.cells()
     )
-    monkeypatch.setattr(poll, "scan_usage", lambda _: 1 / 0)
+    monkeypatch.setattr(users, "scan_usage", lambda *_: 1 / 0)
     rig.now += poll.STORAGE_STALE_SECONDS - 1
     assert rig.cells()["vm"].state == "healthy" and not rig.loop.is_stale
     rig.now += 2
@@ -247,7 +250,7 @@ async def test_storages_do_not_stay_healthy_when_scans_stop(rig: Rig, monkeypatc
 
 
 async def test_storages_that_were_never_scanned_are_reported_after_a_timeout(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(poll, "scan_usage", lambda _: 1 / 0)
+    monkeypatch.setattr(users, "scan_usage", lambda *_: 1 / 0)
     rig.configure(VM)
     await rig.until("no look ends", lambda: not rig.state.storages.is_set())
     assert rig.cells() == {}

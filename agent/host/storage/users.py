@@ -1,0 +1,132 @@
+"""The scans for the users of this host's maps, as the kernel shows them.
+
+    scan            devices                  open counts   processes
+    poll            those that changed       yes           if a count has changed, or their pause has ended
+    after events    those that changed       no            no
+    path failure    those that changed       yes           yes, for guests
+    request         all                      yes           yes
+
+A mount, a swap area and a guest that starts on an active volume cause no event, so every poll reads the mounts and the open counts.
+Tools probe a device after its events, so a scan after events reads no counts.
+"""
+
+import asyncio
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+from agent.host.storage.guests.names import GuestNames
+from agent.host.storage.guests.tracker import GuestTracker
+from agent.host.storage.open_counts import OpenerTracker
+from apply.cells.guests import Guests
+from apply.host.device_mapper import read_open_counts
+from apply.host.run_command import ProgramRunner
+from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.inventory.open_files import OpenFileScanner
+from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage
+from store.errors import UnavailableError
+from store.threads import run_in_thread
+
+FULL_SCAN_POLLS = 30
+"""The time between two readings of all devices, in poll intervals. They find the changes whose events were lost."""
+OPEN_COUNT_TIMEOUT_SECONDS = 10.0
+OWN_READERS_WAIT_SECONDS = 2.0
+"""How long a poll waits for the agent's own programs to close devices before it reads the open counts."""
+
+
+class UserScanner:
+    """The last scan of the host below `root`. Without `programs`, the host is simulated, and has its open counts in a file."""
+
+    def __init__(
+        self, root: Path, programs: ProgramRunner | None, names: GuestNames | None, poll_seconds: float, monotonic: Callable[[], float]
+    ) -> None:
+        self.devices = DeviceCache(root, FULL_SCAN_POLLS * poll_seconds, monotonic)
+        self.open_files = OpenFileScanner(root, monotonic)
+        """The host's other periodic readers share these two."""
+        self.usage = HostUsage()
+        self.uses: dict[str, tuple[str, ...]] = {}
+        """The uses of each map, including its processes, by WWID."""
+        self.uncertain: set[str] = set()
+        """The maps that may have further uses."""
+        self._root = root
+        self._programs = programs
+        self._counts_file = root / "run" / "open-counts"
+        self._counts: Mapping[str, int] = {}
+        self._lock = asyncio.Lock()
+        self._openers = OpenerTracker(self.open_files)
+        self._guest_tracker = GuestTracker(root, names)
+
+    @property
+    def guests(self) -> Mapping[str, Guests]:
+        """The guests on each map, by WWID."""
+        return self._guest_tracker.by_wwid
+
+    @property
+    def shows_users(self) -> bool:
+        """Whether the host can be scanned. A simulated host can only after a LUN has had a user."""
+        return self._programs is not None or self._counts_file.exists()
+
+    async def poll(self, *, full: bool = False) -> None:
+        """Scan the devices and their open counts. A `full` scan uses no earlier result."""
+        async with self._lock:
+            if full:
+                self.devices.expire()
+            usage, own_pids = await self._read_with_counts(OWN_READERS_WAIT_SECONDS)
+            await self._openers.update(usage, self._counts, own_pids, fresh=full)
+            self._store(usage)
+
+    async def scan_devices(self) -> None:
+        """Read the devices that have had events."""
+        async with self._lock:
+            usage = await run_in_thread(scan_usage, self._root, self.devices)
+            self._openers.follow_devices(usage)
+            self._store(usage)
+
+    async def scan_guests(self) -> None:
+        """Read the devices that have had events, and find the guests that run now."""
+        async with self._lock:
+            usage, own_pids = await self._read_with_counts(0.0)
+            await self._openers.update_guests(usage, self._counts, own_pids)
+            self._store(usage)
+
+    async def stop(self) -> None:
+        """Cancel the background work."""
+        await self._guest_tracker.stop()
+
+    async def _read_with_counts(self, wait_seconds: float) -> tuple[HostUsage, frozenset[int]]:
+        """Update the open counts. Return the usage, and the agent's probes that still run after `wait_seconds`."""
+        usage = await run_in_thread(scan_usage, self._root, self.devices)
+        own_pids = await self._programs.wait_for_readers(wait_seconds) if self._programs is not None else frozenset()
+        before, self._counts = self._counts, await self._read_counts(usage)
+        # Each holder keeps its device open, so a count also reveals a holder that came or went without an event.
+        changed = [device for device in usage.all_devices if before.get(device.number) not in (None, self._counts.get(device.number))]
+        if changed and self.devices.is_listening:
+            for device in changed:
+                self.devices.expire(device.kernel)
+            usage = await run_in_thread(scan_usage, self._root, self.devices)
+        return usage, own_pids
+
+    async def _read_counts(self, usage: HostUsage) -> dict[str, int]:
+        """Return the open count of each device by device number, or an empty dict if they cannot be read."""
+        if self._programs is None:
+            return parse_open_counts(self._counts_file.read_text())
+        if not usage.devices:
+            return {}
+        numbers = {device.number for device in usage.all_devices if device.kernel.startswith("dm-")}
+        try:
+            return await run_in_thread(read_open_counts, numbers, self._root)
+        except OSError:
+            pass  # dmsetup creates a missing control device, and knows the ioctl numbers of every architecture
+        try:
+            output = await self._programs.run(*OPEN_COUNTS_COMMAND, seconds=OPEN_COUNT_TIMEOUT_SECONDS)
+        except UnavailableError:
+            return {}
+        return {} if output.status else parse_open_counts(output.stdout)
+
+    def _store(self, usage: HostUsage) -> None:
+        self._guest_tracker.update(usage, self._openers)
+        uses, opened, uncertain = dict(usage.uses), self._openers.uses, set()
+        for device in usage.devices:
+            uses[device.wwid] += opened.get(device.number, ())
+            if usage.unread or device.number not in self._openers.counted:
+                uncertain.add(device.wwid)
+        self.usage, self.uses, self.uncertain = usage, uses, uncertain

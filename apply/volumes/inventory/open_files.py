@@ -1,0 +1,51 @@
+"""The one periodic scan of all processes for the block devices that they have open or mounted.
+
+The kernel announces neither, and the scan is expensive. Its pause therefore grows with its cost.
+"""
+
+import math
+import time
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import NamedTuple
+
+from apply.volumes.inventory.model import Process
+from apply.volumes.inventory.reader import Inventory
+
+PAUSE_FACTOR = 2000
+"""The pause after a scan, as a multiple of its CPU time."""
+MIN_PAUSE_SECONDS, MAX_PAUSE_SECONDS = 60.0, 600.0
+
+
+class OpenFiles(NamedTuple):
+    """The result of one scan, by device number. `mounted` are the devices that are mounted only outside the agent's namespace."""
+
+    openers: Mapping[str, tuple[Process, ...]] = {}
+    mounted: frozenset[str] = frozenset()
+    unread: tuple[str, ...] = ()
+
+
+class OpenFileScanner:
+    """The scanner of the host whose /proc is below `root`. Its callers share the last result, and may run in different threads."""
+
+    def __init__(
+        self, root: Path, monotonic: Callable[[], float] = time.monotonic, cpu_time: Callable[[], float] = time.thread_time
+    ) -> None:
+        self._root = root
+        self._monotonic = monotonic
+        self._cpu_time = cpu_time
+        self._last = OpenFiles()
+        self._due = -math.inf
+
+    def read(self, *, fresh: bool) -> OpenFiles:
+        """Return the result of a new scan if `fresh` is set or the pause has ended, and otherwise the last one. This call blocks."""
+        if not fresh and self._monotonic() < self._due:
+            return self._last
+        started, inventory = self._cpu_time(), Inventory(self._root)
+        processes = inventory.processes
+        openers = {number: tuple(processes.openers(number)) for number in processes.open_devices}
+        # If the agent's own mounts were kept, they would appear as foreign mounts after an unmount.
+        result = self._last = OpenFiles(openers, processes.mounted - inventory.mounted, inventory.unread)
+        pause = PAUSE_FACTOR * (self._cpu_time() - started)
+        self._due = self._monotonic() + min(max(pause, MIN_PAUSE_SECONDS), MAX_PAUSE_SECONDS)
+        return result
