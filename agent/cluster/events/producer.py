@@ -34,6 +34,8 @@ COMPARE_DELAY_SECONDS = 0.1
 """The delay between a change and the comparison of rows."""
 COMPARE_PAUSE_FACTOR = 20
 """The pause after a comparison, as a multiple of its duration."""
+BUSY_PAUSE_FACTOR, PAUSE_GROWTH = 200, 1.5
+"""While a change arrives in every pause, the factor grows in these steps up to this value. A quiet pause resets it."""
 MIN_COMPARE_PAUSE_SECONDS = 0.25
 """The minimum pause after a comparison. A change that is undone within a pause may not be reported."""
 MAX_COMPARE_PAUSE_SECONDS = 2.0
@@ -80,6 +82,8 @@ class EventProducer:
         self._events = events
         self._member_status = member_status
         self._debouncer = Debouncer(COMPARE_DELAY_SECONDS)
+        self._paused_until = 0.0
+        self._changed_in_pause = False
         self._clock: dict[Actor, int] = dict(engine.replica.registers.clock)
         registers = engine.replica.registers
         self._conflicts = {key: registers.winner(key) for key in registers.conflicts}
@@ -123,6 +127,7 @@ class EventProducer:
         if change.freshness:
             self._log_peer_status(change.freshness)
         if change.keys or change.freshness or change.health:
+            self._changed_in_pause |= time.perf_counter() < self._paused_until
             self._debouncer.trigger()
         for name in change.health:
             self._check_restart(name)
@@ -147,6 +152,7 @@ class EventProducer:
             group.create_task(self._compare_forever(), name="event-sources")
 
     async def _compare_forever(self) -> None:
+        factor: float = COMPARE_PAUSE_FACTOR
         while True:
             if not await self._debouncer.wait(SETTLE_SECONDS if self._causes.pending else IDLE_COMPARE_SECONDS):
                 self._log_counters()
@@ -156,8 +162,11 @@ class EventProducer:
             await self._view.prepare_config()
             started = time.perf_counter()
             await self._compare()
-            pause = COMPARE_PAUSE_FACTOR * (time.perf_counter() - started)
-            self._debouncer.pause(min(max(pause, MIN_COMPARE_PAUSE_SECONDS), MAX_COMPARE_PAUSE_SECONDS))
+            ended = time.perf_counter()
+            factor = min(factor * PAUSE_GROWTH, BUSY_PAUSE_FACTOR) if self._changed_in_pause else COMPARE_PAUSE_FACTOR
+            pause = min(max(factor * (ended - started), MIN_COMPARE_PAUSE_SECONDS), MAX_COMPARE_PAUSE_SECONDS)
+            self._paused_until, self._changed_in_pause = ended + pause, False
+            self._debouncer.pause(pause)
 
     async def _compare(self) -> None:
         await self._view.prepare_diagnosis()

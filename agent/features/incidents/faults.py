@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
 from agent.cluster.diagnosis.impact.collect import bounded_guests
+from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import Reasons
 from agent.cluster.problems.collector import Problems
 from agent.cluster.san.faults.causes import Cause, CauseKind
@@ -233,6 +234,10 @@ class Observation:
     def _san(self) -> San:
         return self._view.san()
 
+    @cached_property
+    def _outages(self) -> Outages:
+        return self._view.outages()
+
     def _situations(self, node: str) -> Iterator[tuple[Situation, Iterable[str]]]:
         yield from self._view.maps(node).groups.items()
         for nqn, row in self._rows[NVME_SUBSYSTEM].items():
@@ -294,7 +299,7 @@ class Observation:
         alternative = next((other.title for other in cause.parts if bool(other.node) != bool(part.node)), "")
         if down and alternative and self._lacks_reports(set().union(*cause.affected.values())):
             headline = replace(headline, alternative=alternative)
-        planned = bool(self._view.san_maintenance()) and any(item.id == cause.id and item.planned for item in self._view.outages().causes)
+        planned = bool(self._view.san_maintenance()) and any(item.id == cause.id and item.planned for item in self._outages.causes)
         fault = Fault(headline, cause.affected, cause.message, links, part.links | links, cause.paths_left, not cause.paths_left, planned)
         shares, dead = self._shares(cause)
         return fault._replace(part_shares=shares).without(dead)
@@ -394,7 +399,7 @@ class Observation:
             if paths_left == 0 or (code in _UNUSABLE_CODES and not affected <= self._recovering[node]):
                 yield _problem(ACCESS, Level.UNUSABLE, kind, code, node, affected, links)._replace(paths_left=paths_left)
             elif code not in _UNUSABLE_CODES or not links <= self.down_links:
-                why = self._view.outages().explained.get(node, {}).get(min(affected))
+                why = self._outages.explained.get(node, {}).get(min(affected))
                 remaining = maps.PATH_FAILED if code in _UNUSABLE_CODES else code  # the LUN is recovering, but not on all paths
                 fault = _problem(ACCESS, Level.PROBLEM, kind, remaining, node, affected, links - self.down_links)
                 yield fault._replace(paths_left=paths_left, planned=why is not None and why.planned)

@@ -5,6 +5,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -676,3 +677,30 @@ async def test_the_pause_after_a_slow_comparison_is_capped(memory_cluster: Any, 
     producer._debouncer.trigger()
     with pytest.raises(EOFError, match=r"^2\.0$"):
         await producer._compare_forever()
+
+
+async def test_the_pause_grows_only_while_changes_keep_arriving(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    producer = EventRecorder(memory_cluster("n1")["n1"]).producer
+    now, pauses = 0.0, list[float]()
+
+    async def compare() -> None:
+        nonlocal now
+        now += 0.008
+
+    async def wait(_: float) -> bool:
+        nonlocal now
+        if len(pauses) == 10:
+            raise EOFError
+        now += 5.0 if len(pauses) == 8 else 0.0
+        producer.on_change(SimpleNamespace(keys=(), freshness=["n2"], health=()))
+        return True
+
+    monkeypatch.setattr(event_sources, "time", SimpleNamespace(perf_counter=lambda: now))
+    monkeypatch.setattr(producer, "_compare", compare)
+    monkeypatch.setattr(producer, "_log_peer_status", lambda _: None)
+    monkeypatch.setattr(producer, "_sources", ())
+    monkeypatch.setattr(producer._debouncer, "pause", pauses.append)
+    monkeypatch.setattr(producer._debouncer, "wait", wait)
+    with pytest.raises(EOFError):
+        await producer._compare_forever()
+    assert pauses == pytest.approx([0.25, 0.25, 0.36, 0.54, 0.81, 1.215, 1.6, 1.6, 0.25, 0.25])
