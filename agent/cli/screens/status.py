@@ -25,8 +25,6 @@ from agent.cli.terminal.output import (
 )
 from agent.cluster.diagnosis.silence_text import describe_acceptances, describe_window, name_windows
 from store.codes.cluster import CONFLICTS
-from store.codes.finding import decode_note
-from store.codes.table import describe_code, hint_for
 
 if TYPE_CHECKING:
     from agent.responses.status import NodeJson
@@ -191,6 +189,10 @@ def _node_messages(console: Console, document: Mapping[str, Any], reported: Coll
             if (error.get("code"), name) not in reported:
                 yield from console.finding_lines([error], node=name, indent="  ")
         for note in node.get("notes") or ():
+            # The table of all codes takes long to load, and most nodes have no note.
+            from store.codes.finding import decode_note
+            from store.codes.table import describe_code, hint_for
+
             if (decode_note(str(note)).code, name) not in reported:
                 yield f"  note: {printable(name)}: {printable_line(describe_code(str(note)))}"
                 if hint := hint_for(str(note)):

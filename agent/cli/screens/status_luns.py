@@ -21,7 +21,6 @@ from agent.cli.terminal.output import (
 from agent.cluster.diagnosis.path_text import Labeller, labeller_of
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL
 from store.codes.maps import PATH_FAILED, PATH_LOST, PATHS_NOT_LEARNED, SINGLE_PATH
-from store.codes.table import code_in_sentence
 from store.errors import abbreviate_list, amount, format_author, list_nodes
 
 LUNS_SHOWN = 10
@@ -162,9 +161,10 @@ def _cell_details(console: Console, cell: _Json) -> Iterator[str]:
         yield console.paint(f"redundancy {redundancy},", redundancy)
     if paths:
         yield _with_unit(paths)
-    reasons = [printable(code_in_sentence(str(reason))) for reason in cell.get("reasons") or ()]
-    if reasons:
-        yield f"({', '.join(reasons)})"
+    if reasons := cell.get("reasons"):
+        from store.codes.table import code_in_sentence  # the table of all codes takes long to load
+
+        yield f"({', '.join(printable(code_in_sentence(str(reason))) for reason in reasons)})"
     if isinstance(cell.get("last"), Mapping):
         yield f"was {printable(str(cell['last'].get('state')))}"
     if _is_queueing(cell):

@@ -9,7 +9,7 @@ BYTES_PER_SECOND = 100e6
 """The rate at which queued requests are served. Copying at this rate takes about a tenth of a CPU."""
 MAX_REUSE_SECONDS = 0.5
 """How long one response may be reused. The ages in a reused response are not updated."""
-BYTES_PER_YIELD = 1024 * 1024
+BYTES_PER_YIELD = 256 * 1024
 
 
 class SingleFlight:
@@ -48,7 +48,7 @@ class SingleFlight:
 
 
 async def join_json_array(head: bytes, items: Iterable[bytes], tail: bytes) -> bytes:
-    """Join the items of a JSON array between `head` and `tail`, yielding to the event loop after each megabyte.
+    """Join the items of a JSON array between `head` and `tail`, yielding to the event loop after every `BYTES_PER_YIELD`.
 
     A single buffer is used. With a second large buffer, malloc returns both to the system, and faulting in new pages costs more
     than all other work.

@@ -250,6 +250,11 @@ def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
     assert "agent.cli.commands.lun" not in loaded
 
 
+def test_the_status_screen_loads_the_table_of_codes_only_on_demand() -> None:
+    program = "import sys, agent.cli.screens.status; assert 'store.codes.table' not in sys.modules"
+    subprocess.run([sys.executable, "-c", program], timeout=30, check=True)
+
+
 def test_the_lun_commands_load_the_task_commands_only_on_demand() -> None:
     program = "import sys, agent.cli.commands.lun; assert 'agent.cli.commands.tasks' not in sys.modules"
     subprocess.run([sys.executable, "-c", program], timeout=30, check=True)
