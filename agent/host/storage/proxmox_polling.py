@@ -5,7 +5,8 @@ too. The files are therefore read by a subprocess, one at a time. The agent does
 prevent its exit.
 
 The subprocess costs about 1.5 ms and always reads the whole file of a few kB. Checking the time and size first would take as long.
-It could also miss a change, because pmxcfs timestamps have a resolution of one second.
+It could also miss a change, because pmxcfs timestamps have a resolution of one second. While nothing changes, one subprocess reads all
+three files.
 
 Only the fields that the parsers extract are kept. The text is discarded immediately.
 """
@@ -74,6 +75,8 @@ class StorageCfgWatcher:
         self._failures = 0
         self._text_hash: int | None = None
         """The hash of the text that was last read. The text itself is not kept."""
+        self._joined_hash: int | None = None
+        """The hash of the texts of all files in a row, if the last poll has read them without an error."""
 
     @property
     def is_stale(self) -> bool:
@@ -94,7 +97,25 @@ class StorageCfgWatcher:
 
     async def poll(self) -> None:
         """Read each file once. If that fails, keep its previous content. Calls must not overlap."""
-        was_old = self.is_stale
+        if not await self._is_unchanged():
+            await self._read_each_file()
+        await self._record.save(self.storages)
+        await self._luns_record.save(self.luns)
+
+    async def _is_unchanged(self) -> bool:
+        """Return whether the files are readable, and have the texts of the last poll. Only storage.cfg must exist."""
+        if self._joined_hash is None:
+            return False
+        files = (self._file.with_name(MULTIPATH_CFG), self._file, self._file.with_name(_MEMBERS))
+        try:
+            output = await self._programs.run("cat", *map(str, files), seconds=STORAGE_CFG_TIMEOUT_SECONDS)
+        except UnavailableError:
+            return False
+        has_failed = output.status < 0 or any("No such file" not in line for line in output.stderr.splitlines())
+        return not has_failed and hash(output.stdout) == self._joined_hash
+
+    async def _read_each_file(self) -> None:
+        was_old, self._joined_hash = self.is_stale, None
         expects_file = self._is_proxmox_host or bool(self.storages or self.luns or self.pathless)
         if not expects_file and not self._directory_exists():
             self._read_error = ""
@@ -119,18 +140,18 @@ class StorageCfgWatcher:
         if error == _NO_SUCH_FILE and (not expects_file or await self._is_mounted()):
             error, self.pathless, self._text_hash = "", (), None  # Proxmox VE works without the file
         self._read_error = error
-        await self._poll_members()
-        await self._record.save(self.storages)
-        await self._luns_record.save(self.luns)
+        members_text = await self._poll_members()
+        if text and not (luns_error or error or self.members_error):
+            self._joined_hash = hash(luns_text + text + members_text)
         if self.is_stale != was_old:
             self._on_update()
 
-    async def _poll_members(self) -> None:
-        """Read .members, unless storage.cfg has just shown that a read would fail or hang."""
+    async def _poll_members(self) -> str:
+        """Read .members and return its text, unless storage.cfg has just shown that a read would fail or hang."""
         is_expected = self.members != Members()
         if self._read_error:
             self._set_members(self.members, f"cannot read {self._file.name} ({self._read_error})")
-            return
+            return ""
         text, error = await self._read(self._file.with_name(_MEMBERS), expected=is_expected)
         if error == _NO_SUCH_FILE and not is_expected:
             self._set_members(Members(), "")  # the directory is not pmxcfs
@@ -138,6 +159,7 @@ class StorageCfgWatcher:
             self._set_members(members, f"cannot read {self._file.name} (too large)" if self._truncated else "")
         else:
             self._set_members(self.members, f"cannot read {_MEMBERS} ({error or 'malformed'})")
+        return text
 
     def _set_members(self, members: Members | None, error: str) -> None:
         if (members, error) != (self.members, self.members_error):

@@ -57,6 +57,21 @@ async def test_storages_that_may_be_on_luns_are_stored_and_announced_once(rig: R
     assert b"hunter2" not in b"".join((await rig.records.load(PROXMOX_RECORD_KIND)).values())
 
 
+async def test_unchanged_files_cost_one_program_and_a_change_of_each_is_found(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    rig.write(TEXT)
+    await rig.cfg.poll()
+    started, run = [], HostProgramRunner.run
+    monkeypatch.setattr(HostProgramRunner, "run", lambda *argv, seconds: started.append(argv) or run(*argv, seconds=seconds))
+    await rig.cfg.poll()
+    assert len(started) == 1
+    rig.file.with_name("multipath.cfg").write_text("wwid: 3624a9370e92ace0b12e941bf000cb4d5\n")
+    await rig.cfg.poll()
+    assert rig.cfg.luns
+    rig.file.with_name(".members").mkdir()
+    await rig.cfg.poll()
+    assert "unreadable" in rig.cfg.members_error
+
+
 async def test_a_host_without_proxmox_runs_no_program(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(HostProgramRunner, "run", None)
     await rig.cfg.poll()
