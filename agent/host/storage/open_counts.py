@@ -1,17 +1,15 @@
 """Tracking of processes that hold a map or a device above it open, beyond its known holders, mounts and swap areas.
 
-An unexplained open count matters only if two consecutive polls see it, because tools that probe a device open it briefly. Between
-two polls, only a guest's process counts as a new user.
+An unexplained or changed open count matters only if two consecutive polls see it, because tools that probe a device open it briefly.
+Between two polls, only a guest's process counts as a new user.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.open_files import OpenFileScanner
 from apply.volumes.usage import HostUsage
 from store.threads import run_in_thread
-
-_Openers = dict[str, tuple[Process, ...]]
 
 
 class OpenerTracker:
@@ -64,8 +62,13 @@ class OpenerTracker:
         before = {number: count for number, count in self._unexplained.items() if number not in measured}
         newly_open = unexplained.keys() - persistent.keys()
         counted = (self._previously_measured & measured) - newly_open
+        must_scan = fresh or self._has_new_openers(persistent, own_pids) or await self._shared_scan_differs(persistent)
+        if must_scan:
+            found = await self._scan(persistent, own_pids)
+        else:
+            found = {number: self.openers.get(number, ()) for number in persistent}
+            self._scanned_counts = {number: self._scanned_counts[number] for number in persistent}
         self._previously_measured, self._unexplained = measured, before | unexplained
-        found = await self._find_openers(persistent, own_pids, fresh=fresh)
         self.openers = retained | {number: processes for number, processes in found.items() if processes or not own_pids}
         self.counted = counted - (persistent.keys() - self.openers.keys())
 
@@ -74,10 +77,11 @@ class OpenerTracker:
         measured, unexplained = self._measure(usage, counts)
         openers = {number: processes for number, processes in self.openers.items() if number in unexplained or number not in measured}
         guests = {}
-        for number, processes in (await self._find_openers(unexplained, own_pids, fresh=True)).items():
+        for number, processes in (await self._scan(unexplained, own_pids)).items():
             if any(process.guest is not None for process in processes):
                 guests[number] = unexplained[number]
-                openers[number] = tuple(process for process in processes if not process.is_probe)
+                openers[number] = _without_probes(processes)
+        self._scanned_counts = guests  # the next poll must still find the other processes
         self.openers, self._unexplained = openers, {**self._unexplained, **guests}
         self.counted = self.counted.union(guests)
         self._previously_measured = self._previously_measured.union(guests)
@@ -88,18 +92,29 @@ class OpenerTracker:
         measured = frozenset(self._uuids.keys() & counts.keys())
         return measured, {number: counts[number] for number in measured if counts[number] > usage.explained.get(number, 0)}
 
-    async def _find_openers(self, counts: Mapping[str, int], own_pids: frozenset[int], *, fresh: bool) -> _Openers:
-        """Return the processes that have each of these devices open, apart from the agent's probes."""
-        is_unchanged = counts.items() <= self._scanned_counts.items() and own_pids == self._scanned_pids
-        found = await self._read(counts, own_pids, fresh=False) if is_unchanged and not fresh else None
-        # The shared result may be from another moment than the counts, so only a new scan may change the openers.
-        if found is None or any(processes != self.openers.get(number, ()) for number, processes in found.items()):
-            found = await self._read(counts, own_pids, fresh=True)
-        self._scanned_counts, self._scanned_pids = counts, own_pids
-        return found
+    def _has_new_openers(self, counts: Mapping[str, int], own_pids: frozenset[int]) -> bool:
+        """Return whether the last scan may no longer explain these counts. Call this before the poll's counts are recorded."""
+        if own_pids != self._scanned_pids and not counts.keys() <= self.openers.keys():
+            return True
+        for number, count in counts.items():
+            scanned = self._scanned_counts.get(number)
+            if scanned is None or scanned != count == self._unexplained[number]:
+                return True
+        return False
 
-    async def _read(self, counts: Mapping[str, int], own_pids: frozenset[int], *, fresh: bool) -> _Openers:
-        if not counts:
-            return {}
-        openers = (await run_in_thread(lambda: self._open_files.read(fresh=fresh))).openers
+    async def _shared_scan_differs(self, numbers: Collection[str]) -> bool:
+        """Return whether the periodic scan has found other users. It is from another moment than the counts, so it is only a hint."""
+        if not numbers:
+            return False
+        shared = (await run_in_thread(lambda: self._open_files.read(fresh=False))).openers
+        return any(_without_probes(shared.get(number, ())) != _without_probes(self.openers.get(number, ())) for number in numbers)
+
+    async def _scan(self, counts: Mapping[str, int], own_pids: frozenset[int]) -> dict[str, tuple[Process, ...]]:
+        """Return the processes that have each of these devices open now, apart from the agent's probes."""
+        openers = (await run_in_thread(lambda: self._open_files.read(fresh=True))).openers if counts else {}
+        self._scanned_counts, self._scanned_pids = counts, own_pids
         return {number: tuple(process for process in openers.get(number, ()) if process.pid not in own_pids) for number in counts}
+
+
+def _without_probes(processes: Iterable[Process]) -> tuple[Process, ...]:
+    return tuple(process for process in processes if not process.is_probe)

@@ -1,7 +1,7 @@
 """The scans for the users of this host's maps, as the kernel shows them.
 
     scan            devices                  open counts   processes
-    poll            those that changed       yes           if a count has changed, or their pause has ended
+    poll            those that changed       yes           if two polls see a new count, or after their pause
     after events    those that changed       no            no
     path failure    those that changed       yes           yes, for guests
     request         all                      yes           yes

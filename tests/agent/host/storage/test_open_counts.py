@@ -76,6 +76,15 @@ async def test_a_hanging_child_of_the_agent_is_not_a_user(processes: Processes) 
     assert openers.uses == {ONE: ("open:kvm 100",)} and openers.counted == {ONE, TWO}
 
 
+async def test_a_guest_that_follows_a_hanging_child_is_found(processes: Processes) -> None:
+    openers, host = OpenerTracker(processes), use(TWO)
+    for _ in range(2):
+        await openers.update(host, {TWO: 1}, frozenset({77}))
+    processes.now = {TWO: (vm(101),)}
+    await openers.update(host, {TWO: 1})
+    assert openers.uses == {TWO: ("open:kvm 101",)}
+
+
 async def test_an_explained_open_count_is_not_an_opener(processes: Processes) -> None:
     openers, host = OpenerTracker(processes), use(ONE, d0=2)
     for _ in range(3):
@@ -88,14 +97,19 @@ async def test_processes_are_scanned_for_a_new_count_a_request_or_another_shared
     for _ in range(5):
         await openers.update(host, {ONE: 1})
     assert processes.scans == 1
-    await openers.update(host, {ONE: 2})
+    processes.last = OpenFiles({ONE: (Process(9, "lvm"), vm(100))})
+    await openers.update(host, {ONE: 2}, frozenset({9}))
+    await openers.update(host, {ONE: 1})
+    assert processes.scans == 1 and openers.uses == {ONE: ("open:kvm 100",)}, "a probe costs no scan"
+    for _ in range(2):
+        await openers.update(host, {ONE: 2})
     assert processes.scans == 2
     processes.now = {ONE: (vm(101),)}
     await openers.update(host, {ONE: 2}, fresh=True)
     assert openers.uses == {ONE: ("open:kvm 101",)}
-    processes.last, processes.now = OpenFiles({ONE: (Process(9, "lvm"),)}), {ONE: (vm(102),)}
+    processes.last, processes.now = OpenFiles({ONE: (Process(9, "dd"),)}), {ONE: (vm(102),)}
     await openers.update(host, {ONE: 2})
-    assert openers.uses == {ONE: ("open:kvm 102",)}, "the shared result has only seen a probe"
+    assert openers.uses == {ONE: ("open:kvm 102",)}, "the shared result may be from a moment between two guests"
 
 
 async def test_a_new_device_does_not_inherit_the_openers_of_its_number(processes: Processes) -> None:
