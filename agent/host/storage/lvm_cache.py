@@ -25,7 +25,9 @@ from store.health.cells import MULTIPATH_MAP, Cell, is_repeated
 from store.health.matrix import CellState
 
 LVM_REFRESH_POLLS = 6
-"""The number of polls between LVM queries if this node has an `lvm` storage."""
+"""The number of polls between LVM queries if this node has an `lvm` storage and few LUNs."""
+LUNS_PER_POLL = 3
+"""A query reads 128 kB of every LUN, so with more LUNs it waits one poll for this many, up to `LVM_IDLE_REFRESH_POLLS`."""
 LVM_IDLE_REFRESH_POLLS = 30
 """The number of polls between LVM queries if it has none. The report is then only informational."""
 _READABLE = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED})
@@ -71,6 +73,13 @@ class MapSummary:
         )
 
 
+def refresh_polls(luns: int, *, has_storage: bool) -> int:
+    """Return the number of polls between two queries while nothing changes. Another node's change of a group causes no event here."""
+    if not has_storage:
+        return LVM_IDLE_REFRESH_POLLS
+    return min(max(LVM_REFRESH_POLLS, luns // LUNS_PER_POLL), LVM_IDLE_REFRESH_POLLS)
+
+
 class LvmCache:
     """The latest LVM state, kept from one storage poll to the next."""
 
@@ -106,7 +115,7 @@ class LvmCache:
             return
         self._polls_since_query += 1
         inputs = (usage.fingerprint, wanted, maps.readable)
-        if inputs == self._last_inputs and self._polls_since_query < (LVM_REFRESH_POLLS if wanted else LVM_IDLE_REFRESH_POLLS):
+        if inputs == self._last_inputs and self._polls_since_query < refresh_polls(len(usage.uses), has_storage=bool(wanted)):
             return
         if maps.blocks_io or maps.has_unknown:
             self.state = replace(self.state, failure=IO_HANGS if maps.blocks_io else MAP_UNKNOWN)

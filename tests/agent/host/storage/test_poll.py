@@ -13,7 +13,7 @@ from agent.base.settings.schema import MultipathSettings
 from agent.host.shared_state import HostState
 from agent.host.storage import poll, users
 from agent.host.storage.iscsi_logins import FIRST_LOGIN_SECONDS
-from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS
+from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS, refresh_polls
 from agent.host.storage.poll import StorageLoop
 from apply.config.login_portals import PortalPolicy
 from apply.config.model import build_model
@@ -323,6 +323,11 @@ async def test_lvm_is_queried_on_change_and_periodically(rig: Rig) -> None:
     assert rig.scans - before <= LVM_REFRESH_POLLS, "immediately, not at the next periodic refresh"
 
 
+def test_lvm_is_queried_less_often_on_a_host_with_many_luns() -> None:
+    assert [refresh_polls(luns, has_storage=True) for luns in (0, 20, 50, 1000)] == [6, 6, 16, 30]
+    assert refresh_polls(1, has_storage=False) == 30
+
+
 async def test_lvm_is_asked_again_when_a_lun_can_be_read_again(rig: Rig) -> None:
     """The map exists throughout, so no device is added or removed."""
     rig.configure(VM)
@@ -349,7 +354,7 @@ async def test_a_group_that_another_node_has_is_not_to_be_created_here(rig: Rig)
 
 
 async def test_a_group_that_another_node_has_just_created_is_found_without_a_warning(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.host.storage.lvm_cache.LVM_REFRESH_POLLS", 10**9)
+    monkeypatch.setattr("agent.host.storage.lvm_cache.refresh_polls", lambda *_, **__: 10**9)
     rig.configure(SAN | {"storage/vm": {"type": "lvm", "vgname": "vg"}})
     rig.reports({"vg_name": "", "vg_uuid": "", "pv_uuid": ""})
     rig.dm(0, f"mpath-{A}", "pool")
