@@ -103,7 +103,8 @@ def test_thousands_of_guests_and_none(cluster: Cluster, visit: Any, accessible: 
 def test_a_guest_that_has_moved_has_unlisted_problems_and_stops(cluster: Cluster, visit: Any) -> None:
     slow = {"id": "fc:1>2", "name": "", "state": "active", "impairments": ["slow"]}
     disk = {"wwid": "3600a01", "name": "vm-01", "state": "degraded", "device": None, "volume_groups": [], "storages": []}
-    finding = {"code": "io-hangs", "severity": "error", "message": "I/O hangs", "hint": "Run `dmesg`", "ids": ["3600a01"], "nodes": ["n2"]}
+    message = "I/O hangs (guests: VM 102, VM `c d`)"
+    finding = {"code": "io-hangs", "severity": "error", "message": message, "hint": "Run `dmesg`", "ids": ["3600a01"], "nodes": ["n2"]}
     details = {
         "disks": [disk | {"usable_paths": 1, "expected_paths": 1, "paths": [slow]}],
         "findings": [finding],
@@ -120,7 +121,7 @@ def test_a_guest_that_has_moved_has_unlisted_problems_and_stops(cluster: Cluster
     expect(page.locator(".guest-head h2")).to_have_text("VM 102 (<b>`a b`</b>)")
     expect(page).to_have_url(re.compile("node=n2$"))
     expect(page.locator(".way-wire[data-state=degraded]")).to_have_text("active, slow")
-    expect(page.locator(".guest-page > .guest-problems strong")).to_have_text(["Error: I/O hangs", "Warning: Problem 1."])
+    expect(page.locator(".guest-page > .guest-problems strong")).to_have_text([f"Error: {message}", "Warning: Problem 1."])
     expect(page.locator(".guest-problems .command")).to_have_text(["dmesg"])
 
     expect(page.locator(".guest-targets [data-answer=yes]")).to_be_visible()

@@ -14,6 +14,9 @@ const COMMAND = /^(?!find_multipaths |failback |prio )[a-z][a-z\d-]*(?:[._][a-z]
 /** A quotation, which is skipped, or a part between backticks that do not touch a word. */
 const SPANS = /(?<!\w)(?:'[^']*'|"[^"]*"|`([^` ][^`]*)`)(?!\w)/g;
 
+/** The list with which an error of the SAN ends. It can name guests that the caller does not know. */
+const GUEST_LIST = /\(guests: .*\)/;
+
 const shownByElement = new WeakMap();
 const knownLiterals = new Set();
 
@@ -42,7 +45,7 @@ export function withCommands(message, { literals = [], copy = true } = {}) {
   const words = String(message ?? "");
   const children = [];
   let end = 0;
-  for (const match of maskLiterals(words, [...knownLiterals, ...literals]).matchAll(SPANS)) {
+  for (const match of maskLiterals(words, [GUEST_LIST.exec(words)?.[0], ...knownLiterals, ...literals]).matchAll(SPANS)) {
     if (match[1] === undefined) continue;
     const quoted = words.slice(match.index + 1, match.index + match[0].length - 1);
     children.push(words.slice(end, match.index), copy && COMMAND.test(quoted) ? command(quoted) : h("code", { class: "quoted" }, pastable(quoted)));
