@@ -100,6 +100,19 @@ def test_thousands_of_guests_and_none(cluster: Cluster, visit: Any, accessible: 
     expect(names).to_have_text(["VM 3600 (web)"], timeout=SLOW_MS)  # although every WWID begins with these digits
 
 
+def test_an_outdated_list_names_no_healthy_node(cluster: Cluster, visit: Any) -> None:
+    page = visit(cluster.nodes[0], loses=True).page
+    page.route("**/v1/guests", lambda route: route.fulfill(json={"guests": [guest(101, healthy_on=["n1"])], "gaps": []}))
+    go(page, "#/guests")
+    healthy_on = page.locator(".guest-table tbody td").last
+    expect(healthy_on).to_have_text("n1", timeout=SLOW_MS)
+
+    page.route("**/v1/events?*", lambda route: route.abort("connectionrefused"))
+    page.reload()
+    expect(page.locator(".guest-list")).to_have_css("filter", "grayscale(1)", timeout=SLOW_MS)
+    expect(healthy_on).to_have_text("unknown")
+
+
 def test_a_guest_that_has_moved_has_unlisted_problems_and_stops(cluster: Cluster, visit: Any) -> None:
     slow = {"id": "fc:1>2", "name": "", "state": "active", "impairments": ["slow"]}
     disk = {"wwid": "3600a01", "name": "vm-01", "state": "degraded", "device": None, "volume_groups": [], "storages": []}

@@ -41,6 +41,7 @@ export class GuestList {
     this.more = button("", () => this.#showMore(), { hidden: true });
     this.element = h("div", { class: "guest-list", hidden: true }, this.controls, this.gaps, this.table, this.empty, this.more);
     this.load = createLoader(() => this.#fetch(), app.showError, () => !this.element.hidden);
+    app.live.on("state", () => this.#paint());
   }
 
   /** The address of the list with its filters. */
@@ -96,7 +97,9 @@ export class GuestList {
     this.#paintStates();
     this.#paintGaps();
     this.table.hidden = matching.length === 0;
-    syncChildren(this.body, matching.slice(0, this.#limit), ({ id, name, node }) => JSON.stringify([id, name, node]), (guest) => this.#createRow(guest), paintRow);
+    const isLive = this.#app.live.state === "live";
+    syncChildren(this.body, matching.slice(0, this.#limit), ({ id, name, node }) => JSON.stringify([id, name, node]), (guest) => this.#createRow(guest),
+      (row, guest) => paintRow(row, guest, isLive));
     this.#tabindex.updateTabStop();
     this.empty.hidden = matching.length > 0;
     text(this.empty, t(guests.length ? "guests.none-fits" : "guests.none"));
@@ -140,11 +143,12 @@ function matches(guest, words) {
   return words.every((word) => (isNumber(word) && word.length < 8 ? guestLabel(guest).includes(word) : haystack.includes(word)));
 }
 
-function paintRow(row, guest) {
+function paintRow(row, guest, isLive) {
   const [, state, node, luns, targets] = row.cells;
   if (row.dataset.state !== guest.state) fill(state, stateView(guest.state));
   attr(row, "data-state", guest.state);
   text(node.firstElementChild, guest.current ? guest.node : t("multipath.last-known", { what: guest.node }));
   text(luns.firstElementChild, abbreviated(guest.lun_names, MAX_LUNS_SHOWN) + (guest.complete ? "" : `, ${t("guests.luns-others")}`));
-  text(targets.firstElementChild, abbreviated(guest.healthy_on, MAX_NODES_SHOWN) || "–");
+  // An outdated list could send a guest to a broken node.
+  text(targets.firstElementChild, isLive ? abbreviated(guest.healthy_on, MAX_NODES_SHOWN) || "–" : t("state.unknown"));
 }
