@@ -56,6 +56,8 @@ def _clock(real: Callable[..., float], virtual: Callable[[float], float]) -> Cal
 
 _CLOCKS = {
     time.monotonic: _clock(time.monotonic, float),
+    # Loops pause for a multiple of their last run's duration, which must not depend on the speed of this machine.
+    time.perf_counter: _clock(time.perf_counter, float),
     time.time: _clock(time.time, lambda now: 1_800_000_000 + now),
     time.clock_gettime_ns: _clock(time.clock_gettime_ns, lambda now: int(now * 1e9)),
     time.sleep: _clock(time.sleep, float),  # returns immediately
