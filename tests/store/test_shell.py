@@ -78,6 +78,7 @@ def test_every_printed_command_is_built_by_shell_command() -> None:
 
 
 def test_the_web_page_inserts_no_text_into_a_command() -> None:
-    """The page shows commands as the agent built them. Its only own variable is the number of a feature level."""
+    """The page shows commands as the agent built them. Its only own variables are a feature level and an incident's hexadecimal ID."""
     source = "\n".join(file.read_text() for file in (ROOT / "agent/web/static").rglob("*.js"))
-    assert set(re.findall(r'\b(?:pathmesh|iscsiadm|dmsetup) [^\n"`“”]*\{\w+', source)) == {"pathmesh cluster level --raise {required"}
+    commands = set(re.findall(r'\b(?:pathmesh|iscsiadm|dmsetup) [^\n"`“”]*\{[\w.]+', source))
+    assert commands == {"pathmesh cluster level --raise {required", "pathmesh incidents show ${incident.id"}
