@@ -125,8 +125,7 @@ class PortSysfs:
         """
         if self.is_disabled(name):
             return name
-        lower = (entry.name for entry in _entries(self._classes / "net" / name) if entry.name.startswith("lower_"))
-        uplinks = [uplink for uplink in (entry.removeprefix("lower_") for entry in lower) if any(self._physical(uplink, depth))]
+        uplinks = [lower for lower in self._lower(name) if any(self._physical(lower, depth))]
         down = [self.down_uplink(uplink, depth - 1) for uplink in uplinks] if depth else []
         if down and all(down):
             return max(down, key=self.is_disabled)
@@ -173,13 +172,16 @@ class PortSysfs:
 
     def _physical(self, name: str, depth: int) -> Iterator[str]:
         """Yield the interfaces with hardware at or below `name`. The interfaces of guests on a bridge have none."""
-        directory = self._classes / "net" / name
-        if os.path.lexists(directory / "device"):
+        if os.path.lexists(self._classes / "net" / name / "device"):
             yield name
         elif depth:
-            for entry in _entries(directory):
-                if entry.name.startswith("lower_"):
-                    yield from self._physical(entry.name.removeprefix("lower_"), depth - 1)
+            for lower in self._lower(name):
+                yield from self._physical(lower, depth - 1)
+
+    def _lower(self, name: str) -> list[str]:
+        """Return the interfaces directly below a VLAN, bridge or bond."""
+        entries = _entries(self._classes / "net" / name)
+        return [entry.name.removeprefix("lower_") for entry in entries if entry.name.startswith("lower_")]
 
     def _fc_carrier(self, host: Path) -> str | None:
         """Return the value of `FcHost.carrier`."""
