@@ -119,6 +119,8 @@ class LvmCache:
             return
         if maps.blocks_io or maps.has_unknown:
             self.state = replace(self.state, failure=IO_HANGS if maps.blocks_io else MAP_UNKNOWN)
+            # Only a query clears the failure, and after the outage the inputs are usually the same as before it.
+            self.invalidate()
             return
         self._polls_since_query, self._last_inputs = 0, inputs
         try:

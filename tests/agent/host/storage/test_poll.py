@@ -11,7 +11,7 @@ import pytest
 
 from agent.base.settings.schema import MultipathSettings
 from agent.host.shared_state import HostState
-from agent.host.storage import poll, users
+from agent.host.storage import lvm_cache, poll, users
 from agent.host.storage.iscsi_logins import FIRST_LOGIN_SECONDS
 from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS, refresh_polls
 from agent.host.storage.poll import StorageLoop
@@ -427,6 +427,22 @@ async def test_lvm_is_left_alone_while_io_hangs(rig: Rig) -> None:
     assert len(rig.calls("lvm")) == asked
     rig.loop.cells([])
     await rig.until("it is asked again", lambda: rig.cells()["vm"].state == "healthy")
+
+
+async def test_the_end_of_an_outage_is_reported_before_the_periodic_query(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lvm_cache, "refresh_polls", lambda *_, **__: 10**9)
+    rig.configure(VM)
+    rig.reports({})
+    rig.dm(0, f"mpath-{A}", "pool")
+
+    def reasons(*flags: str) -> list[tuple[str, ...]]:
+        own_map = Cell(MULTIPATH_MAP, A, "failed" if flags else "healthy", (), {"flags": list(flags)})
+        rig.loop.cells([own_map])
+        return [cell.reasons for cell in rig.loop._cells if cell.id == "vm"]
+
+    await rig.until("LVM was asked", lambda: reasons() == [()])
+    await rig.until("queued I/O is reported", lambda: reasons("io-hangs") == [("io-hangs",)])
+    await rig.until("the storage has recovered", lambda: reasons() == [()])
 
 
 async def test_a_persistent_opener_is_reported(rig: Rig) -> None:
