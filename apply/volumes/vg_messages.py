@@ -9,6 +9,7 @@ from apply.cells.storage_lock import StorageLock
 from apply.options.wwid import device_path
 from apply.volumes.vg_commands import Locks, change_advice, separate_copy, stop_autoactivation
 from store.codes.entry import Code
+from store.codes.maps import IO_HANGS
 from store.codes.storages import (
     COPIED_LUN,
     LVM_IGNORES_MAP,
@@ -30,6 +31,9 @@ _CODES_WITH_LUNS = frozenset({LVM_IGNORES_MAP, VG_LUN_LOST, PROXMOX_LUN_DEGRADED
 
 def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> tuple[str, str]:
     """Return the description of a problem and its hint, both filled in from the group's detail."""
+    if code == IO_HANGS:
+        # Any map of the node can be the cause, so the code's own hint could retire a LUN that works.
+        return "LVM cannot be queried, because I/O hangs on a map of the node", "Run `pathmesh status` to find that map, and repair it"
     luns = _list_luns(detail, detail.luns)
     facts = ""
     if code in _CODES_WITH_LUNS:

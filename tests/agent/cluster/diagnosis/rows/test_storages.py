@@ -74,6 +74,13 @@ def test_each_volume_group_problem_has_a_hint(diagnose_row: Any, reason: Code) -
     assert all(each.hint and " ID" not in each.hint for each in row.findings)
 
 
+def test_hanging_io_is_not_blamed_on_the_lun_of_a_volume_group(diagnose_row: Any) -> None:
+    """Every group of the node has this reason while any map hangs, so the group's own LUN may be healthy."""
+    [found] = diagnose_row({"n1": storage_cell("degraded", IO_HANGS, vg="data", luns=["361"])}, expected=("n1",)).findings
+    assert "LVM cannot be queried" in found.message
+    assert commands_in(found.instructions()) == [["pathmesh", "status"]]
+
+
 def test_a_lun_with_a_copied_volume_group_is_reported_with_its_device(diagnose_row: Any) -> None:
     row = diagnose_row({"n1": Cell(MULTIPATH_MAP, "361", "healthy", (), {"flags": [COPIED_LUN]})}, expected=("n1",))
     assert "from n1. If no guest has `/dev/disk/by-id/dm-uuid-mpath-361` as" in row.findings[0].instructions()
