@@ -17,6 +17,7 @@ from agent.cluster.events.direct_use_events import DirectUseEvents
 from agent.cluster.events.kinds import AGENT_STOPPED
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.matrix_events import Drafts, EventDraft, MatrixEvents
+from agent.cluster.events.pacing import BurstPause, pause_for_cost
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.history.edit_json import describe_winner, edit_line, explain_winner, is_late, writer_of
 from gossip.engine import Engine
@@ -32,14 +33,6 @@ from store.replica.registers import RegisterMap
 
 COMPARE_DELAY_SECONDS = 0.1
 """The delay between a change and the comparison of rows."""
-COMPARE_PAUSE_FACTOR = 20
-"""The pause after a comparison, as a multiple of its duration."""
-BUSY_PAUSE_FACTOR, PAUSE_GROWTH = 200, 1.5
-"""While a change arrives in every pause, the factor grows in these steps up to this value. A quiet pause resets it."""
-MIN_COMPARE_PAUSE_SECONDS = 0.25
-"""The minimum pause after a comparison. A change that is undone within a pause may not be reported."""
-MAX_COMPARE_PAUSE_SECONDS = 2.0
-"""The maximum pause, so that a slow comparison does not hold back the next events for long."""
 IDLE_COMPARE_SECONDS = 10.0
 """How often to check for things that come without a notification, such as a compaction or the end of flapping."""
 ALARM_REPEAT_SECONDS = 60.0
@@ -82,8 +75,7 @@ class EventProducer:
         self._events = events
         self._member_status = member_status
         self._debouncer = Debouncer(COMPARE_DELAY_SECONDS)
-        self._paused_until = 0.0
-        self._changed_in_pause = False
+        self._burst_pause = BurstPause(view)
         self._clock: dict[Actor, int] = dict(engine.replica.registers.clock)
         registers = engine.replica.registers
         self._conflicts = {key: registers.winner(key) for key in registers.conflicts}
@@ -127,11 +119,12 @@ class EventProducer:
         if change.freshness:
             self._log_peer_status(change.freshness)
         if change.keys or change.freshness or change.health:
-            self._changed_in_pause |= time.perf_counter() < self._paused_until
+            self._burst_pause.record_change(time.monotonic())
             self._debouncer.trigger()
         for name in change.health:
             self._check_restart(name)
             self._direct_use.check(name)
+            self._burst_pause.record_report(name)
         for source in self._sources:
             drafts = source.on_change(change)
             for kind in source.kinds if drafts else ():
@@ -152,7 +145,6 @@ class EventProducer:
             group.create_task(self._compare_forever(), name="event-sources")
 
     async def _compare_forever(self) -> None:
-        factor: float = COMPARE_PAUSE_FACTOR
         while True:
             if not await self._debouncer.wait(SETTLE_SECONDS if self._causes.pending else IDLE_COMPARE_SECONDS):
                 self._log_counters()
@@ -162,11 +154,8 @@ class EventProducer:
             await self._view.prepare_config()
             started = time.perf_counter()
             await self._compare()
-            ended = time.perf_counter()
-            factor = min(factor * PAUSE_GROWTH, BUSY_PAUSE_FACTOR) if self._changed_in_pause else COMPARE_PAUSE_FACTOR
-            pause = min(max(factor * (ended - started), MIN_COMPARE_PAUSE_SECONDS), MAX_COMPARE_PAUSE_SECONDS)
-            self._paused_until, self._changed_in_pause = ended + pause, False
-            self._debouncer.pause(pause)
+            self._debouncer.pause(pause_for_cost(time.perf_counter() - started))
+            await self._burst_pause.wait()
 
     async def _compare(self) -> None:
         await self._view.prepare_diagnosis()

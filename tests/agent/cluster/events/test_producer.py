@@ -5,14 +5,13 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
 import pytest
 
 from agent.base.access.usernames import acting_for
-from agent.cluster.events import direct_use_events
+from agent.cluster.events import direct_use_events, pacing
 from agent.cluster.events import producer as event_sources
 from agent.cluster.events.cause_events import CAUSE_KINDS
 from agent.cluster.events.flap_damping import FLAP_CHANGES
@@ -28,7 +27,7 @@ from gossip.peers.failure_detector import FailureDetector
 from gossip.runner import boottime_ms
 from store.codes.finding import Finding
 from store.document import WWID_PREFIX
-from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
@@ -462,7 +461,7 @@ async def test_the_loop_scans_after_a_change_and_is_idle_otherwise(
 
     monkeypatch.setattr(recorder.producer, "_log_matrix_changes", counted)
     monkeypatch.setattr(recorder.producer._debouncer, "_delay", 0.01)
-    monkeypatch.setattr("agent.cluster.events.producer.MIN_COMPARE_PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr("agent.cluster.events.pacing.MIN_PAUSE_SECONDS", 0.01)
     running = asyncio.create_task(recorder.producer.run())
     for state in ("degraded", "healthy", "failed"):
         node.runner.observe([cell(state, A, "x")])
@@ -474,29 +473,37 @@ async def test_the_loop_scans_after_a_change_and_is_idle_otherwise(
     await asyncio.wait([running])
 
 
-@pytest.mark.parametrize("begins", [20, 21])
-async def test_a_short_failure_among_irrelevant_updates_is_logged(
-    memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, begins: int
+@pytest.mark.parametrize("kind", [MULTIPATH_MAP, NVME_SUBSYSTEM])
+async def test_a_burst_of_changes_delays_comparisons_except_for_the_loss_of_a_last_path(
+    memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
     node = memory_cluster("n1")["n1"]
-    node.runner.observe([cell()])
-    recorder, now, logged = EventRecorder(node), 0.0, []
+    node.runner.observe([Cell(kind, A, "healthy", (), {})])
+    recorder, compared = EventRecorder(node), []
+    recorder.producer.after_comparison.append(lambda: compared.append(node.view.cell("n1", kind, A).state))
+    monkeypatch.setattr(recorder.producer._debouncer, "_delay", 0)
+    monkeypatch.setattr(event_sources, "pause_for_cost", lambda _: 0)
+    monkeypatch.setattr(pacing, "MAX_PAUSE_SECONDS", 3600)
+    recorder.producer._burst_pause.record_change(event_sources.time.monotonic() - 3000)
 
-    async def sleep(seconds: float) -> None:
-        nonlocal now
-        for _ in range(round(seconds * 20)):
-            now += 0.05
-            node.runner.observe([Cell(MULTIPATH_MAP, A, "failed" if begins <= now < begins + 1 else "healthy", (), {"product": f"a{now}"})])
-            logged.extend(recorder.new_events(scan=False))
-        if now > begins + 5:
-            raise EOFError
+    async def report(state: str) -> None:
+        node.runner.observe([Cell(kind, A, state, (), {})])
+        recorder.new_events(scan=False)
+        for _ in range(50):
+            await asyncio.sleep(0)
 
-    await sleep(0.05)
-    monkeypatch.setattr(event_sources, "COMPARE_PAUSE_FACTOR", 0)
-    monkeypatch.setattr(asyncio, "sleep", sleep)
-    with pytest.raises(EOFError):
-        await recorder.producer._compare_forever()
-    assert "failed" in [event.get("after") for event in logged]
+    running = asyncio.create_task(recorder.producer.run())
+    await report("degraded")
+    await eventually("the first change is compared", lambda: compared)
+    await report("healthy")
+    await report("degraded")
+    assert compared == ["degraded"]
+    await report("failed")
+    await eventually("the failure is compared", lambda: compared[-1] == "failed")
+    await report("degraded")
+    await eventually("the recovery is compared", lambda: compared[-1] == "degraded")
+    running.cancel()
+    await asyncio.wait([running])
 
 
 async def test_a_loss_after_an_unscanned_change_is_one_event(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -664,43 +671,3 @@ async def test_the_first_poll_logs_only_the_luns_with_problems(memory_cluster: A
     logged = recorder.new_events()
     assert [event["id"] for event in logged if event["kind"] == "cell"] == [degraded]
     assert not any(unused in event["message"] for event in logged)
-
-
-async def test_the_pause_after_a_slow_comparison_is_capped(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    producer = EventRecorder(memory_cluster("n1")["n1"]).producer
-
-    def pause(seconds: float) -> None:
-        raise EOFError(seconds)
-
-    monkeypatch.setattr(event_sources, "COMPARE_PAUSE_FACTOR", 1e9)
-    monkeypatch.setattr(producer._debouncer, "pause", pause)
-    producer._debouncer.trigger()
-    with pytest.raises(EOFError, match=r"^2\.0$"):
-        await producer._compare_forever()
-
-
-async def test_the_pause_grows_only_while_changes_keep_arriving(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    producer = EventRecorder(memory_cluster("n1")["n1"]).producer
-    now, pauses = 0.0, list[float]()
-
-    async def compare() -> None:
-        nonlocal now
-        now += 0.008
-
-    async def wait(_: float) -> bool:
-        nonlocal now
-        if len(pauses) == 10:
-            raise EOFError
-        now += 5.0 if len(pauses) == 8 else 0.0
-        producer.on_change(SimpleNamespace(keys=(), freshness=["n2"], health=()))
-        return True
-
-    monkeypatch.setattr(event_sources, "time", SimpleNamespace(perf_counter=lambda: now))
-    monkeypatch.setattr(producer, "_compare", compare)
-    monkeypatch.setattr(producer, "_log_peer_status", lambda _: None)
-    monkeypatch.setattr(producer, "_sources", ())
-    monkeypatch.setattr(producer._debouncer, "pause", pauses.append)
-    monkeypatch.setattr(producer._debouncer, "wait", wait)
-    with pytest.raises(EOFError):
-        await producer._compare_forever()
-    assert pauses == pytest.approx([0.25, 0.25, 0.36, 0.54, 0.81, 1.215, 1.6, 1.6, 0.25, 0.25])
