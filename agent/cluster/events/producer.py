@@ -298,7 +298,7 @@ class EventProducer:
     def _log_matrix_changes(self) -> None:
         """Log the changes in the matrix since the last comparison, without yielding to the event loop."""
         now, outages = time.monotonic(), self._view.outages()
-        cause_events = self._causes.update(outages, self._view.san_outages.is_unknown, now)
+        cause_events = self._causes.update(outages, self._view.san_outages.unknown_links(), now)
         drafts, totals = self._matrix.collect(now, outages)
         for kind in _MATRIX_KINDS:
             self._log_drafts(kind, drafts[kind], totals.get(kind))

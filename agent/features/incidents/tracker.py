@@ -268,10 +268,12 @@ class Tracker:
     def _finish_recent(self, now: float) -> None:
         recent, most = self.state.recent, limit("incidents_in_memory")
         for incident in list(recent):
-            is_continued = any(_is_relapse(incident, episode.incident) for episode in self.state.episodes)
-            if len(recent) > most or (now - incident.end >= RECENT_SECONDS and not is_continued):
+            if len(recent) > most or (now - incident.end >= RECENT_SECONDS and not self._is_continued(incident)):
                 recent.remove(incident)
                 self.finished.append(incident.anchored())
+
+    def _is_continued(self, incident: Incident) -> bool:
+        return any(_is_relapse(incident, episode.incident) for episode in self.state.episodes)
 
 
 def _counts(episode: Episode) -> bool:

@@ -278,7 +278,7 @@ async def test_a_cause_has_one_event_at_each_end_and_marks_the_events_of_its_lun
     view.matrix.track_row_changes()
 
     def events(now: float) -> tuple[list[tuple[str, int]], set[bool]]:
-        own, drafts = causes.update(view.outages(), view.san_outages.is_unknown, now), matrix.collect(now)[0]
+        own, drafts = causes.update(view.outages(), view.san_outages.unknown_links(), now), matrix.collect(now)[0]
         marks = {"cause" in draft.fields for listed in drafts.values() for draft in listed}
         return [(kind, draft.fields["paths"]) for kind, draft in own], marks
 

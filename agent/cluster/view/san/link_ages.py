@@ -1,6 +1,7 @@
 """The ages of the links that the nodes report, advanced by the time since each report arrived."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cache, partial
 from math import inf
 from typing import Protocol
 
@@ -70,8 +71,9 @@ def recent_failures(view: AgeInputs, causes: Sequence[Cause]) -> frozenset[Link]
     A link that was already down when its agent started is not recent.
     """
     ages: dict[Link, float] = {}
+    ages_of = cache(partial(node_ages, view))  # a node can have many causes
     for cause in causes:
-        if (node := reporting_node(cause)) and (reported := node_ages(view, node)) is not None:
+        if (node := reporting_node(cause)) and (reported := ages_of(node)) is not None:
             ages |= {link: reported.changed.get(link, inf) for link in cause.links | cause.failing_links}
     if not ages:
         return frozenset()

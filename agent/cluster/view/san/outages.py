@@ -1,7 +1,8 @@
 """The causes in the SAN and the parts in maintenance, joined with the rows of the health matrix."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import cache
 from typing import Protocol
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
@@ -109,10 +110,15 @@ class SanOutages:
             behind_failed_parts={} if all(cause.paths_left for cause in causes) else fully_explained(san, down),
         )
 
-    def is_unknown(self, link: tuple[str, str, str]) -> bool:
-        """Return whether a link is still expected, but no node reports its state."""
-        status = self._view.san().links.get(Link(*link))
-        return status is not None and status.state is LinkState.UNKNOWN
+    def unknown_links(self) -> Callable[[tuple[str, str, str]], bool]:
+        """Return a test of whether a link is still expected, but no node reports its state. Use it without yielding to the event loop."""
+        san = cache(self._view.san)  # each snapshot visits all nodes, and a healthy cluster needs none
+
+        def is_unknown(link: tuple[str, str, str]) -> bool:
+            status = san().links.get(Link(*link))
+            return status is not None and status.state is LinkState.UNKNOWN
+
+        return is_unknown
 
     def planned_paths(self, node: str, cells: Iterable[Cell]) -> frozenset[str]:
         """Return the identities of the paths in a node's cells that lead through a part in maintenance."""
