@@ -4,6 +4,7 @@ Drift is information. It is kept out of the cluster's diagnosis, so it cannot af
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from operator import attrgetter
 
 from agent.cluster.diagnosis.rows.layouts import Layout, inventories_of, layout_of
 from agent.cluster.view.cluster_view import ClusterView
@@ -19,6 +20,7 @@ from store.health.matrix import CellState, Row
 from store.limits import limit
 
 _MAX_LISTED = 3
+_ALIAS = attrgetter("alias")
 _HAS_MAP = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
 _QUEUEING_TEXTS = {"on": "unlimited", "retry": "limited", "off": "off", "none": "off"}
 
@@ -41,7 +43,7 @@ def _drift_candidates(rows: Iterable[Row]) -> Iterator[Row]:
     for row in rows:
         if (layout := layout_of(row)) not in modes:
             modes[layout] = {split_cell(item.cell).situation.detail.queueing for item in row.nodes.values() if item.cell is not None}
-        if len(modes[layout]) > 1 or len({inventory.alias for inventory in inventories_of(row)}) > 1:
+        if len(modes[layout]) > 1 or len(set(map(_ALIAS, inventories_of(row)))) > 1:
             yield row
 
 

@@ -86,7 +86,7 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
             "problems": [p.problem_json() for p in config.problems] + [finding.problem_json() for finding in diagnosis.local_findings],
         },
         "problems": [problem_json(problem, node.problems) for problem in problem_list(evidence).problems],
-        "findings": [finding.json() for finding in with_cause_findings(diagnosis.findings, view.outages().all_causes)],
+        "findings": [finding.json() for finding in with_cause_findings(diagnosis.findings, evidence.outages.all_causes)],
         "causes": causes_json(view),
         "path_labels": path_labels(view, (cell for cell in sample_cells(view, view.node_names()) if cell.state != "healthy")),
         "drift": status_drift(view),

@@ -9,7 +9,8 @@ BYTES_PER_SECOND = 100e6
 """The rate at which queued requests are served. Copying at this rate takes about a tenth of a CPU."""
 MAX_REUSE_SECONDS = 0.5
 """How long one response may be reused. The ages in a reused response are not updated."""
-BYTES_PER_YIELD = 256 * 1024
+BYTES_PER_YIELD = 64 * 1024
+"""Another request needs several turns of the event loop, and waits for this much encoding in each of them."""
 
 
 class SingleFlight:
