@@ -60,7 +60,7 @@ class Course:
         paths_left = fewest(fault.paths_left for fault in faults)
         incident.fewest_paths = fewest([incident.fewest_paths, paths_left])
         self._note_suspects(main, now - incident.start)
-        message = self._message(main, faults, seen.node_count, self._note_reason(faults, seen))
+        message = self._message(main, faults, seen, self._note_reason(faults, seen))
         extent = sum(len(ids) for fault in faults for ids in fault.affected.values())
         harm = (len(self._failed), len(self._queued), main.headline.level, -(paths_left or 0), *main.headline.weight, extent)
         if incident.worst is None or harm > incident.worst[0]:
@@ -215,14 +215,17 @@ class Course:
         elif fault.headline.code == IO_FAILING:
             self._failed |= _note_stopped(incident, fault, fault.affected)
 
-    def _message(self, main: Fault, faults: Sequence[Fault], node_count: int, reason: str) -> str:
+    def _message(self, main: Fault, faults: Sequence[Fault], seen: Observation, reason: str) -> str:
         sentences = [main.message]
         if not main.message:
             alike = [fault for fault in faults if fault.headline.code == main.headline.code]
-            nodes = list_nodes(sorted({node for fault in alike for node in fault.affected}), node_count, MAX_NAMED)
+            nodes = list_nodes(sorted({node for fault in alike for node in fault.affected}), seen.node_count, MAX_NAMED)
             ids = set().union(*(fault.resources for fault in alike))
             names = abbreviate_list([self._episode.incident.luns.get(name, name) for name in sorted(ids)], MAX_NAMED)
             sentences = [f"{names} on {nodes}: {main.headline.condition}."]
+            # A down path has its own events. A slow one has none, so this is its only record.
+            if main.headline.family != ACCESS and (links := seen.link_titles(link for fault in alike for link in fault.links)):
+                sentences.append(f"Affected links: {abbreviate_list(links, MAX_NAMED)}.")
         if reason:
             sentences.append(f"{reason}.")
         if self._queued:

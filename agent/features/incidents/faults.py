@@ -225,6 +225,10 @@ class Observation:
                 if part.kind in NAMED_KINDS:
                     yield from filter(None, (part.name, port_name(part.port), part.node and f"{part.node}/{part.name}"))
 
+    def link_titles(self, links: Iterable[Link]) -> list[str]:
+        """Return the sorted phrases for these links, such as "host port h1 of n2 to array port CT0.FC0"."""
+        return sorted({part.title for link in links for part in self._san.parts_of(link, PartKind.LINK)})
+
     @cached_property
     def reasons(self) -> Reasons:
         """Why the paths of the watched nodes are down."""

@@ -4,7 +4,7 @@ import pytest
 
 from agent.cluster.san.parts import Link
 from agent.features.incidents.faults import Fault
-from agent.features.incidents.model import ACCESS, Headline, Level, TrackerState
+from agent.features.incidents.model import ACCESS, SICK, Headline, Level, TrackerState
 from agent.features.incidents.tracker import Tracker
 from tests.agent.cluster.san.scenarios import scenario
 from tests.agent.features.incidents.causes_only import CausesOnly
@@ -31,3 +31,15 @@ def test_a_failure_is_no_relapse_of_a_part_that_is_then_seen_working(later_suspe
         seen.faults = faults
         tracker.update(seen, 10.0 * number, after_gap=False)
     assert [incident.failures for incident in tracker.incidents()] == failures
+
+
+def test_a_slow_path_is_named_although_no_cause_describes_it():
+    san = scenario(luns=1).san()
+    link = min(san.links)
+    seen, tracker = CausesOnly(san), Tracker(TrackerState(), str, [])
+    headline = Headline(SICK, Level.PROBLEM, "path-slow", "a path is slow", "lun")
+    seen.node_count, seen.faults = 3, [Fault(headline, {link.node: {"db"}}, links=frozenset({link}))]
+    tracker.update(seen, 0.0, after_gap=False)
+    (message,) = [incident.steps[0].message for incident in tracker.incidents()]
+    ends = f"host port {san.port_name(link.host_port)} of {link.node} to array port {san.port_name(link.array_port)}"
+    assert message == f"db on {link.node}: a path is slow. Affected links: {ends}."
