@@ -33,7 +33,10 @@ def find_problem(evidence: Evidence, problem_id: str) -> Problem:
     """Return the problem with this ID, or raise `UsageError`."""
     problem = problem_list(evidence).find(problem_id)
     if problem is None:
-        hint = "The problem may have ended or changed. Run `pathmesh status` to list the current problems"
+        hint = (
+            "The problem may have ended or changed. Run `pathmesh status` to list the current problems. "
+            "The audit has IDs of its own, which `pathmesh audit` lists"
+        )
         raise UsageError(f"no problem has the ID {problem_id[:80]!r}", code="not-found", hint=hint)
     return problem
 
