@@ -33,7 +33,7 @@ def choose_n2(page: Page, soak: int) -> None:
 
 def try_on_n2(page: Page, soak: int) -> Locator:
     option(page, "polling-interval").fill("7")
-    page.get_by_role("button", name="Try first").click()
+    page.get_by_role("button", name="Start a trial").click()
     expect(page.get_by_role("button", name="Start the trial")).to_be_disabled()
     choose_n2(page, soak)
     page.get_by_role("button", name="Start the trial").click()

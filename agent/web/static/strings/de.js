@@ -621,7 +621,7 @@ export default {
   // -- trial
   "trial.badge": "Probe",
   "trial.is-open": "ein Probelauf ist offen",
-  "trial.try": "Erst erproben …",
+  "trial.try": "Probelauf …",
   "trial.try-title": "Diese Änderungen zuerst auf einigen Knoten erproben",
   "trial.start": "Probelauf beginnen",
   "trial.one-write": "Ein Probelauf umfasst entweder die Overrides oder die übrigen Abschnitte. Nehmen Sie eine der beiden Änderungen zurück und erproben Sie sie danach.",

@@ -621,7 +621,7 @@ export default {
   // -- trial
   "trial.badge": "trial",
   "trial.is-open": "a trial is open",
-  "trial.try": "Try first …",
+  "trial.try": "Start a trial …",
   "trial.try-title": "Try these changes on some nodes first",
   "trial.start": "Start the trial",
   "trial.one-write": "A trial covers either the overrides or the other sections. Undo one of the two changes, and try it afterwards.",
