@@ -18,7 +18,7 @@ from agent.cluster.view.matrix.shared_json import CellEncoder, CellGroups
 from agent.cluster.view.matrix.state_since import StateSince
 from agent.cluster.view.queries.trials import trials_json
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
-from agent.cluster.view.single_flight import join_json_array
+from agent.cluster.view.single_flight import join_json_array, let_requests_pass
 from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
 from agent.reports.drift import status_drift
@@ -44,11 +44,14 @@ _PLACEHOLDER = b"\0"
 async def status_body(node: Node) -> bytes:
     """Return the encoded status: a consistent snapshot of this node's view, taken at one moment during the call."""
     view = node.view
+    await node.problems.current()  # builds the SAN, its causes and the audit, which the document then finds cached
+    await let_requests_pass()
     await view.prepare_diagnosis()
     head, tail = msgspec.json.encode(_document(node, [msgspec.Raw(_PLACEHOLDER)])).split(_PLACEHOLDER)
     encoder = CellEncoder(view, {name: {"age_seconds": _rounded(view.host_age_seconds(name))} for name in view.node_names()})
     # The LUNs are encoded while other tasks run, so all their inputs are read now.
     config, rows = view.config, [(row, view.matrix.state_since(row.kind, row.id)) for row in view.matrix.rows(MULTIPATH_MAP).values()]
+    await let_requests_pass()
     return await join_json_array(
         head, (msgspec.json.encode(_build_lun(config, row, since, encoder.nodes(row))) for row, since in rows), tail
     )

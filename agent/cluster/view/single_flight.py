@@ -9,8 +9,9 @@ BYTES_PER_SECOND = 100e6
 """The rate at which queued requests are served. Copying at this rate takes about a tenth of a CPU."""
 MAX_REUSE_SECONDS = 0.5
 """How long one response may be reused. The ages in a reused response are not updated."""
-BYTES_PER_YIELD = 64 * 1024
-"""Another request needs several turns of the event loop, and waits for this much encoding in each of them."""
+BYTES_PER_YIELD = 256 * 1024
+TURNS_PER_REQUEST = 6
+"""Enough turns of the event loop to read a small request, run its handler and send the response."""
 
 
 class SingleFlight:
@@ -48,6 +49,12 @@ class SingleFlight:
                 self._body = b""
 
 
+async def let_requests_pass() -> None:
+    """Yield until a waiting request has been answered. After a single turn, it would also wait for the caller's next steps."""
+    for _ in range(TURNS_PER_REQUEST):
+        await asyncio.sleep(0)
+
+
 async def join_json_array(head: bytes, items: Iterable[bytes], tail: bytes) -> bytes:
     """Join the items of a JSON array between `head` and `tail`, yielding to the event loop after every `BYTES_PER_YIELD`.
 
@@ -62,6 +69,6 @@ async def join_json_array(head: bytes, items: Iterable[bytes], tail: bytes) -> b
         comma = b","
         if written >= BYTES_PER_YIELD:
             written = 0
-            await asyncio.sleep(0)
+            await let_requests_pass()
     buffer.write(tail)
     return buffer.getvalue()

@@ -13,6 +13,7 @@ from agent.cli.screens.status_groups import with_cells
 from agent.cli.terminal.console import Console
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.expiry.maintenance import maintenance_value
+from agent.cluster.view.single_flight import join_json_array
 from agent.edits.writer import ExpectedDigests
 from agent.reports.status import grouped_status_body, node_json, status_body
 from gossip.events import Publish
@@ -205,11 +206,25 @@ async def test_a_change_while_the_response_is_encoded_is_not_in_it(memory_cluste
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
     before = msgspec.json.decode(await status_body(node.shown()))["luns"]
+
+    async def join_after_a_change(*parts: Any) -> bytes:
+        node.runner.observe([Cell(MULTIPATH_MAP, LUNS[-1], "failed")])
+        assert node.status()["counts"]["failed"] == 1
+        return await join_json_array(*parts)
+
+    monkeypatch.setattr("agent.reports.status.join_json_array", join_after_a_change)
+    assert msgspec.json.decode(await status_body(node.shown()))["luns"] == before
+
+
+async def test_a_change_after_the_causes_were_built_is_in_all_parts_of_the_response(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
     asked = asyncio.create_task(status_body(node.shown()))
     await asyncio.sleep(0)
     node.runner.observe([Cell(MULTIPATH_MAP, LUNS[-1], "failed")])
-    assert node.status()["counts"]["failed"] == 1 and not asked.done()
-    assert msgspec.json.decode(await asked)["luns"] == before
+    status = msgspec.json.decode(await asked)
+    assert status["counts"]["failed"] == [lun["state"] for lun in status["luns"]].count("failed") == 1
+    assert status["problems"] and status["cluster_state"] == node.status()["cluster_state"]
 
 
 @pytest.mark.parametrize("seed", range(8))
