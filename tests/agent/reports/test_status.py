@@ -18,6 +18,7 @@ from agent.edits.writer import ExpectedDigests
 from agent.reports.status import grouped_status_body, node_json, status_body
 from gossip.events import Publish
 from store.codes.finding import Finding
+from store.codes.maps import ALL_PATHS_FAILED
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.health.streams import OwnStream
@@ -218,13 +219,14 @@ async def test_a_change_while_the_response_is_encoded_is_not_in_it(memory_cluste
 
 async def test_a_change_after_the_causes_were_built_is_in_all_parts_of_the_response(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
+    await node.runner.submit({f"wwid/{LUNS[-1]}": {}})
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
     asked = asyncio.create_task(status_body(node.shown()))
     await asyncio.sleep(0)
-    node.runner.observe([Cell(MULTIPATH_MAP, LUNS[-1], "failed")])
+    node.runner.observe([Cell(MULTIPATH_MAP, LUNS[-1], "failed", (ALL_PATHS_FAILED,))])
     status = msgspec.json.decode(await asked)
     assert status["counts"]["failed"] == [lun["state"] for lun in status["luns"]].count("failed") == 1
-    assert status["problems"] and status["cluster_state"] == node.status()["cluster_state"]
+    assert status["problems"] and status["cluster_state"] == "failed"
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -241,6 +243,7 @@ async def test_shared_cells_give_the_same_json_and_screens(memory_cluster: Any, 
     monkeypatch.setattr(node.view, "entries", lambda name: streams[name].stream.entries)
     for method in ("freshness", "published_freshness"):
         monkeypatch.setattr(node.engine, method, lambda name, *_: Freshness.OFFLINE if name == "n3" else Freshness.FRESH)
+    monkeypatch.setattr(node.members, "status_of", lambda *_: "online")  # the nodes connect while the status yields
     node.view.on_change(Publish(health=frozenset(NODES)))
     body = await status_body(node.shown())
     assert msgspec.json.decode(body) == msgspec.json.decode(msgspec.json.encode(node.status()))
