@@ -43,6 +43,10 @@ class Shelf:
             (self.root / "new").write_text(text)
             (self.root / "new").replace(self.directory / name)  # The agent must never read an empty attribute.
 
+    def remove(self, name: str) -> None:
+        (self.directory / name).rename(self.root / "removed")  # The agent must never read a half-removed device.
+        shutil.rmtree(self.root / "removed")
+
     def pathmesh(self, line: str) -> str:
         result = self._run("--socket", str(self.node.settings.api.socket), *shlex.split(line))
         assert result.exit_code == 0, result.stderr
@@ -60,7 +64,7 @@ class Shelf:
         wait_for(f"the namespaces are {states}", reached, 30)
 
     def paste_hint(self, code: str) -> str:
-        """Wait until the hint of this problem contains a command, and run it. A half-removed directory gives another hint."""
+        """Wait until the hint of this problem contains a command, and run it."""
 
         def commands() -> list[str]:
             hints = [finding["hint"] for finding in self.node.get("/v1/status")["findings"] if finding["code"] == code]
@@ -98,7 +102,7 @@ def test_every_screen_shows_subsystems_and_namespaces(shelf: Shelf) -> None:
 
 def test_lost_namespaces_are_named_and_accepted_one_by_one_or_with_the_hint(shelf: Shelf) -> None:
     for device in ("nvme0n1", "nvme0n2"):
-        shutil.rmtree(shelf.directory / device)
+        shelf.remove(device)
     shelf.wait_for_namespaces("failed", "failed")
     status = shelf.pathmesh("status")
     assert f"3 ({FIRST}), 8 ({SECOND})" in status and "missing on n1" in status and "cluster san  failed" in status
@@ -123,7 +127,7 @@ def test_an_outage_reports_queued_io_and_a_missing_subsystem_can_be_accepted(she
     assert "I/O is queued because no controller is live" in shelf.pathmesh(f"status {problem['id']}")
     shown = shelf.pathmesh(f"lun show {NQN}")
     assert "2 connecting" in shown and "optimized" not in shown and "multipathd" not in shown and "lun accept" not in shown
-    shutil.rmtree(shelf.directory)
+    shelf.remove(".")
     wait_for("both controllers are lost", lambda: len(shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["missing_paths"]) == 2, 30)
     shelf.paste_hint("controller-lost")
     shelf.wait_for_namespaces()
@@ -147,7 +151,7 @@ def test_a_detached_path_of_a_namespace_is_accepted_with_the_hint_but_an_inacces
     [problem] = wait_for("the problem is reported", problems, 30)
     result = run("--socket", str(shelf.node.settings.api.socket), "accept", problem["id"], "--reason", "x")
     assert result.exit_code == 1 and "still exists" in result.stderr
-    shutil.rmtree(shelf.directory / "nvme1/nvme0c1n1")
+    shelf.remove("nvme1/nvme0c1n1")
     assert f"no longer expected: {FIRST} through" in shelf.paste_hint("ana-inaccessible")
     wait_for("the problem has ended", lambda: not problems(), 30)
     assert [item["kind"] for item in shelf.json("accept --list")["acceptances"]] == ["namespaces"]
