@@ -40,7 +40,7 @@ class ManualHosts:
             array.run(["/lab/guest/iscsi-array", "chap", TARGET, f"iqn.2001-05.com.example:{node.name}", *CHAP])
 
     def become_proxmox(self) -> None:
-        """Delete all traces of Pathmesh, and rename the hosts to pve1 and pve2. Their iSCSI sessions stay."""
+        """Delete all traces of Pathmesh, and rename the hosts to pve1 and pve2. Their iSCSI sessions stay, and LUN B is blank again."""
 
         def reset(node: Node) -> None:
             node.guest.run(
@@ -50,6 +50,8 @@ class ManualHosts:
             node.guest.write(SETTINGS, _SETTINGS)
 
         each(self._nodes, reset)
+        # `pvremove` leaves LVM's old metadata behind, and `storage create-vg` refuses a LUN with any data.
+        self._nodes[1].guest.run(f"dd if=/dev/zero of=/var/lib/lab-san/{LUN_B}.raw bs=1M count=64 conv=notrunc,fsync")
 
     def run(self, prompt: str, command: str) -> tuple[int, str]:
         """Run a command of a page, and return its exit status and output."""
