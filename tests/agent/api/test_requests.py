@@ -221,11 +221,11 @@ def test_head_is_get_without_a_body(lone: Any, operation: Operation) -> None:
     ids=["nothing", "half a head", "half a body"],
 )
 def test_a_client_that_never_finishes_its_request_is_disconnected(lone: Any, monkeypatch: pytest.MonkeyPatch, start: bytes) -> None:
-    monkeypatch.setattr(lone.server.config, "timeout_keep_alive", 0.2)
-    monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", 0.2)
     head = start.replace(b"\r\n\r\n", f"\r\nIf-Match: {lone.digest('/v1/overrides')}\r\n\r\n".encode())
     lone.client.close()
-    with socket.socket(socket.AF_UNIX) as connection:
+    with socket.socket(socket.AF_UNIX) as connection, monkeypatch.context() as patch:  # On a busy machine, other requests need longer.
+        patch.setattr(lone.server.config, "timeout_keep_alive", 0.2)
+        patch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", 0.2)
         connection.settimeout(10)
         connection.connect(str(lone.settings.api.socket))
         connection.sendall(head)
