@@ -3,9 +3,9 @@
 from contextlib import suppress
 from pathlib import Path
 
+from apply.host.kernel.files import read_or_empty
 from apply.host.network.routes import outgoing_interface
 from apply.host.port_sysfs import PortSysfs
-from apply.host.sysfs import read_or_empty
 from store.errors import UsageError
 
 

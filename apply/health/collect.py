@@ -39,8 +39,7 @@ from apply.health.sick.monitor import PathIo, SickPathMonitor
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
-from apply.host.iscsi.sessions import IscsiSession
-from apply.host.path_facts import NoFacts, PathFacts
+from apply.host.path_facts import IscsiSession, NoFacts, PathFacts
 from apply.multipathd.facts import CommandClient, DaemonFacts, DaemonVersion, facts_cell, host_notes, read_version
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.topology import sanitize

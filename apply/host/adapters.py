@@ -8,7 +8,7 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 
 _PCI_FUNCTION = re.compile(r"[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]")
 _FABRIC = re.compile(r"/(?:rport-|session[0-9]|vhci_hcd)")

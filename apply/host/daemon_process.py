@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 
 _HOST_PID_NAMESPACE = "pid:[4026531836]"
 """The initial PID namespace, which has a fixed inode number (`PROC_PID_INIT_INO`)."""

@@ -5,7 +5,7 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from apply.host.sysfs import read_attribute
+from apply.host.kernel.files import read_attribute
 
 ErrorCounts = tuple[int, int]
 """The commands of a SCSI device that ended with an error, and those that timed out."""

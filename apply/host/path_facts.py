@@ -2,9 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Protocol
-
-from apply.host.iscsi.sessions import IscsiSession
+from typing import NamedTuple, Protocol
 
 
 @dataclass(frozen=True)
@@ -14,6 +12,15 @@ class IscsiPortal:
     address: str
     port: int
     tpgt: int
+
+
+class IscsiSession(NamedTuple):
+    """A session that is logged in. `disks` is true if the session has at least one disk."""
+
+    target: str
+    portal: str
+    interface: str
+    disks: bool
 
 
 @dataclass(frozen=True)

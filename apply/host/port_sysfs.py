@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.adapters import LocalDisk, card_of, device_location, link_name, local_disk, pci_function, sas_adapter_name
-from apply.host.iscsi.sessions import SOFTWARE_DRIVER, session_details
+from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.iscsi import SOFTWARE_DRIVER, session_details
 from apply.host.network.arp import answering_interfaces
 from apply.host.network.routes import Routes, no_routes
 from apply.host.path_facts import NvmeAddress, nvme_address
-from apply.host.sysfs import read_or_empty
 from apply.host.vpd_page83 import port_group
 
 _VPORT_PARENT = re.compile(r"/(host[0-9]+)/vport-")

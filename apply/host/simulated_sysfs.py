@@ -2,8 +2,9 @@
 
 from pathlib import Path
 
+from apply.host.kernel.files import read_attribute
 from apply.host.path_facts import IscsiPortal
-from apply.host.sysfs import Sysfs, read_attribute
+from apply.host.sysfs import Sysfs
 
 
 class SimulatedSysfs(Sysfs):

@@ -14,13 +14,12 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from apply.host.iscsi.sessions import IscsiSession, logged_in_sessions
-from apply.host.path_facts import IscsiPortal, NvmeAddress, nvme_address
+from apply.host.kernel.files import read_attribute, read_bytes_or_empty, read_or_empty
+from apply.host.kernel.iscsi import logged_in_sessions
+from apply.host.path_facts import IscsiPortal, IscsiSession, NvmeAddress, nvme_address
 from apply.host.vpd_page83 import target_port
 
 _DM = re.compile(r"dm-[0-9]+")
-_PAGE = 4096
-"""The maximum size of a sysfs attribute in bytes (Documentation/filesystems/sysfs.rst)."""
 
 
 @dataclass(frozen=True)
@@ -232,30 +231,3 @@ def _children(directory: Path, pattern: str) -> Iterable[Path]:
         return sorted(directory.glob(pattern))
     except OSError:
         return ()
-
-
-def read_attribute(path: str) -> str:
-    """Like `read_or_empty`, but in a third of the time. Used for attributes that are read for every map in every poll."""
-    try:
-        file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    except (OSError, ValueError):
-        return ""
-    try:
-        return os.read(file, _PAGE).decode("utf-8", "replace").strip()
-    except OSError:
-        return ""
-    finally:
-        os.close(file)
-
-
-def read_or_empty(path: Path) -> str:
-    """Return the stripped content of a small kernel file, or an empty string if it is unreadable."""
-    return read_bytes_or_empty(path).decode("utf-8", "replace").strip()
-
-
-def read_bytes_or_empty(path: Path) -> bytes:
-    """Return the content of a small kernel file, or no bytes if it is unreadable."""
-    try:
-        return path.read_bytes()
-    except (OSError, ValueError):
-        return b""

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 
 
 def udev_properties(number: str, root: Path = Path("/")) -> dict[str, str]:

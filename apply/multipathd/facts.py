@@ -9,7 +9,7 @@ from typing import Protocol
 from msgspec import UNSET
 
 from apply.cells.node_facts import OMITTED_MAPS_NOTE, DaemonMeasures, NodeFacts, VisibleLun
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 from apply.multipathd.client import DaemonTimeout, MalformedReply, MultipathdError, NotInstalled
 from store.codes.entry import Code
 from store.codes.host import DAEMON_DOWN, DISABLED_CMDLINE, MODULE_MISSING

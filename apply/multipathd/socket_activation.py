@@ -8,7 +8,7 @@ the host's processes, for example in a container on the host's network, cannot d
 from pathlib import Path
 
 from apply.host.daemon_process import DaemonProcess
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 
 ADDRESSES = frozenset({"@/org/kernel/linux/storage/multipathd", "/run/multipathd.socket"})
 """The addresses of the real multipathd. Any other address belongs to a program that systemd does not start."""

@@ -18,9 +18,9 @@ from apply.files.allow_list_file import read_allow_list
 from apply.files.friendly_names import parse_bindings
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
+from apply.host.kernel.files import read_or_empty
 from apply.host.run_command import ProgramRunner
 from apply.host.scsi.devices import ScsiDevice, ScsiDevices
-from apply.host.sysfs import read_or_empty
 from apply.multipathd.client import NotInstalled
 from apply.multipathd.control import DaemonControl
 from apply.multipathd.topology import DaemonSnapshot, Map, sanitize

@@ -10,9 +10,8 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Protocol
 
+from apply.host.kernel.files import kernel_name, read_or_empty
 from apply.host.run_command import HostProgramRunner, ProgramRunner
-from apply.host.sysfs import read_or_empty
-from apply.volumes.inventory.files import kernel_name
 from apply.volumes.inventory.model import BlockDevice, Use
 from apply.volumes.inventory.mounts import unescaped
 from apply.volumes.inventory.reader import Inventory, describe_unread

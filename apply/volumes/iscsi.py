@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from apply.host.iscsi.records import discovery_records, replaced_settings, session_records, update_iscsi_record
-from apply.host.iscsi.sessions import count_iscsi_sessions
+from apply.host.kernel.iscsi import count_iscsi_sessions
 from apply.host.run_command import ProgramOutput, ProgramRunner
 from apply.host.sandbox import ISCSI_DIRECTORIES, RESTART_HINT, blocked_directories, describe_blocked
 from apply.volumes import chap_file

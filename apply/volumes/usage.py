@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from types import MappingProxyType
 
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, UseKind, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory

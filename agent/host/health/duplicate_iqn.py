@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from agent.cluster.view.cluster_view import ClusterView
-from apply.host.iscsi.sessions import initiator_names
+from apply.host.kernel.iscsi import initiator_names
 from store.codes.finding import encode_note
 from store.codes.host import SAME_INITIATOR
 from store.threads import run_in_thread

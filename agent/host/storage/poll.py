@@ -32,7 +32,7 @@ from apply.config.expected_portals import is_enabled_on, target_of
 from apply.config.login_portals import PortalPolicy
 from apply.config.model import Model, Storage
 from apply.health.maps.inputs import MapUsage
-from apply.host.iscsi.sessions import count_iscsi_sessions
+from apply.host.kernel.iscsi import count_iscsi_sessions
 from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.options.option import Scope
 from apply.tasks.storage_lock import read_storage_lock

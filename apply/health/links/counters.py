@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from apply.cells.audit.paths import CARRIER_CHANGES, CONGESTION, CRC_ERRORS, DELIVERY, LINK_INTEGRITY, RETRANSMISSIONS, CounterGrowth
 from apply.health.links.sessions import RoutedSession
+from apply.host.kernel.files import read_or_empty
 from apply.host.port_sysfs import PortSysfs, wwn_digits
-from apply.host.sysfs import read_or_empty
 
 WINDOW_SECONDS = 3600.0
 THRESHOLDS = {CRC_ERRORS: 5, CARRIER_CHANGES: 6, RETRANSMISSIONS: 50, LINK_INTEGRITY: 1, CONGESTION: 3, DELIVERY: 3}

@@ -4,10 +4,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.iscsi.sessions import Connection, session_details
+from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.iscsi import Connection, session_details
 from apply.host.network.routes import Routes
 from apply.host.network.tcp_info import TcpInfo
-from apply.host.sysfs import read_or_empty
 
 
 class RoutedSession(NamedTuple):

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from apply.health.nvme.cells import Controller, Namespace, Subsystem
 from apply.host.identity.path_identity import nvme_identity
+from apply.host.kernel.files import read_or_empty
 from apply.host.path_facts import nvme_address
-from apply.host.sysfs import read_or_empty
 from store.limits import limit
 
 MAX_SUBSYSTEMS = limit("nvme_subsystems")

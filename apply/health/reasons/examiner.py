@@ -16,11 +16,11 @@ from apply.health.reasons.suspects import Examined, Suspect
 from apply.health.reasons.table import DeviceEvidence, NetworkEvidence, TransportEvidence, find_reason
 from apply.host.daemon_process import DaemonProcess
 from apply.host.identity.path_identity import PathKind, parse_path_identity
-from apply.host.iscsi.sessions import FIRMWARE_DRIVER, SOFTWARE_DRIVER, Connection, SessionDetail, session_details
+from apply.host.kernel.files import read_attribute
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SOFTWARE_DRIVER, Connection, SessionDetail, session_details
 from apply.host.network.state import NetworkState
 from apply.host.port_sysfs import PortSysfs, remote_port_states
 from apply.host.scsi.listing import holders_of, sysfs_location
-from apply.host.sysfs import read_attribute
 from apply.multipathd.topology import sanitize
 
 _SESSION = re.compile(r"/session([0-9]+)/")

@@ -6,7 +6,8 @@ A rescan renews the kernel's copy without an event, so udev and multipathd keep 
 import os
 from collections.abc import Mapping
 
-from apply.host.sysfs import Sysfs, read_attribute, read_bytes_or_empty
+from apply.host.kernel.files import read_attribute, read_bytes_or_empty
+from apply.host.sysfs import Sysfs
 from apply.host.udev_database import udev_properties
 from apply.host.vpd_page83 import disk_wwids
 

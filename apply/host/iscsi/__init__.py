@@ -1,1 +1,1 @@
-"""The records and the sessions of open-iscsi."""
+"""The records of open-iscsi."""

@@ -9,7 +9,7 @@ from contextlib import suppress
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 
 _OWN_ADDRESSES_ONLY = ("1", "2", "8")
 """The values of `arp_ignore` with which an interface does not answer for another interface's address."""

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from ipaddress import ip_address
 from typing import NamedTuple
 
-from apply.host.iscsi.sessions import Connection
+from apply.host.kernel.iscsi import Connection
 from apply.host.network.netlink import encode_attribute, query_attributes
 
 _ROUTE = struct.Struct("=BBB9x")

@@ -4,11 +4,11 @@ from functools import cached_property
 from pathlib import Path
 from typing import Protocol
 
-from apply.host.iscsi.sessions import Connection
+from apply.host.kernel.files import read_attribute
+from apply.host.kernel.iscsi import Connection
 from apply.host.network.neighbours import neighbour_answers
 from apply.host.network.routes import Route, find_route
 from apply.host.network.tcp_info import connecting_sockets
-from apply.host.sysfs import read_attribute
 
 
 class NetworkState(Protocol):

@@ -5,7 +5,7 @@ import struct
 from ipaddress import ip_address
 from typing import NamedTuple
 
-from apply.host.iscsi.sessions import Connection
+from apply.host.kernel.iscsi import Connection
 from apply.host.network.netlink import dump, query_attributes
 
 IP_HEADER_BYTES = {4: 20, 6: 40}

@@ -12,12 +12,12 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from apply.host.kernel.files import read_attribute
 from apply.host.scsi import listing
 from apply.host.scsi.blocking_calls import BlockingCalls, NoResult
 from apply.host.scsi.commands import SendCommand, ask_capacity, ask_identity, open_disk
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.scsi.scan_scope import ALL_TARGETS, scan_scope, unreachable_ports
-from apply.host.sysfs import read_attribute
 from store.codes.resize import SCSI_FAILED
 from store.errors import MonitorModeError, UnavailableError, abbreviate_list
 

@@ -4,8 +4,8 @@ import os
 import re
 from pathlib import Path
 
+from apply.host.kernel.files import read_attribute, read_bytes_or_empty
 from apply.host.scsi.devices import ScsiDevice
-from apply.host.sysfs import read_attribute, read_bytes_or_empty
 from apply.host.udev_database import udev_properties
 from apply.host.vpd_page83 import disk_wwids, target_port
 

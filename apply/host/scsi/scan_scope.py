@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.iscsi.records import ISCSI_RECORD_DIRS, session_records
+from apply.host.kernel.files import read_or_empty
 from apply.host.scsi.listing import sysfs_location
-from apply.host.sysfs import read_or_empty
 from apply.options.portals import DEFAULT_INTERFACE
 
 ALL_TARGETS = "- - -"

@@ -6,12 +6,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import kernel_name, read_or_empty
 from apply.host.udev_database import udev_properties
 from apply.tasks.inspection.stack import LunStack, label
 from apply.volumes.boot.mount_units import mount_units
 from apply.volumes.in_use import device_of, refers_to_lun
-from apply.volumes.inventory.files import kernel_name
 from apply.volumes.inventory.mounts import unescaped
 
 SYSTEM_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/efi", "/etc", "/usr", "/var"})

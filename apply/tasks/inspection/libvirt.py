@@ -5,7 +5,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 from apply.tasks.inspection.boot_files import Reference, iscsi_links, words_of
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError

@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.host.kernel.files import read_or_empty
 from apply.host.run_command import ProgramRunner
-from apply.host.sysfs import read_or_empty
 from apply.host.udev_database import udev_properties
 from apply.tasks.inspection.boot_files import links_for
 from apply.tasks.inspection.contents import probe_at

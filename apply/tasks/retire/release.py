@@ -4,9 +4,9 @@ from collections.abc import Collection
 from functools import partial
 from pathlib import Path
 
+from apply.host.kernel.files import KernelFiles, kernel_name
 from apply.tasks.inspection.stack import LunStack, read_stack
 from apply.tasks.retire.release_guests import guest_commands
-from apply.volumes.inventory.files import KernelFiles, kernel_name
 from apply.volumes.inventory.model import BlockDevice, Process, UseKind
 from apply.volumes.inventory.reader import Inventory
 from store.shell import shell_command

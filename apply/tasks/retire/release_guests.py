@@ -8,7 +8,7 @@ from collections.abc import Callable
 from xml.etree import ElementTree
 
 from apply.cells.guests import GuestType
-from apply.volumes.inventory.files import KernelFiles
+from apply.host.kernel.files import KernelFiles
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.processes import LIBVIRT_STATE
 from store.shell import shell_command

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from apply.cells.tasks import LunInspection
 from apply.files.allow_list_file import WwidsChanged, append_to_allow_list, disable, read_allow_list
+from apply.host.kernel.files import read_or_empty
 from apply.host.scsi.devices import ScsiDevice
-from apply.host.sysfs import read_or_empty
 from apply.multipathd.client import CommandFailed
 from apply.multipathd.topology import Map
 from apply.tasks.context import TaskContext

@@ -6,9 +6,8 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from apply.cells.audit.boot import GuestGroup
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import kernel_name, read_or_empty
 from apply.multipathd.topology import sanitize
-from apply.volumes.inventory.files import kernel_name
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.usage import classify_device

@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from apply.cells.audit.boot import Uplink
-from apply.host.iscsi.sessions import SOFTWARE_DRIVER, SessionDetail
+from apply.host.kernel.iscsi import SOFTWARE_DRIVER, SessionDetail
 from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import sanitize
 

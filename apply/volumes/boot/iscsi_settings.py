@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.iscsi.records import ISCSI_RECORD_DIRS
-from apply.host.iscsi.sessions import portal_text
+from apply.host.kernel.files import read_bytes_or_empty
+from apply.host.kernel.iscsi import portal_text
 from apply.host.run_command import ProgramRunner
-from apply.host.sysfs import read_bytes_or_empty
 from apply.options.portals import DEFAULT_INTERFACE
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError

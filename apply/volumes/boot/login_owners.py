@@ -6,8 +6,8 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.iscsi.sessions import SessionDetail, portal_text
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.iscsi import SessionDetail, portal_text
 from apply.options.portals import DEFAULT_PORT, canonical_portal
 
 _COMMENT = re.compile(r"<!--.*?-->", re.DOTALL)

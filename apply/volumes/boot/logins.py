@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, Login, Logins
-from apply.host.iscsi.sessions import FIRMWARE_DRIVER, SOFTWARE_DRIVER, SessionDetail
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SOFTWARE_DRIVER, SessionDetail
 from apply.multipathd.topology import sanitize
 from apply.options.portals import DEFAULT_INTERFACE
 from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord

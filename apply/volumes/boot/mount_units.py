@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.cells.audit.boot import Start
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 from apply.volumes.boot.units import Units
 
 UNIT_DIRECTORY = "etc/systemd/system"

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
-from apply.host.iscsi.sessions import SessionDetail
-from apply.volumes.inventory.files import KernelFiles, kernel_name
+from apply.host.kernel.files import KernelFiles, kernel_name
+from apply.host.kernel.iscsi import SessionDetail
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory
 

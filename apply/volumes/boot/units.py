@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 
 from apply.cells.audit.boot import Service, Start
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
 
 _DIRECTORIES = ("etc/systemd/system", "usr/local/lib/systemd/system", "usr/lib/systemd/system", "lib/systemd/system")
 """In order of precedence."""

@@ -9,8 +9,9 @@ from typing import NamedTuple
 
 from apply.host.adapters import sas_adapter_name
 from apply.host.identity.path_identity import PathIdentity
+from apply.host.kernel.files import read_or_empty
 from apply.host.path_facts import PathFacts
-from apply.host.sysfs import Sysfs, read_or_empty
+from apply.host.sysfs import Sysfs
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import DaemonPath, sanitize
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from apply.volumes.inventory.files import KernelFiles, kernel_name
+from apply.host.kernel.files import KernelFiles, kernel_name
 from apply.volumes.inventory.loop_devices import backing_numbers
 from apply.volumes.inventory.model import Use, UseKind
 from apply.volumes.inventory.mounts import Mount

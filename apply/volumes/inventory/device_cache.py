@@ -19,7 +19,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from apply.volumes.inventory.files import KernelFiles
+from apply.host.kernel.files import KernelFiles
 from apply.volumes.inventory.model import BlockDevice, whole_disk
 
 SETTLE_SECONDS = 2.0

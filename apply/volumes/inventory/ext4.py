@@ -2,7 +2,7 @@
 
 import os
 
-from apply.volumes.inventory.files import KernelFiles
+from apply.host.kernel.files import KernelFiles
 
 _DIRECTORY = "sys/fs/ext4"
 _START_TIME_INDEX = 19

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from concurrent.futures import Future
 from typing import NamedTuple
 
-from apply.volumes.inventory.files import KernelFiles
+from apply.host.kernel.files import KernelFiles
 from store.threads import start_daemon
 
 QUERY_SECONDS = 2.0

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator
 from functools import cached_property
 
 from apply.cells.guests import Guest, GuestType
-from apply.volumes.inventory.files import KernelFiles
+from apply.host.kernel.files import KernelFiles
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.mounts import Mount, parse_mounts
 

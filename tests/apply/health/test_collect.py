@@ -18,8 +18,7 @@ from apply.health.collect import BASELINES, HealthCollector, parse_acceptance
 from apply.health.maps.inputs import MapUsage, PollContext
 from apply.health.nvme.cells import Controller, Subsystem
 from apply.health.nvme.sysfs import NvmeScan
-from apply.host.iscsi.sessions import IscsiSession
-from apply.host.path_facts import NoFacts
+from apply.host.path_facts import IscsiSession, NoFacts
 from apply.multipathd.client import (
     CommandFailed,
     DaemonDown,

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from apply.host.device_mapper import read_open_counts
+from apply.host.kernel.files import KernelFiles
 from apply.volumes.inventory.device_cache import SETTLE_SECONDS, DeviceCache
-from apply.volumes.inventory.files import KernelFiles
 from apply.volumes.inventory.open_files import MAX_PAUSE_SECONDS, MIN_PAUSE_SECONDS, PAUSE_FACTOR, OpenFileScanner
 from apply.volumes.inventory.reader import Inventory
 

@@ -10,6 +10,7 @@ import pytest
 
 from agent.host.storage.open_counts import OpenerTracker
 from apply.health.identify_paths import identify_path
+from apply.host.kernel.files import KernelFiles
 from apply.host.run_command import ProgramOutput
 from apply.host.scsi.devices import ScsiDevice
 from apply.tasks.inspection.paths import Verdict
@@ -20,7 +21,6 @@ from apply.volumes.direct.scan import DirectDiskScanner
 from apply.volumes.direct_use import direct_use
 from apply.volumes.in_use import HostUsageCheck
 from apply.volumes.inventory.claims import kernel_claims
-from apply.volumes.inventory.files import KernelFiles
 from apply.volumes.inventory.open_files import OpenFileScanner
 from apply.volumes.inventory.processes import Processes
 from apply.volumes.usage import scan_usage

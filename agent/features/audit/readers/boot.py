@@ -14,7 +14,8 @@ from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import NO_PARTITIONS, BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
 from apply.files.allow_list_file import WwidsError
-from apply.host.iscsi.sessions import FIRMWARE_DRIVER, SessionDetail, session_details
+from apply.host.kernel.files import KernelFiles
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import has_mounted_partition, has_users, map_obstacles, queue_seconds
@@ -31,7 +32,6 @@ from apply.volumes.boot.iscsi_settings import (
 )
 from apply.volumes.boot.logins import BootUsers, LoginScan, volume_platform
 from apply.volumes.boot.units import Units
-from apply.volumes.inventory.files import KernelFiles
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.usage import can_run_guests
 from store.errors import UnavailableError

@@ -5,10 +5,10 @@ from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from apply.files.allow_list_file import WwidsError
 from apply.files.dracut import boots_from_map
 from apply.files.initramfs import Initramfs
+from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.boot_claims import disk_claims
 from apply.tasks.inspection.boot_files import SYSTEM_MOUNTS, read_references
-from apply.volumes.inventory.files import kernel_name
 from apply.volumes.inventory.reader import Inventory
 from store.threads import run_in_thread
 

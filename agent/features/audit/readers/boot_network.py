@@ -14,8 +14,8 @@ from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Start
 from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
-from apply.host.iscsi.sessions import session_details
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.iscsi import session_details
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.ifupdown import Interfaces, Stanza, read_interfaces
 from apply.volumes.boot.iscsi_settings import initramfs_may_log_in, read_kernel_options

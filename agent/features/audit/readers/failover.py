@@ -13,8 +13,9 @@ from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts, FailoverGroup
 from apply.files.host_paths import HostPaths
 from apply.health.nvme.sysfs import NvmeSysfs
+from apply.host.kernel.files import read_bytes_or_empty, read_or_empty
 from apply.host.port_sysfs import PortSysfs
-from apply.host.sysfs import Sysfs, read_bytes_or_empty, read_or_empty
+from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from store.errors import PathmeshError
 from store.threads import run_in_thread

@@ -17,12 +17,12 @@ from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import BaseVolumeGroupDetail
 from apply.health.identify_paths import identify_path
+from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import sanitize
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.storage_lock import storage_lock_in
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.guest_groups import active_groups
-from apply.volumes.inventory.files import kernel_name
 from apply.volumes.inventory.model import BlockDevice, lv_in_dm_name, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.lvm import Lvm

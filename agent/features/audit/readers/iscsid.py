@@ -5,7 +5,7 @@ from asyncio import sleep
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.host.daemon_process import DaemonProcess
-from apply.host.iscsi.sessions import FIRMWARE_DRIVER, session_details
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, session_details
 from apply.multipathd.topology import sanitize
 from store.threads import run_in_thread
 

@@ -16,8 +16,8 @@ from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Service
 from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, NOT_OPENED, OTHER_TYPE, PATH_DEVICE, MountEntry, MountFacts
 from apply.health.identify_paths import identify_path
-from apply.host.iscsi.sessions import FIRMWARE_DRIVER, SessionDetail, session_details
-from apply.host.sysfs import read_or_empty
+from apply.host.kernel.files import KernelFiles, kernel_name, read_or_empty
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import BootEntry, Reference, read_references
@@ -27,7 +27,6 @@ from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.mount_units import UNIT_DIRECTORY
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
 from apply.volumes.boot.units import Units
-from apply.volumes.inventory.files import KernelFiles, kernel_name
 from apply.volumes.inventory.model import BlockDevice, whole_disk
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.limits import limit

@@ -9,9 +9,9 @@ import msgspec
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.storage import BaseVolumeGroupDetail
+from apply.host.kernel.files import KernelFiles
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference, read_references
-from apply.volumes.inventory.files import KernelFiles
 from apply.volumes.inventory.model import BlockDevice, lv_in_dm_name, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.usage import can_run_guests

@@ -20,11 +20,11 @@ from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.mounts import STARTING, AbsentLun, NeededLunFacts
 from apply.health.identify_paths import identify_path
+from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference
 from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS, Backings
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, Scan, decode_needs, updated_needs
-from apply.volumes.inventory.files import kernel_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError

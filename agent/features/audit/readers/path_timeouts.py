@@ -11,8 +11,8 @@ from pathlib import Path
 
 from apply.cells.audit.boot import UNLIMITED
 from apply.cells.audit.failover import FC, ISCSI, NVME, NVME_FC, OTHER_TRANSPORT, PathTimeouts, longest, total
-from apply.host.iscsi.sessions import FIRMWARE_DRIVER
-from apply.host.sysfs import read_attribute
+from apply.host.kernel.files import read_attribute
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER
 
 _UNREADABLE = PathTimeouts()
 _SESSION = re.compile(r"/(host[0-9]+)/session([0-9]+)/")

@@ -6,7 +6,7 @@ import pytest
 
 from apply.health.links.mtu_probe import MtuProbe
 from apply.health.links.sessions import RoutedSession
-from apply.host.iscsi.sessions import Connection
+from apply.host.kernel.iscsi import Connection
 from apply.host.network.ping import PingTarget, Round
 from apply.host.network.tcp_info import TcpInfo
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apply.host.iscsi.sessions import Connection
+from apply.host.kernel.iscsi import Connection
 from apply.host.network.routes import outgoing_interface
 
 

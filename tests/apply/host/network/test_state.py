@@ -2,7 +2,7 @@
 
 import socket
 
-from apply.host.iscsi.sessions import Connection
+from apply.host.kernel.iscsi import Connection
 from apply.host.network.routes import Route
 from apply.host.network.state import KernelNetwork
 

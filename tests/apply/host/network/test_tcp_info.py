@@ -2,7 +2,7 @@
 
 import socket
 
-from apply.host.iscsi.sessions import Connection
+from apply.host.kernel.iscsi import Connection
 from apply.host.network.tcp_info import tcp_info
 
 

@@ -10,20 +10,12 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.host.path_facts import IscsiSession
 from apply.options.portals import DEFAULT_INTERFACE, format_portal
 
 SOFTWARE_DRIVER = "iscsi_tcp"
 FIRMWARE_DRIVER = "qla4xxx"
 """The driver of adapters that store their targets and log in without iscsid."""
-
-
-class IscsiSession(NamedTuple):
-    """A session that is logged in. `disks` is true if the session has at least one disk."""
-
-    target: str
-    portal: str
-    interface: str
-    disks: bool
 
 
 class Connection(NamedTuple):

@@ -7,6 +7,8 @@ from pathlib import Path
 _ABSENT = frozenset({errno.ENOENT, errno.ESRCH, errno.ENODEV, errno.ENXIO, errno.EINVAL})
 """The errors for a device or a process that does not exist, or is being removed."""
 _CHUNK_BYTES = 16384
+_PAGE = 4096
+"""The maximum size of a sysfs attribute in bytes (Documentation/filesystems/sysfs.rst)."""
 
 
 class KernelFiles:
@@ -62,3 +64,30 @@ def kernel_name(node: str, root: Path) -> str:
         return (root / node.lstrip("/")).resolve(strict=True).name if node.startswith("/dev/") else ""
     except (OSError, RuntimeError, ValueError):
         return ""
+
+
+def read_attribute(path: str) -> str:
+    """Like `read_or_empty`, but in a third of the time. Used for attributes that are read for every map in every poll."""
+    try:
+        file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    except (OSError, ValueError):
+        return ""
+    try:
+        return os.read(file, _PAGE).decode("utf-8", "replace").strip()
+    except OSError:
+        return ""
+    finally:
+        os.close(file)
+
+
+def read_or_empty(path: Path) -> str:
+    """Return the stripped content of a small kernel file, or an empty string if it is unreadable."""
+    return read_bytes_or_empty(path).decode("utf-8", "replace").strip()
+
+
+def read_bytes_or_empty(path: Path) -> bytes:
+    """Return the content of a small kernel file, or no bytes if it is unreadable."""
+    try:
+        return path.read_bytes()
+    except (OSError, ValueError):
+        return b""

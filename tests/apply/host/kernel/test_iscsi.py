@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from apply.host.iscsi.sessions import Connection, IscsiSession, count_iscsi_sessions, logged_in_sessions, session_details
+from apply.host.kernel.iscsi import Connection, count_iscsi_sessions, logged_in_sessions, session_details
+from apply.host.path_facts import IscsiSession
 from tests.apply.host.iscsi_tree import IscsiTree
 
 IQN = "iqn.2001-05.com.example:a"
