@@ -1,12 +1,11 @@
 """The unconfigured LUNs that a node sees, and the cells (health reports) that list them for other nodes."""
 
-import re
 from collections.abc import Collection, Mapping, Sequence
 
 from msgspec import UNSET
 
 from apply.cells.node_facts import MoreLuns, VisibleLun
-from apply.host.path_facts import PathFacts
+from apply.host.path_facts import Bus, PathFacts
 from apply.multipathd.topology import LunPaths, sanitize
 from store.document import keys_not_in
 from store.health.cells import VISIBLE_LUNS, Cell
@@ -18,8 +17,7 @@ _MAX_PATHS = limit("paths_per_lun")
 MAX_VISIBLE_LUNS = limit("luns_per_node")
 _VENDOR_SPECIFIC = "0"
 """The prefix that udev's scsi_id gives to a vendor-specific identifier, which is not guaranteed to be unique."""
-_LOCAL_BUS = re.compile(r"/(?:ata|usb)[0-9]")
-_FABRIC = re.compile(r"/(?:rport-|session|port-)")
+_SHARED_BUSES = frozenset({Bus.FC, Bus.ISCSI, Bus.SAS})
 
 
 def visible_luns(
@@ -35,19 +33,19 @@ def overflow_cells(luns: Sequence[VisibleLun], wall: float) -> list[Cell]:
     return [Cell(VISIBLE_LUNS, str(number), "healthy", (), MoreLuns(chunk).to_plain(), {}, wall) for number, chunk in enumerate(chunks, 1)]
 
 
-def is_local(wwid: str, paths: int, locations: Collection[str] = ()) -> bool:
+def is_local(wwid: str, paths: int, buses: Collection[Bus] = ()) -> bool:
     """Return whether a disk belongs to this host alone. Other hosts may have the same WWID, as with `0QEMU_QEMU_HARDDISK_drive-scsi0`.
 
-    `locations` are the known positions of its paths in the device tree.
+    `buses` are those of its paths, as far as they are known.
     """
-    if locations and all(map(_LOCAL_BUS.search, locations)):
+    if set(buses) == {Bus.LOCAL}:
         return True
-    return wwid.startswith(_VENDOR_SPECIFIC) and paths < 2 and not any(map(_FABRIC.search, locations))
+    return wwid.startswith(_VENDOR_SPECIFIC) and paths < 2 and _SHARED_BUSES.isdisjoint(buses)
 
 
 def _to_visible_lun(lun: LunPaths, facts: PathFacts, *, retired: bool) -> VisibleLun:
-    locations = [location for dev in lun.hcil if (location := facts.ancestry(dev))]
-    local = is_local(lun.wwid, len(lun.hcil), locations)
+    buses = [attachment.bus for dev in lun.hcil if (attachment := facts.attachment(dev))]
+    local = is_local(lun.wwid, len(lun.hcil), buses)
     devs = sanitize(" ".join(sorted(lun.hcil)[:_MAX_PATHS]))
     return VisibleLun(
         sanitize(lun.wwid), sanitize(lun.vendor), sanitize(lun.product), lun.size_bytes, len(lun.hcil), local, devs, retired or UNSET

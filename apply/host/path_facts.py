@@ -1,8 +1,46 @@
 """The interface through which `apply` obtains the identifying facts of a path that are not in multipathd's JSON."""
 
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import NamedTuple, Protocol
+
+_SCSI_ADDRESS = re.compile(r"[0-9]+:[0-9]+:[0-9]+:[0-9]+")
+
+
+class Bus(Enum):
+    """The way by which the kernel reaches a disk."""
+
+    FC = auto()
+    ISCSI = auto()
+    SAS = auto()
+    """The disk may be local, or a LUN of an array."""
+    NVME_FABRIC = auto()
+    NVME_PCIE = auto()
+    LOCAL = auto()
+    """SATA or USB."""
+    OTHER = auto()
+    """This includes RAID and virtual controllers, SRP, and the namespaces of native NVMe multipath."""
+    UNKNOWN = auto()
+
+
+class Attachment(NamedTuple):
+    """How a block device is attached. A name is empty if the bus has none."""
+
+    bus: Bus
+    scsi_host: str = ""
+    """Such as `host3`."""
+    endpoint: str = ""
+    """The remote port, session or controller: `rport-3:0-1`, `session2` or `nvme0`."""
+    location: str = ""
+    """The position in the device tree."""
+
+    @property
+    def scsi_address(self) -> str:
+        """The address `host:channel:target:lun` of a SCSI device."""
+        name = self.location.rpartition("/")[2]
+        return name if _SCSI_ADDRESS.fullmatch(name) else ""
 
 
 @dataclass(frozen=True)
@@ -36,6 +74,8 @@ class NvmeAddress:
 class PathFacts(Protocol):
     """A source of the identifying facts of a path. None means that this host does not know the fact."""
 
+    def attachment(self, dev: str) -> Attachment | None: ...
+
     def iscsi_portal(self, dev: str) -> IscsiPortal | None: ...
 
     def nvme_address(self, dev: str) -> NvmeAddress | None: ...
@@ -53,6 +93,9 @@ class PathFacts(Protocol):
 
 class NoFacts:
     """An empty source of path facts, used by simulated hosts and by tests without I/O."""
+
+    def attachment(self, dev: str) -> Attachment | None:
+        return None
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         return None

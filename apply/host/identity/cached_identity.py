@@ -6,7 +6,7 @@ A rescan renews the kernel's copy without an event, so udev and multipathd keep 
 import os
 from collections.abc import Mapping
 
-from apply.host.kernel.files import read_attribute, read_bytes_or_empty
+from apply.host.kernel import disks
 from apply.host.sysfs import Sysfs
 from apply.host.udev_database import udev_properties
 from apply.host.vpd_page83 import disk_wwids
@@ -25,15 +25,15 @@ class CachedIdentities:
 
     def is_in_map(self, dev: str, map_dev: str, wwid: str) -> bool:
         """Return whether the kernel confirms that `dev` belongs to `map_dev` (`dm-N`), and that this is the map of `wwid`."""
-        return self._sysfs.map_device(map_dev, wwid) is not None and os.path.lexists(f"{self._block}/{dev}/holders/{map_dev}")
+        return self._sysfs.is_map(map_dev, wwid) and os.path.lexists(f"{self._block}/{dev}/holders/{map_dev}")
 
     def other_wwids(self, dev: str, wwid: str) -> frozenset[str]:
         """Return all WWIDs of the disk's identification page, or none if `wwid` is among them."""
-        if self._sysfs.read_wwid(dev) == wwid:  # the usual case, which saves reading and parsing the page
+        if disks.wwid(self._sysfs.root, dev) == wwid:  # the usual case, which saves reading and parsing the page
             return frozenset()
-        wwids = frozenset(disk_wwids(read_bytes_or_empty(self._block / dev / "device/vpd_pg83")))
+        wwids = frozenset(disk_wwids(disks.identification_page(self._sysfs.root, dev)))
         return frozenset() if wwid in wwids else wwids
 
     def udev_properties(self, dev: str) -> Mapping[str, str]:
         """Return the properties that udev recorded at the disk's last event."""
-        return udev_properties(read_attribute(f"{self._block}/{dev}/dev"), self._sysfs.root.parent)
+        return udev_properties(disks.number(self._sysfs.root, dev), self._sysfs.root.parent)

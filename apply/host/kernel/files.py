@@ -1,4 +1,8 @@
-"""Access to a host's kernel files that distinguishes an absent file from an unreadable one."""
+"""Access to a host's kernel files.
+
+`KernelFiles` distinguishes an absent file from an unreadable one, which the search for a device's users needs. The functions return an
+empty value for both.
+"""
 
 import errno
 import os
@@ -66,8 +70,8 @@ def kernel_name(node: str, root: Path) -> str:
         return ""
 
 
-def read_attribute(path: str) -> str:
-    """Like `read_or_empty`, but in a third of the time. Used for attributes that are read for every map in every poll."""
+def read_attribute(path: str | Path) -> str:
+    """Like `read_or_empty`, but in a third of the time, and only for a file of at most one page, such as an attribute in sysfs."""
     try:
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except (OSError, ValueError):
@@ -85,9 +89,34 @@ def read_or_empty(path: Path) -> str:
     return read_bytes_or_empty(path).decode("utf-8", "replace").strip()
 
 
-def read_bytes_or_empty(path: Path) -> bytes:
+def read_bytes_or_empty(path: str | Path) -> bytes:
     """Return the content of a small kernel file, or no bytes if it is unreadable."""
     try:
-        return path.read_bytes()
+        with open(path, "rb", buffering=0) as file:  # noqa: PTH123 (a `Path` costs more than the read)
+            return file.read()
     except (OSError, ValueError):
         return b""
+
+
+def read_number(path: str | Path) -> int | None:
+    """Return a decimal or hexadecimal attribute, or None if it is unreadable."""
+    try:
+        return int(read_attribute(path), 0)
+    except ValueError:
+        return None
+
+
+def list_names(directory: str | Path, prefix: str = "") -> list[str]:
+    """Return the sorted entries of a directory that start with `prefix`, or none if it is unreadable."""
+    try:
+        return sorted(name for name in os.listdir(directory) if name.startswith(prefix))  # noqa: PTH208
+    except (OSError, ValueError):
+        return []
+
+
+def device_location(sysfs: Path, link: str | Path) -> str:
+    """Return the place below `sysfs` to which a link leads, such as `/devices/pci0000:00/0000:00:17.0/ata1`."""
+    try:
+        return os.path.realpath(link).removeprefix(os.path.realpath(sysfs))
+    except (OSError, ValueError):  # a link has vanished while it was followed
+        return ""

@@ -3,19 +3,24 @@
 A session's directory also contains its CHAP secrets, so attributes are only read by name.
 """
 
-import re
 from collections import Counter
 from collections.abc import Iterator
 from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.path_facts import IscsiSession
+from apply.host.kernel.disks import host_driver
+from apply.host.kernel.files import list_names, read_attribute, read_number
+from apply.host.path_facts import IscsiPortal, IscsiSession
 from apply.options.portals import DEFAULT_INTERFACE, format_portal
 
 SOFTWARE_DRIVER = "iscsi_tcp"
 FIRMWARE_DRIVER = "qla4xxx"
 """The driver of adapters that store their targets and log in without iscsid."""
+_WORKS = {"LOGGED_IN": True, "FAILED": False, "FREE": False}
+"""A session is `FAILED` from the loss of its connection until `recovery_tmo`, and then `FREE`."""
+_UNSET = frozenset({"(null)", "<NULL>", "NULL", "<null>", "null"})
+"""How the kernel prints a text attribute that has not been set."""
 
 
 class Connection(NamedTuple):
@@ -52,24 +57,69 @@ class SessionDetail(NamedTuple):
     """Like `Connection.device`, but also known without a connection."""
 
 
+def session_works(state: str) -> bool | None:
+    """Return whether a session in this state carries I/O, or None if the state is unknown."""
+    return _WORKS.get(state)
+
+
+def session_state(sysfs: Path, session: str) -> str:
+    """Return the state of a session, such as `session2`. This reads one file."""
+    return _of_session(sysfs, session, "state")
+
+
+def session_names(sysfs: Path) -> list[str]:
+    """Return the names of all sessions."""
+    return list_names(f"{sysfs}/class/iscsi_session", "session")
+
+
+def target_name(sysfs: Path, session: str) -> str:
+    """Return the name of a session's target."""
+    return _of_session(sysfs, session, "targetname")
+
+
+def portal_group(sysfs: Path, session: str) -> str:
+    """Return the portal group tag of a session's target."""
+    return _of_session(sysfs, session, "tpgt")
+
+
+def interface_name(sysfs: Path, session: str) -> str:
+    """Return the name of the interface record of open-iscsi that a session uses."""
+    return _of_session(sysfs, session, "ifacename") or DEFAULT_INTERFACE
+
+
+def host_address(sysfs: Path, host: str) -> str:
+    """Return the local address of an iSCSI host. Software iSCSI has none while it is not connected."""
+    return _text(f"{sysfs}/class/iscsi_host/{host}/ipaddress")
+
+
+def session_portal(sysfs: Path, session: str) -> IscsiPortal | None:
+    """Return the portal that was requested, even if the target redirected the login. Return None if the session has no connection."""
+    for _, connection in _connections(sysfs, f"{session.removeprefix('session')}:"):
+        address, port = _requested_portal(connection)
+        if address and port.isdecimal():
+            group = portal_group(sysfs, session)
+            return IscsiPortal(address, int(port), int(group) if group.isdecimal() else 0)
+    return None
+
+
 def session_details(sysfs: Path = Path("/sys"), *, with_disks: bool = True) -> list[SessionDetail]:
     """Return all sessions. Listing the disks costs one system call or more for each path, so do not do that in every poll."""
     details = []
     for session, connection in _connections(sysfs):
-        host = (session / "device").resolve().parent.name
-        device = _bound_device(sysfs, sysfs / "class" / "iscsi_host" / host)
+        host = _device(sysfs, session).resolve().parent.name
+        device = _bound_device(sysfs, host)
         details.append(
             SessionDetail(
-                number=int(session.name.removeprefix("session")),
-                target=_read(session / "targetname"),
-                portal=portal_text(_read(connection / "persistent_address"), _read(connection / "persistent_port")),
-                interface=_read(session / "ifacename") or DEFAULT_INTERFACE,
-                initiator=_read(session / "initiatorname"),
-                logged_in=_read(session / "state") == "LOGGED_IN",
-                driver=_read(sysfs / "class" / "scsi_host" / host / "proc_name"),
-                connection=_established(connection, sysfs / "class" / "iscsi_host" / host, device),
-                disks=tuple(sorted(disk.name for disk in _disks(session))) if with_disks else (),
-                portal_group=_read(session / "tpgt"),
+                number=int(session.removeprefix("session")),
+                target=target_name(sysfs, session),
+                portal=portal_text(*_requested_portal(connection)),
+                interface=interface_name(sysfs, session),
+                initiator=_of_session(sysfs, session, "initiatorname"),
+                logged_in=session_works(session_state(sysfs, session)) is True,
+                driver=host_driver(sysfs, host),
+                connection=_established(connection, host_address(sysfs, host), device),
+                disks=tuple(sorted(disk.name for disk in _disks(sysfs, session))) if with_disks else (),
+                portal_group=portal_group(sysfs, session),
                 device=device,
             )
         )
@@ -94,64 +144,63 @@ def count_iscsi_sessions(root: Path = Path("/")) -> Counter[tuple[str, str, str]
 
 def initiator_names(root: Path = Path("/")) -> tuple[str, ...]:
     """Return the lower-case initiator names of this host's iSCSI sessions, in any state."""
-    names = (_read(session / "initiatorname").lower() for session in _listing(root / "sys" / "class" / "iscsi_session", "session"))
-    return tuple(sorted({name for name in names if name}))
+    sysfs = root / "sys"
+    return tuple(sorted({_of_session(sysfs, session, "initiatorname").lower() for session in session_names(sysfs)} - {""}))
 
 
 def logged_in_sessions(sysfs: Path = Path("/sys")) -> Iterator[IscsiSession]:
     """Yield an entry for each connection of each logged-in session, read from the sysfs mounted at `sysfs`."""
     for session, connection in _connections(sysfs):
-        if _read(session / "state") != "LOGGED_IN":
+        if not session_works(session_state(sysfs, session)):
             continue
-        target, interface = _read(session / "targetname").lower(), _read(session / "ifacename").lower() or DEFAULT_INTERFACE
-        address, port = _read(connection / "persistent_address"), _read(connection / "persistent_port")
+        target, interface = target_name(sysfs, session).lower(), interface_name(sysfs, session).lower()
+        address, port = _requested_portal(connection)
         try:
-            yield IscsiSession(target, format_portal(address, int(port)), interface, any(_disks(session)))
+            yield IscsiSession(target, format_portal(address, int(port)), interface, any(_disks(sysfs, session)))
         except ValueError:
             continue
 
 
-def _connections(sysfs: Path) -> Iterator[tuple[Path, Path]]:
-    """Yield the directories of each session and its connection."""
-    for connection in _listing(sysfs / "class" / "iscsi_connection", "connection"):
-        number = connection.name.removeprefix("connection").partition(":")[0]
-        yield sysfs / "class" / "iscsi_session" / f"session{number}", connection
+def _connections(sysfs: Path, prefix: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the session's name and the directory of each connection whose number starts with `prefix`."""
+    directory = f"{sysfs}/class/iscsi_connection"
+    for name in list_names(directory, f"connection{prefix}"):
+        yield name.partition(":")[0].replace("connection", "session"), f"{directory}/{name}"
 
 
-def _disks(session: Path) -> Iterator[Path]:
-    return (session / "device").glob("target*/*:*:*:*/block/*")
+def _requested_portal(connection: str) -> tuple[str, str]:
+    return _text(f"{connection}/persistent_address"), _text(f"{connection}/persistent_port")
 
 
-def _established(connection: Path, host: Path, device: str) -> Connection | None:
+def _device(sysfs: Path, session: str) -> Path:
+    return sysfs / f"class/iscsi_session/{session}/device"
+
+
+def _disks(sysfs: Path, session: str) -> Iterator[Path]:
+    return _device(sysfs, session).glob("target*/*:*:*:*/block/*")
+
+
+def _established(connection: str, source: str, device: str) -> Connection | None:
     try:
-        peer, source = ip_address(_read(connection / "address")), ip_address(_read(host / "ipaddress"))
-        peer_port, local_port = int(_read(connection / "port")), int(_read(connection / "local_port") or 0)
+        peer, peer_port = ip_address(_text(f"{connection}/address")), int(_text(f"{connection}/port"))
+        return Connection(str(peer), peer_port, str(ip_address(source)), read_number(f"{connection}/local_port") or 0, device)
     except ValueError:
         return None  # these attributes are unreadable without a socket
-    return Connection(str(peer), peer_port, str(source), local_port, device)
 
 
-def _bound_device(sysfs: Path, host: Path) -> str:
+def _bound_device(sysfs: Path, host: str) -> str:
     """Return the interface that open-iscsi binds to: the first with the configured MAC address, or else the named one (usr/io.c)."""
-    mac = _read(host / "hwaddress").lower()
-    if ":" in mac:
-        matches = [device for device in _listing(sysfs / "class" / "net", "") if _read(device / "address") == mac]
-        if matches:
-            return min(matches, key=lambda device: int(_read(device / "ifindex") or 0)).name
-    name = _read(host / "netdev")
+    mac, net = _text(f"{sysfs}/class/iscsi_host/{host}/hwaddress").lower(), f"{sysfs}/class/net"
+    if ":" in mac and (matches := [name for name in list_names(net) if read_attribute(f"{net}/{name}/address") == mac]):
+        return min(matches, key=lambda name: read_number(f"{net}/{name}/ifindex") or 0)
+    name = _text(f"{sysfs}/class/iscsi_host/{host}/netdev")
     return "" if name == "default" else name
 
 
-def _listing(directory: Path, prefix: str) -> list[Path]:
-    try:
-        return sorted(path for path in directory.iterdir() if path.name.startswith(prefix))
-    except OSError:
-        return []
+def _of_session(sysfs: Path, session: str, attribute: str) -> str:
+    return _text(f"{sysfs}/class/iscsi_session/{session}/{attribute}")
 
 
-def _read(path: Path) -> str:
-    try:
-        text = path.read_text("utf-8", "replace").strip()
-    except OSError:
-        return ""
-    return "" if re.fullmatch(r"<?(?:null|NULL)>?|\(null\)", text) else text
+def _text(path: str) -> str:
+    text = read_attribute(path)
+    return "" if text in _UNSET else text

@@ -434,9 +434,8 @@ async def test_the_kernel_is_read_in_a_worker_thread() -> None:
         def attached_disks(self, is_confirmed: object = None) -> dict[str, str]:
             return {"sdz": "loop-turned"} if turned.wait(5) else {}
 
-        def ancestry(self, dev: str) -> str | None:
+        def attachment(self, dev: str) -> None:
             assert threading.current_thread() is not threading.main_thread()
-            return None
 
     node = Node()
     node.devices = Slow()

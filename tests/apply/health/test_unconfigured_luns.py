@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from apply.health.unconfigured_luns import LUNS_PER_CELL, is_local, overflow_cells, visible_luns
-from apply.host.path_facts import NoFacts
+from apply.host.path_facts import Bus, NoFacts
 from apply.multipathd.topology import parse_paths
 from store.health.cells import Cell
 from store.limits import limit
@@ -14,20 +14,20 @@ NAA = "3624a9370e92ace0b12e941bf000cb4d5"
 
 
 @pytest.mark.parametrize(
-    ("wwid", "paths", "places", "local"),
+    ("wwid", "paths", "buses", "local"),
     [
         (QEMU, 1, [], True),
-        (QEMU, 1, ["pci0000:00/0000:00:05.0/virtio2/host/target:0:0/0:0:0"], True),
+        (QEMU, 1, [Bus.OTHER], True),
         (QEMU, 2, [], False),  # one disk behind two controllers of a virtual machine
-        ("0ACME_DISK_7", 1, ["pci0000:3a/0000:3b:00.0/host/rport-1:0-1/target:0:0/0:0:1"], False),
+        ("0ACME_DISK_7", 1, [Bus.FC], False),
         (NAA, 1, [], False),
-        (NAA, 1, ["pci0000:00/0000:00:05.0/virtio2/host/target:0:0/0:0:0"], False),  # a LUN that is passed through
-        ("INTEL_SSDSC2BB080G6_BTWA5283088T080BGN", 1, ["pci0000:00/0000:00:1f.2/ata1/host/target:0:0/0:0:0"], True),
-        (NAA, 1, ["pci0000:00/0000:00:14.0/usb1/1-2/1-2:1.0/host/target:0:0/0:0:0"], True),
+        (NAA, 1, [Bus.OTHER], False),  # a LUN that is passed through
+        ("INTEL_SSDSC2BB080G6_BTWA5283088T080BGN", 1, [Bus.LOCAL], True),
+        (NAA, 1, [Bus.LOCAL], True),
     ],
 )
-def test_disks_of_one_host(wwid: str, paths: int, places: list[str], local: bool) -> None:
-    assert is_local(wwid, paths, places) is local
+def test_disks_of_one_host(wwid: str, paths: int, buses: list[Bus], local: bool) -> None:
+    assert is_local(wwid, paths, buses) is local
 
 
 @pytest.mark.slow

@@ -1,0 +1,40 @@
+"""How a block device is attached, from its position in the kernel's device tree."""
+
+import re
+from pathlib import Path
+
+from apply.host.kernel import nvme
+from apply.host.kernel.files import device_location
+from apply.host.path_facts import Attachment, Bus
+
+_SCSI_HOST = re.compile(r"host[0-9]+")
+_FABRICS = {Bus.FC: re.compile(r"rport-[0-9:-]+"), Bus.ISCSI: re.compile(r"session[0-9]+")}
+"""The names of the endpoints. They take precedence over a local bus, because a network card can be a USB device."""
+_LOCAL_BUS = re.compile(r"/(?:ata|usb)[0-9]")
+
+
+def attachment_of(sysfs: Path, dev: str) -> Attachment:
+    """Return how a block device is attached. Its bus is `UNKNOWN` if the device does not exist."""
+    location = device_location(sysfs, f"{sysfs}/block/{dev}/device")
+    transport = nvme.namespace_transport(sysfs, dev) if dev.startswith("nvme") else ""
+    if transport or "/nvme-fabrics/" in location:
+        bus = Bus.NVME_PCIE if transport == nvme.PCIE else Bus.NVME_FABRIC
+        return Attachment(bus, "", _last_part(nvme.CONTROLLER_NAME, location), location)
+    return attachment_at(location)
+
+
+def attachment_at(location: str) -> Attachment:
+    """Return how the SCSI device or SCSI host at this position of the device tree is attached."""
+    host = _last_part(_SCSI_HOST, location)
+    for bus, pattern in _FABRICS.items():
+        if endpoint := _last_part(pattern, location):
+            return Attachment(bus, host, endpoint, location)
+    if _LOCAL_BUS.search(location):
+        return Attachment(Bus.LOCAL, host, "", location)
+    if "/end_device-" in location:
+        return Attachment(Bus.SAS, host, "", location)
+    return Attachment(Bus.OTHER if location.startswith("/devices/") else Bus.UNKNOWN, host, "", location)
+
+
+def _last_part(pattern: re.Pattern[str], location: str) -> str:
+    return next(filter(pattern.fullmatch, reversed(location.split("/"))), "")
