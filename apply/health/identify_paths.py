@@ -19,6 +19,7 @@ from apply.host.identity.path_identity import (
     parse_path_identity,
     with_count_suffix,
 )
+from apply.host.identity.transports import is_in_session
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.multipathd.topology import DaemonPath, sanitize
 
@@ -107,7 +108,7 @@ def _complete_identities(named: list[tuple[str, DaemonPath]], previous: Iterable
     not know the portal either. multipathd cannot name a Fibre Channel port that the kernel has removed.
     """
     # This saves parsing the identities of ordinary Fibre Channel paths at each poll.
-    if not any(name.startswith("iscsi:") or UNKNOWN_ENDPOINT in name for name, _ in named):
+    if not any(is_in_session(name) or UNKNOWN_ENDPOINT in name for name, _ in named):
         return named
     names, paths = zip(*sorted(named, key=lambda item: (len(item[1].dev), item[1].dev)), strict=True)
     known, target = frozenset(previous), paths[0].target_wwnn

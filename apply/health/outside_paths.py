@@ -9,7 +9,8 @@ from apply.health.baseline import Baseline
 from apply.health.disk_identity import is_generic_wwid
 from apply.health.maps.derive import CachedCell
 from apply.health.maps.inputs import PollInputs
-from apply.host.identity.path_identity import PathKind, parse_path_identity
+from apply.host.identity.path_identity import parse_path_identity
+from apply.host.identity.transports import transport_of
 from apply.multipathd.topology import Map
 from store.codes.maps import BELOW_EXPECTED, BELOW_MIN_PATHS, FEWER_THAN_PEERS, SINGLE_PATH
 
@@ -79,5 +80,7 @@ def _belongs_in(mpath: Map, dev: str, identify: Callable[[str], str], udev: Udev
 
 def _is_comparable(name: str) -> bool:
     """Return whether an identity from sysfs is certainly the one that the device would have in a map."""
-    identity = parse_path_identity(name)
-    return identity.kind in (PathKind.FC, PathKind.ISCSI) and identity.has_endpoints and not identity.is_partial
+    transport, identity = transport_of(name), parse_path_identity(name)
+    if transport is None or not transport.is_scsi or not transport.has_fabric:
+        return False
+    return identity.has_endpoints and not identity.is_partial

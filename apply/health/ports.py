@@ -24,6 +24,7 @@ from apply.health.nvme.cells import Controller, Subsystem
 from apply.health.observation import MapView
 from apply.host.adapters import LocalDisk
 from apply.host.identity.path_identity import UNKNOWN_ENDPOINT, PathIdentity, PathKind, nvme_identity, parse_path_identity
+from apply.host.identity.transports import Medium, is_nvme, medium_of, transport_of
 from apply.host.port_sysfs import FcHost, PortSysfs, SasHost, wwn_digits
 from apply.multipathd.topology import sanitize
 from store.errors import PathmeshError
@@ -130,7 +131,8 @@ class PortCollector:
         sightings = set()
         for path in view.paths:
             dev = path.path.dev
-            may_be_local = not path.id.startswith(("fc:", "iscsi:")) and not self._ends(path.id)[0]
+            transport = transport_of(path.id)
+            may_be_local = (transport is None or transport.may_be_local) and not self._ends(path.id)[0]
             local = self._sysfs.local_disk(dev) if may_be_local else None
             sightings.add(_Sighting(path.id, vendor, product, wwn_digits(path.path.target_wwnn), self._sysfs.port_group(dev), local))
         return frozenset(sightings)
@@ -140,7 +142,7 @@ class PortCollector:
         names = {*expected, *(sighting.path for sighting in sightings | self._controllers)}
         initiators = {self._ends(name)[0]: parse_path_identity(name).initiator for name in sorted(names)}
         # A Fibre Channel port may serve both protocols. Its SCSI names take precedence, because they identify its controller.
-        scsi_ports = {self._ends(name)[1] for name in names if name.startswith("fc:")}
+        scsi_ports = {self._ends(name)[1] for name in names if medium_of(name) is Medium.FC and not is_nvme(name)}
         sightings |= {sighting for sighting in self._controllers if self._ends(sighting.path)[1] not in scsi_ports}
         arrays = _array_ports(sightings, self._ends)
         sources: dict[str, list[str]] = defaultdict(list)
@@ -241,7 +243,7 @@ def _key(view: MapView) -> tuple[object, ...]:
 def _nvme_sighting(subsystem: Subsystem, controller: Controller) -> _Sighting:
     """Return what a native NVMe controller reports about its array port. The vendor is the one that multipathd shows for NVMe."""
     # Other nodes may use a Fibre Channel port with SCSI. A report without a vendor does not contradict theirs.
-    vendor = "" if controller.transport == "fc" else "NVME"
+    vendor = "" if medium_of(controller.id) is Medium.FC else "NVME"
     return _Sighting(controller.id, vendor, sanitize(subsystem.model)[:MAX_NAME_CHARS], sanitize(subsystem.nqn), None)
 
 

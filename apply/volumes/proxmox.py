@@ -12,7 +12,8 @@ import msgspec
 
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.config.model import Model, Storage
-from apply.host.identity.path_identity import PathKind, parse_path_identity
+from apply.host.identity.path_identity import parse_path_identity
+from apply.host.identity.transports import is_in_session
 from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, wwid_in_base
 from apply.volumes.vg_health import LvmState, group_cell
 from store.codes.entry import Code
@@ -53,8 +54,8 @@ class LocalStorageView:
                 by_path.setdefault(identity, set()).add(wwid)
         by_target: dict[str, set[str]] = {}
         for identity, luns in by_path.items():
-            if (path := parse_path_identity(identity)).kind is PathKind.ISCSI:
-                by_target.setdefault(path.target.lower(), set()).update(luns)
+            if is_in_session(identity):
+                by_target.setdefault(parse_path_identity(identity).target.lower(), set()).update(luns)
         return by_target
 
 

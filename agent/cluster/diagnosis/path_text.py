@@ -7,10 +7,12 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from apply.host.identity.transports import PREFIX_PATTERN
+
 Labeller = Callable[[str], str]
 """A function that returns a text with labels in place of the path identities. `str` is the labeller of a cluster without labels."""
 
-_IDENTITY = r"\b(?P<key>(?:fc|iscsi|sas|nvme):[^\s>]{0,255}+>[^\s,;#()]*[\w\]-])(?:,[^\s,]+,[^\s,;#()]*[\w*])?(?P<count>#\d+)?"
+_IDENTITY = rf"\b(?P<key>{PREFIX_PATTERN}[^\s>]{{0,255}}+>[^\s,;#()]*[\w\]-])(?:,[^\s,]+,[^\s,;#()]*[\w*])?(?P<count>#\d+)?"
 """A path identity. The length of the host port is bounded, because the search reads on from every prefix in a text."""
 _ADDRESS = r"(?:0x)?(?P<address>[\w\[][\w.:\]]*\w)"
 _COMMAND = r"`[^`]*`"

@@ -15,6 +15,7 @@ from agent.cluster.san.parts import NAMED_KINDS, Link, Part, PartBuilder, PartKi
 from agent.cluster.san.paths import DOWN_STATES, UP_STATES, Group, SanNode
 from agent.cluster.san.ports import names_port, port_name
 from agent.cluster.san.renamed_ports import formerly_named, with_inherited_labels
+from apply.host.identity.transports import Medium, medium_of
 from store.errors import UsageError, abbreviate_list, quote_for_message
 
 
@@ -73,7 +74,7 @@ class San:
 
     def _listed_arrays(self) -> list[Array]:
         """Return the arrays without single SAS disks, each of which has a port of its own."""
-        disks = [array for array in self.arrays.all() if len(array.ports) == 1 and min(array.ports).startswith("sas:")]
+        disks = [array for array in self.arrays.all() if len(array.ports) == 1 and medium_of(min(array.ports)) is Medium.SAS]
         return [array for array in self.arrays.all() if array not in disks or min(array.ports) in self.labels]
 
     @cached_property

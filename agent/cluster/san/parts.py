@@ -8,6 +8,7 @@ from typing import NamedTuple, TypeVar
 from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.ports import port_name
 from apply.cells.ports import HostPort
+from apply.host.identity.transports import Medium, Transport, medium_of, transport_of
 
 _Item = TypeVar("_Item", bound=Hashable)
 
@@ -18,6 +19,21 @@ class Link(NamedTuple):
     node: str
     host_port: str
     array_port: str
+
+    @property
+    def transport(self) -> Transport | None:
+        """The transport of the link's ports, or None if it is unknown."""
+        return transport_of(self.array_port or self.host_port)
+
+    @property
+    def medium(self) -> Medium | None:
+        """The medium of the link's ports, or None if it is unknown."""
+        return medium_of(self.array_port or self.host_port)
+
+    @property
+    def may_have_fabric(self) -> bool:
+        """Whether switches may lie between the link's ports."""
+        return self.transport is None or self.transport.has_fabric
 
 
 class PartKind(StrEnum):

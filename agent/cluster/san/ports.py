@@ -21,9 +21,11 @@ from apply.host.identity.path_identity import (
     parse_path_identity,
     with_any_target,
 )
+from apply.host.identity.transports import TRANSPORTS
 from apply.options.portals import canonical_portal
 
-_TRANSPORTS = ("fc", "iscsi", "sas", "nvme")
+_TRANSPORTS = frozenset(transport.prefix for transport in TRANSPORTS)
+_PCIE_PORT = re.compile(r"nvme:[0-9a-f]{4,5}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7].*")
 _WWN = re.compile(r"(?:nn-(?:0x)?[0-9a-f]{16}:)?(?:pn-|naa\.|wwpn[.:-]?)?(?:0x)?((?:[0-9a-f]{2}[:. -]?){7}[0-9a-f]{2})")
 
 
@@ -75,6 +77,16 @@ def names_port(text: str, port: str) -> bool:
 def port_name(port: str) -> str:
     """Return the name of a port that has no label."""
     return port.partition(":")[2]
+
+
+def iscsi_port(address: str) -> str:
+    """Return the ID of the iSCSI port with a host's address or with a canonical portal."""
+    return f"iscsi:{address}"
+
+
+def is_pcie_port(port: str) -> bool:
+    """Return whether an array port is the PCI address of an NVMe disk inside the host."""
+    return _PCIE_PORT.fullmatch(port) is not None
 
 
 def _split(text: str) -> tuple[str, str]:

@@ -4,21 +4,23 @@ from collections.abc import Mapping
 
 from agent.cluster.san.arrays.identity import Arrays
 from agent.cluster.san.parts import Link
+from agent.cluster.san.ports import iscsi_port
 from apply.cells.audit.facts import Reading
 from apply.cells.audit.paths import FAILED, PASSED, PathFacts, ProbedLink
+from apply.host.identity.transports import Medium, is_in_session, is_nvme
 
 NVME_NOT_PROBED = "NVMe connections are not probed"
 
 
 def array_port_of(probed: ProbedLink) -> str:
     """Return the ID of the array port that the sessions lead to."""
-    return f"iscsi:{probed.portal}"
+    return iscsi_port(probed.portal)
 
 
 def covers(probed: ProbedLink, host_port: str, array_port: str) -> bool:
     """Return whether a path with these ends may use the sessions. Without a connection, the host's address is unknown."""
     is_host_unknown = not host_port or not probed.source
-    return array_port == array_port_of(probed) and (is_host_unknown or host_port == f"iscsi:{probed.source}")
+    return array_port == array_port_of(probed) and (is_host_unknown or host_port == iscsi_port(probed.source))
 
 
 class Probes:
@@ -45,13 +47,13 @@ class Probes:
 
     def why_unchecked(self, link: Link) -> str:
         """Return the reason why a link has no current result, or an empty string if it has one or needs none."""
-        if link.node not in self._readings or not link.array_port.startswith(("iscsi:", "nvme:")):
+        if link.node not in self._readings or not link.array_port or link.medium not in (Medium.IP, None):
             return ""
         facts, error = self._readings[link.node]
         if facts is None or error or facts.simulated:
             return error
-        if link.array_port.startswith("nvme:"):
-            return NVME_NOT_PROBED
+        if not is_in_session(link.array_port):
+            return NVME_NOT_PROBED if is_nvme(link.array_port) else "this version does not know the transport"
         return max((probed.unchecked for probed in self._results(link)), default="the session has not been probed yet")
 
     def _results(self, link: Link) -> list[ProbedLink]:

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.situations import split_cell
+from apply.host.identity.transports import is_in_session
 from store.codes.audit import boot, failover, files, mounts, paths, peers, usable
 from store.codes.entry import Code
 from store.codes.host import LOCAL_FILE_BROKEN
@@ -35,7 +36,7 @@ def _maps(evidence: AuditEvidence, node: str) -> Collection[str]:
 def _iscsi_maps(evidence: AuditEvidence, node: str) -> Collection[str]:
     luns: set[str] = set()
     for situation, wwids in evidence.cells.maps(node).groups.items():
-        if any(path.id.startswith("iscsi:") for path in situation.detail.path_list):
+        if any(is_in_session(path.id) for path in situation.detail.path_list):
             luns.update(wwids)
     return luns
 

@@ -8,11 +8,12 @@ import re
 from collections.abc import Callable
 
 from agent.cluster.san.graph import San
+from apply.host.identity.transports import PREFIX_PATTERN
 
 _LINE = re.compile(
     r"(?P<author>\S+) (?P<verb>changed|(?:started|ended) maintenance for) (?P<keys>.+?)(?P<suffix>(?: and \d+ more)?(?: \(late\))?)"
 )
-_DEFAULT_LABEL_REASON = re.compile(r"labelled (?:fc|iscsi|sas|nvme):")
+_DEFAULT_LABEL_REASON = re.compile(f"labelled {PREFIX_PATTERN}")
 """The reason of a label for which the admin gave none. It only repeats the ports."""
 
 _KEYS = {

@@ -15,6 +15,7 @@ from apply.config.checks.shadowed_options import ignores_default
 from apply.config.expected_nodes import expected_nodes
 from apply.config.expected_portals import is_enabled_on
 from apply.config.model import Storage
+from apply.host.identity.transports import is_in_session
 from store.document import STORAGE_PREFIX, Document, changed_keys
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.health.cells import AUDIT_FACTS
@@ -110,7 +111,7 @@ class Coverage:
         """Return whether the nodes have paths to these LUNs, and all are iSCSI. A path's identity does not reveal a hardware initiator."""
         cells = (self._view.maps(node).cells.get(wwid) for node in nodes for wwid in luns)
         paths = [path for cell in cells if cell for path in cell.situation.detail.path_list]
-        return bool(paths) and all(path.id.startswith("iscsi:") for path in paths)
+        return bool(paths) and all(is_in_session(path.id) for path in paths)
 
     def _is_ignored_by_canaries(self) -> bool:
         return bool(self._ignored.keywords) and self._has_only_iscsi(self.canaries, self.luns)

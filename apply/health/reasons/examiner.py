@@ -15,7 +15,8 @@ from apply.health.reasons.history import Attempt, ConnectionHistory, DeviceHisto
 from apply.health.reasons.suspects import Examined, Suspect
 from apply.health.reasons.table import DeviceEvidence, NetworkEvidence, TransportEvidence, find_reason
 from apply.host.daemon_process import DaemonProcess
-from apply.host.identity.path_identity import PathKind, parse_path_identity
+from apply.host.identity.path_identity import parse_path_identity
+from apply.host.identity.transports import Medium, is_in_session, is_nvme, medium_of
 from apply.host.kernel.files import read_attribute
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SOFTWARE_DRIVER, Connection, SessionDetail, session_details
 from apply.host.network.state import NetworkState
@@ -146,7 +147,7 @@ class _TransportReading:
     def of(self, suspect: Suspect) -> TransportEvidence:
         """Return the evidence about a path's transport."""
         # An identity names one session, unless it is incomplete or its map has it twice. Each NVMe subsystem has its own controllers.
-        is_shared = all(self._host.ends(suspect.path)) and not suspect.map.has_equal_paths and not suspect.path.startswith("nvme:")
+        is_shared = all(self._host.ends(suspect.path)) and not suspect.map.has_equal_paths and not is_nvme(suspect.path)
         key = (suspect.path, bool(suspect.dev)) if is_shared else suspect.key
         if key not in self._read:
             self._read[key] = self._read_transport(suspect, key)
@@ -155,15 +156,15 @@ class _TransportReading:
     def _read_transport(self, suspect: Suspect, key: object) -> TransportEvidence:
         host_port, array_port = self._host.ends(suspect.path)
         port = self._host_ports.get(host_port or self._sources.get(array_port, ""), HostPort(host_port))
-        kind, session = parse_path_identity(suspect.path).kind, None
-        if host_port.startswith("fc:"):
-            evidence = self._fibre_channel(host_port, array_port if kind is PathKind.FC else "")
+        is_nvme_over_tcp, session = parse_path_identity(suspect.path).transport == "tcp", None
+        if medium_of(host_port) is Medium.FC:
+            evidence = self._fibre_channel(host_port, "" if is_nvme(suspect.path) else array_port)
         else:
             evidence = self._interface(port.interface)
-        if kind is PathKind.ISCSI and (session := self._session(suspect.dev)) is not None:
+        if is_in_session(suspect.path) and (session := self._session(suspect.dev)) is not None:
             state = "LOGGED_IN" if session.logged_in else "FAILED"
             evidence = evidence._replace(is_up=session.logged_in, state=state, uses_tcp=True, is_iscsi=True)
-        elif suspect.path.startswith("nvme:tcp:") and (state := self._controller_state(suspect.dev)) in ("live", *_NVME_RECONNECTING):
+        elif is_nvme_over_tcp and (state := self._controller_state(suspect.dev)) in ("live", *_NVME_RECONNECTING):
             evidence = evidence._replace(is_up=state == "live", state=state, uses_tcp=True)
         if evidence.is_up is not False:
             return evidence
@@ -186,10 +187,10 @@ class _TransportReading:
         return TransportEvidence(has_link=_is_up(ports.interface_link(name)), interface=name, is_disabled=ports.is_disabled(name))
 
     def _fibre_channel(self, host_port: str, array_port: str) -> TransportEvidence:
-        host = self._fc_hosts.get(host_port.removeprefix("fc:"))
+        host = self._fc_hosts.get(host_port.partition(":")[2])
         if host is None:
             return TransportEvidence()
-        state = sanitize(self._remote_ports.get((host, array_port.removeprefix("fc:")), ""))
+        state = sanitize(self._remote_ports.get((host, array_port.partition(":")[2]), ""))
         return TransportEvidence(state == "Online" if state else None, state, has_link=_is_up(self._host.ports.fc_link(host)))
 
     def _network(self, port: HostPort, array_port: str, device: str) -> tuple[NetworkEvidence | None, Attempt | None]:

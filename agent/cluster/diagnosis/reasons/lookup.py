@@ -9,6 +9,7 @@ from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import DOWN_STATES, PathState
 from apply.cells.path_reasons import MAX_ENTRIES, MAX_LISTED_LUNS, DownPaths, PathReasons
+from apply.host.identity.transports import is_nvme
 
 UNKNOWN = DownPaths()
 """The entry of paths whose node is older, has not read the evidence yet, or has found none."""
@@ -54,7 +55,7 @@ class Reasons:
     def of_link(self, link: Link, luns: Set[str]) -> Iterator[ExplainedPaths]:
         """Yield the paths over a link to these LUNs, which must be down or flapping, split by their entries."""
         entries = self._entries.get(link, [])
-        if not entries and link.host_port.startswith("nvme:"):  # the identity of such a path may lack its host port
+        if not entries and is_nvme(link.host_port):  # the identity of such a path may lack its host port
             entries = self._entries.get(link._replace(host_port=""), [])
         rest = set(luns).difference(device.lun for entry in entries for device in entry.devices)
         for entry in entries:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
 from agent.cluster.diagnosis.reasons.wording import NAMES, STEPS
 from apply.cells.path_reasons import DownPaths, ListedDevice, Reason, Remedy
+from apply.host.identity.transports import is_in_session
 from apply.host.scsi.devices import attribute_file
 from store.shell import shell_command
 
@@ -143,7 +144,7 @@ def _command(key: str, entry: DownPaths, device: ListedDevice) -> str:
         case Reason.INTERFACE_DISABLED, _:
             return shell_command("ip", "link", "set", "dev", entry.interface, "up")
         case Reason.LOGIN_REFUSED, _:
-            return "journalctl -u iscsid" if entry.array_port.startswith("iscsi:") else "journalctl -k"
+            return "journalctl -u iscsid" if is_in_session(entry.array_port) else "journalctl -k"
         case _, Remedy.SET_RUNNING:
             return write("running", "device/state")
         case _, Remedy.DELETE:  # by the time that it is pasted, the device may be the last working path

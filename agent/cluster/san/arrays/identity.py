@@ -15,6 +15,7 @@ from agent.cluster.san.labels import PortLabel, same_name
 from agent.cluster.san.parts import components
 from agent.cluster.san.paths import SanNode
 from agent.cluster.san.ports import port_name
+from apply.host.identity.transports import Medium, is_nvme, medium_of
 
 _LunsByPorts = Mapping[frozenset[str], Collection[str]]
 
@@ -88,11 +89,14 @@ class Arrays:
         if first.family in FAMILIES and second.family in FAMILIES:
             return first.family != second.family
         same_vendor = first.vendor.casefold() == second.vendor.casefold()
-        if port.startswith("sas:") != other.startswith("sas:"):
+        media = [medium_of(port), medium_of(other)]
+        if None in media:
+            return False  # the array may name itself differently over an unknown transport
+        if media.count(Medium.SAS) == 1:
             return not (first.vendor and same_vendor)  # a few arrays have SAS ports beside their others
-        if port.startswith("sas:"):
+        if Medium.SAS in media:
             return False  # one enclosure can hold the disks of several vendors
-        if first.node_name.startswith("nqn.") or second.node_name.startswith("nqn.") or "nvme:" in (port[:5], other[:5]):
+        if first.node_name.startswith("nqn.") or second.node_name.startswith("nqn.") or is_nvme(port) or is_nvme(other):
             return False  # an array names itself differently over NVMe
         return bool(first.vendor and second.vendor) and not same_vendor
 

@@ -3,12 +3,13 @@
 from collections import Counter
 from typing import NamedTuple
 
-from agent.cluster.san.checks.dependence import Doubt, medium
+from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.checks.not_checked import Unchecked
 from agent.cluster.san.checks.question import Question
 from agent.cluster.san.graph import San
-from agent.cluster.san.parts import Link, Part, PartKind
+from agent.cluster.san.parts import Part, PartKind
 from apply.config.agentless_nodes import AgentlessNode, StorageUse, restriction_hint
+from apply.host.identity.transports import medium_of
 from store.shell import shell_command
 
 _TOPIC = "proxmox-nodes"
@@ -74,6 +75,8 @@ def _is_exposed(san: San, storage: StorageUse, parts: list[Part], ignored_luns: 
 
 def _may_lead_to(san: San, part: Part, port: str) -> bool:
     """Return whether the part may lead to the array of this port. The host may use other ports of the array than the agents do."""
-    if part.kind is PartKind.FABRIC and medium(Link("", "", port)) in map(medium, part.links):
+    medium = medium_of(port)
+    may_share_medium = medium is None or any(link.medium in (medium, None) for link in part.links)
+    if part.kind is PartKind.FABRIC and may_share_medium:
         return True
     return not all(san.arrays.are_distinct(port, own) for own in part.array_ports)

@@ -7,6 +7,7 @@ from agent.cluster.san.checks.dependence import Doubt, array_address, needs_labe
 from agent.cluster.san.graph import San
 from agent.cluster.san.labels import same_name
 from agent.cluster.san.parts import Part, PartKind
+from apply.host.identity.transports import Medium, medium_of, transport_of
 from store.replica.feature_level import ARRAYS_LEVEL
 
 
@@ -60,15 +61,16 @@ def _controller_doubt(san: San, port: str, own_ports: Collection[str]) -> Doubt 
 
 def _rule_separates(san: San, port: str, own_ports: Collection[str]) -> bool:
     """Return whether the family's rule puts the port on another controller than those of `own_ports` that have its transport."""
-    origin, transport = san.arrays.profile(port).origin, port.partition(":")[0]
-    rivals = {san.arrays.profile(own).origin for own in own_ports if own.startswith(transport)} - {None}
+    origin, transport = san.arrays.profile(port).origin, transport_of(port)
+    rivals = {san.arrays.profile(own).origin for own in own_ports if transport_of(own) is transport} - {None}
     return origin is not None and bool(origin.controller) and bool(rivals) and origin not in rivals
 
 
 def _virtual_port_doubt(san: San, port: str, part: Part) -> Doubt | None:
     """Return why the port may be a virtual port on the physical port of `part`."""
-    other_medium = port.startswith("fc:") != part.port.startswith("fc:") or "sas:" in (port[:4], part.port[:4])
-    if other_medium or not san.arrays.profile(part.port).family.virtual_ports or san.are_stated_independent([port], [part.port]):
+    media = {medium_of(port), medium_of(part.port)}
+    cannot_share = None not in media and (len(media) > 1 or Medium.SAS in media)
+    if cannot_share or not san.arrays.profile(part.port).family.virtual_ports or san.are_stated_independent([port], [part.port]):
         return None
     doubt = _controller_doubt(san, port, [part.port])
     controller = san.controller_of(port)[0]

@@ -3,8 +3,8 @@
 from enum import IntEnum
 from typing import NamedTuple
 
-from agent.cluster.san.parts import Link
 from agent.cluster.san.ports import port_name
+from apply.host.identity.transports import transport_of
 from store.replica.feature_level import ARRAYS_LEVEL, FIRST_LEVEL, SAN_LEVEL
 from store.shell import shell_command
 
@@ -60,13 +60,7 @@ def needs_end_of_maintenance(why: str, part_id: str) -> Doubt:
     return Doubt(why, f"When that work is finished, run `{shell_command('pathmesh', 'san', 'maintenance', part_id, 'off')}`")
 
 
-def medium(link: Link) -> str:
-    """Return `fc`, `sas` or `ip`. Links of different media share no fabric."""
-    transport = (link.array_port or link.host_port).partition(":")[0]
-    return "ip" if transport in ("iscsi", "nvme") else transport
-
-
 def array_address(port: str) -> str:
     """Return the address of an array port. iSCSI and NVMe on any TCP port of one IP address use the same physical port."""
-    name = port_name(port)
-    return name.rpartition(":")[0] if port.startswith(("iscsi:", "nvme:")) else name
+    name, transport = port_name(port), transport_of(port)
+    return name.rpartition(":")[0] if transport is not None and transport.has_service_port else name

@@ -10,7 +10,6 @@ from agent.cluster.san.checks.dependence import (
     Doubt,
     Exposure,
     exposure_from,
-    medium,
     needs_label,
     needs_statement,
 )
@@ -19,6 +18,7 @@ from agent.cluster.san.labels import PortLabel, same_name
 from agent.cluster.san.parts import Link, Part, PartKind, host_port_id
 from agent.cluster.san.ports import port_name
 from apply.cells.ports import AMBIGUOUS, HostPort
+from apply.host.identity.transports import Medium
 
 _RECONNECT = "Reconnect the path, and add `--wait`"
 _ADD_PATH = "Add a path through another physical port"
@@ -32,7 +32,7 @@ class Exposures:
         self._san = san
         self._host_ports = {(node.name, port.id): port for node in san.nodes.values() for port in node.ports.host_ports}
         self._by_array_port: dict[tuple[str, str], Doubt | None] = {}
-        self._media: dict[str, set[str]] = {}
+        self._media: dict[str, set[Medium | None]] = {}
 
     def of(self, link: Link, parts: Collection[Part]) -> Exposure:
         """Return the link's strongest dependence on any of the parts."""
@@ -42,20 +42,25 @@ class Exposures:
         """Return what the link's node reports about its host port."""
         return self._host_ports.get((link.node, link.host_port)) or HostPort()
 
-    def media(self, part: Part) -> set[str]:
-        """Return the media of a part's links."""
+    def media(self, part: Part) -> set[Medium | None]:
+        """Return the media of a part's links, with None for an unknown one."""
         if part.id not in self._media:
-            self._media[part.id] = set(map(medium, part.links))
+            self._media[part.id] = {link.medium for link in part.links}
         return self._media[part.id]
+
+    def may_use(self, part: Part, medium: Medium | None) -> bool:
+        """Return whether a link of the part may have this medium. An unknown medium may be any."""
+        return medium is None or not self.media(part).isdisjoint((medium, None))
 
     def physical_ports(self, link: Link) -> set[str]:
         """Return the physical ports through which the link leaves its node, or nothing if they are unknown."""
         facts = self.host_facts(link)
         if facts.physical:
             return set() if facts.physical == AMBIGUOUS else {facts.physical, *facts.nics}
-        if medium(link) == "ip":
+        if link.medium is Medium.IP:
             return set(facts.nics)
-        return {link.host_port} if facts.id or medium(link) == "sas" else set()
+        is_physical = link.medium is Medium.SAS or (link.medium is Medium.FC and bool(facts.id))
+        return {link.host_port} if is_physical else set()
 
     def _on(self, link: Link, part: Part) -> Exposure:
         if part.kind is PartKind.FABRIC:
@@ -72,7 +77,9 @@ class Exposures:
 
     def _differs_in_sas(self, link: Link, part: Part) -> bool:
         """Return whether only one of the two uses SAS. Fibre Channel and IP can share a converged port, but SAS shares nothing."""
-        return bool(medium(link)) and all((medium(link) == "sas") != (other == "sas") for other in self.media(part))
+        if link.medium is Medium.SAS:
+            return not self.may_use(part, Medium.SAS)
+        return link.medium is not None and self.media(part) <= {Medium.SAS}
 
     def _host_doubt(self, link: Link, part: Part) -> Doubt | None:
         """Return why the link may depend on a host port or an adapter of its own node."""
@@ -90,7 +97,7 @@ class Exposures:
             if adapter and adapter != part.name:
                 return None
             return needs_statement(f"the adapter of host port {name} is unknown", "If the port works without it", own_id, part.id)
-        if medium(link) not in self.media(part) or (self.physical_ports(link) and self.physical_ports(min(part.links))):
+        if not self.may_use(part, link.medium) or (self.physical_ports(link) and self.physical_ports(min(part.links))):
             return None
         why = f"host port {name} and {part.title} may be virtual ports on one physical port"
         return needs_statement(why, "If they use different physical ports", own_id, part.id)
@@ -100,7 +107,7 @@ class Exposures:
         own = self._port_names(link)
         if all(own.isdisjoint(self._port_names(other)) for other in part.links if other.node == link.node):
             return None
-        shared, remedy = ("a network interface", _SEPARATE_INTERFACES) if medium(link) == "ip" else ("a physical port", _ADD_PATH)
+        shared, remedy = ("a network interface", _SEPARATE_INTERFACES) if link.medium is Medium.IP else ("a physical port", _ADD_PATH)
         return Doubt(f"host port {self._san.port_name(link.host_port)} shares {shared} with {part.title}", remedy)
 
     def _port_names(self, link: Link) -> set[str]:
@@ -113,9 +120,9 @@ class Exposures:
             labels = [self._san.labels.get(port, PortLabel()).fabric for port in (link.host_port, link.array_port)]
             if len(fabrics) == 1 or part.name in labels:
                 return Exposure(Dependence.CERTAIN)
-            if len(fabrics) == 2 and labels[0] and link.array_port and medium(link) == "ip":
+            if len(fabrics) == 2 and labels[0] and link.array_port and link.medium is Medium.IP:
                 return exposure_from(self._group_address_doubt(link, part))
-        elif medium(link) and medium(link) not in self.media(part):
+        elif not self.may_use(part, link.medium):
             return INDEPENDENT
         elif fabrics and not any(same_name(fabric.name, part.name) for fabric in fabrics):
             return self._in_other_fabric(link, part, fabrics)
@@ -147,8 +154,8 @@ class Exposures:
         if not unlabelled:
             return INDEPENDENT
         # Of three or more fabrics, some are probably virtual fabrics of one switch.
-        is_pair = sum("fc" in self.media(self._san.by_id[fabric]) for fabric in self._fabric_names) == 2
-        if is_pair and own_name and names - {""}:
+        is_pair = sum(self.may_use(self._san.by_id[fabric], Medium.FC) for fabric in self._fabric_names) == 2
+        if is_pair and link.medium is not None and own_name and names - {""}:
             return Exposure(Dependence.ASSUMED_NOT)
         ports = [min(other.array_port or other.host_port for other in fabric.links) for fabric in unlabelled]
         return exposure_from(needs_label(f"{fabrics[0].title} and {part.title} may be zones of one switch", "fabric", *ports))

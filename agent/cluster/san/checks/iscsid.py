@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.parts import Link
+from agent.cluster.san.ports import port_name
 from apply.cells.audit.facts import Reading
 from apply.cells.audit.iscsid import IscsidFacts
 
@@ -14,20 +15,22 @@ Readings = Mapping[str, Reading[IscsidFacts]]
 def iscsid_doubt(readings: Readings, link: Link) -> Doubt | None:
     """Return a doubt if the link needs iscsid, and its node last found iscsid stopped."""
     facts = readings[link.node].facts if link.node in readings else None
-    if facts is None or not facts.stopped or not _is_iscsi(link):
+    if facts is None or not facts.stopped or not _may_need_iscsid(link):
         return None
-    if link.array_port.removeprefix("iscsi:") in facts.firmware_portals:
+    if port_name(link.array_port) in facts.firmware_portals:
         return None
     return Doubt("iscsid is not running, so it would not return after an interruption", "Run `systemctl start iscsid` there")
 
 
 def why_iscsid_unchecked(readings: Readings, link: Link) -> str:
     """Return why it is unknown whether the link has the iscsid that it may need, or an empty string."""
-    if link.node not in readings or not _is_iscsi(link):
+    if link.node not in readings or not _may_need_iscsid(link):
         return ""
     facts, error = readings[link.node]
     return error or (facts.unknown if facts is not None else "")
 
 
-def _is_iscsi(link: Link) -> bool:
-    return (link.array_port or link.host_port).startswith("iscsi:")
+def _may_need_iscsid(link: Link) -> bool:
+    if link.transport is None:
+        return bool(link.array_port or link.host_port)  # iSCSI paths always name a port
+    return link.transport.needs_iscsid

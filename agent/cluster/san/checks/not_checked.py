@@ -5,7 +5,6 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from agent.cluster.san.arrays.contradictions import informative_groups
-from agent.cluster.san.checks.dependence import medium
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.checks.iscsid import why_iscsid_unchecked
 from agent.cluster.san.checks.question import Question
@@ -26,7 +25,7 @@ def unchecked_facts(san: San, question: Question, exposures: Exposures) -> Itera
     """Yield the facts that an answer to this question takes on trust."""
     parts = [*question.parts, *question.maintenance]
     kinds = {part.kind for part in parts}
-    links = [link for link in san.links if san.nodes[link.node].fresh and medium(link) != "sas"]
+    links = [link for link in san.links if san.nodes[link.node].fresh and link.may_have_fabric]
     if nodes := _nodes(san, (link for link in links if link.host_port and not exposures.host_facts(link).link)):
         yield Unchecked("link-state", f"the link state of host ports on {nodes}, so only the path checks show that they work")
     if PartKind.FABRIC in kinds:

@@ -1,18 +1,17 @@
 """Disks whose paths are not ordinary links of the SAN: local disks, and storages to which the guests connect themselves."""
 
-import re
 from collections.abc import Sequence
 from ipaddress import ip_address
 
-from agent.cluster.san.checks.dependence import Dependence, array_address, medium
+from agent.cluster.san.checks.dependence import Dependence, array_address
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.san.paths import Group, SanNode
+from agent.cluster.san.ports import is_pcie_port, iscsi_port
 from apply.cells.ports import LocalLun
+from apply.host.identity.transports import Medium
 from apply.options.portals import canonical_portal
-
-_PCIE_PORT = re.compile(r"nvme:[0-9a-f]{4,5}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7].*")
 
 
 def unrelated_luns(node: SanNode, group: Group, parts: Sequence[Part], exposures: Exposures) -> frozenset[str]:
@@ -20,10 +19,10 @@ def unrelated_luns(node: SanNode, group: Group, parts: Sequence[Part], exposures
     links = [Link(node.name, path.host_port, path.array_port) for path in group.pattern.paths]
     if any(link in part.links for link in links for part in parts):
         return frozenset()
-    if links and all(_PCIE_PORT.fullmatch(link.array_port) for link in links):
+    if links and all(is_pcie_port(link.array_port) for link in links):
         return group.luns
-    if set(map(medium, links)) == {"sas"}:
-        asks_about_sas = any("sas" in exposures.media(part) for part in parts)
+    if {link.medium for link in links} == {Medium.SAS}:
+        asks_about_sas = any(exposures.may_use(part, Medium.SAS) for part in parts)
         if not asks_about_sas and all(exposures.of(link, parts).dependence is Dependence.NO for link in links):
             return group.luns
     if any(link.host_port for link in links):
@@ -33,7 +32,7 @@ def unrelated_luns(node: SanNode, group: Group, parts: Sequence[Part], exposures
 
 
 def _avoids(lun: LocalLun, node: SanNode, part: Part, exposures: Exposures) -> bool:
-    if "sas" not in exposures.media(part):
+    if not exposures.may_use(part, Medium.SAS):
         return True
     if not part.node:
         return lun.internal
@@ -43,7 +42,7 @@ def _avoids(lun: LocalLun, node: SanNode, part: Part, exposures: Exposures) -> b
 
 def pathless_links(san: San, node: str, portal: str) -> list[Link]:
     """Return the links that a guest on the node may use to reach a portal. A host name may stand for any address."""
-    port = f"iscsi:{canonical_portal(portal)}"
+    port = iscsi_port(canonical_portal(portal) or "")
     try:
         ip_address(array_address(port).strip("[]"))
     except ValueError:
@@ -54,4 +53,4 @@ def pathless_links(san: San, node: str, portal: str) -> list[Link]:
 
 def may_carry_ip(part: Part, exposures: Exposures) -> bool:
     """Return whether the part may carry an iSCSI connection. A controller or an array can have ports that no host has a path to."""
-    return "ip" in exposures.media(part) or part.kind in (PartKind.CONTROLLER, PartKind.ARRAY)
+    return exposures.may_use(part, Medium.IP) or part.kind in (PartKind.CONTROLLER, PartKind.ARRAY)

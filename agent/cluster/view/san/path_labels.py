@@ -11,6 +11,7 @@ from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.matrix.rows import Matrix
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.situations import split_cell
+from apply.host.identity.transports import is_in_session
 from store.health.cells import NVME_SUBSYSTEM, CellView
 
 
@@ -64,7 +65,7 @@ def _port_names(view: LabelInputs) -> dict[str, str]:
 
 def _label(names: Mapping[str, str], key: str) -> str | None:
     """Return the label for a key, or None if neither port has a name."""
-    ends = path_ends(f"{key},*,*" if key.startswith("iscsi:") else key)
+    ends = path_ends(f"{key},*,*" if is_in_session(key) else key)
     if names.keys().isdisjoint(ends):
         return None
     return " > ".join(names.get(port) or port_name(port) or "unknown port" for port in ends)

@@ -21,6 +21,7 @@ from apply.cells.audit.paths import (
     PathFacts,
     ProbedLink,
 )
+from apply.host.identity.transports import Medium, is_nvme, medium_of
 from store.codes.audit.paths import LARGE_FRAMES_LOST, LINK_ERRORS_GROWING, MTU_DIFFERS
 from store.shell import shell_command
 
@@ -49,7 +50,7 @@ def _check_probes(evidence: AuditEvidence) -> Iterator[Result]:
                 yield NotChecked(node, f"the path to {link.portal}: {link.unchecked}")
         if probed := sum(link.outcome == FAILED or not link.unchecked for link in facts.links):
             yield Examined(node, probed)
-        if not facts.simulated and any(port.id.startswith("nvme:") for port in evidence.cells.port_facts(node).array_ports):
+        if not facts.simulated and any(is_nvme(port.id) for port in evidence.cells.port_facts(node).array_ports):
             yield NotChecked(node, NVME_NOT_PROBED)
     if failures:
         probes = Probes({node: evidence.reading(node, PathFacts) for node in evidence.nodes}, identify_arrays(evidence))
@@ -119,7 +120,7 @@ def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:
 def _check_counters(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(PathFacts).items():
         yield from (NotChecked(node, reason) for reason in facts.unchecked_counters)
-        fc_ports = [port for port in evidence.cells.port_facts(node).host_ports if port.id.startswith("fc:")]
+        fc_ports = [port for port in evidence.cells.port_facts(node).host_ports if medium_of(port.id) is Medium.FC]
         if (facts.links or fc_ports) and not facts.simulated and not facts.unchecked_counters:
             yield Examined(node, len(facts.links) + len(fc_ports))
         for growth in facts.growing:

@@ -8,9 +8,10 @@ from agent.responses.audit import AuditBlindSpotJson
 from apply.cells.audit.boot import BootFacts
 from apply.cells.audit.boot_disks import InitramfsFacts
 from apply.cells.audit.mounts import MountFacts
+from apply.host.identity.transports import Medium, Transport, transport_of
 from store.health.cells import NVME_SUBSYSTEM
 
-_ALWAYS, _ISCSI, _FIBRE_CHANNEL, _NVME_OVER_IP, _NATIVE_NVME, _GUESTS = "always", "iscsi", "fc", "nvme", "native-nvme", "guests"
+_ALWAYS, _SESSIONS, _FABRIC, _IP, _NATIVE_NVME, _GUESTS = "always", "sessions", "fabric", "ip", "native-nvme", "guests"
 _BOOT_LUN, _MOUNTS = "boot-lun", "mounts"
 
 
@@ -38,19 +39,19 @@ BLIND_SPOTS = (
     ),
     BlindSpot(
         "switches",
-        [_ISCSI, _FIBRE_CHANNEL, _NVME_OVER_IP],
+        [_FABRIC],
         "The switches: whether their configuration is saved, and whether two paths share a switch, an uplink or a power supply.",
         "Die Switches: ob ihre Konfiguration gespeichert ist und ob sich zwei Pfade einen Switch, einen Uplink oder ein Netzteil teilen.",
     ),
     BlindSpot(
         "chap",
-        [_ISCSI],
+        [_SESSIONS],
         "CHAP secrets and the targets' access lists. A wrong one fails only at the next login.",
         "CHAP-Geheimnisse und die Zugriffslisten der Targets. Ein Fehler darin zeigt sich erst bei der nächsten Anmeldung.",
     ),
     BlindSpot(
         "firewall",
-        [_ISCSI, _NVME_OVER_IP],
+        [_IP],
         "The firewall rules and routes that a host loads at its next boot, and whether the commands in its network files succeed.",
         "Die Firewall-Regeln und Routen, die ein Host beim nächsten Start lädt, und ob die Befehle in seinen Netzwerkdateien gelingen.",
     ),
@@ -91,13 +92,15 @@ def blind_spots_json(evidence: AuditEvidence, *, has_guests: bool) -> list[Audit
     """Return the entries that apply to the checked nodes."""
     present = {_ALWAYS, _GUESTS} if has_guests else {_ALWAYS}
     for node in evidence.nodes:
-        present.update(port.id.partition(":")[0] for port in evidence.cells.port_facts(node).array_ports)
+        transports = {transport_of(port.id) for port in evidence.cells.port_facts(node).array_ports}
         for situation in evidence.cells.maps(node).groups:
-            present.update(path.id.partition(":")[0] for path in situation.detail.path_list)
+            # Many local disks have paths that name no transport. Unlike a port, such a path does not suggest a SAN.
+            transports |= {transport_of(path.id) for path in situation.detail.path_list} - {None}
+        present.update(*map(_things_of, transports))
         if evidence.cells.cells_of(node, NVME_SUBSYSTEM):
             present.add(_NATIVE_NVME)
     if any(facts.logins or facts.platform or facts.iscsi_unknown for facts in evidence.facts(BootFacts).values()):
-        present.add(_ISCSI)
+        present.update((_FABRIC, _IP, _SESSIONS))
     if any(facts.boots_from_map for facts in evidence.facts(InitramfsFacts).values()):
         present.add(_BOOT_LUN)
     if any(facts.entries for facts in evidence.facts(MountFacts).values()):
@@ -105,3 +108,11 @@ def blind_spots_json(evidence: AuditEvidence, *, has_guests: bool) -> list[Audit
     return [
         {"topic": spot.topic, "text": spot.text, "text_de": spot.german} for spot in BLIND_SPOTS if not present.isdisjoint(spot.applies_to)
     ]
+
+
+def _things_of(transport: Transport | None) -> set[str]:
+    """Return the things in `applies_to` that a transport may involve."""
+    if transport is None:
+        return {_FABRIC, _IP}
+    traits = {_FABRIC: transport.has_fabric, _IP: transport.medium is Medium.IP, _SESSIONS: transport.has_sessions}
+    return {thing for thing, applies in traits.items() if applies}

@@ -11,6 +11,7 @@ from agent.responses.audit import AuditExaminedJson, AuditLunJson, AuditNodeJson
 from apply.cells.audit.boot import BootFacts, Start
 from apply.cells.audit.names import NameFacts
 from apply.cells.guests import Guest
+from apply.host.identity.transports import is_in_session
 from store.health.cells import NVME_SUBSYSTEM
 
 
@@ -110,7 +111,7 @@ def _count_sessions(evidence: AuditEvidence, node: str) -> int:
     logged_in = sum(len(logins.targets) for logins in boot.logins if logins.has_session)
     maps, of_paths = evidence.cells.maps(node), set[tuple[str, str]]()
     for situation, wwids in maps.groups.items():
-        if paths := [path.id for path in situation.detail.path_list if path.id.startswith("iscsi:")]:
+        if paths := [path.id for path in situation.detail.path_list if is_in_session(path.id)]:
             targets = {maps.cells[wwid].inventory.target for wwid in wwids}
             of_paths.update((path, target) for path in paths for target in targets)
     return max(logged_in, len(of_paths))

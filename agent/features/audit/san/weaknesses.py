@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial
 from typing import NamedTuple
 
-from agent.cluster.san.checks.dependence import medium
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import KIND_ORDER, Link, Part, PartKind
 from agent.cluster.san.paths import UP_STATES, Attachment, Group, SanNode
+from apply.host.identity.transports import Medium
 from store.codes.entry import MaybeCode
 from store.document import SAN_PREFIX, Options
 from store.errors import abbreviate_list, amount, list_nodes
@@ -149,7 +149,7 @@ def _san_groups(san: San, node: SanNode) -> Iterator[Group]:
         if not pattern.paths or luns <= local:
             continue
         link = Link(node.name, pattern.paths[0].host_port, pattern.paths[0].array_port)
-        if pattern.attachment is Attachment.DIRECT and medium(link) == "sas":
+        if pattern.attachment is Attachment.DIRECT and link.medium is Medium.SAS:
             # Without a map on its link, this is a local disk. If it has a second path, `path-used-directly` reports it.
             has_maps = any(other.pattern.attachment is not Attachment.DIRECT for other in san.links[link].groups)
             if not has_maps:
@@ -187,14 +187,14 @@ def _weakness(parts: list[Part], dependents: Sequence[_Use], peers: Mapping[Part
 def _former_subject(parts: Sequence[Part]) -> str:
     """Return the widest part's ID in the versions that knew no SAS adapters and did not tell arrays apart, or "" if it was the same."""
     widest = parts[-1]
-    if widest.kind is PartKind.ADAPTER and len(parts) > 1 and {*map(medium, widest.links)} == {"sas"}:
+    if widest.kind is PartKind.ADAPTER and len(parts) > 1 and {link.medium for link in widest.links} == {Medium.SAS}:
         return parts[-2].id
     return widest.id.rpartition("@")[0] if widest.kind is PartKind.CONTROLLER else ""
 
 
 def _is_minor(part: Part) -> bool:
     """Return whether the part is one card or one IP network, which many sound designs depend on."""
-    return part.kind is PartKind.ADAPTER or (part.kind is PartKind.FABRIC and {*map(medium, part.links)} == {"ip"})
+    return part.kind is PartKind.ADAPTER or (part.kind is PartKind.FABRIC and {link.medium for link in part.links} == {Medium.IP})
 
 
 def _is_comparable(use: _Use) -> bool:
@@ -295,7 +295,7 @@ def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[str]:
                 continue
             if link.host_port and not san.parts_of(link, PartKind.ADAPTER):
                 without["adapters that are unknown on"].add(link.node)
-            if medium(link) != "sas" and not san.parts_of(link, PartKind.FABRIC):
+            if link.may_have_fabric and not san.parts_of(link, PartKind.FABRIC):
                 without["fabrics that are unknown on"].add(link.node)
     yield from (f"{what} {abbreviate_list(sorted(names), 6)}" for what, names in sorted(without.items()))
     for node in san.nodes.values():
