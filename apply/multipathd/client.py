@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import ClassVar, Self
 
 from apply.host.distribution import host_distribution
+from apply.multipathd.releases import VERSION_COMMAND, padded_listing, parse_version, without_header
 from apply.multipathd.reply_reader import ReplyReader, time_left
 from apply.multipathd.socket_activation import ActivationProbe
 from store.codes.distributions import adapt_hint
@@ -144,6 +145,8 @@ class MultipathdClient:
         self.read_only = read_only
         self.socket = socket
         self.program = program
+        self.version: tuple[int, int, int] | None = None
+        """The result of the last `VERSION_COMMAND`. Send that command before the first `raw format` listing, as a health poll does."""
         self._timeout = timeout
         self._daemon_timeout = daemon_timeout
         self._listener = ActivationProbe(socket, must_see_daemon=must_see_daemon)
@@ -161,6 +164,8 @@ class MultipathdClient:
         A command that times out or loses its connection is retried once. This is also safe for `reconfigure`, which only sets a
         flag. A `show` command that is answered with `fail` is retried too, because the daemon replies so when it notices that a map
         was removed externally. The help text that the daemon returns for an unknown command is an ordinary reply.
+
+        The fields of a `raw format` listing can have trailing blanks (see `apply.multipathd.releases`).
         """
         with self.conversation(patient=True) as conversation:
             return await conversation.ask(command)
@@ -178,7 +183,7 @@ class Conversation:
 
     def __init__(self, client: MultipathdClient, listener: ActivationProbe, reply_cache: dict[bytes, str], *, patient: bool) -> None:
         self._socket, self._program, self._timeout = client.socket, client.program, client.timeout
-        self._read_only = client.read_only
+        self._client = client
         self._listener = listener
         self._reply_cache = reply_cache
         self._patient = patient
@@ -192,7 +197,15 @@ class Conversation:
 
     async def ask(self, command: str) -> str:
         """Send a command and return the reply. See `MultipathdClient.ask`."""
-        if self._read_only and not command.startswith(READ_COMMANDS):
+        if padded := padded_listing(command, self._client.version):
+            return without_header(await self._send(padded))
+        reply = await self._send(command)
+        if command == VERSION_COMMAND:
+            self._client.version = parse_version(reply)
+        return reply
+
+    async def _send(self, command: str) -> str:
+        if self._client.read_only and not command.startswith(READ_COMMANDS):
             raise MonitorModeError(f"send `{command[:60]}` to multipathd")
         request = command.encode()
         if len(request) > MAX_COMMAND_BYTES or b"\0" in request:

@@ -11,14 +11,12 @@ from msgspec import UNSET
 from apply.cells.node_facts import OMITTED_MAPS_NOTE, DaemonMeasures, NodeFacts, VisibleLun
 from apply.host.kernel.files import read_or_empty
 from apply.multipathd.client import DaemonTimeout, MalformedReply, MultipathdError, NotInstalled
+from apply.multipathd.releases import VERSION_COMMAND, parse_version
 from store.codes.entry import Code
 from store.codes.host import DAEMON_DOWN, DISABLED_CMDLINE, MODULE_MISSING
 from store.health.cells import NODE_FACTS, Cell
 
 FACTS_ID = "node"
-VERSION_COMMAND = "show maps version"
-"""An invalid command. Every multipathd replies with its help text, whose heading contains the version."""
-_VERSION = re.compile(r"multipath-tools v([0-9]{1,9})\.([0-9]{1,9})(?:\.([0-9]{1,9}))?")
 _PID = re.compile(r"pid ([0-9]{1,10})(?![0-9])\s*(.*)")
 
 DaemonVersion = tuple[int, int, int]
@@ -79,8 +77,7 @@ async def read_facts(client: CommandClient, previous: DaemonFacts | None = None)
 
 async def read_version(client: CommandClient) -> DaemonVersion | None:
     """Return the multipath-tools version, or None if the daemon does not report it. Raises MultipathdError."""
-    match = _VERSION.search(await client.ask(VERSION_COMMAND))
-    return None if match is None else (int(match[1]), int(match[2]), int(match[3] or 0))
+    return parse_version(await client.ask(VERSION_COMMAND))
 
 
 def host_notes(root: Path = Path("/")) -> tuple[str, ...]:

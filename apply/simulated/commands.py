@@ -15,6 +15,8 @@ from apply.simulated.scsi_commands import SCSI_READS, SCSI_WRITES, execute_scsi_
 OK = "ok\n"
 FAIL = "fail\n"
 DENIED = "permission deny: need to be root\n"
+NO_REPLY = "\0"
+"""The result of a command that the daemon leaves unanswered."""
 
 COMMAND_REFERENCE = """\
  list|show paths
@@ -186,13 +188,18 @@ def _listing(daemon: SimulatedDaemon) -> Listing:
     return Listing(list(daemon.maps.values()), list(daemon.paths.values()), daemon.config, daemon.now, shows_revision=revision)
 
 
+def _empty_listing(daemon: SimulatedDaemon, *, raw: bool) -> str:
+    if daemon.release.omits_empty_listings:
+        return NO_REPLY if raw else ""
+    return OK
+
+
 def _list_maps(template: str | None = None, *, raw: bool = False) -> CommandHandler:
-    """Return a handler that lists maps. The reply for an empty listing is a bare `ok`."""
-    return lambda d, p: _listing(d).maps_text(template or p["format"], raw=raw) or OK
+    return lambda d, p: _listing(d).maps_text(template or p["format"], raw=raw) or _empty_listing(d, raw=raw)
 
 
 def _list_paths(template: str | None = None, *, raw: bool = False) -> CommandHandler:
-    return lambda d, p: _listing(d).paths_text(template or p["format"], raw=raw) or OK
+    return lambda d, p: _listing(d).paths_text(template or p["format"], raw=raw) or _empty_listing(d, raw=raw)
 
 
 def _with_map(show: Callable[[Listing, SimulatedMap, Mapping[str, str]], str]) -> CommandHandler:

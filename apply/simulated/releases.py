@@ -28,6 +28,11 @@ class ReleaseQuirks:
         return f"multipath-tools v{'.'.join(map(str, number))} ({_DATES.get(number, '01/01, 2025')})"
 
     @property
+    def omits_empty_listings(self) -> bool:
+        """Whether a `raw` listing without rows gets no reply at all, and any other such listing an empty reply instead of `ok`."""
+        return self.number == (0, 8, 7)
+
+    @property
     def shows_revision(self) -> bool:
         """Whether a path's vendor and product are followed by its revision."""
         return self.number is not None and self.number >= (0, 9, 9)

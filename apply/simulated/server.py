@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
-from apply.simulated.commands import execute_command
+from apply.simulated.commands import NO_REPLY, execute_command
 from apply.simulated.multipathd import SimulatedDaemon
 from apply.simulated.tree.faults import FaultTree
 from apply.simulated.tree.host import HostTree
@@ -127,7 +127,8 @@ class _Server:
                 reply = execute_command(self._daemon, command, root=root)
                 self._update_tree()
                 self._schedule_reconfigure()
-                await self._send_reply(writer, reply)
+                if reply != NO_REPLY:
+                    await self._send_reply(writer, reply)
         except OSError:  # the peer has disconnected, or is not reading its reply
             writer.transport.abort()
         except asyncio.CancelledError:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from agent.base.settings.schema import MultipathSettings
 from apply.multipathd.client import MultipathdClient, MultipathdError
+from apply.multipathd.facts import read_version
 from store.errors import abbreviate_list
 
 _REPLY_TIMEOUT_SECONDS = 2.0
@@ -15,11 +16,11 @@ def preview_map_changes(settings: MultipathSettings, *, joined: bool) -> Iterato
     """Yield the lines of the preview. A node that has `joined` will get a configuration it does not know yet. A new cluster has none."""
     client = MultipathdClient(settings.socket, settings.program, _REPLY_TIMEOUT_SECONDS)
     try:
-        reply = asyncio.run(client.ask('show maps raw format "%w|%n"'))
+        reply = asyncio.run(_list_maps(client))
     except MultipathdError as error:
         yield f"Cannot list the maps of this host: {error.message}"
     else:
-        names = sorted(line.partition("|")[2] for line in reply.splitlines() if "|" in line)  # the reply is `ok` if there are no maps
+        names = sorted(line.partition("|")[2].strip() for line in reply.splitlines() if "|" in line)  # the reply is `ok` without maps
         if not names and not settings.monitor_only:
             yield "This host has no maps. The agent creates a map for each configured LUN that this host sees."
             return
@@ -39,3 +40,8 @@ def preview_map_changes(settings: MultipathSettings, *, joined: bool) -> Iterato
         yield "- A map that is in use is not renamed. The apply stops before it writes any file, and `pathmesh status` shows why."
         yield "- Unmanaged maps remain and keep their names."
     yield "- Overrides and some defaults apply to the whole host, so they also affect unmanaged maps."
+
+
+async def _list_maps(client: MultipathdClient) -> str:
+    await read_version(client)  # the form of the listing depends on it
+    return await client.ask('show maps raw format "%w|%n"')
