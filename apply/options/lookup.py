@@ -94,8 +94,10 @@ def spelling_for_version(option: Option, value: str, version: ToolsVersion | Non
         version = max(version, option.since)
     if version < option.since or version < option.values_since.get(value, (0, 0, 0)):
         return None
-    if option.legacy_spellings is not None and version < option.legacy_spellings[0]:
-        return option.legacy_spellings[1].get(value, value)
+    if option.legacy_spellings is not None:
+        first, end, spellings = option.legacy_spellings
+        if first <= version < end:
+            return spellings.get(value, value)
     return value
 
 

@@ -76,7 +76,7 @@ PER_MAP: Mapping[str, Option] = (
             Choice(("always", "unused", "never"), {"yes": "always", "no": "unused", "1": "always", "0": "unused"}),
             "unused",
             "when to disable queueing for a map whose last path was deleted; written as yes or no for releases before 0.9.9",
-            legacy_spellings=((0, 9, 9), {"always": "yes", "unused": "no", "never": "no"}),
+            legacy_spellings=((0, 0, 0), (0, 9, 9), {"always": "yes", "unused": "no", "never": "no"}),
         ),
         Option("deferred-remove", YesNo(), "no", "if a map is in use when its last path is deleted, remove the map when it is closed"),
         Option("purge-disconnected", YesNo(), "no", "delete paths to LUNs that the array has unmapped", since=(0, 14, 0)),
@@ -242,6 +242,9 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
             "restart multipathd after you switch to or from fpin",
             since=(0, 8, 3),
             values_since={"fpin": (0, 9, 0)},
+            # Every release accepts yes and no, but another spelling changes a host's file and makes it reconfigure. Only 0.8.8 gets
+            # them, because it rejects on and off. Distributions have back-ported on and off to earlier releases.
+            legacy_spellings=((0, 8, 8), (0, 8, 9), {"on": "yes", "off": "no"}),
         ),
     )
     | option_table(

@@ -72,8 +72,8 @@ class Option:
     """Text that multipath.conf requires after the value."""
     values_since: Mapping[str, ToolsVersion] = field(default_factory=dict)
     """The first supporting release of each value that is newer than the option."""
-    legacy_spellings: tuple[ToolsVersion, Mapping[str, str]] | None = None
-    """A release, and how the releases before it spell the values."""
+    legacy_spellings: tuple[ToolsVersion, ToolsVersion, Mapping[str, str]] | None = None
+    """Two releases, and how the values are spelled from the first up to, but not including, the second."""
     group: OptionGroup = OptionGroup.STORAGE
 
     @property

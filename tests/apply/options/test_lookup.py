@@ -20,7 +20,7 @@ from apply.options.lookup import (
     storage_scope,
 )
 from apply.options.option import Option, OptionGroup, Scope
-from apply.options.tables import OPTION_TABLES, PINNED, REFUSED_OPTIONS, REFUSED_PER_LUN
+from apply.options.tables import OPTION_TABLES, OPTIONS_BY_KEYWORD, PINNED, REFUSED_OPTIONS, REFUSED_PER_LUN
 from store.errors import UsageError
 
 EVERY_OPTION = [(scope, name) for scope, table in OPTION_TABLES.items() for name in table]
@@ -338,3 +338,10 @@ def test_the_form_can_show_the_default(option: Option) -> None:
 def test_each_control_is_used() -> None:
     used = {input_field_for(option.type).control for table in OPTION_TABLES.values() for option in table.values()}
     assert used == set(InputControl)
+
+
+def test_only_0_8_8_gets_another_spelling_of_marginal_pathgroups() -> None:
+    option = OPTIONS_BY_KEYWORD["marginal_pathgroups"]
+    assert [spelling_for_version(option, word, (0, 8, 8)) for word in ("on", "off", "fpin")] == ["yes", "no", None]
+    for version in ((0, 8, 4), (0, 8, 7), (0, 8, 9), (0, 11, 1), None):
+        assert [spelling_for_version(option, word, version) for word in ("on", "off")] == ["on", "off"]
