@@ -56,9 +56,7 @@ class HostAccess:
         has_own_devices = not self.is_real and self.sysfs.root != Path("/sys")
         self.guarded_root = root = simulated_root if simulated_root and has_own_devices else Path("/")
         """The directory whose /dev, /sys, /proc and /etc the guards read."""
-        self.paths = HostPaths(
-            multipath.etc_dir, settings.node.state_dir, root / "dev/mapper", root / "sys", root / "etc/fstab", root / "etc/machine-id"
-        )
+        self.paths = HostPaths(multipath.etc_dir, settings.node.state_dir, root / "dev/mapper", root / "sys", root, root / "etc/machine-id")
         self.programs = HostProgramRunner(read_only=multipath.monitor_only)
         self.in_use: UsageCheck = HostUsageCheck(programs=self.programs)
         if has_own_devices:

@@ -15,14 +15,14 @@ class HostPaths:
     """The paths on one host.
 
     `etc_dir` is multipath's directory (with `wwids` and `conf.d`) and `state_dir` is Pathmesh's. `mapper` and `sysfs` are provided
-    by the kernel. `fstab` lists what the host needs to boot, and `machine_id` identifies the host.
+    by the kernel. `root` contains /etc/fstab and the other boot entries, and `machine_id` identifies the host.
     """
 
     etc_dir: Path
     state_dir: Path
     mapper: Path = Path("/dev/mapper")
     sysfs: Path = Path("/sys")
-    fstab: Path = Path("/etc/fstab")
+    root: Path = Path("/")
     machine_id: Path = Path("/etc/machine-id")
 
     @property
@@ -58,10 +58,6 @@ class HostPaths:
     def read_bindings(self) -> str:
         """Return the text of `bindings`, or "" if it cannot be read."""
         return read_or_empty(self.bindings)
-
-    def read_fstab(self) -> str:
-        """Return the text of `fstab`, or "" if it cannot be read."""
-        return read_or_empty(self.fstab)
 
     def later_files(self) -> dict[str, str]:
         """Return the text, by path, of the foreign drop-ins that are read after the managed main file and so override it."""

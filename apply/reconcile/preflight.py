@@ -30,7 +30,9 @@ from apply.reconcile.attempt import Attempt
 from apply.reconcile.plan import DesiredState, abbreviate_names, leaving_names
 from apply.reconcile.unmanaged_maps import affected_maps, names_in_use, names_of_absent_luns
 from apply.syntax.reader import Statement, read_conf
-from apply.volumes.in_use import UsageCheck, fstab_mount_point
+from apply.volumes.boot.entries import read_entries
+from apply.volumes.in_use import UsageCheck, entry_with_name
+from apply.volumes.inventory.reader import describe_unread
 from store.codes.finding import Finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 from store.threads import run_in_thread
@@ -57,7 +59,7 @@ async def preflight_errors(
     if accept_renames:
         given_up = {wwid: name for wwid, name in attempt.unmanaged_names.items() if wwid not in attempt.names}
         lost = {**names_of_absent_luns(attempt, live, paths), **renamed, **given_up, **taken_over}
-        return [*errors, *check_fstab_names(lost, paths.read_fstab())]
+        return [*errors, *await run_in_thread(check_boot_names, lost, paths.root)]
     errors.extend([*_affected_errors(renamed, "renamed to their WWIDs"), *_affected_errors(dropped, "removed as soon as they are unused")])
     for wwid, name in taken_over.items():
         if use := await in_use.reason(wwid, name):
@@ -97,14 +99,21 @@ def legacy_refusal(attempt: Attempt) -> ApplyOutcome | None:
     return msgspec.structs.replace(old, errors=tuple(errors))
 
 
-def check_fstab_names(renamed: Mapping[str, str], fstab: str) -> list[Finding]:
-    """Return an error for each map that would lose the name by which fstab mounts it. `renamed` maps WWIDs to current names."""
+def check_boot_names(renamed: Mapping[str, str], root: Path) -> list[Finding]:
+    """Return an error for each map that would lose a name which the boot may need. `renamed` maps WWIDs to current names."""
     errors = []
-    hint = "First change /etc/fstab to mount the file system by UUID= (see `lsblk -o NAME,UUID`), or disable multipath.accept_renames"
+    entries, unread = read_entries(root)
     for wwid, name in sorted(renamed.items()):
-        if place := fstab_mount_point(fstab, name):
-            loss = f"the map {name!r} of {wwid} would lose the name that fstab uses for {place}"
-            errors.append(Finding(FOREIGN_MAP_AFFECTED, f"{loss}, so this host would fail to boot", hint, ids=(wwid,)))
+        loss = f"the map {name!r} of {wwid} would lose"
+        if entry := entry_with_name(entries, name):
+            message = f"{loss} the name that {Path(entry.file).name} uses for {entry.target}, so this host would fail to boot"
+            step = f"First change {entry.file} to name the device by UUID= (see `lsblk -o NAME,UUID`)"
+        elif unread:
+            message = f"{loss} its name, and the boot may need that name: {describe_unread(unread)[0]}"
+            step = "Make the file readable"
+        else:
+            continue
+        errors.append(Finding(FOREIGN_MAP_AFFECTED, message, f"{step}, or disable multipath.accept_renames", ids=(wwid,)))
     return errors
 
 

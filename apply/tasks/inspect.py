@@ -41,6 +41,7 @@ from apply.tasks.inspection.stack import LunStack, StackUsers, find_users, read_
 from apply.tasks.inspection.volumes import LunVolumes, has_lvm_label, read_volumes, volumes_without_lvm
 from apply.volumes.in_use import OPEN_COUNT_PROBE_SECONDS
 from apply.volumes.inventory.model import BlockDevice
+from apply.volumes.inventory.reader import describe_unread
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, parse_open_counts
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError
@@ -115,7 +116,8 @@ class LunInspector:
         probes_hang = mpath is not None and mpath.queues and not usable
         stack, users = await self._find_users(wwid, [*devices, *others], with_probes=probes_hang)
         unknown += users.unknown
-        references = [*await run_in_thread(read_references, self._root), *hypervisors.references]
+        boot_references, unread_files = await run_in_thread(read_references, self._root)
+        references = [*boot_references, *hypervisors.references]
         inside_volumes = await run_in_thread(has_absent_file_system, references, self._root)
         contents, volumes = await self._read_lun(stack, mpath, verdicts, inside_volumes=inside_volumes)
         map_names, foreign_entry = await run_in_thread(self._read_multipath_files, wwid, live)
@@ -123,7 +125,7 @@ class LunInspector:
         # A guest whose disk is a logical volume does not have the LUN as its disk.
         own_names, own_stack = _lun_names(wwid, map_names, contents, LunVolumes()), replace(stack, above=())
         guest_entries = await run_in_thread(references_to, [entry for entry in listed if entry.guest], own_names, own_stack)
-        unread = [reason for reason in (volumes.unknown, hypervisors.unknown) if reason]
+        unread = [reason for reason in (volumes.unknown, hypervisors.unknown, *describe_unread(unread_files)) if reason]
         described = _describe_contents(contents, volumes)
         targets = {name for disk in disks if disk.name in usable for name in disk.target_port.lower().split(",")}
         return LunInspection(

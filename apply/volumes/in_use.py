@@ -1,19 +1,18 @@
 """The check of whether a LUN's map is in use on this host, which blocks its removal from the allow-list.
 
-A map is in use if it has a holder (a partition, a logical volume or an encrypted volume), a use by the kernel, an fstab entry, or
-a non-zero open count. A map that does not exist is in use if fstab refers to it by WWID or by its configured name, because the
-entry still applies while the paths are down.
+A map is in use if it has a holder (a partition, a logical volume or an encrypted volume), a use by the kernel, an entry in fstab,
+crypttab or a mount unit, or a non-zero open count. A map that does not exist is in use if an entry refers to it by WWID or by its
+configured name, because the entry still applies while the paths are down.
 """
 
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from apply.host.kernel.files import kernel_name, read_or_empty
 from apply.host.run_command import HostProgramRunner, ProgramRunner
+from apply.volumes.boot.entries import BootEntry, present_device, read_entries
 from apply.volumes.inventory.model import BlockDevice, Use
-from apply.volumes.inventory.mounts import unescaped
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.errors import UnavailableError
 from store.threads import run_in_thread
@@ -22,7 +21,6 @@ OPEN_COUNT_PROBE_SECONDS = 5.0
 _MAX_COUNT_ATTEMPTS = 3
 """How often the open count is read while the agent's own programs may be contributing to it."""
 _PARTITION = re.compile(r"(?:-part|p)?[0-9]+")
-_TAG_DIRECTORIES = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 
 class UsageCheck(Protocol):
@@ -51,7 +49,7 @@ class HostUsageCheck:
         return await self._open_count(wwid) if usage is None else usage
 
     def _use_from_files(self, wwid: str, name: str) -> str | None:
-        """Return the user that sysfs, /proc or fstab shows.
+        """Return the user that sysfs, /proc or a boot entry shows.
 
         If there is none, return an empty string if the map does not exist, and None if it does and its open count must be checked.
         """
@@ -62,25 +60,13 @@ class HostUsageCheck:
             return f"cannot determine whether it has a map: {block}: {error.strerror}"
         inventory = Inventory(self._root)
         device = next((device for device in inventory.maps_of(wwid) if device.is_map), None)
-
-        def is_this_lun(spec: str) -> bool:
-            return refers_to_lun(spec, wwid, name) or (device is not None and kernel_name(spec, self._root) == device.kernel)
-
         if device is not None and (use := first_use(inventory.holders(device), inventory.uses(device, ()))):
             return use
-        if entry := self._in_fstab(is_this_lun):
+        if entry := use_at_boot(self._root, wwid, name, device.kernel if device is not None else ""):
             return entry
         if inventory.unread:
             return f"cannot determine whether it is in use: {describe_unread(inventory.unread)[0]}"
         return "" if device is None else None
-
-    def _in_fstab(self, matches: Callable[[str], bool]) -> str:
-        """Describe the first fstab entry whose device path satisfies `matches`, or return an empty string."""
-        for line in read_or_empty(self._root / "etc" / "fstab").splitlines():
-            fields = line.split()
-            if fields and not fields[0].startswith("#") and matches(device_of(fields[0])):
-                return f"listed in fstab for {fields[1] if len(fields) > 1 else fields[0]}"
-        return ""
 
     async def _open_count(self, wwid: str) -> str:
         """Describe the map's open count, or return an empty string if it is zero.
@@ -114,11 +100,17 @@ def first_use(holders: Sequence[BlockDevice], uses: Sequence[Use]) -> str:
     return uses[0].description if uses else ""
 
 
-def device_of(spec: str) -> str:
-    """Return the device path of an fstab entry, resolving tags and octal escapes (fstab(5))."""
-    text = unescaped(spec)
-    tag, equals, value = text.partition("=")
-    return f"/dev/disk/{_TAG_DIRECTORIES[tag]}/{value.strip(chr(34))}" if equals and tag in _TAG_DIRECTORIES else text
+def use_at_boot(root: Path, wwid: str, name: str, kernel: str) -> str:
+    """Describe the first boot entry that names the LUN or may do so, or return an empty string. This call blocks.
+
+    `kernel` is the kernel name of the LUN's map, or empty if there is no map.
+    """
+    entries, unread = read_entries(root)
+    for entry in entries:
+        for device in (entry.device, *entry.other_devices):
+            if refers_to_lun(device, wwid, name) or (kernel and present_device(device, root) == kernel):
+                return f"listed in {Path(entry.file).name} for {entry.target}"
+    return f"cannot determine whether the boot needs it: {describe_unread(unread)[0]}" if unread else ""
 
 
 def refers_to_lun(device: str, wwid: str, name: str) -> bool:
@@ -139,10 +131,9 @@ def _refers_to_name(device: str, names: Collection[str]) -> bool:
     return any(not suffix or _PARTITION.fullmatch(suffix) for suffix in suffixes)
 
 
-def fstab_mount_point(fstab: str, name: str) -> str:
-    """Return the mount point that this fstab text has for the named map or a partition of it, or an empty string."""
-    for line in fstab.splitlines():
-        fields = line.split()
-        if len(fields) > 1 and not fields[0].startswith("#") and _refers_to_name(device_of(fields[0]), {name}):
-            return unescaped(fields[1])
-    return ""
+def entry_with_name(entries: Sequence[BootEntry], name: str) -> BootEntry | None:
+    """Return the first entry that refers to a map, or to a partition of it, by this name."""
+    for entry in entries:
+        if any(_refers_to_name(device, {name}) for device in (entry.device, *entry.other_devices)):
+            return entry
+    return None

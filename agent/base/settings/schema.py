@@ -186,7 +186,7 @@ class MultipathSettings:
     accept_renames: bool = _setting(
         False,
         BoolType(),
-        "Whether an apply may replace names that multipathd assigned to existing maps. Names that `/etc/fstab` uses are always kept.",
+        "Whether an apply may replace names that multipathd assigned to existing maps. Names that the boot needs are always kept.",
     )
     find_multipaths: str | None = _setting(
         None,

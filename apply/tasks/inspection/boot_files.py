@@ -9,9 +9,8 @@ from typing import NamedTuple
 from apply.host.kernel.files import kernel_name, read_or_empty
 from apply.host.udev_database import udev_properties
 from apply.tasks.inspection.stack import LunStack, label
-from apply.volumes.boot.mount_units import mount_units
-from apply.volumes.in_use import device_of, refers_to_lun
-from apply.volumes.inventory.mounts import unescaped
+from apply.volumes.boot.entries import CRYPTTAB, BootEntry, device_path, read_entries
+from apply.volumes.in_use import refers_to_lun
 
 SYSTEM_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/efi", "/etc", "/usr", "/var"})
 """The mount points without which a host cannot boot or run."""
@@ -23,30 +22,6 @@ _LINK_PROPERTIES = {
     "ID_PART_ENTRY_NAME": "by-partlabel",
 }
 _WORD = re.compile(r"""[^\s,="']+""")
-_HEX_ESCAPE = re.compile(r"\\x([0-7][0-9a-f])")
-
-
-class BootEntry(NamedTuple):
-    """A line of fstab or crypttab, or a mount unit. `source` is as written. `target` is the mount point, or the name of the mapping."""
-
-    file: str
-    source: str
-    target: str
-    kind: str = ""
-    """The type of the file system."""
-    options: frozenset[str] = frozenset()
-    has_own_order: bool = False
-    """Whether the admin has replaced systemd's rules for when the entry starts."""
-
-    @property
-    def is_automount(self) -> bool:
-        """Whether the file system is mounted on the first access."""
-        return "x-systemd.automount" in self.options
-
-    @property
-    def starts_at_boot(self) -> bool:
-        """Whether the host sets the entry up without an admin."""
-        return "noauto" not in self.options or self.is_automount
 
 
 class Reference(NamedTuple):
@@ -76,23 +51,23 @@ class LunNames:
     """The UUIDs of the LUN's file systems that can have other disks as members."""
 
 
-def read_references(root: Path) -> list[Reference]:
-    """Return the entries of the host's files. This call blocks."""
+def read_references(root: Path) -> tuple[list[Reference], Sequence[str]]:
+    """Return the entries of the host's files, and the unreadable files as in `BootEntries`. This call blocks."""
     references = []
-    for entry in _mount_entries(root):
+    entries, unread = read_entries(root)
+    for entry in entries:
+        if entry.file == CRYPTTAB:
+            references.append(Reference(entry.device, f"{CRYPTTAB} ({entry.source} as {entry.target})", creates=entry.target, entry=entry))
+            continue
         text = f"{entry.file} ({entry.source} on {entry.target})"
-        reference = Reference(_path(entry.source), text, entry.target in SYSTEM_MOUNTS, on_demand=not entry.starts_at_boot)
-        extra = sorted(option.partition("=")[2] for option in entry.options if option.startswith(("device=", "logdev=", "rtdev=")))
-        references += [reference._replace(entry=entry), *(reference._replace(device=_path(device)) for device in extra)]
-    for name, spec, *rest in _entries(root / "etc" / "crypttab"):
-        entry = BootEntry("/etc/crypttab", spec, name, options=_options(rest))
-        references.append(Reference(_path(spec), f"/etc/crypttab ({spec} as {name})", creates=name, entry=entry))
+        reference = Reference(entry.device, text, entry.target in SYSTEM_MOUNTS, on_demand=not entry.starts_at_boot)
+        references += [reference._replace(entry=entry), *(reference._replace(device=device) for device in entry.other_devices)]
     for file in ("proc/cmdline", "etc/kernel/cmdline"):
         arguments = (argument for argument in read_or_empty(root / file).split() if argument.startswith("root="))
-        references += [Reference(_path(argument.removeprefix("root=")), f"/{file} ({argument})", True) for argument in arguments]
+        references += [Reference(device_path(argument.removeprefix("root=")), f"/{file} ({argument})", True) for argument in arguments]
     for uuid in read_or_empty(root / "etc/kernel/proxmox-boot-uuids").split():
-        references.append(Reference(_path(f"UUID={uuid}"), f"/etc/kernel/proxmox-boot-uuids ({uuid})", True))
-    return references
+        references.append(Reference(device_path(f"UUID={uuid}"), f"/etc/kernel/proxmox-boot-uuids ({uuid})", True))
+    return references, unread
 
 
 def has_absent_file_system(references: Collection[Reference], root: Path) -> bool:
@@ -133,7 +108,7 @@ def system_mounts(stack: LunStack) -> list[str]:
 
 def links_for(properties: dict[str, str]) -> Iterator[str]:
     """Yield the paths in /dev/disk that udev creates for a device with these properties."""
-    return (_path(f"/dev/disk/{directory}/{properties[key]}") for key, directory in _LINK_PROPERTIES.items() if properties.get(key))
+    return (device_path(f"/dev/disk/{directory}/{properties[key]}") for key, directory in _LINK_PROPERTIES.items() if properties.get(key))
 
 
 def words_of(value: str) -> list[str]:
@@ -149,34 +124,6 @@ def iscsi_links(address: str, root: Path) -> Iterator[str]:
 def _through_other_portals(device: str, root: Path) -> Iterator[str]:
     """Yield the links to the same iSCSI target and LUN number. The entry's own portal may have no session now."""
     return iscsi_links(re.sub(r"-part[0-9]+$", "", device.partition("-iscsi-")[2]), root)
-
-
-def _mount_entries(root: Path) -> Iterator[BootEntry]:
-    for spec, where, *rest in _entries(root / "etc" / "fstab"):
-        options = _options(rest)
-        has_own_order = any(option.startswith(("x-systemd.wanted-by=", "x-systemd.required-by=")) for option in options)
-        yield BootEntry("/etc/fstab", spec, unescaped(where).rstrip("/") or "/", rest[0] if rest else "", options, has_own_order)
-    for unit in mount_units(root):
-        # In a unit, `noauto` has no effect.
-        options = frozenset(unit.options.split(",")) - {"noauto", "x-systemd.automount"}
-        if unit.is_automount:
-            options |= {"x-systemd.automount"}
-        yield BootEntry(unit.file, unit.what, unit.where.rstrip("/") or "/", unit.kind, options, unit.has_own_order)
-
-
-def _options(fields: Sequence[str]) -> frozenset[str]:
-    """Return the options of a line of fstab or crypttab, given its fields from the third on."""
-    return frozenset(fields[1].split(",") if len(fields) > 1 else ())
-
-
-def _path(spec: str) -> str:
-    """Return the path in /dev for an entry's device, without udev's escapes."""
-    return _HEX_ESCAPE.sub(lambda match: chr(int(match[1], 16)), device_of(spec.replace("'", '"')))
-
-
-def _entries(path: Path) -> list[list[str]]:
-    lines = map(str.split, read_or_empty(path).splitlines())
-    return [fields for fields in lines if len(fields) > 1 and not fields[0].startswith("#")]
 
 
 def _device_number(name: str, root: Path) -> str:

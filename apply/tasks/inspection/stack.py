@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.volumes.in_use import use_at_boot
 from apply.volumes.inventory.model import BlockDevice, Process, UseKind, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.threads import run_in_thread
@@ -114,8 +115,12 @@ class StackUsageCheck(NamedTuple):
 
     async def reason(self, wwid: str, name: str = "") -> str:
         """Return the first user of the LUN's map, or an empty string."""
-        users = await run_in_thread(lambda: find_users(read_stack(wwid, (), self.root), {}))
-        return next(iter(users.obstacles), "")
+        return await run_in_thread(self._first_user, wwid, name)
+
+    def _first_user(self, wwid: str, name: str) -> str:
+        stack = read_stack(wwid, (), self.root)
+        user = next(iter(find_users(stack, {}).obstacles), "")
+        return user or use_at_boot(self.root, wwid, name, stack.map.kernel if stack.map else "")
 
 
 def label(device: BlockDevice) -> str:

@@ -27,7 +27,7 @@ class OldHost(SimulatedHost):
     def __init__(self, root: Path) -> None:
         super().__init__(root)
         (self.etc / "conf.d").mkdir(parents=True)
-        self.paths = HostPaths(self.etc, root / "state", root / "mapper", root / "sys", root / "fstab", root / "machine-id")
+        self.paths = HostPaths(self.etc, root / "state", root / "mapper", root / "sys", root / "host", root / "machine-id")
         self.records = MemoryRecords()
         self.paths.machine_id.write_text("7a0f\n")
         self.write("10-local.conf", FRIENDLY_HOST)

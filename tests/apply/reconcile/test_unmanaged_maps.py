@@ -2,6 +2,7 @@
 
 import itertools
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ from apply.config.model import Lun
 from apply.files.friendly_names import aliases_in
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN
 from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.preflight import check_boot_names
 from store.codes.host import FOREIGN_MAP_AFFECTED
 
 pytestmark = pytest.mark.anyio
@@ -154,7 +156,7 @@ async def test_a_lun_that_is_away_at_the_first_write_has_its_name_when_it_return
     async with old_host.running():
         name = (await old_host.names())[AWAY]
         old_host.visible(ROOT, NEW)
-        old_host.paths.fstab.write_text(f"/dev/mapper/{name} /srv ext4 nofail 0 0\n")
+        write_boot_file(old_host, "fstab", f"/dev/mapper/{name} /srv ext4 nofail 0 0\n")
         refused = await old_host.converge(Lun(NEW, "vmdata"), accept_renames=True)
         assert [error.wwid for error in refused.errors] == [AWAY]
         await old_host.converge(Lun(NEW, "vmdata"))
@@ -195,9 +197,25 @@ async def test_nothing_is_written_while_multipathd_is_stopped(old_host: Any) -> 
         assert await old_host.names() == before[0]
 
 
+def write_boot_file(host: Any, name: str, text: str) -> None:
+    (host.paths.root / "etc").mkdir(parents=True, exist_ok=True)
+    (host.paths.root / "etc" / name).write_text(text)
+
+
+def test_crypttab_or_an_unreadable_file_forbids_a_rename(tmp_path: Path) -> None:
+    renamed = {ROOT: "mpatha", OTHER: "mpathb"}
+    (tmp_path / "etc").mkdir()
+    (tmp_path / "etc/crypttab").write_text("secret /dev/mapper/mpatha-part1 none luks\n")
+    [error] = check_boot_names(renamed, tmp_path)
+    assert error.wwid == ROOT and "/etc/crypttab" in error.hint
+    (tmp_path / "etc/fstab").mkdir()
+    assert {error.wwid for error in check_boot_names(renamed, tmp_path)} == {ROOT, OTHER}
+    assert check_boot_names({}, tmp_path) == []
+
+
 async def test_renames_are_accepted_except_for_boot_devices(old_host: Any) -> None:
     old_host.visible(ROOT, NEW, OTHER)
-    old_host.paths.fstab.write_text("# /dev/mapper/mpathc /old ext4\n/dev/mapper/mpatha-part2 /srv\\040data ext4 defaults 0 0\n")
+    write_boot_file(old_host, "fstab", "# /dev/mapper/mpathc /old ext4\n/dev/mapper/mpatha-part2 /srv\\040data ext4 defaults 0 0\n")
     async with old_host.running():
         before = await old_host.names()
         refused = await old_host.converge(Lun(NEW, "vmdata"), accept_renames=True)
@@ -210,7 +228,7 @@ async def test_renames_are_accepted_except_for_boot_devices(old_host: Any) -> No
         assert (await old_host.converge(Lun(NEW, "vmdata"))).state is ApplyState.IN_SYNC
         refused = await old_host.converge(Lun(NEW, "vmdata"), accept_renames=True)
         assert (refused.state, (await old_host.names())[ROOT]) == (ApplyState.FAILED, "mpatha"), "also of names that were kept"
-        old_host.paths.fstab.write_text("UUID=1 /srv ext4 defaults 0 0\n")
+        write_boot_file(old_host, "fstab", "UUID=1 /srv ext4 defaults 0 0\n")
         assert (await old_host.converge(Lun(NEW, "vmdata"), accept_renames=True)).state is ApplyState.IN_SYNC
         assert (await old_host.names(), old_host.files().keys()) == ({ROOT: ROOT, NEW: "vmdata", OTHER: OTHER}, {MAIN_DROP_IN})
 

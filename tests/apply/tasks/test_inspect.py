@@ -266,6 +266,13 @@ async def test_fstab_and_crypttab_are_matched_by_every_name(host: Host, table: s
     assert [entry.startswith(f"/etc/{table} ({spec} ") for entry in (await host.inspect()).listed_in] == [True] * listed
 
 
+async def test_an_unreadable_crypttab_may_name_the_lun(host: Host) -> None:
+    assert codes(await host.inspect(), Operation.RETIRE) == []
+    (host.root / "etc/crypttab").mkdir(parents=True)
+    inspection = await host.inspect()
+    assert codes(inspection, Operation.RETIRE) and "/etc/crypttab" in inspection.unknown[0]
+
+
 async def test_lvm_reads_only_this_lun_and_lists_inactive_volumes_and_other_disks(host: Host) -> None:
     host.inactive_volume()
     inspection = await host.inspect()

@@ -8,8 +8,9 @@ import pytest
 
 from apply.host import run_command
 from apply.host.run_command import HostProgramRunner
+from apply.tasks.inspection.stack import StackUsageCheck
 from apply.volumes import in_use as inuse
-from apply.volumes.in_use import HostUsageCheck, NullUsageCheck
+from apply.volumes.in_use import HostUsageCheck, NullUsageCheck, UsageCheck
 
 pytestmark = pytest.mark.anyio
 
@@ -152,6 +153,53 @@ async def test_fstab_entries_of_other_devices_are_ignored(root: Path, spec: str,
 async def test_a_map_that_cannot_be_inspected_counts_as_in_use(root: Path) -> None:
     (root / "sys/block").rename(root / "sys/gone")
     assert "cannot determine" in await HostUsageCheck(root).reason(LONG)
+
+
+UNITS = "etc/systemd/system"
+ENABLED = {f"{UNITS}/multi-user.target.wants/srv.mount": ""}
+UNIT = {f"{UNITS}/srv.mount": "[Mount]\nWhat=/dev/mapper/pool\nWhere=/srv\n"}
+
+
+@pytest.fixture(params=["real", "simulated"])
+def guard(request: pytest.FixtureRequest, root: Path) -> UsageCheck:
+    return HostUsageCheck(root, dmsetup(root, "echo 0")) if request.param == "real" else StackUsageCheck(root)
+
+
+@pytest.mark.parametrize(
+    ("files", "reason"),
+    [
+        ({"etc/fstab": "UUID=abc /srv ext4"}, "listed in fstab for /srv"),
+        ({"etc/fstab": "LABEL=my\\040data /srv ext4"}, "listed in fstab for /srv"),
+        ({"etc/fstab": "/dev/disk/by-label/my\\x20data /srv ext4"}, "listed in fstab for /srv"),
+        ({"etc/fstab": "/dev/sdz /srv xfs logdev=/dev/mapper/pool"}, "listed in fstab for /srv"),
+        ({"etc/crypttab": "secret UUID=abc none luks"}, "listed in crypttab for secret"),
+        ({"etc/crypttab": "pool UUID=other none luks\n#secret UUID=abc"}, ""),
+        (UNIT | ENABLED, "listed in srv.mount for /srv"),
+        (UNIT | ENABLED | {f"{UNITS}/srv.mount.d/disk.conf": "What=/dev/sdz"}, ""),
+        (UNIT, ""),
+    ],
+)
+async def test_boot_entries(root: Path, guard: UsageCheck, files: dict[str, str], reason: str) -> None:
+    (root / "dev/disk/by-label").mkdir()
+    (root / "dev/disk/by-label/my\\x20data").symlink_to("../../dm-3")
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(text)
+    assert await guard.reason(W) == reason
+
+
+async def test_crypttab_names_a_map_that_is_missing(root: Path, guard: UsageCheck) -> None:
+    (root / "etc/crypttab").write_text("secret /dev/mapper/gone-part1 none luks\n")
+    assert [await guard.reason(LONG, name) for name in ("gone", "other")] == ["listed in crypttab for secret", ""]
+
+
+@pytest.mark.parametrize("file", ["etc/fstab", "etc/crypttab", f"{UNITS}/srv.mount", f"{UNITS}/old.mount.d/disk.conf"])
+async def test_an_unreadable_boot_file_may_name_any_lun(root: Path, guard: UsageCheck, file: str) -> None:
+    (root / file).mkdir(parents=True)  # even root cannot read a directory
+    (root / UNITS).mkdir(parents=True, exist_ok=True)
+    (root / UNITS / "old.mount").touch()
+    for wwid in (W, LONG):
+        assert f"/{file} (Is a directory) cannot be read" in await guard.reason(wwid)
 
 
 async def test_blanks_in_fstab(root: Path) -> None:

@@ -14,13 +14,12 @@ from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import NO_PARTITIONS, BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
 from apply.files.allow_list_file import WwidsError
-from apply.host.kernel.files import KernelFiles
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import has_mounted_partition, has_users, map_obstacles, queue_seconds
 from apply.syntax.storage_cfg import read_storage_cfg
-from apply.tasks.inspection.boot_files import read_references
+from apply.volumes.boot.entries import FSTAB, read_entries
 from apply.volumes.boot.guest_groups import active_groups, guest_groups
 from apply.volumes.boot.interfaces import SessionInterfaces
 from apply.volumes.boot.iscsi_settings import (
@@ -95,10 +94,10 @@ class BootReader:
 
     def _fstab_devices(self) -> tuple[list[str], str]:
         """Return the devices that /etc/fstab mounts at boot, and the reason if they are unknown."""
-        files = KernelFiles(self._root)
-        files.text("etc/fstab")  # `read_references` takes an unreadable file for an empty one
-        entries = (entry for entry in read_references(self._root) if entry.text.startswith("/etc/fstab"))
-        return [entry.device for entry in entries if not entry.on_demand], ", ".join(describe_unread(files.unread))
+        entries, unread = read_entries(self._root)
+        mounted = [entry for entry in entries if entry.file == FSTAB and entry.starts_at_boot]
+        devices = [device for entry in mounted for device in (entry.device, *entry.other_devices)]
+        return devices, ", ".join(describe_unread(file for file in unread if file.startswith(FSTAB)))
 
     def _facts(self, sessions: Sequence[SessionDetail], settings: IscsiSettings, hypervisors: _HypervisorUsers) -> BootFacts:
         units = Units(self._root)

@@ -1,5 +1,7 @@
 """The readers of the disks whose owner can change at the next boot, and of the initramfs."""
 
+from msgspec.structs import replace
+
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from apply.files.allow_list_file import WwidsError
@@ -9,7 +11,7 @@ from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.boot_claims import disk_claims
 from apply.tasks.inspection.boot_files import SYSTEM_MOUNTS, read_references
-from apply.volumes.inventory.reader import Inventory
+from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.threads import run_in_thread
 
 _BY_CONTENT = tuple(f"/dev/disk/by-{kind}/" for kind in ("uuid", "label", "partuuid", "partlabel"))
@@ -28,13 +30,15 @@ class DiskClaimReader:
 
     def _facts(self, snapshot: DaemonSnapshot) -> DiskClaimFacts:
         by_content, by_name = set[str](), set[str]()
-        for entry in read_references(self._root):
+        references, unread = read_references(self._root)
+        for entry in references:
             (by_content if entry.device.startswith(_BY_CONTENT) else by_name).add(kernel_name(entry.device, self._root))
         paths, inventory = self._host.access.paths, Inventory(self._root, self._host.devices)
         try:
-            return disk_claims(snapshot, paths, inventory, found_by_content=by_content - by_name, system_mounts=SYSTEM_MOUNTS)
+            facts = disk_claims(snapshot, paths, inventory, found_by_content=by_content - by_name, system_mounts=SYSTEM_MOUNTS)
         except WwidsError as error:
             return DiskClaimFacts(unknown=sanitize(error.message))
+        return replace(facts, unknown=facts.unknown or sanitize(", ".join(describe_unread(unread))))
 
 
 class InitramfsReader:

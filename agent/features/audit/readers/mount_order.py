@@ -5,8 +5,8 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
 from apply.cells.audit.mounts import EARLY_SWAP, NO_NETDEV, OPTIONAL_NO_NETDEV
-from apply.tasks.inspection.boot_files import BootEntry
 from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS
+from apply.volumes.boot.entries import BootEntry
 
 SWAP = "swap"
 INITRAMFS_MOUNTS = ("/", "/usr")

@@ -16,15 +16,15 @@ from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Service
 from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, NOT_OPENED, OTHER_TYPE, PATH_DEVICE, MountEntry, MountFacts
 from apply.health.identify_paths import identify_path
-from apply.host.kernel.files import KernelFiles, kernel_name, read_or_empty
+from apply.host.kernel.files import kernel_name, read_or_empty
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
-from apply.tasks.inspection.boot_files import BootEntry, Reference, read_references
+from apply.tasks.inspection.boot_files import Reference, read_references
 from apply.volumes.boot.backing import Backing, Backings
+from apply.volumes.boot.entries import FSTAB, BootEntry
 from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
-from apply.volumes.boot.mount_units import UNIT_DIRECTORY
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.model import BlockDevice, whole_disk
@@ -69,7 +69,7 @@ class MountReader:
         return replace(facts, guests_unknown=sanitize(guests_unknown) or facts.guests_unknown)
 
     def _facts(self, needs: Sequence[Need], guests: Sequence[Reference], has_iscsi_option: bool) -> MountFacts:
-        references, unread = _read_all_entries(self._root)
+        references, unread = read_references(self._root)
         scan = _EntryScan(self._root, references, needs, has_iscsi_option)
         entries = [entry for reference in references if (entry := scan.examine(reference)) is not None]
         entries += scan.dependents([item.entry for item in references if item.entry and item.entry.starts_at_boot])
@@ -88,18 +88,10 @@ def shows_mounts(host: AuditHost) -> bool:
     return host.access.is_real or (root_of(host) / "proc/self/mountinfo").exists()
 
 
-def read_boot_entries(root: Path) -> tuple[list[Reference], list[str]]:
+def read_boot_entries(root: Path) -> tuple[list[Reference], Sequence[str]]:
     """Return the references of the entries that name a block device and are no swap, and the unreadable files. This call blocks."""
-    references, unread = _read_all_entries(root)
+    references, unread = read_references(root)
     return [item for item in references if item.entry and item.entry.kind != SWAP and item.device.startswith("/dev/")], unread
-
-
-def _read_all_entries(root: Path) -> tuple[list[Reference], list[str]]:
-    files = KernelFiles(root)
-    units = [f"{UNIT_DIRECTORY}/{name}" for name in files.names(UNIT_DIRECTORY) if name.endswith(".mount")]
-    for file in ("etc/fstab", "etc/crypttab", *units):
-        files.text(file)  # `read_references` takes an unreadable file for an empty one
-    return read_references(root), sorted(files.unread)
 
 
 def stable_name(device: BlockDevice) -> str:
@@ -190,7 +182,7 @@ class _EntryScan:
 
     def starter(self) -> Service:
         """Return the state of the unit that mounts fstab's late entries, if there are any. Call `examine` for all entries first."""
-        is_needed = any(entry.file == "/etc/fstab" and waits_for_network(entry) for entry in self._late)
+        is_needed = any(entry.file == FSTAB and waits_for_network(entry) for entry in self._late)
         return Units(self._root).service("remote-fs.target") if is_needed else Service()
 
     def _resolve(self, device: str) -> str:

@@ -42,13 +42,14 @@ class NameReader:
     async def read(self, requested: bool) -> NameFacts:
         """Return the current facts."""
         guests, unknown = await self._read_guests()
-        references = [*guests, *await run_in_thread(read_references, self._root)]
+        boot_references, unread_files = await run_in_thread(read_references, self._root)
+        references = [*guests, *boot_references]
         host, simulated = self._host, []
         if not host.access.is_real and _entries_by_name(references):
             # A simulated host's sysfs shows only the maps that have a user.
             simulated = [BlockDevice("", "", name=mpath.name, wwid=wwid) for wwid, mpath in (await host.snapshot()).maps.items()]
         groups = {cell.read(BaseVolumeGroupDetail).vg for cell in host.cells.cells_of(host.node, STORAGE).values()}
-        return await run_in_thread(self._facts, references, groups, simulated, unknown)
+        return await run_in_thread(self._facts, references, unread_files, groups, simulated, unknown)
 
     async def _read_guests(self) -> tuple[Sequence[Reference], str]:
         if not await run_in_thread(can_run_guests, self._root):
@@ -64,12 +65,17 @@ class NameReader:
             return self._guests, "the guests of Proxmox VE are not read, because the setting `multipath.storage_tools` is off"
         return self._guests, ""
 
-    def _facts(self, references: Sequence[Reference], groups: Collection[str], simulated: Sequence[BlockDevice], unknown: str) -> NameFacts:
+    def _facts(
+        self,
+        references: Sequence[Reference],
+        unread_files: Sequence[str],
+        groups: Collection[str],
+        simulated: Sequence[BlockDevice],
+        unknown: str,
+    ) -> NameFacts:
         files, inventory = KernelFiles(self._root), Inventory(self._root)
-        for file in ("etc/fstab", "etc/crypttab"):
-            files.text(file)  # `read_references` takes an unreadable file for an empty one
         names = _used_names(references, [*simulated, *inventory.mapper_devices()], files, groups) if _entries_by_name(references) else []
-        if unread := describe_unread([*sorted(files.unread), *inventory.unread]):
+        if unread := describe_unread([*unread_files, *sorted(files.unread), *inventory.unread]):
             # The unread source may be the one that explains a name.
             names = [name if name.map else msgspec.structs.replace(name, doubt=name.doubt or sanitize(unread[0])) for name in names]
             unknown = unknown or unread[0]

@@ -39,7 +39,7 @@ class Host(SimulatedHost):
     def __init__(self, root: Path, release: str) -> None:
         super().__init__(root)
         self.release = release
-        self.paths = HostPaths(self.etc, root / "state", root / "mapper", root / "sys", root / "fstab")
+        self.paths = HostPaths(self.etc, root / "state", root / "mapper", root / "sys", root / "host")
         self.paths.conf_dir.mkdir(parents=True)
         self.write_local('no_path_retry "queue"')
         self.paths.wwids.write_text(f"/{FOREIGN}/\n")

@@ -34,7 +34,7 @@ class Host:
 
     def __init__(self, root: Path, release: str) -> None:
         self.root, self.release = root, release
-        self.paths = HostPaths(root / "multipath", root / "state", root / "mapper", root / "sys", root / "fstab")
+        self.paths = HostPaths(root / "multipath", root / "state", root / "mapper", root / "sys", root / "host")
         (root / "multipath" / "conf.d").mkdir(parents=True)
         (root / "multipath" / "conf.d" / "10-local.conf").write_text(GROUPED)
         (root / "multipath" / "wwids").write_text(f"/{BOOT}/\n")
