@@ -1,8 +1,8 @@
 """The list of this host's ports, with or without a link, in the form that path identities use, and the source of their facts."""
 
-from contextlib import suppress
 from pathlib import Path
 
+from apply.host.kernel import fc, iscsi, pci
 from apply.host.kernel.files import read_or_empty
 from apply.host.network.routes import outgoing_interface
 from apply.host.port_sysfs import PortSysfs
@@ -14,22 +14,13 @@ def host_ports(simulated_root: Path | None) -> set[str]:
 
     Raises UsageError if a port's name cannot be read, because that port might be the one that appears to be gone.
     """
-    if simulated_root is None:
-        sysfs, addresses = Path("/sys"), _real_addresses()
-    else:
-        root = simulated_root.with_suffix(".ports")
-        sysfs, addresses = root / "sys", _simulated_addresses(root)
-    ports = {address for address, _ in addresses}
-    ports.update(device.name for device in sysfs.glob("bus/pci/devices/*"))
-    for host in sysfs.glob("class/fc_host/*"):
-        try:
-            ports.add((host / "port_name").read_text(errors="replace").strip())
-        except OSError as error:
+    source = port_sysfs(simulated_root)
+    ports = {*(address for address, _ in source.addresses()), *pci.all_functions(source.root), *iscsi.host_addresses(source.root)}
+    for host in fc.host_ports(source.root):
+        if not host.port_name:
             hint = "Try again after the adapter's driver has started"
-            raise UsageError(f"{host}/port_name cannot be read: {error.strerror}", code="cell-unknown", hint=hint) from error
-    for address in sysfs.glob("class/iscsi_host/*/ipaddress"):
-        with suppress(OSError):  # software iSCSI has no address while it is not connected
-            ports.add(address.read_text(errors="replace").strip())
+            raise UsageError(f"{host.name}/port_name cannot be read in sysfs", code="cell-unknown", hint=hint)
+        ports.add(host.port_name)
     return ports
 
 

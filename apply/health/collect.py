@@ -28,10 +28,9 @@ from apply.health.holddown import HoldDownState, update_holddown, with_holddown
 from apply.health.links.traffic import TrafficHistory
 from apply.health.maps.derive import DerivedCells, PollState, derive_map_cells
 from apply.health.maps.inputs import PollContext, PollInputs
-from apply.health.nvme.cells import NvmeKey, Subsystem, nvme_baselines, observe_nvme
+from apply.health.nvme.cells import NvmeKey, nvme_baselines, observe_nvme
 from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
-from apply.health.nvme.sysfs import NvmeScan
 from apply.health.observation import OutsidePaths, PathKey
 from apply.health.outside_paths import UdevProperties, find_claimed_paths, identify_outside_paths
 from apply.health.ports import PortCollector
@@ -39,6 +38,7 @@ from apply.health.sick.monitor import PathIo, SickPathMonitor
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.io_counters import IoCounters
+from apply.host.kernel.nvme_records import NvmeScan, Subsystem
 from apply.host.path_facts import IscsiSession, NoFacts, PathFacts
 from apply.multipathd.facts import CommandClient, DaemonFacts, DaemonVersion, facts_cell, host_notes, read_version
 from apply.multipathd.reply_cache import ReplyCache

@@ -20,12 +20,13 @@ from msgspec.structs import replace
 
 from apply.cells.ports import AMBIGUOUS, ArrayPort, HostPort, LocalLun, PortFacts
 from apply.health.baseline import Baseline
-from apply.health.nvme.cells import Controller, Subsystem
 from apply.health.observation import MapView
-from apply.host.adapters import LocalDisk
 from apply.host.identity.path_identity import UNKNOWN_ENDPOINT, PathIdentity, PathKind, nvme_identity, parse_path_identity
 from apply.host.identity.transports import Medium, is_nvme, medium_of, transport_of
-from apply.host.port_sysfs import FcHost, PortSysfs, SasHost, wwn_digits
+from apply.host.kernel import disks, fc, iscsi, net, nvme, sas
+from apply.host.kernel.local_disks import LocalDisk, local_disk
+from apply.host.kernel.nvme_records import Controller, Subsystem
+from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import sanitize
 from store.errors import PathmeshError
 from store.health.cells import SAN_PORTS, Cell
@@ -40,6 +41,7 @@ MAX_PORT_GROUPS = 4
 MAX_NICS = 8
 MAX_NAME_CHARS = 40
 """The limit for a vendor or product, which SCSI limits to 16 characters."""
+_LINKS = {True: "up", False: "down", None: ""}
 
 PathEnds = Callable[[str], tuple[str, str]]
 """The function that returns the IDs of the host port and the array port of a path identity (`agent.cluster.san.ports.path_ends`)."""
@@ -63,6 +65,7 @@ class PortCollector:
     def __init__(self, sysfs: PortSysfs, records: Records, ends: PathEnds) -> None:
         self._ends = ends
         self._sysfs = sysfs
+        self._root = sysfs.root
         self._records = records
         self._stored: PortFacts | None = None
         self._facts = PortFacts()
@@ -133,8 +136,10 @@ class PortCollector:
             dev = path.path.dev
             transport = transport_of(path.id)
             may_be_local = (transport is None or transport.may_be_local) and not self._ends(path.id)[0]
-            local = self._sysfs.local_disk(dev) if may_be_local else None
-            sightings.add(_Sighting(path.id, vendor, product, wwn_digits(path.path.target_wwnn), self._sysfs.port_group(dev), local))
+            local = local_disk(self._root, dev) if may_be_local else None
+            sightings.add(
+                _Sighting(path.id, vendor, product, fc.wwn_digits(path.path.target_wwnn), disks.port_group(self._root, dev), local)
+            )
         return frozenset(sightings)
 
     def _rescan(self, expected: Iterable[str]) -> None:
@@ -146,14 +151,14 @@ class PortCollector:
         sightings |= {sighting for sighting in self._controllers if self._ends(sighting.path)[1] not in scsi_ports}
         arrays = _array_ports(sightings, self._ends)
         sources: dict[str, list[str]] = defaultdict(list)
-        for address, source in self._sysfs.nvme_sources():
+        for address, source in nvme.chosen_sources(self._root):
             host, array = self._ends(nvme_identity(dataclasses.replace(address, host_traddr=source)).text())
             initiators[host] = source
             sources[array].append(host)
         for port, ends in sources.items():
             arrays[port] = replace(arrays.get(port, ArrayPort(port)), via=ends[0] if len({*ends}) == 1 else AMBIGUOUS)
         # A disk in use without a map may be the only user of a host port.
-        initiators |= {self._host_port(PathKind.ISCSI, address): address for address in self._sysfs.iscsi_addresses()}
+        initiators |= {self._host_port(PathKind.ISCSI, address): address for address in iscsi.host_addresses(self._root)}
         sas_ports = self._sas_ports()
         hosts = self._host_ports(initiators) | sas_ports
         # A port with a link reports all its facts. For example, it has no fabric name once it is cabled directly to the array.
@@ -167,10 +172,10 @@ class PortCollector:
 
     def _host_ports(self, initiators: Mapping[str, str]) -> dict[str, HostPort]:
         """Return the facts about all Fibre Channel ports and about `initiators`, which are path identities' host ends by port ID."""
-        fc_hosts = {host.wwpn: host for host in self._sysfs.fc_hosts()}
+        fc_hosts = {host.wwpn: host.name for host in fc.host_ports(self._root) if host.wwpn}
         by_wwpn = {self._host_port(PathKind.FC, f"0x{wwpn}"): wwpn for wwpn in fc_hosts}
-        by_wwpn |= {port: wwpn for port, text in initiators.items() if (wwpn := wwn_digits(text.rpartition("pn-")[2])) in fc_hosts}
-        self._fc_hosts = {port: fc_hosts[wwpn].name for port, wwpn in by_wwpn.items()}
+        by_wwpn |= {port: wwpn for port, text in initiators.items() if (wwpn := fc.wwn_digits(text.rpartition("pn-")[2])) in fc_hosts}
+        self._fc_hosts = {port: fc_hosts[wwpn] for port, wwpn in by_wwpn.items()}
         ports = {port: self._fc_port(port, fc_hosts[wwpn]) for port, wwpn in by_wwpn.items()}
         addresses = {port: address for port, text in initiators.items() if (address := _canonical_address(text))}
         interfaces: dict[str, set[str]] = defaultdict(set)
@@ -180,22 +185,22 @@ class PortCollector:
         for port, address in addresses.items():
             if len(interfaces[address]) == 1:
                 carriers = {*routed.get(address, ()), *self._sysfs.answering_interfaces(address)}
-                interface = self._sysfs.interface(next(iter(interfaces[address])), carriers)
+                interface = net.read_interface(self._root, next(iter(interfaces[address])), carriers)
                 nics = tuple(map(sanitize, interface.nics[:MAX_NICS]))
                 physical = "" if interface.carrier is None else sanitize(interface.carrier) or AMBIGUOUS
                 ports[port] = HostPort(port, interface.adapter, interface=sanitize(interface.name), nics=nics, physical=physical)
         return ports
 
-    def _fc_port(self, port: str, host: FcHost) -> HostPort:
+    def _fc_port(self, port: str, host: str) -> HostPort:
         physical = ""
-        if host.carrier is not None:
-            physical = self._host_port(PathKind.FC, host.carrier) or AMBIGUOUS
-        return HostPort(port, host.adapter, fabric_name=self._sysfs.fabric_name(host.name), physical=physical)
+        if (carrier := fc.physical_port(self._root, host)) is not None:
+            physical = self._host_port(PathKind.FC, carrier) or AMBIGUOUS
+        return HostPort(port, fc.card_of(self._root, host), fabric_name=fc.fabric_name(self._root, host), physical=physical)
 
     def _sas_ports(self) -> dict[str, HostPort]:
         """Return the SAS ports. Cards behind one PCIe port have one name, so they form one port whose adapter is unknown."""
-        by_port: dict[str, list[SasHost]] = defaultdict(list)
-        for host in self._sysfs.sas_hosts():
+        by_port: dict[str, list[sas.SasHost]] = defaultdict(list)
+        for host in sas.hosts(self._root):
             by_port[self._host_port(PathKind.SAS, host.name)].append(host)
         ports = {}
         for port, hosts in by_port.items():
@@ -208,8 +213,8 @@ class PortCollector:
 
     def _link(self, port: HostPort) -> str:
         if port.id in self._fc_hosts:
-            return self._sysfs.fc_link(self._fc_hosts[port.id])
-        return self._sysfs.interface_link(port.interface) if port.interface else ""
+            return _LINKS[fc.port_works(fc.port_state(self._root, self._fc_hosts[port.id]))]
+        return _LINKS[net.has_link(self._root, port.interface)] if port.interface else ""
 
 
 def ports_cell(facts: PortFacts, wall: float) -> Cell:
@@ -251,13 +256,13 @@ def _local_luns(sightings: Mapping[str, frozenset[_Sighting]], baselines: Mappin
     """Return the maps whose paths are all proven to be local. Nothing proves that for a lost path."""
     luns = []
     for wwid, paths in sightings.items():
-        disks = {sighting.path: sighting.local for sighting in paths if sighting.local is not None}
-        if not disks or len(disks) < len(paths):
+        local = {sighting.path: sighting.local for sighting in paths if sighting.local is not None}
+        if not local or len(local) < len(paths):
             continue
-        if wwid in baselines and not disks.keys() >= set(baselines[wwid].identities):
+        if wwid in baselines and not local.keys() >= set(baselines[wwid].identities):
             continue
-        internal = all(disk.internal for disk in disks.values())
-        luns.append(LocalLun(sanitize(wwid), _only({disk.card for disk in disks.values()}), internal))
+        internal = all(disk.internal for disk in local.values())
+        luns.append(LocalLun(sanitize(wwid), _only({disk.card for disk in local.values()}), internal))
     return sorted(luns, key=lambda lun: lun.wwid)
 
 

@@ -23,7 +23,7 @@ from operator import attrgetter
 from apply.health.classify import USABLE, classify_path
 from apply.health.disk_identity import proves_other_disk
 from apply.health.maps.inputs import WrongPaths
-from apply.host.identity.cached_identity import CachedIdentities
+from apply.host.cached_identity import CachedIdentities
 from apply.multipathd.topology import LunPaths, Topology
 from store.codes.maps import PATH_REASSIGNED
 from store.health.cells import Cell

@@ -15,7 +15,7 @@ _VENDOR_SPECIFIC, _T10, _EUI, _NAA, _RELATIVE_PORT, _PORT_GROUP, _NAME = 0, 1, 2
 _BINARY = 1
 _PREFERENCE = ("36", "35", "32", "2", "3", "8", "1", "0")
 """The beginnings of WWIDs, from the most to the least reliable kind of designator."""
-_NAME_PREFIXES = {"naa.": "3", "eui.": "2", "iqn.": "8"}
+NAME_PREFIXES = {"naa.": "3", "eui.": "2", "iqn.": "8"}
 _MAX_DESIGNATORS = 64
 """The maximum number of designators that are examined. Real pages have fewer than ten."""
 
@@ -69,7 +69,7 @@ def _wwids(designator: _Designator, vendor: str, product: str) -> Iterator[str]:
     text = designator.body.hex() if designator.binary else designator.body.decode("latin-1").replace("\0", " ").rstrip()
     if designator.type in (_T10, _EUI, _NAA):
         yield _udev_text(f"{designator.type}{text}")
-    elif designator.type == _NAME and (prefix := _NAME_PREFIXES.get(text[:4])):
+    elif designator.type == _NAME and (prefix := NAME_PREFIXES.get(text[:4])):
         yield _udev_text(prefix + (text[4:] if prefix == "8" else text[4:].lower()))
         yield _udev_text(f"8{text}")
     elif designator.type == _VENDOR_SPECIFIC and vendor:

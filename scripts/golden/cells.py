@@ -24,7 +24,8 @@ from apply.config.model import Lun, Model, PathmeshDefaults, Storage
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance
 from apply.health.maps.derive import PollState, derive_map_cells
 from apply.health.maps.inputs import MapUsage, PollInputs
-from apply.health.nvme.cells import Controller, Namespace, Subsystem, observe_nvme
+from apply.health.nvme.cells import observe_nvme
+from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.facts import DaemonFacts, facts_cell
 from apply.multipathd.topology import DaemonPath, LunPaths, Map, PathGroup, Topology

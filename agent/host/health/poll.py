@@ -40,12 +40,12 @@ from apply.health.collect import HealthCollector, parse_acceptance
 from apply.health.holddown import GOOD_POLLS
 from apply.health.maps.disk_risks import read_disk_acceptances
 from apply.health.maps.inputs import MapUsage, PollContext, same_for_health
-from apply.health.nvme.sysfs import NvmeSysfs
 from apply.health.ports import PortCollector
 from apply.health.wrong_disks import WrongDiskTracker
+from apply.host.cached_identity import CachedIdentities
 from apply.host.distribution import host_distribution
-from apply.host.identity.cached_identity import CachedIdentities
 from apply.host.io_counters import IoCounters
+from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.scsi.devices import ScsiDevices
 from apply.host.sysfs import Sysfs
 from apply.multipathd.backports import BackportProbe

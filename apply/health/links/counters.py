@@ -1,12 +1,10 @@
 """The error counters of links that the kernel keeps in memory, and their growth.
 
-    event                                           effect
-    a counter appears, falls or wraps               its value is the new starting point
-    a counter rises                                 the increase is recorded, and the counter is reported as growing
-    the recorded increases reach the threshold      the growth is serious
-    an increase is an hour old                      it is forgotten
-
-Of the Fibre Channel statistics, only `fpin_*` may be read. Every other file there sends a command to the adapter's firmware.
+event                                           effect
+a counter appears, falls or wraps               its value is the new starting point
+a counter rises                                 the increase is recorded, and the counter is reported as growing
+the recorded increases reach the threshold      the growth is serious
+an increase is an hour old                      it is forgotten
 """
 
 from collections import deque
@@ -16,8 +14,7 @@ from typing import NamedTuple
 
 from apply.cells.audit.paths import CARRIER_CHANGES, CONGESTION, CRC_ERRORS, DELIVERY, LINK_INTEGRITY, RETRANSMISSIONS, CounterGrowth
 from apply.health.links.sessions import RoutedSession
-from apply.host.kernel.files import read_or_empty
-from apply.host.port_sysfs import PortSysfs, wwn_digits
+from apply.host.kernel import fc, net
 
 WINDOW_SECONDS = 3600.0
 THRESHOLDS = {CRC_ERRORS: 5, CARRIER_CHANGES: 6, RETRANSMISSIONS: 50, LINK_INTEGRITY: 1, CONGESTION: 3, DELIVERY: 3}
@@ -52,12 +49,11 @@ def read_counters(sysfs: Path, sessions: Sequence[RoutedSession]) -> tuple[dict[
             missing.add(f"the kernel has no counters for the session to {session.portal}")
     values = dict(_fabric_notifications(sysfs))
     for interface in {session.interface for session in sessions} - {""}:
-        nics = PortSysfs(sysfs, tuple).interface(interface).nics
+        nics = net.read_interface(sysfs, interface).nics
         if not nics:
             missing.add(f"the physical interfaces below {interface} are unknown")
         for nic in nics or (interface,):
-            values[Counter(CRC_ERRORS, nic)] = _number(sysfs / "class" / "net" / nic / "statistics" / "rx_crc_errors")
-            values[Counter(CARRIER_CHANGES, nic)] = _number(sysfs / "class" / "net" / nic / "carrier_changes")
+            values[Counter(CRC_ERRORS, nic)], values[Counter(CARRIER_CHANGES, nic)] = net.link_errors(sysfs, nic)
     for counter, value in values.items():
         if value is None:
             missing.add(f"the kernel lacks counters for {counter.place}")
@@ -67,22 +63,13 @@ def read_counters(sysfs: Path, sessions: Sequence[RoutedSession]) -> tuple[dict[
 
 
 def _fabric_notifications(sysfs: Path) -> Iterator[tuple[Counter, int | None]]:
-    targets = [port for port in sysfs.glob("class/fc_remote_ports/rport-*") if "Target" in read_or_empty(port / "roles")]
-    for side, ports in (("host", list(sysfs.glob("class/fc_host/host*"))), ("array", targets)):
+    targets = [port for port in fc.remote_ports(sysfs) if port.is_target or port.is_nvme_target]
+    for side, ports in (("host", fc.host_ports(sysfs)), ("array", targets)):
         for port in ports:
-            place = f"{side} port {wwn_digits(read_or_empty(port / 'port_name')) or port.name}"
-            integrity, delivery, congestion, ended = (_number(port / f"statistics/fpin_{name}") for name in ("li", "dn", "cn", "cn_clear"))
-            yield Counter(LINK_INTEGRITY, place, port.name), integrity
-            yield Counter(DELIVERY, place, port.name), delivery
-            # The total includes the notifications that congestion has ended.
-            yield Counter(CONGESTION, place, port.name), None if congestion is None or ended is None else congestion - ended
-
-
-def _number(file: Path) -> int | None:
-    try:
-        return int(read_or_empty(file), 0)
-    except ValueError:
-        return None
+            place, counts = f"{side} port {port.wwpn or port.name}", fc.notifications(sysfs, port.name)
+            yield Counter(LINK_INTEGRITY, place, port.name), counts.link_integrity
+            yield Counter(DELIVERY, place, port.name), counts.delivery
+            yield Counter(CONGESTION, place, port.name), counts.congestion
 
 
 class GrowthTracker:

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.kernel.files import read_or_empty
-from apply.host.kernel.iscsi import Connection, session_details
+from apply.host.kernel import net
+from apply.host.kernel.iscsi import SOFTWARE_DRIVER, Connection, session_details
 from apply.host.network.routes import Routes
 from apply.host.network.tcp_info import TcpInfo
 
@@ -27,10 +27,9 @@ def routed_sessions(sysfs: Path, routes: Routes, tcp_info: Callable[[Connection]
     sessions = []
     for detail in session_details(sysfs, with_disks=False):
         connection = detail.connection if detail.logged_in else None
-        session = RoutedSession(detail.number, detail.portal, connection, detail.driver == "iscsi_tcp")
+        session = RoutedSession(detail.number, detail.portal, connection, detail.driver == SOFTWARE_DRIVER)
         if connection is not None and session.is_software:
             interface = routes(connection)
-            mtu = int(read_or_empty(sysfs / "class" / "net" / interface / "mtu") or 0)
-            session = session._replace(interface=interface, mtu=mtu, tcp=tcp_info(connection))
+            session = session._replace(interface=interface, mtu=net.mtu(sysfs, interface), tcp=tcp_info(connection))
         sessions.append(session)
     return sessions

@@ -8,7 +8,6 @@ controllers carry the I/O. The kernel keeps the last ANA state of such a control
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 
 import msgspec
 
@@ -29,6 +28,7 @@ from apply.health.classify import (
 from apply.health.identify_paths import single_failure_domain
 from apply.health.nvme.namespaces import BASELINE_PREFIX, PresentNamespace, SubsystemLosses, find_losses
 from apply.host.identity.path_identity import with_count_suffix
+from apply.host.kernel.nvme_records import RECONNECTING_STATES, Controller, Namespace, Subsystem, controller_works
 from apply.multipathd.topology import sanitize
 from store.codes.entry import MaybeCode
 from store.codes.maps import (
@@ -48,41 +48,8 @@ from store.limits import limit
 MAX_NAMESPACES = limit("nvme_namespaces")
 _LIVE = {"": PathClass.ACTIVE, "optimized": PathClass.ACTIVE, "non-optimized": PathClass.STANDBY, "change": PathClass.TRANSIENT}
 ANA_LOST = frozenset({"inaccessible", "persistent-loss"})
-_TRANSIENT = frozenset({"new", "connecting", "resetting"})
+_TRANSIENT = RECONNECTING_STATES | {"new"}
 _SEVERITY = (MapHealth.HEALTHY, MapHealth.PENDING, MapHealth.DEGRADED, MapHealth.FAILED)
-
-
-@dataclass(frozen=True)
-class Controller:
-    """One connection to a subsystem: its sysfs name, path identity, transport and raw kernel state."""
-
-    name: str
-    id: str
-    transport: str
-    state: str
-
-
-@dataclass(frozen=True)
-class Namespace:
-    """One namespace. `ana` maps each controller name to the ANA state of that path, which is empty without ANA."""
-
-    nsid: int
-    wwid: str
-    size_bytes: int | None
-    ana: Mapping[str, str]
-
-
-@dataclass(frozen=True)
-class Subsystem:
-    """One NVMe subsystem, as read from sysfs."""
-
-    nqn: str
-    model: str
-    serial: str
-    firmware: str
-    iopolicy: str
-    controllers: tuple[Controller, ...]
-    namespaces: tuple[Namespace, ...]
 
 
 NvmeKey = tuple[str, str, int]
@@ -100,7 +67,7 @@ def classify_nvme_path(controller: str, ana: str) -> tuple[PathClass, MaybeCode]
     """Classify a namespace's path by its controller state and ANA state. Return the class and the reason code, if any."""
     if controller in _TRANSIENT:
         return PathClass.TRANSIENT, ""
-    if controller != "live":
+    if not controller_works(controller):
         return PathClass.FAILED, CONTROLLER_LOST
     if ana in ANA_LOST:
         return PathClass.FAILED, ANA_INACCESSIBLE
@@ -160,7 +127,7 @@ def _wwid(namespace: Namespace) -> str:
 def live_controllers(subsystem: Subsystem) -> frozenset[str]:
     """Return the identities of the connected controllers."""
     ids = _identities(subsystem.controllers)
-    return frozenset(ids[controller.name] for controller in subsystem.controllers if controller.state == "live")
+    return frozenset(ids[controller.name] for controller in subsystem.controllers if controller_works(controller.state))
 
 
 def all_controllers(subsystem: Subsystem) -> frozenset[str]:
@@ -223,7 +190,7 @@ def _subsystem_cell(
         key = (subsystem.nqn, ids[controller.name], nsid)
         cls, memory[key] = debounce_class(raw, before.get(key), now)
         if not reason and cls in (PathClass.SUSPECT, PathClass.FAILED):
-            return cls, ANA_INACCESSIBLE if controller.state == "live" else CONTROLLER_LOST
+            return cls, ANA_INACCESSIBLE if controller_works(controller.state) else CONTROLLER_LOST
         return cls, reason
 
     learned = frozenset(baseline.identities)
@@ -240,7 +207,7 @@ def _subsystem_cell(
         diagnosis = _diagnose_paths(path_classes, (), PathExpectation(None, "none", min_paths=1), accepted=baseline.accepts_non_optimized)
         diagnoses.append(diagnosis)
         # The kernel queues I/O as long as a live controller has a path, even if the array reports that path as inaccessible.
-        io_waits |= diagnosis.state is MapHealth.FAILED and any(controller.state == "live" for controller, _ in paths)
+        io_waits |= diagnosis.state is MapHealth.FAILED and any(controller_works(controller.state) for controller, _ in paths)
         states = {ids[controller.name]: sanitize(ana) or "none" for controller, ana in paths}
         state, lost_paths = diagnosis.state.value, missing or msgspec.UNSET
         namespaces.append(ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, state, states, lost_paths))

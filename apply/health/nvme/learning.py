@@ -4,8 +4,9 @@ from collections.abc import Iterable, Mapping
 
 from apply.config.model import PathmeshDefaults
 from apply.health.baseline import Acceptance, Baseline, expire_acceptance, forget_absent_paths, learn_paths, reset_candidates
-from apply.health.nvme.cells import Subsystem, all_controllers, live_controllers, nvme_baselines, present_namespaces
+from apply.health.nvme.cells import all_controllers, live_controllers, nvme_baselines, present_namespaces
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, BASELINE_PREFIX, accept_losses, learn_namespaces
+from apply.host.kernel.nvme_records import Subsystem
 
 
 def learn_nvme(

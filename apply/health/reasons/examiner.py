@@ -3,7 +3,6 @@
 The paths of a session or a remote port share one reading of it. A device is read only if its transport does not explain the failure.
 """
 
-import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cached_property
 from ipaddress import IPv4Address, IPv6Address, ip_address
@@ -17,16 +16,14 @@ from apply.health.reasons.table import DeviceEvidence, NetworkEvidence, Transpor
 from apply.host.daemon_process import DaemonProcess
 from apply.host.identity.path_identity import parse_path_identity
 from apply.host.identity.transports import Medium, is_in_session, is_nvme, medium_of
-from apply.host.kernel.files import read_attribute
+from apply.host.kernel import disks, fc, net, nvme
+from apply.host.kernel.attachment import attachment_of
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SOFTWARE_DRIVER, Connection, SessionDetail, session_details
+from apply.host.kernel.nvme_records import RECONNECTING_STATES
 from apply.host.network.state import NetworkState
-from apply.host.port_sysfs import PortSysfs, remote_port_states
-from apply.host.scsi.listing import holders_of, sysfs_location
+from apply.host.path_facts import Bus
+from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import sanitize
-
-_SESSION = re.compile(r"/session([0-9]+)/")
-_ADDRESS = re.compile(r"[0-9]+(:[0-9]+){3}")
-_NVME_RECONNECTING = ("connecting", "resetting")
 
 
 class ExaminedHost(NamedTuple):
@@ -53,6 +50,7 @@ class Examiner:
 
     def __init__(self, host: ExaminedHost) -> None:
         self._host = host
+        self._sysfs = host.root / "sys"
         self._iscsid = DaemonProcess("iscsid", host.root)
         self._connections: dict[object, ConnectionHistory] = {}
         self._devices: dict[object, DeviceHistory] = {}
@@ -85,17 +83,16 @@ class Examiner:
             return None
         if not verdict.reason and not verdict.candidates:  # without a device, the cell stays the same while LUN after LUN recovers
             return Examined(verdict)
-        address = _location(self._host.root, suspect.dev).rpartition("/")[2]
-        return Examined(verdict, address) if _ADDRESS.fullmatch(address) else None
+        address = attachment_of(self._sysfs, suspect.dev).scsi_address
+        return Examined(verdict, address) if address else None
 
     def _read_device(self, suspect: Suspect, permissions: Permissions, now: float) -> DeviceEvidence:
-        block, lun = f"{self._host.root}/sys/block", suspect.map
-        directory = f"{block}/{suspect.dev}"
-        state = sanitize(read_attribute(f"{directory}/device/state"))
+        sysfs, lun = self._sysfs, suspect.map
+        state = sanitize(disks.state(sysfs, suspect.dev))
         if state == "offline":
             self._devices[suspect.key].interrupt(now)
             is_protected = lun.is_doubted or lun.id in permissions.retiring
-            others_are_offline = all(read_attribute(f"{block}/{dev}/device/state") == "offline" for dev in lun.failed_devices)
+            others_are_offline = all(disks.state(sysfs, dev) == "offline" for dev in lun.failed_devices)
             return DeviceEvidence(
                 state,
                 may_be_revived=not is_protected and self._only_its_map_uses(suspect, permissions),
@@ -103,18 +100,18 @@ class Examiner:
                 map_may_reload=lun.has_path and others_are_offline,
             )
         self.is_sampling |= state == "running"
-        access_state = sanitize(read_attribute(f"{directory}/device/access_state"))
-        if not access_state and self._host.ports.port_group(suspect.dev) is not None:
+        access_state = sanitize(disks.access_state(sysfs, suspect.dev))
+        if not access_state and disks.port_group(self._host.ports.root, suspect.dev) is not None:
             access_state = "unknown"
-        errors, timeouts = _number(f"{directory}/device/ioerr_cnt"), _number(f"{directory}/device/iotmo_cnt") or 0
+        errors, timeouts = disks.failed_commands(sysfs, suspect.dev)
         history = self._devices[suspect.key]
         is_refused = history.is_refused(errors, timeouts, now, is_up=suspect.is_up)
         return DeviceEvidence(
             state,
             access_state=access_state,
-            request_kb=_number(f"{directory}/queue/max_sectors_kb") or 0,
-            hardware_kb=_number(f"{directory}/queue/max_hw_sectors_kb") or 0,
-            map_request_kb=_number(f"{block}/{lun.sysfs}/queue/max_sectors_kb") or 0,
+            request_kb=disks.request_kb(sysfs, suspect.dev),
+            hardware_kb=disks.hardware_request_kb(sysfs, suspect.dev),
+            map_request_kb=disks.request_kb(sysfs, lun.sysfs),
             is_refused=is_refused,
             is_up=suspect.is_up,
             has_failed_below=history.has_failed_below(now),
@@ -124,7 +121,7 @@ class Examiner:
         if permissions.used_directly is None or suspect.dev in permissions.used_directly:
             return False
         try:
-            return holders_of(self._host.root, self._host.root / "sys/block" / suspect.dev) == (f"mpath-{suspect.map.id}",)
+            return disks.holders(self._sysfs, suspect.dev) == (disks.MAP_PREFIX + suspect.map.id,)
         except OSError:
             return False
 
@@ -136,6 +133,7 @@ class _TransportReading:
         self, host: ExaminedHost, ports: PortFacts, iscsid: DaemonProcess, before: Mapping[object, ConnectionHistory], now: float
     ) -> None:
         self._host = host
+        self._sysfs = host.root / "sys"
         self._host_ports = {port.id: port for port in ports.host_ports}
         self._sources = {port.id: port.via for port in ports.array_ports}
         self._iscsid = iscsid
@@ -164,8 +162,10 @@ class _TransportReading:
         if is_in_session(suspect.path) and (session := self._session(suspect.dev)) is not None:
             state = "LOGGED_IN" if session.logged_in else "FAILED"
             evidence = evidence._replace(is_up=session.logged_in, state=state, uses_tcp=True, is_iscsi=True)
-        elif is_nvme_over_tcp and (state := self._controller_state(suspect.dev)) in ("live", *_NVME_RECONNECTING):
-            evidence = evidence._replace(is_up=state == "live", state=state, uses_tcp=True)
+        elif is_nvme_over_tcp:
+            state = self._controller_state(suspect.dev)
+            if (works := nvme.controller_works(state)) or state in RECONNECTING_STATES:
+                evidence = evidence._replace(is_up=works, state=state, uses_tcp=True)
         if evidence.is_up is not False:
             return evidence
         history = self.histories[key] = self._before.get(key) or ConnectionHistory(self._now)
@@ -182,16 +182,16 @@ class _TransportReading:
     def _interface(self, name: str) -> TransportEvidence:
         if not name:
             return TransportEvidence()
-        ports = self._host.ports
-        name = ports.down_uplink(name) or name
-        return TransportEvidence(has_link=_is_up(ports.interface_link(name)), interface=name, is_disabled=ports.is_disabled(name))
+        sysfs = self._host.ports.root
+        name = net.down_uplink(sysfs, name) or name
+        return TransportEvidence(has_link=net.has_link(sysfs, name), interface=name, is_disabled=net.is_disabled(sysfs, name))
 
     def _fibre_channel(self, host_port: str, array_port: str) -> TransportEvidence:
         host = self._fc_hosts.get(host_port.partition(":")[2])
         if host is None:
             return TransportEvidence()
-        state = sanitize(self._remote_ports.get((host, array_port.partition(":")[2]), ""))
-        return TransportEvidence(state == "Online" if state else None, state, has_link=_is_up(self._host.ports.fc_link(host)))
+        state = sanitize(self._remote_states.get((host.name, array_port.partition(":")[2]), ""))
+        return TransportEvidence(fc.port_works(state), state, has_link=host.works)
 
     def _network(self, port: HostPort, array_port: str, device: str) -> tuple[NetworkEvidence | None, Attempt | None]:
         """Return the facts that need no history. They are unknown unless the port's address was once seen on an interface."""
@@ -202,7 +202,7 @@ class _TransportReading:
                 return None, None
             if str(source) not in self._addresses:
                 return NetworkEvidence(has_address=False, has_other_address=self._has_other_address(port.interface, peer)), None
-            connection = Connection(str(peer), int(service), str(source), 0, device or self._host.ports.vrf_of(port.interface))
+            connection = Connection(str(peer), int(service), str(source), 0, device or net.vrf_of(self._host.ports.root, port.interface))
             route = self._network_state.route(connection)
         except (OSError, ValueError):
             return None, None
@@ -226,29 +226,30 @@ class _TransportReading:
         return route is not None and not route.gateway and route.interface in interfaces
 
     def _session(self, dev: str) -> SessionDetail | None:
-        number = _SESSION.search(_location(self._host.root, dev)) if dev else None
-        return self._sessions.get(int(number[1])) if number else None
+        attachment = attachment_of(self._sysfs, dev)
+        return self._sessions.get(attachment.endpoint) if attachment.bus is Bus.ISCSI else None
 
     def _controller_state(self, dev: str) -> str:
         """Return the state of a controller, or of the controller of a namespace in a map."""
-        sysfs = f"{self._host.root}/sys"
-        return read_attribute(f"{sysfs}/class/nvme/{dev}/state") or read_attribute(f"{sysfs}/block/{dev}/device/state")
+        return nvme.controller_state(self._sysfs, dev) or disks.state(self._sysfs, dev)
 
     @cached_property
-    def _sessions(self) -> dict[int, SessionDetail]:
-        return {session.number: session for session in session_details(self._host.root / "sys", with_disks=False)}
+    def _sessions(self) -> dict[str, SessionDetail]:
+        return {f"session{session.number}": session for session in session_details(self._sysfs, with_disks=False)}
 
     @cached_property
     def _iscsid_runs(self) -> bool | None:
         return self._iscsid.is_running() or (False if self._iscsid.sees_all_processes() else None)
 
     @cached_property
-    def _fc_hosts(self) -> dict[str, str]:
-        return {host.wwpn: host.name for host in self._host.ports.fc_hosts()}
+    def _fc_hosts(self) -> dict[str, fc.Port]:
+        return {host.wwpn: host for host in fc.host_ports(self._host.ports.root) if host.wwpn}
 
     @cached_property
-    def _remote_ports(self) -> dict[tuple[str, str], str]:
-        return remote_port_states(self._host.root / "sys")
+    def _remote_states(self) -> dict[tuple[str, str], str]:
+        """The state of each remote port, by SCSI host and WWPN. If a port that has returned has two entries, the working one counts."""
+        ports = sorted(fc.remote_ports(self._sysfs), key=lambda port: port.works is True)
+        return {(port.scsi_host, port.wwpn): port.state for port in ports if port.wwpn}
 
     @cached_property
     def _addresses(self) -> set[str]:
@@ -257,19 +258,3 @@ class _TransportReading:
     @cached_property
     def _network_state(self) -> NetworkState:
         return self._host.network()
-
-
-def _location(root: Path, dev: str) -> str:
-    return sysfs_location(root, root / "sys/block" / dev / "device")
-
-
-def _is_up(link: str) -> bool | None:
-    return link == "up" if link else None
-
-
-def _number(file: str) -> int | None:
-    """Return a decimal or hexadecimal attribute, or None if it is unreadable."""
-    try:
-        return int(read_attribute(file), 0)
-    except ValueError:
-        return None

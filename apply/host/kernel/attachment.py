@@ -20,11 +20,15 @@ def attachment_of(sysfs: Path, dev: str) -> Attachment:
     if transport or "/nvme-fabrics/" in location:
         bus = Bus.NVME_PCIE if transport == nvme.PCIE else Bus.NVME_FABRIC
         return Attachment(bus, "", _last_part(nvme.CONTROLLER_NAME, location), location)
-    return attachment_at(location)
+    return _attachment_at(location)
 
 
-def attachment_at(location: str) -> Attachment:
-    """Return how the SCSI device or SCSI host at this position of the device tree is attached."""
+def attachment_of_host(sysfs: Path, scsi_host: str) -> Attachment:
+    """Return how a SCSI host is attached. The endpoints of a fabric are below their host, so its bus is never `FC` or `ISCSI`."""
+    return _attachment_at(device_location(sysfs, f"{sysfs}/class/scsi_host/{scsi_host}"))
+
+
+def _attachment_at(location: str) -> Attachment:
     host = _last_part(_SCSI_HOST, location)
     for bus, pattern in _FABRICS.items():
         if endpoint := _last_part(pattern, location):

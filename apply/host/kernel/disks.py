@@ -6,12 +6,15 @@ An attribute that cannot be read yields an empty value or None.
 import os
 from pathlib import Path
 
-from apply.host.kernel.files import read_attribute, read_bytes_or_empty
+from apply.host import vpd_page83
+from apply.host.kernel.files import list_names, read_attribute, read_bytes_or_empty, read_number
 
 SECTOR_BYTES = 512
 MAP_PREFIX = "mpath-"
 """With a WWID, the device-mapper UUID of a multipath map."""
-_WWID_PREFIXES = {"naa": "3", "eui": "2"}
+_VPD_HEADER_BYTES = 4
+_TPGS_BYTE, _TPGS_MASK = 5, 0x30
+"""The field of the standard INQUIRY data that is zero without ALUA (SPC-4, section 6.6.2)."""
 
 
 def inodes(sysfs: Path) -> dict[str, int]:
@@ -46,8 +49,8 @@ def designator(sysfs: Path, dev: str) -> str:
 
 def to_wwid(designator: str) -> str:
     """Convert an NAA or EUI-64 designator to udev's ID_SERIAL, which multipathd uses as the WWID. Any other one yields ""."""
-    kind, _, digits = designator.partition(".")
-    return _WWID_PREFIXES[kind] + digits if digits and kind in _WWID_PREFIXES else ""
+    kind, digits = designator[:4], designator[4:]
+    return vpd_page83.NAME_PREFIXES[kind] + digits if digits and kind in ("naa.", "eui.") else ""
 
 
 def wwid(sysfs: Path, dev: str) -> str:
@@ -75,12 +78,56 @@ def identification_page(sysfs: Path, dev: str) -> bytes:
     return read_bytes_or_empty(f"{sysfs}/block/{dev}/device/vpd_pg83")
 
 
+def port_group(sysfs: Path, dev: str) -> int | None:
+    """Return the ALUA target port group of a SCSI device, or None if it reports none."""
+    return vpd_page83.port_group(identification_page(sysfs, dev))
+
+
+def denies_alua(sysfs: Path, dev: str) -> bool:
+    """Return whether the INQUIRY data of a SCSI device state that it does not support ALUA."""
+    inquiry = read_bytes_or_empty(f"{sysfs}/block/{dev}/device/inquiry")
+    return len(inquiry) > _TPGS_BYTE and not inquiry[_TPGS_BYTE] & _TPGS_MASK
+
+
+def serial(sysfs: Path, dev: str) -> str:
+    """Return the serial number in the kernel's copy of VPD page 0x80."""
+    return read_bytes_or_empty(f"{sysfs}/block/{dev}/device/vpd_pg80")[_VPD_HEADER_BYTES:].decode("ascii", "replace").strip(" \0")
+
+
+def command_timeout(sysfs: Path, dev: str) -> int | None:
+    """Return the seconds that a SCSI device waits for a command."""
+    return read_number(f"{sysfs}/block/{dev}/device/timeout")
+
+
+def failed_commands(sysfs: Path, dev: str) -> tuple[int | None, int]:
+    """Return the numbers of a SCSI device's commands that ended with an error, and that timed out. Old kernels lack the second."""
+    device = f"{sysfs}/block/{dev}/device"
+    return read_number(f"{device}/ioerr_cnt"), read_number(f"{device}/iotmo_cnt") or 0
+
+
+def request_kb(sysfs: Path, dev: str) -> int:
+    """Return the size of the largest request that a device accepts, or 0. This takes the lock of its queue."""
+    return read_number(f"{sysfs}/block/{dev}/queue/max_sectors_kb") or 0
+
+
+def hardware_request_kb(sysfs: Path, dev: str) -> int:
+    """Return the highest value that `request_kb` can be set to, or 0."""
+    return read_number(f"{sysfs}/block/{dev}/queue/max_hw_sectors_kb") or 0
+
+
+def holders(sysfs: Path, dev: str) -> tuple[str, ...]:
+    """Return the device-mapper UUIDs or else the names of the devices on a disk and its partitions. Raises OSError."""
+    disk = sysfs / "block" / dev
+    entries = (*(disk / "holders").iterdir(), *disk.glob(f"{dev}*/holders/*"))
+    return tuple(sorted(dm_uuid(sysfs, name) or name for name in {entry.name for entry in entries}))
+
+
+def is_path_of_map(sysfs: Path, dev: str) -> bool:
+    """Return whether a multipath map holds a device."""
+    directory = f"{sysfs}/block/{dev}/holders"
+    return any(read_attribute(f"{directory}/{name}/dm/uuid").startswith(MAP_PREFIX) for name in list_names(directory))
+
+
 def dm_uuid(sysfs: Path, dev: str) -> str:
     """Return the UUID of a device-mapper device."""
     return read_attribute(f"{sysfs}/block/{dev}/dm/uuid")
-
-
-def host_driver(sysfs: Path, scsi_host: str) -> str:
-    """Return the name of a SCSI host's driver."""
-    driver = read_attribute(f"{sysfs}/class/scsi_host/{scsi_host}/proc_name")
-    return "" if driver == "(null)" else driver

@@ -8,6 +8,8 @@ import errno
 import os
 from pathlib import Path
 
+from apply.cells.audit.boot import UNLIMITED
+
 _ABSENT = frozenset({errno.ENOENT, errno.ESRCH, errno.ENODEV, errno.ENXIO, errno.EINVAL})
 """The errors for a device or a process that does not exist, or is being removed."""
 _CHUNK_BYTES = 16384
@@ -106,12 +108,26 @@ def read_number(path: str | Path) -> int | None:
         return None
 
 
+def read_timeout(path: str) -> int:
+    """Return a timeout in seconds, or `UNLIMITED` if it is turned off. Raises ValueError if it is unreadable."""
+    text = read_attribute(path)
+    return UNLIMITED if text == "off" or int(text) < 0 else int(text)
+
+
 def list_names(directory: str | Path, prefix: str = "") -> list[str]:
     """Return the sorted entries of a directory that start with `prefix`, or none if it is unreadable."""
     try:
         return sorted(name for name in os.listdir(directory) if name.startswith(prefix))  # noqa: PTH208
     except (OSError, ValueError):
         return []
+
+
+def link_name(link: Path) -> str:
+    """Return the name of a symbolic link's target, or an empty string if there is no such link."""
+    try:
+        return link.readlink().name
+    except OSError:
+        return ""
 
 
 def device_location(sysfs: Path, link: str | Path) -> str:

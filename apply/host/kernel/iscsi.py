@@ -9,9 +9,10 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.kernel.disks import host_driver
-from apply.host.kernel.files import list_names, read_attribute, read_number
-from apply.host.path_facts import IscsiPortal, IscsiSession
+from apply.cells.audit.failover import ISCSI, PathTimeouts, longest, total
+from apply.host.kernel import net, scsi_hosts
+from apply.host.kernel.files import device_location, list_names, read_attribute, read_number, read_timeout
+from apply.host.path_facts import Attachment, IscsiPortal, IscsiSession
 from apply.options.portals import DEFAULT_INTERFACE, format_portal
 
 SOFTWARE_DRIVER = "iscsi_tcp"
@@ -92,6 +93,45 @@ def host_address(sysfs: Path, host: str) -> str:
     return _text(f"{sysfs}/class/iscsi_host/{host}/ipaddress")
 
 
+def host_addresses(sysfs: Path) -> set[str]:
+    """Return the local addresses of all iSCSI hosts that have one."""
+    return {host_address(sysfs, host) for host in list_names(f"{sysfs}/class/iscsi_host")} - {""}
+
+
+def scsi_host_of(sysfs: Path, session: str) -> str:
+    """Return the SCSI host of a session. An adapter with iSCSI offload has one for all its sessions."""
+    return Path(device_location(sysfs, _device(sysfs, session))).parent.name
+
+
+def target_id(sysfs: Path, session: str) -> int | None:
+    """Return the target number of a session on its SCSI host."""
+    number = _of_session(sysfs, session, "target_id")
+    return int(number) if number.isdecimal() else None
+
+
+def boot_portals(sysfs: Path) -> Iterator[tuple[str, str]]:
+    """Yield each target of the boot firmware with its portal, which is empty if the firmware does not show it."""
+    for file in sysfs.glob("firmware/i*/target*/target-name"):
+        address, port = (read_attribute(file.with_name(name)) for name in ("ip-addr", "port"))
+        yield read_attribute(file), portal_text(address, port) if address.strip("0.:") else ""
+
+
+def timeouts(sysfs: Path, attachment: Attachment, command: int) -> PathTimeouts:
+    """Return the timeouts of a session's paths, whose commands time out after `command` seconds (libiscsi.c). Raises ValueError."""
+    session = f"{sysfs}/class/iscsi_session/{attachment.endpoint}"
+    connection = f"{sysfs}/class/iscsi_connection/{attachment.endpoint.replace('session', 'connection')}:0"
+    recovery = read_timeout(f"{session}/recovery_tmo")
+    if scsi_hosts.driver_of(sysfs, attachment.scsi_host) == FIRMWARE_DRIVER:
+        # The firmware sends its own pings, at an interval that the host cannot see.
+        return PathTimeouts(ISCSI, recovery, recovery, recovery, "recovery_tmo")
+    idle, answer = int(read_attribute(f"{connection}/recv_tmo")), int(read_attribute(f"{connection}/ping_tmo"))
+    if not idle:
+        silent = total(command, int(read_attribute(f"{session}/abort_tmo")), recovery)
+        return PathTimeouts(ISCSI, recovery, silent, recovery, "recovery_tmo", pings_off=True)
+    setting = "recovery_tmo" if longest(recovery, idle + answer) == recovery else "ping_tmo"
+    return PathTimeouts(ISCSI, total(idle, answer, recovery), hold=recovery, setting=setting)
+
+
 def session_portal(sysfs: Path, session: str) -> IscsiPortal | None:
     """Return the portal that was requested, even if the target redirected the login. Return None if the session has no connection."""
     for _, connection in _connections(sysfs, f"{session.removeprefix('session')}:"):
@@ -106,7 +146,7 @@ def session_details(sysfs: Path = Path("/sys"), *, with_disks: bool = True) -> l
     """Return all sessions. Listing the disks costs one system call or more for each path, so do not do that in every poll."""
     details = []
     for session, connection in _connections(sysfs):
-        host = _device(sysfs, session).resolve().parent.name
+        host = scsi_host_of(sysfs, session)
         device = _bound_device(sysfs, host)
         details.append(
             SessionDetail(
@@ -116,7 +156,7 @@ def session_details(sysfs: Path = Path("/sys"), *, with_disks: bool = True) -> l
                 interface=interface_name(sysfs, session),
                 initiator=_of_session(sysfs, session, "initiatorname"),
                 logged_in=session_works(session_state(sysfs, session)) is True,
-                driver=host_driver(sysfs, host),
+                driver=scsi_hosts.driver_of(sysfs, host),
                 connection=_established(connection, host_address(sysfs, host), device),
                 disks=tuple(sorted(disk.name for disk in _disks(sysfs, session))) if with_disks else (),
                 portal_group=portal_group(sysfs, session),
@@ -190,9 +230,9 @@ def _established(connection: str, source: str, device: str) -> Connection | None
 
 def _bound_device(sysfs: Path, host: str) -> str:
     """Return the interface that open-iscsi binds to: the first with the configured MAC address, or else the named one (usr/io.c)."""
-    mac, net = _text(f"{sysfs}/class/iscsi_host/{host}/hwaddress").lower(), f"{sysfs}/class/net"
-    if ":" in mac and (matches := [name for name in list_names(net) if read_attribute(f"{net}/{name}/address") == mac]):
-        return min(matches, key=lambda name: read_number(f"{net}/{name}/ifindex") or 0)
+    mac = _text(f"{sysfs}/class/iscsi_host/{host}/hwaddress").lower()
+    if ":" in mac and (name := net.with_address(sysfs, mac)):
+        return name
     name = _text(f"{sysfs}/class/iscsi_host/{host}/netdev")
     return "" if name == "default" else name
 

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from apply.host.kernel.files import read_attribute
+from apply.host.kernel import disks
 from apply.host.scsi import listing
 from apply.host.scsi.blocking_calls import BlockingCalls, NoResult
 from apply.host.scsi.commands import SendCommand, ask_capacity, ask_identity, open_disk
@@ -132,7 +132,7 @@ class KernelScsiDevices:
         return [None if isinstance(result := results[key], NoResult) else result for key, _ in keyed]
 
     def _ask(self, device: ScsiDevice, ask: Callable[[SendCommand, ScsiDevice], _Result]) -> _Result | None:
-        number = read_attribute(f"{self._root}/sys/block/{device.name}/dev")
+        number = disks.number(self._root / "sys", device.name)
         try:
             with self._open_device(self._root / "dev" / device.name, number) as send:
                 return ask(send, device) if listing.is_same_device(self._root, device) else None

@@ -4,8 +4,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from apply.host.kernel.disks import SECTOR_BYTES
 from apply.host.run_command import ProgramRunner
-from apply.host.scsi.listing import SECTOR_BYTES
 from apply.tasks.task import CONTENT_PREFIX
 from apply.volumes.signatures import PROBED_MIB, SIGNATURE_PROBE_SECONDS, Signature, probe_error, read_signatures, run_probe
 from store.limits import MIB

@@ -5,7 +5,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-from apply.host.kernel.files import read_or_empty
+from apply.host.kernel import fc, scsi_hosts
 from apply.tasks.inspection.boot_files import Reference, iscsi_links, words_of
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
@@ -71,24 +71,23 @@ def _scsi_devices(adapter: Element, address: list[str], root: Path) -> Iterator[
 
     A virtual Fibre Channel adapter exists only while its pool is active. Without the adapter, any disk with that LUN number may be meant.
     """
-    hosts = _scsi_hosts(adapter, root)
-    for disk in sorted(root.glob("sys/class/scsi_device/*/device/block/*")):
-        host, *disk_address = disk.parents[2].name.split(":")
+    hosts = _scsi_hosts(adapter, root / "sys")
+    for disk, scsi_address in scsi_hosts.disk_addresses(root / "sys").items():
+        host, *disk_address = scsi_address.split(":")
         is_named = (f"host{host}" in hosts and disk_address == address) if hosts else disk_address[-1:] == address[-1:]
         if is_named:
-            yield f"/dev/{disk.name}"
+            yield f"/dev/{disk}"
 
 
-def _scsi_hosts(adapter: Element, root: Path) -> set[str]:
+def _scsi_hosts(adapter: Element, sysfs: Path) -> set[str]:
     """Return the names of the SCSI hosts, such as `host5`, that match one of the three forms of an `adapter` element."""
     if wwpn := adapter.get("wwpn"):
         port_name = "0x" + wwpn.lower().removeprefix("0x").replace(":", "")
-        return {host.name for host in root.glob("sys/class/fc_host/*") if read_or_empty(host / "port_name") == port_name}
-    hosts = root.glob("sys/class/scsi_host/*")
+        return {host.name for host in fc.host_ports(sysfs) if host.port_name == port_name}
     parent, pci = adapter.find("parentaddr"), adapter.find("parentaddr/address")
     if parent is None or pci is None:
         name = adapter.get("name", "").removeprefix("scsi_").removeprefix("fc_")
-        return {host.name for host in hosts if host.name == name}
+        return {name}.intersection(scsi_hosts.names(sysfs))
     numbers = (int(pci.get(name, "0"), 0) for name in ("domain", "bus", "slot", "function"))
     slot = "{:04x}:{:02x}:{:02x}.{:x}".format(*numbers)
-    return {host.name for host in hosts if slot in host.resolve().parts and read_or_empty(host / "unique_id") == parent.get("unique_id")}
+    return scsi_hosts.in_slot(sysfs, slot, parent.get("unique_id"))

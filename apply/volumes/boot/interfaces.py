@@ -5,6 +5,7 @@ from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from apply.cells.audit.boot import Uplink
+from apply.host.kernel import net
 from apply.host.kernel.iscsi import SOFTWARE_DRIVER, SessionDetail
 from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import sanitize
@@ -60,9 +61,9 @@ def _exit_of(session: SessionDetail, ports: PortSysfs) -> _Exit:
     name = ports.routes(session.connection) if session.connection is not None else ""
     if not name:
         return _Exit(unknown="a session is not connected, or has no route")
-    nics = frozenset(ports.interface(name).nics)
+    nics = frozenset(net.read_interface(ports.root, name).nics)
     if not nics:
         return _Exit(unknown=f"the kernel shows no physical interface below {name}")
     # Without any link, the path has failed. The status reports that, and it is no weakness of the setup.
-    working = {nic for nic in nics if ports.interface_link(nic) != "down"} or nics
-    return _Exit(frozenset(ports.interface(nic).carrier or nic for nic in working), nics - working)
+    working = {nic for nic in nics if net.has_link(ports.root, nic) is not False} or nics
+    return _Exit(frozenset(net.read_interface(ports.root, nic).carrier or nic for nic in working), nics - working)

@@ -13,8 +13,9 @@ from msgspec.structs import replace
 
 from apply.cells.direct_disks import DirectDisk, DirectDiskReport
 from apply.cells.guests import Guest, Guests
+from apply.host.path_facts import Bus
 from apply.multipathd.topology import sanitize
-from apply.volumes.direct.disks import Disk, HostDisks, IdentifyPath, Transport
+from apply.volumes.direct.disks import Disk, HostDisks, IdentifyPath
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import BlockDevice, Use, UseKind, guests_on
 from apply.volumes.inventory.open_files import OpenFiles, OpenFileScanner
@@ -97,7 +98,7 @@ class DirectDiskScanner:
             identified = disk if map_wwid in ("", disk.wwid) else disk._replace(wwid=map_wwid)
             path = _Path(identified, bool(map_wwid), devices, holders, inventory.above(holders))
             by_wwid.setdefault(identified.wwid or disk.dev, []).append(path)
-        return [paths for paths in by_wwid.values() if len(paths) > 1 or paths[0].disk.transport is not Transport.OTHER]
+        return [paths for paths in by_wwid.values() if len(paths) > 1 or paths[0].disk.bus is not Bus.OTHER]
 
     def _used_disks(self, inventory: Inventory, paths: Sequence[_Path]) -> Iterator[DirectDisk]:
         """Yield those paths of one LUN that are in use."""
@@ -107,7 +108,7 @@ class DirectDiskScanner:
             if disk.dev not in uses:
                 continue
             count = max(self._disks.path_count(disk, (other.disk for other in paths), uses), map_paths if path.in_map else 1)
-            if count == 1 and disk.transport is Transport.OTHER:
+            if count == 1 and disk.bus is Bus.OTHER:
                 continue
             vendor, product = self._disks.model(disk.dev)
             yield DirectDisk(

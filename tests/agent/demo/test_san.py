@@ -11,7 +11,7 @@ from agent.demo import changes
 from agent.demo.sample import configure
 from agent.demo.san import SimulatedSan
 from agent.demo.setups.catalogue import SETUPS
-from apply.health.nvme.sysfs import NvmeSysfs
+from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.simulated_sysfs import SimulatedSysfs
 from apply.simulated import lun_file
 from apply.simulated.lun_file import parse_luns

@@ -16,8 +16,7 @@ from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.health.baseline import Acceptance, Baseline, decode_baseline, encode_baseline
 from apply.health.collect import BASELINES, HealthCollector, parse_acceptance
 from apply.health.maps.inputs import MapUsage, PollContext
-from apply.health.nvme.cells import Controller, Subsystem
-from apply.health.nvme.sysfs import NvmeScan
+from apply.host.kernel.nvme_records import Controller, NvmeScan, Subsystem
 from apply.host.path_facts import IscsiSession, NoFacts
 from apply.multipathd.client import (
     CommandFailed,

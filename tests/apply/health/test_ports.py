@@ -15,9 +15,10 @@ from agent.host.hba_ports import port_sysfs
 from apply.cells.ports import AMBIGUOUS, MAX_ARRAY_PORTS, MAX_LOCAL_LUNS, ArrayPort, HostPort, LocalLun, PortFacts
 from apply.health.baseline import Baseline
 from apply.health.classify import PathClass
-from apply.health.nvme.cells import Controller, Subsystem
 from apply.health.observation import MapView, PathView
 from apply.health.ports import RESCAN_SECONDS, PortCollector, decode_ports
+from apply.host.kernel import net
+from apply.host.kernel.nvme_records import Controller, Subsystem
 from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import DaemonPath, Map
 from apply.simulated.lun_file import HostPortSpec, parse_host
@@ -213,10 +214,10 @@ def test_a_simulated_host_shows_its_network_ports(tmp_path: Path) -> None:
     PortTree(tmp_path / "socket.ports").update([HostPortSpec("", "10.0.1.11", "eth1", "0000:5e:00.1", "down", "0x0")], [])
     sysfs = port_sysfs(tmp_path / "socket.host")
     assert list(sysfs.addresses()) == [("10.0.1.11", "eth1")]
-    assert (sysfs.interface("eth1").adapter, sysfs.interface_link("eth1")) == ("0000:5e:00", "down")
+    assert (net.read_interface(sysfs.root, "eth1").adapter, net.has_link(sysfs.root, "eth1")) == ("0000:5e:00", False)
 
 
-@pytest.mark.parametrize(("state", "link"), [("Error", "down"), ("Bypassed", "down"), ("Unknown", "")])
+@pytest.mark.parametrize(("state", "link"), [("Error", "down"), ("Bypassed", "down"), ("Marginal", "up"), ("Unknown", "")])
 async def test_the_port_states_of_lpfc(host: Host, state: str, link: str) -> None:
     host.write("class/fc_host/host3/port_state", state)
     assert (await host.poll({"a": lun(("sda", FC_PATH), cls=PathClass.FAILED)})).host_ports[0].link == link

@@ -12,8 +12,8 @@ from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts, FailoverGroup
 from apply.files.host_paths import HostPaths
-from apply.health.nvme.sysfs import NvmeSysfs
-from apply.host.kernel.files import read_bytes_or_empty, read_or_empty
+from apply.host.kernel import disks
+from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.port_sysfs import PortSysfs
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
@@ -22,8 +22,6 @@ from store.threads import run_in_thread
 
 MAX_TARGETS = 4
 """For how many targets a cure lists the commands."""
-_TPGS_BYTE, _TPGS_MASK = 5, 0x30
-"""The field of the standard INQUIRY data that is zero without ALUA (SPC-4, section 6.6.2)."""
 
 
 class FailoverReader:
@@ -60,8 +58,8 @@ def failover_facts(sysfs: Path, ports: PortSysfs, paths: HostPaths, daemon: Daem
             group = FailoverGroup(
                 timeouts=tuple(sorted(set(by_path.values()))),
                 has_failover=len(devices) > 1,
-                map_request_kb=_request_kb(sysfs, mpath.sysfs),
-                path_request_kb=min(_request_kb(sysfs, dev) for dev in devices),
+                map_request_kb=disks.request_kb(sysfs, mpath.sysfs),
+                path_request_kb=min(disks.request_kb(sysfs, dev) for dev in devices),
                 alua=_alua(sysfs, ports, devices),
                 array=origins.of(mpath),
             )
@@ -69,7 +67,7 @@ def failover_facts(sysfs: Path, ports: PortSysfs, paths: HostPaths, daemon: Daem
             if group.has_failover:
                 targets.update(sanitize(timeouts.target_of(dev)) for dev in devices if by_path[dev].pings_off)
     for subsystem in NvmeSysfs(sysfs).scan().subsystems:
-        distinct = {timeouts.of_controller(f"class/nvme/{controller.name}") for controller in subsystem.controllers}
+        distinct = {timeouts.of_controller(controller.name) for controller in subsystem.controllers}
         luns[FailoverGroup(tuple(sorted(distinct)), len(subsystem.controllers) > 1, is_native=True)].append(sanitize(subsystem.nqn))
     return FailoverFacts(
         groups=[replace(group, luns=names) for group, names in luns.items()],
@@ -78,33 +76,24 @@ def failover_facts(sysfs: Path, ports: PortSysfs, paths: HostPaths, daemon: Daem
     )
 
 
-def _request_kb(sysfs: Path, dev: str) -> int:
-    text = read_or_empty(sysfs / "block" / dev / "queue/max_sectors_kb")
-    return int(text) if text.isdecimal() else 0
-
-
 def _alua(sysfs: Path, ports: PortSysfs, devices: Sequence[str]) -> str:
     """Return the value of `FailoverGroup.alua`."""
-    if len(set(map(ports.port_group, devices)) - {None}) < 2:
+    if len({disks.port_group(ports.root, dev) for dev in devices} - {None}) < 2:
         return ""
-    for dev in devices:
-        inquiry = read_bytes_or_empty(sysfs / "block" / dev / "device/inquiry")
-        # Some arrays name their port groups even for a host type without ALUA.
-        if len(inquiry) > _TPGS_BYTE and not inquiry[_TPGS_BYTE] & _TPGS_MASK:
-            return ""
-    states = {read_or_empty(sysfs / "block" / dev / "device/access_state") for dev in devices}
+    # Some arrays name their port groups even for a host type without ALUA.
+    if any(disks.denies_alua(sysfs, dev) for dev in devices):
+        return ""
+    states = {disks.access_state(sysfs, dev) for dev in devices}
     return UNIFORM if len(states) == 1 and "" not in states else ASYMMETRIC
 
 
 def _unmapped(sysfs: Path, daemon: DaemonSnapshot | None) -> Iterator[str]:
     """Yield the WWIDs that several disks have, none of which is a path of a map. The kernel keeps the maps of a stopped multipathd."""
     in_maps = {path.dev for mpath in daemon.maps.values() for _, path in mpath.paths()} if daemon is not None else set()
-    disks = Sysfs(sysfs).disks_except(in_maps)
+    wwids = Sysfs(sysfs).disks_except(in_maps)
     mapped = set(daemon.maps) if daemon is not None else set()
-    for dev, wwid in disks.items():
-        if any(read_or_empty(uuid).startswith("mpath-") for uuid in (sysfs / "block" / dev).glob("holders/*/dm/uuid")):
-            mapped.add(wwid)
-    return (sanitize(wwid) for wwid, count in Counter(disks.values()).items() if count > 1 and wwid not in mapped)
+    mapped.update(wwid for dev, wwid in wwids.items() if disks.is_path_of_map(sysfs, dev))
+    return (sanitize(wwid) for wwid, count in Counter(wwids.values()).items() if count > 1 and wwid not in mapped)
 
 
 SOURCES: tuple[Source, ...] = (Source(FailoverFacts, FailoverReader),)

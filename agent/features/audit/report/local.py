@@ -34,8 +34,8 @@ from apply.config.model import Model
 from apply.health.collect import HealthCollector
 from apply.health.identify_paths import identify_path
 from apply.health.maps.inputs import PollContext
-from apply.health.nvme.sysfs import NvmeSysfs
 from apply.health.ports import PortCollector
+from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.multipathd.client import MultipathdClient
 from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
 from store.codes.finding import Finding, Subject, decode_note, finding

@@ -14,7 +14,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.status import status_screen
 from agent.cli.terminal.console import Console
-from apply.health.nvme.sysfs import NvmeSysfs
+from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from scripts.cluster.nodes import wait_for
 
 NQN = "nqn.2001-05.com.example:shelf"

@@ -11,7 +11,7 @@ from apply.health import wrong_disks
 from apply.health.baseline import Baseline
 from apply.health.maps.derive import PollState, derive_map_cells
 from apply.health.wrong_disks import ASK_AGAIN_SECONDS, REREAD_SECONDS, WrongDiskTracker
-from apply.host.identity.cached_identity import CachedIdentities
+from apply.host.cached_identity import CachedIdentities
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import parse_paths

@@ -9,8 +9,9 @@ from hypothesis import strategies as st
 
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance
 from apply.health.classify import PathClass, PathMemory
-from apply.health.nvme.cells import Controller, Namespace, NvmeKey, Subsystem, classify_nvme_path, live_controllers, observe_nvme
-from apply.health.nvme.sysfs import NvmeSysfs
+from apply.health.nvme.cells import NvmeKey, classify_nvme_path, live_controllers, observe_nvme
+from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
+from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from store.health.cells import Cell, content_hash
 
 NQN = "nqn.2010-06.com.purestorage:flasharray.1"
@@ -285,7 +286,7 @@ def test_accepting_ends_the_warning_that_no_path_is_optimized(non_optimized: boo
 
 
 def test_subsystems_that_are_left_out_are_counted(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("apply.health.nvme.sysfs.MAX_SUBSYSTEMS", 1)
+    monkeypatch.setattr("apply.host.kernel.nvme_subsystems.MAX_SUBSYSTEMS", 1)
     for number, nqn in enumerate(("nqn.a", "nqn.b", "")):
         host.controller(host.subsystem(number, nqn), number, 0)
         assert host.sysfs.scan().omitted == number

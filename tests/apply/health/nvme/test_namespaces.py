@@ -10,8 +10,8 @@ from apply.config.model import Model, PathmeshDefaults
 from apply.health.baseline import UNCONFIGURED_RETENTION_HOURS, Acceptance
 from apply.health.collect import BASELINES, HealthCollector
 from apply.health.maps.inputs import PollContext
-from apply.health.nvme.cells import MAX_NAMESPACES, Controller, Namespace, Subsystem
-from apply.health.nvme.sysfs import NvmeScan
+from apply.health.nvme.cells import MAX_NAMESPACES
+from apply.host.kernel.nvme_records import Controller, Namespace, NvmeScan, Subsystem
 from apply.multipathd.client import NotInstalled
 from scripts.memory_records import MemoryRecords
 from store.health.cells import NVME_SUBSYSTEM, Cell

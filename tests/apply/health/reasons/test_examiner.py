@@ -139,3 +139,14 @@ def test_a_path_that_flaps_with_its_session_is_not_blamed_on_its_request_size(tm
     host.write({"sys/class/iscsi_session/session1/state": "LOGGED_IN"})
     assert host.verdicts(flapping) == host.verdicts(flapping) == [None]
     assert host.verdicts(flapping, now=700)[0].candidates and host.verdicts(flapping, now=702)[0].reason == "requests-too-large"
+
+
+@pytest.mark.parametrize(("state", "reason"), [("Online", "device-offline"), ("Marginal", "device-offline"), ("Blocked", "left-fabric")])
+@pytest.mark.parametrize("host_state", ["Online", "Marginal"])
+def test_a_marginal_port_works(tmp_path, host_state, state, reason):
+    host, ports = Host(tmp_path), "sys/class/fc_remote_ports"
+    host.write({"sys/class/fc_host/host3/port_name": "0x21", "sys/class/fc_host/host3/port_state": host_state})
+    host.write({f"{ports}/rport-3:0-1/port_name": "0x52", f"{ports}/rport-3:0-1/port_state": state})
+    host.write({f"{ports}/rport-3:0-2/port_name": "0x52", f"{ports}/rport-3:0-2/port_state": "Not Present"})  # a former entry
+    [verdict] = host.verdicts(Suspect(LUN, "fc:0x0000000000000021>0x0000000000000052", "sdb"))
+    assert verdict.reason == reason

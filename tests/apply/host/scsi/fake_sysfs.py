@@ -1,4 +1,4 @@
-"""A sysfs tree with iSCSI disks in a temporary directory, and the VPD pages for them."""
+"""A sysfs tree with disks in a temporary directory, and the VPD pages for them."""
 
 import shutil
 from pathlib import Path
@@ -34,12 +34,15 @@ class FakeSysfs:
         return host
 
     def add_disk(self, name: str, host: int, naa: bytes = NAA) -> Path:
-        """Add a disk of 64 MiB with the device number `8:<host>`, and return its directory."""
-        location = f"devices/platform/host{host}/session{host}/target{host}:0:0/{host}:0:0:1"
-        device = self.write(location, vendor="LIO-ORG ", model="disk  ", state="running", rescan="", delete="")
-        (device / "vpd_pg83").write_bytes(page(designator(3, naa)))
+        """Add an iSCSI disk of 64 MiB with the device number `8:<host>`, and return its directory."""
         self.write(f"class/iscsi_session/session{host}", targetname="iqn.2001-05.com.example:a", tpgt=str(host), state="LOGGED_IN")
-        disk = self.write(device / "block" / name, size="131072", dev=f"8:{host}")
+        return self.add_disk_at(name, f"platform/host{host}/session{host}/target{host}:0:0/{host}:0:0:1", host, naa)
+
+    def add_disk_at(self, name: str, place: str, minor: int = 0, naa: bytes = NAA) -> Path:
+        """Add a disk of 64 MiB whose device is at `place` in the device tree, and return its directory."""
+        device = self.write(f"devices/{place}", vendor="LIO-ORG ", model="disk  ", state="running", rescan="", delete="")
+        (device / "vpd_pg83").write_bytes(page(designator(3, naa)))
+        disk = self.write(device / "block" / name, size="131072", dev=f"8:{minor}")
         (disk / "holders").mkdir()
         (disk / "device").symlink_to(device)
         link = self.root / "sys/block/new"  # created while a predecessor exists, so that it gets another inode

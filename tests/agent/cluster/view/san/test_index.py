@@ -20,7 +20,8 @@ from agent.cluster.view.san import index as san_index
 from agent.cluster.view.san.index import SanIndex
 from agent.edits.writer import ExpectedDigests
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
-from apply.health.nvme.cells import Controller, Namespace, Subsystem, observe_nvme
+from apply.health.nvme.cells import observe_nvme
+from apply.host.kernel.nvme_records import Controller, Namespace, Subsystem
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell, mark_unknown, pack
 from store.health.matrix import Freshness
 from store.health.streams import StoredEntry

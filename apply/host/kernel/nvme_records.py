@@ -1,0 +1,55 @@
+"""The records of NVMe subsystems, and the meaning of a controller's state. They are apart from the readers, because they are pure."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+
+RECONNECTING_STATES = frozenset({"connecting", "resetting"})
+_FAILED_STATES = RECONNECTING_STATES | {"new", "deleting", "deleting (no IO)", "dead"}
+
+
+def controller_works(state: str) -> bool | None:
+    """Return whether a controller in this state carries I/O, or None if the state is unknown."""
+    if state == "live":
+        return True
+    return False if state in _FAILED_STATES else None
+
+
+@dataclass(frozen=True)
+class Controller:
+    """One connection to a subsystem: its sysfs name, path identity, transport and raw kernel state."""
+
+    name: str
+    id: str
+    transport: str
+    state: str
+
+
+@dataclass(frozen=True)
+class Namespace:
+    """One namespace. `ana` maps each controller name to the ANA state of that path, which is empty without ANA."""
+
+    nsid: int
+    wwid: str
+    size_bytes: int | None
+    ana: Mapping[str, str]
+
+
+@dataclass(frozen=True)
+class Subsystem:
+    """One NVMe subsystem, as read from sysfs."""
+
+    nqn: str
+    model: str
+    serial: str
+    firmware: str
+    iopolicy: str
+    controllers: tuple[Controller, ...]
+    namespaces: tuple[Namespace, ...]
+
+
+class NvmeScan(NamedTuple):
+    """The subsystems of a host, and the least number of further ones that are unreadable or exceed the limit."""
+
+    subsystems: tuple[Subsystem, ...] = ()
+    omitted: int = 0
