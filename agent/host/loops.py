@@ -146,7 +146,9 @@ class Host:
             watcher = StorageCfgWatcher(
                 settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set, is_proxmox_host=access.is_proxmox_host
             )
-            self._proxmox = ProxmoxMonitor(name, watcher, self._storage_loop, view, records, root=access.guarded_root)
+            self._proxmox = ProxmoxMonitor(
+                name, watcher, self._storage_loop, view, records, root=access.guarded_root, monitor_only=self.monitor_only
+            )
         self.storages = StorageActions(
             name, view, self._storage_loop, self._write_guard, removal_gate, access.guarded_root, read_only=self.monitor_only
         )

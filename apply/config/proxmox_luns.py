@@ -33,7 +33,7 @@ def requested_on_host(luns: Iterable[ProxmoxLun], storages: Iterable[ProxmoxStor
         return nodes is None or not own.isdisjoint(node.lower() for node in nodes)
 
     enabled = [storage for storage in storages if not storage.disable and is_here(storage.nodes)]
-    managed = {storage.id for storage in enabled if storage.type == "iscsi" and storage.managed_multipath}
+    managed = {storage.id for storage in enabled if storage.manages_maps_on(names)}
     bases = (wwid_in_base(storage.base) for storage in enabled if storage.base.partition(":")[0] in managed)
     requested = {wwid: RequestedLun() for wwid in bases if PROXMOX_WWID.fullmatch(wwid)}
     return requested | {lun.wwid: RequestedLun(lun.alias, lun.paths_expected) for lun in luns if is_here(lun.nodes)}

@@ -2,14 +2,17 @@
 
 Two managers of one setting undo each other's work. Another manager's file is recognized by its header comment. It is reported if it
 sets a keyword or a LUN that Pathmesh's file also sets. A file without such a comment is assumed to be written by an admin, and is
-reported only when it takes precedence (`overridden-locally`).
+reported only when it takes precedence (`overridden-locally`). Proxmox VE also manages the allow-list, and is recognized by
+the option `managed-multipath` in its storage.cfg.
 """
 
 import re
+from collections.abc import Collection, Iterable
 
 from apply.files.host_paths import HostPaths, read_or_empty
 from apply.files.render import MAIN_DROP_IN
 from apply.syntax.reader import Statement, read_conf
+from apply.syntax.storage_cfg import ProxmoxStorage
 from store.codes.finding import encode_note
 from store.codes.host import DUPLICATE_MULTIPATH_OWNER
 from store.errors import abbreviate_list
@@ -52,6 +55,18 @@ def other_manager_notes(paths: HostPaths) -> tuple[str, ...]:
                 )
             )
     return tuple(notes)
+
+
+def proxmox_manager_notes(storages: Iterable[ProxmoxStorage], names: Collection[str]) -> tuple[str, ...]:
+    """Return a note, prefixed with its code, if Proxmox VE manages the maps of a storage on the host with these names."""
+    managed = [storage.id for storage in storages if storage.manages_maps_on(names)]
+    if not managed:
+        return ()
+    message = (
+        f"Proxmox VE also manages multipath on this host, because its storage {abbreviate_list(managed, 3)} has `managed-multipath`. "
+        'Turn that option off, or set multipath.mode = "monitor" on this node and restart its agent'
+    )
+    return (encode_note(DUPLICATE_MULTIPATH_OWNER, message),)
 
 
 def _overlap(managed: Statement, foreign: Statement) -> list[str]:

@@ -64,6 +64,10 @@ class ProxmoxStorage:
         is_for_host = self.nodes is None or not {name.lower() for name in names}.isdisjoint(node.lower() for node in self.nodes)
         return is_for_host and not self.disable
 
+    def manages_maps_on(self, names: Collection[str]) -> bool:
+        """Return whether Proxmox VE adds every LUN of the storage's target to the allow-list of the host with these names."""
+        return self.type == "iscsi" and self.managed_multipath and self.is_enabled_on(names)
+
 
 class Skipped(NamedTuple):
     """A part of the file that was not read as a storage: its 1-based first line, and the reason."""

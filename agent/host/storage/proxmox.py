@@ -20,6 +20,7 @@ from apply.cells.direct_disks import PathlessStorage
 from apply.cells.node_facts import NodeFacts
 from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages
 from apply.config.model import Lun, Model
+from apply.files.other_managers import proxmox_manager_notes
 from apply.host.zfs_pools import imported_pools, pools_on
 from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.volumes.proxmox import (
@@ -50,7 +51,15 @@ class ProxmoxMonitor:
     """The health of Proxmox VE's storages, which is added to the cells of a poll. Call `load` before the `jobs` run."""
 
     def __init__(
-        self, name: str, cfg: StorageCfgWatcher, storages: StorageLoop, view: ClusterView, records: Records, *, root: Path = Path("/")
+        self,
+        name: str,
+        cfg: StorageCfgWatcher,
+        storages: StorageLoop,
+        view: ClusterView,
+        records: Records,
+        *,
+        root: Path = Path("/"),
+        monitor_only: bool = False,
     ) -> None:
         """Create the monitor. `name` is the node's Pathmesh name. Proxmox VE uses the host name, which may differ."""
         self._names = frozenset({name, socket.gethostname().partition(".")[0]})
@@ -62,6 +71,7 @@ class ProxmoxMonitor:
         self._view = view
         self._record = ProxmoxRecord[dict[str, tuple[str, ...]]](records, _LUNS, {})
         self._root = root
+        self._monitor_only = monitor_only
         self._pools: Mapping[str, Collection[str]] | None = None
         self._imported: frozenset[str] = frozenset()
         self._luns: dict[str, tuple[str, ...]] = {}
@@ -107,8 +117,8 @@ class ProxmoxMonitor:
         if not self._cfg.storages and not self._cfg.luns:
             return cells
         cells = [*cells, *self.requested.cells()]
-        if self._cfg.is_stale:
-            cells = [_with_stale_note(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
+        if notes := self._notes():
+            cells = [_with_notes(cell, notes) if cell.kind == NODE_FACTS else cell for cell in cells]
         listed = self.requested.monitored().model
         maps = {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP}
         local = LocalStorageView(maps, self._storages.lvm_state, self._storages.targets, self._pools, self._imported)
@@ -128,6 +138,12 @@ class ProxmoxMonitor:
             detail = ProxmoxStorages(self._fit_in_cell(reported)).to_plain()
             storage_cells.append(Cell(PROXMOX_STORAGES, "storages", "healthy", (), detail, {}, time.time()))
         return [*cells, *storage_cells]
+
+    def _notes(self) -> list[str]:
+        notes: list[str] = [STORAGE_CFG_OLD] if self._cfg.is_stale else []
+        if not self._monitor_only:
+            notes += proxmox_manager_notes(self._cfg.storages, self._names)
+        return notes
 
     def _diagnose(self, storage: ProxmoxStorage, model: Model, local: LocalStorageView) -> ProxmoxHealth | None:
         name, is_shared = PROXMOX_PREFIX + storage.id, is_shared_storage(storage)
@@ -187,6 +203,6 @@ def _with_unconfigured_luns(model: Model, wwids: Collection[str]) -> Model:
     return replace(model, luns={**model.luns, **added}) if added else model
 
 
-def _with_stale_note(facts: Cell) -> Cell:
+def _with_notes(facts: Cell, notes: Collection[str]) -> Cell:
     node_facts = facts.read(NodeFacts)
-    return msgspec.structs.replace(facts, detail=msgspec.structs.replace(node_facts, notes=[*node_facts.notes, STORAGE_CFG_OLD]).to_plain())
+    return msgspec.structs.replace(facts, detail=msgspec.structs.replace(node_facts, notes=[*node_facts.notes, *notes]).to_plain())

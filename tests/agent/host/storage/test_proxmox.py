@@ -20,7 +20,7 @@ from apply.cells.storage import ProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes, expected_nodes
 from apply.config.model import build_model
 from apply.syntax.proxmox_members import Members
-from apply.syntax.storage_cfg import ProxmoxStorage
+from apply.syntax.storage_cfg import ProxmoxStorage, read_storage_cfg
 from apply.volumes.vg_health import LvmState
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from scripts.memory_records import MemoryRecords
@@ -54,9 +54,9 @@ class Rig:
         self.records, self.root = MemoryRecords(), root
         self.loop = self.new_loop()
 
-    def new_loop(self) -> ProxmoxMonitor:
+    def new_loop(self, *, monitor_only: bool = False) -> ProxmoxMonitor:
         given: Any = (self.cfg, self.host, self.view)
-        return ProxmoxMonitor("n1", *given, self.records, root=self.root)
+        return ProxmoxMonitor("n1", *given, self.records, root=self.root, monitor_only=monitor_only)
 
     def cells_by_kind(self) -> Mapping[str, Cell]:
         return {cell.kind: cell for cell in self.loop.cells([MAP, FACTS])}
@@ -256,3 +256,17 @@ async def test_the_unconfigured_luns_of_a_target_are_reported_while_they_fit() -
     volumes = [Cell(MULTIPATH_MAP, f"36{number:031}", "healthy", (), detail) for number in range(2500)]
     assert shared_luns(rig, MAP, volumes[0]) == {"san": [volumes[0].id], "vm": [A]}
     assert shared_luns(rig, MAP, *volumes) == {"san": None, "vm": [A]}
+
+
+@pytest.mark.parametrize(
+    ("options", "monitor_only", "warns"),
+    [("", False, True), ("\tnodes n1\n", False, True), ("", True, False), ("\tnodes n2\n", False, False), ("\tdisable\n", False, False)],
+)
+def test_a_managing_node_warns_while_proxmox_manages_multipath(options: str, monitor_only: bool, warns: bool) -> None:
+    rig = Rig()
+    rig.loop = rig.new_loop(monitor_only=monitor_only)
+    for value, expected in ((0, False), (1, warns), (0, False)):
+        text = f"iscsi: san\n\tportal 192.0.2.1\n\ttarget iqn.2004-04.com.example:a\n\tmanaged-multipath {value}\n{options}"
+        rig.cfg.storages = read_storage_cfg(text).storages
+        notes = rig.cells_by_kind()[NODE_FACTS].detail["notes"]
+        assert any(note.startswith("duplicate-multipath-owner: ") for note in notes) == expected
