@@ -16,6 +16,7 @@ from pathlib import Path
 
 from agent.base.settings.schema import Settings
 from agent.host.hba_ports import host_ports
+from agent.host.storage.proxmox_members import host_names
 from apply.files.host_paths import HostPaths
 from apply.host.io_counters import KernelIoCounters
 from apply.host.run_command import HostProgramRunner
@@ -113,7 +114,7 @@ class HostAccess:
         devices = KernelScsiDevices(read_only=read_only) if real else SimulatedScsiDevices(self._client, read_only=read_only)
         programs = runner if real and self.has_tools else None
         daemon = self.daemon_control()
-        hypervisors = Hypervisors(root, runner, settings.proxmox_dir, settings.storage_cfg)
+        hypervisors = Hypervisors(root, runner, settings.proxmox_dir, settings.storage_cfg, host_names=host_names(self._node))
         inspector = LunInspector(root=root, paths=self.paths, daemon=daemon, devices=devices, programs=programs, is_real=real)
         return TaskHost(
             node=self._node,

@@ -78,6 +78,10 @@ class TaskProgress(Detail, frozen=True):
     """Whether a resize has grown the map or the physical volume on this node. None in older versions."""
 
 
+LISTED_IN = "it is listed in "
+"""The beginning of a description of a user that continues with an entry of `LunInspection.listed_in`."""
+
+
 class DiskUsers(Detail, frozen=True):
     """The users of a LUN as a whole on one node: of its map, its partitions and its paths, but not of its logical volumes."""
 
@@ -87,6 +91,8 @@ class DiskUsers(Detail, frozen=True):
     guests: Sequence[str] = ()
     """The running and the stopped guests that have the LUN as their disk."""
     others: Sequence[str] = ()
+    guest_nodes: Mapping[str, str] = {}
+    """The node that has the guest, for each entry of `LunInspection.listed_in` that belongs to another node of Proxmox VE."""
 
 
 class LunInspection(Detail, frozen=True):
@@ -135,6 +141,20 @@ class LunInspection(Detail, frozen=True):
     """The Proxmox VE storages whose periodic scans will find the LUN again."""
     disk_users: DiskUsers | None = None
     """None if the inspection has failed, and in older versions."""
+    map_restored_by: Sequence[str] = ()
+    """The Proxmox VE storages that would create the LUN's map again while the array presents the LUN."""
+    lacks_lvm_entry: bool = False
+    """Whether the node has a devices file of LVM that does not list the LUN's map."""
+
+    @property
+    def guest_nodes(self) -> Mapping[str, str]:
+        """See `DiskUsers.guest_nodes`."""
+        return self.disk_users.guest_nodes if self.disk_users is not None else {}
+
+    @property
+    def located_entries(self) -> list[str]:
+        """The entries of `listed_in`. One that belongs to a guest of another node names that node."""
+        return [f"{entry} on {self.guest_nodes[entry]}" if entry in self.guest_nodes else entry for entry in self.listed_in]
 
     @property
     def logical_volumes(self) -> list[str]:

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from apply.cells.tasks import DiskUsers, LunInspection
+from apply.cells.tasks import LISTED_IN, DiskUsers, LunInspection
 from apply.config import recheck_wwid
 from apply.files.allow_list import active_lines
 from apply.files.allow_list_file import read_allow_list
@@ -39,6 +39,7 @@ from apply.tasks.inspection.hypervisors import HypervisorFacts
 from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, STALE, USABLE_CHECKER_STATES, Verdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import LunStack, StackUsers, find_users, read_stack
 from apply.tasks.inspection.volumes import LunVolumes, has_lvm_label, read_volumes, volumes_without_lvm
+from apply.volumes.devices_file import devices_file_lacks
 from apply.volumes.in_use import OPEN_COUNT_PROBE_SECONDS
 from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import describe_unread
@@ -90,18 +91,19 @@ class LunInspector:
         except OSError as error:
             unknown = _texts([f"{error.filename}: {error.strerror}"])
         # An admin can excuse an unknown answer, so a guest that is known despite the failure must still be reported.
-        guests = await run_in_thread(self._configured_guests, wwid, hypervisors)
-        return LunInspection(unknown=unknown, disk_users=DiskUsers(unknown=unknown, guests=guests) if guests else None)
+        entries = await run_in_thread(self._configured_guests, wwid, hypervisors)
+        guests = _texts(f"{LISTED_IN}{entry.text}" for entry in entries)
+        users = DiskUsers(unknown=unknown, guests=guests, guest_nodes=_guest_nodes(entries, hypervisors))
+        return LunInspection(unknown=unknown, disk_users=users if guests else None)
 
-    def _configured_guests(self, wwid: str, hypervisors: HypervisorFacts) -> tuple[str, ...]:
-        """Return the guests that have the LUN as their disk, as far as that is known without multipathd. This call blocks."""
+    def _configured_guests(self, wwid: str, hypervisors: HypervisorFacts) -> Sequence[Reference]:
+        """Return the entries of the guests that have the LUN as their disk, as far as known without multipathd. This call blocks."""
         try:
             names = LunNames(wwid, self._read_multipath_files(wwid, None)[0], set(), set())
             stack = replace(read_stack(wwid, (), self._root), above=())
-            entries = references_to([entry for entry in hypervisors.references if entry.guest], names, stack)
+            return references_to([entry for entry in hypervisors.references if entry.guest], names, stack)
         except (PathmeshError, OSError):
             return ()
-        return _texts(f"it is listed in {entry.text}" for entry in entries)
 
     async def _inspect(self, wwid: str, hypervisors: HypervisorFacts) -> LunInspection:
         disks = [device for device in await self._devices.disks() if is_listed_as_path(wwid, device)]
@@ -147,17 +149,25 @@ class LunInspector:
             silent_paths=_texts(name for name in devices if verdicts[name] is Verdict.SILENT),
             rechecks_wwid=bool(live and mpath and array_setting(live.config, mpath.device, recheck_wwid.KEYWORD) == "yes"),
             rescanned_by=_texts(storage for target, storage in hypervisors.scanned_targets.items() if target in targets),
-            disk_users=self._disk_users(stack, users, guest_entries, hypervisors),
+            disk_users=self._disk_users(stack, users, guest_entries, listed, hypervisors),
+            map_restored_by=_texts(storage for target, storage in hypervisors.managed_targets.items() if live and target in targets),
+            lacks_lvm_entry=await run_in_thread(devices_file_lacks, wwid, self._root),
         )
 
     def _disk_users(
-        self, stack: LunStack, users: StackUsers, guest_entries: Sequence[Reference], hypervisors: HypervisorFacts
+        self,
+        stack: LunStack,
+        users: StackUsers,
+        guest_entries: Sequence[Reference],
+        listed: Sequence[Reference],
+        hypervisors: HypervisorFacts,
     ) -> DiskUsers:
         unknown = [*users.unknown, *([hypervisors.unknown] if hypervisors.unknown else [])]
         if stack.maps and self._is_real and self._programs is None:
             unknown.append("the map's open count cannot be read, because multipath.storage_tools is off")
-        guests = [*(f"it is listed in {entry.text}" for entry in guest_entries), *users.guests]
-        return DiskUsers(known=not unknown, unknown=_texts(unknown), guests=_texts(guests), others=_texts(users.direct))
+        guests = _texts([*(f"{LISTED_IN}{entry.text}" for entry in guest_entries), *users.guests])
+        nodes = _guest_nodes(listed, hypervisors)
+        return DiskUsers(known=not unknown, unknown=_texts(unknown), guests=guests, others=_texts(users.direct), guest_nodes=nodes)
 
     async def _ask_paths(self, wwid: str, devices: Sequence[ScsiDevice]) -> dict[str, Verdict]:
         """Return where each device that the kernel takes for a path of the LUN leads now, by name."""
@@ -294,6 +304,11 @@ def _serves_io(mpath: Map, name: str) -> bool:
 def _is_gone(stack: LunStack, verdicts: Mapping[str, Verdict]) -> bool:
     """Return whether a LUN without an answering path is known to be absent from this host, so that it has no volumes here."""
     return Verdict.SILENT not in verdicts.values() and (bool(verdicts) or stack.map is None)
+
+
+def _guest_nodes(entries: Sequence[Reference], hypervisors: HypervisorFacts) -> dict[str, str]:
+    texts = dict.fromkeys(entry.text for entry in entries if entry.text in hypervisors.guest_nodes)
+    return {sanitize(text): sanitize(hypervisors.guest_nodes[text]) for text in list(texts)[:MAX_TEXTS]}
 
 
 def _texts(texts: Iterable[str]) -> tuple[str, ...]:

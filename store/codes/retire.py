@@ -4,7 +4,7 @@ from store.codes.entry import CodeGroup
 
 RETIRE_CODES = CodeGroup(
     "Retiring LUNs",
-    "A node reports these codes for its part of `lun retire`.",
+    "A node reports these codes for its part of `lun retire`. `pathmesh status` reports a retired LUN that is back.",
     no_incident=True,
     harmless_in_trial=True,
     overrules_paths=True,
@@ -46,6 +46,12 @@ RETIRE_HAS_VOLUMES = RETIRE_CODES.error(
     "the LUN contains logical volumes or other data whose loss was not confirmed",
     "die LUN enthält logische Volumes oder andere Daten, deren Verlust nicht bestätigt wurde",
     "Move the data that you need, such as the disks of stopped guests. To give up the rest, run `pathmesh lun retire LUN --with-volumes`",
+)
+RETIRE_MAP_RESTORED = RETIRE_CODES.error(
+    "retire-map-restored",
+    "another program would create the LUN's map again",
+    "ein anderes Programm würde die Map der LUN wieder anlegen",
+    "First end the queueing of its map on every node. Then unmap the LUN on the array, and run `pathmesh lun retire LUN --dead`",
 )
 RETIRE_NOT_DEAD = RETIRE_CODES.error(
     "retire-not-dead",
@@ -104,4 +110,19 @@ RETIRE_BY_HAND = RETIRE_CODES.info(
     "the node is in monitor mode, so the LUN must be removed by hand",
     "der Knoten ist im Überwachungsmodus, daher muss die LUN von Hand entfernt werden",
     "Run the commands on that node in the order shown. Stop if one of them fails",
+)
+RETIRED_MAP_BACK = RETIRE_CODES.warning(
+    "retired-map-back",
+    "the LUN was retired, but it has a map again",
+    "die LUN wurde stillgelegt, hat aber wieder eine Map",
+    "Do not unmap the LUN yet, because I/O to its map could hang. Run `pathmesh lun retire LUN` again. If the map keeps returning, "
+    "or if you need the LUN, see docs/how-to/retire-a-lun.md",
+    overrules_paths=False,
+)
+RETIRED_PATHS_BACK = RETIRE_CODES.info(
+    "retired-paths-back",
+    "the LUN was retired, but its paths are back, without a map",
+    "die LUN wurde stillgelegt, aber ihre Pfade sind wieder da, ohne Map",
+    "Run `pathmesh lun retire LUN` again, and follow its advice on unmapping. Until then, any scan or login finds the LUN",
+    overrules_paths=False,
 )

@@ -324,6 +324,8 @@ USUAL_CAUSES: Mapping[str, str] = {
     "retire-listed": "The file system was unmounted or the encrypted volume was closed, or the guest stopped, but the entry remains.",
     "retire-shared-group": "The volume group was extended with this LUN, or the data was moved off it without a `vgreduce` afterwards.",
     "retire-has-volumes": "Stopped guests or templates still have disks on the LUN, or a volume was created after the confirmation.",
+    "retire-map-restored": "The LUN is on the target of a Proxmox VE `iscsi` storage that has `managed-multipath`.",
+    "retired-map-back": "A program allowed the LUN again, or `find_multipaths` is not `strict` and a scan or a login found the LUN.",
     "retire-not-dead": "The LUN was unmapped for only some hosts or ports, or the paths were down because of an outage that has ended.",
     "retire-maybe-outage": "The fabric or the array is down, or the array removed the whole target together with its last LUN.",
     "retire-users-remain": "Guests and mounts keep a device open after I/O errors, and logical volumes stay active.",

@@ -1,6 +1,5 @@
 """Read-only monitoring of the Proxmox VE storages that are backed by LUNs on this node."""
 
-import socket
 import time
 from collections.abc import Collection, Mapping
 from dataclasses import replace
@@ -14,7 +13,7 @@ from agent.host.readers.runner import Job
 from agent.host.storage.poll import StorageLoop
 from agent.host.storage.proxmox_absent import LoginGrace, absent_luns
 from agent.host.storage.proxmox_luns import RequestedOnHost
-from agent.host.storage.proxmox_members import members_cell, shared_storages
+from agent.host.storage.proxmox_members import host_names, members_cell, shared_storages
 from agent.host.storage.proxmox_polling import PROXMOX_POLL_SECONDS, ProxmoxRecord, StorageCfgWatcher
 from apply.cells.direct_disks import PathlessStorage
 from apply.cells.node_facts import NodeFacts
@@ -61,8 +60,8 @@ class ProxmoxMonitor:
         root: Path = Path("/"),
         monitor_only: bool = False,
     ) -> None:
-        """Create the monitor. `name` is the node's Pathmesh name. Proxmox VE uses the host name, which may differ."""
-        self._names = frozenset({name, socket.gethostname().partition(".")[0]})
+        """Create the monitor. `name` is the node's Pathmesh name."""
+        self._names = host_names(name)
         self._name = name
         self.requested = RequestedOnHost(name, self._names, cfg, view)
         """The LUNs whose maps Proxmox VE manages on this host."""

@@ -5,7 +5,7 @@ configuration can contain secrets.
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -38,6 +38,10 @@ class HypervisorFacts(NamedTuple):
     unknown: str = ""
     storage_cfg: str = ""
     """The text of storage.cfg, if it was read. It can contain passwords, so never log or report it."""
+    managed_targets: Mapping[str, str] = {}
+    """Like `scanned_targets`, for the storages that give every LUN of their target a map on this host."""
+    guest_nodes: Mapping[str, str] = {}
+    """The node that has the guest, by the text of each reference that belongs to another node of Proxmox VE."""
 
 
 class Hypervisors(NamedTuple):
@@ -51,29 +55,37 @@ class Hypervisors(NamedTuple):
     """Whether to omit the guests of Proxmox VE's other nodes."""
     follow_links: bool = True
     """Whether to find the image files that are symbolic links to a device. That accesses the file systems of all images."""
+    host_names: Collection[str] = ()
+    """The names by which Proxmox VE may know this host."""
 
     async def read(self) -> HypervisorFacts:
         """Return the facts within a bounded time. If a file cannot be read, the result has the reason and the facts until then."""
         references: list[Reference] = []
         targets: dict[str, str] = {}
+        managed: dict[str, str] = {}
+        guest_nodes: dict[str, str] = {}
         try:
             of_libvirt = await run_in_thread(libvirt_references, self.root)
             references += [entry for entry in of_libvirt if entry.device.startswith("/dev/")]
             if self.proxmox_dir is not None:
                 others = () if self.own_guests_only else (f"{self.proxmox_dir}/nodes",)
                 lines = await self._output(*_GREP, _DISK_LINE, *others, f"{self.proxmox_dir}/local/")
-                references += await run_in_thread(list, _proxmox_references(lines))
+                of_proxmox, guest_nodes = await run_in_thread(_proxmox_references, lines)
+                references += of_proxmox
             text = await self._output("cat", str(self.storage_cfg), optional=True) if self.storage_cfg is not None else ""
             if self.follow_links:
                 references += await self._linked_devices([entry for entry in of_libvirt if not entry.device.startswith("/dev/")])
         except UnavailableError as error:
-            return HypervisorFacts(references, unknown=f"the configurations of guests cannot be read: {error.message}")
+            unknown = f"the configurations of guests cannot be read: {error.message}"
+            return HypervisorFacts(references, unknown=unknown, guest_nodes=guest_nodes)
         for storage in (await run_in_thread(read_storage_cfg, text)).storages:
             if link := lun_link(storage.base):
                 references.append(Reference(f"/dev/disk/by-id/{link}", f"the Proxmox VE storage {storage.id} (base)"))
             if storage.type == "iscsi" and storage.target and not storage.disable:
                 targets[storage.target.lower()] = storage.id
-        return HypervisorFacts(references, targets, storage_cfg=text)
+            if storage.target and storage.manages_maps_on(self.host_names):
+                managed[storage.target.lower()] = storage.id
+        return HypervisorFacts(references, targets, storage_cfg=text, managed_targets=managed, guest_nodes=guest_nodes)
 
     async def boot_disks(self, facts: HypervisorFacts, proxmox_dir: Path | None) -> list[Reference]:
         """Return the disks of this host's guests that start at boot, given the result of `read`. Raises UnavailableError."""
@@ -109,10 +121,18 @@ class Hypervisors(NamedTuple):
         return output.stdout
 
 
-def _proxmox_references(lines: str) -> Iterator[Reference]:
-    for place, directory, number, value in _GUEST_LINE.findall(lines):
+def _proxmox_references(lines: str) -> tuple[list[Reference], dict[str, str]]:
+    """Return the guests' disks, and `HypervisorFacts.guest_nodes`. This host's guests appear both below `local` and below `nodes`."""
+    references, guest_nodes = [], {}
+    matches = _GUEST_LINE.findall(lines)
+    own_guests = {number for place, _, number, _ in matches if place == "local"}
+    for place, directory, number, value in matches:
         guest = f"{'container' if directory == 'lxc' else 'VM'} {number}"
         for word in words_of(value):
             device = f"/dev/disk/by-id/{link}" if (link := lun_link(word)) else word
             if _CLUSTER_WIDE.match(device) or (place == "local" and device.startswith("/dev/")):
-                yield Reference(device, f"the configuration of {guest} ({word})", guest=guest)
+                text = f"the configuration of {guest} ({word})"
+                references.append(Reference(device, text, guest=guest))
+                if number not in own_guests:
+                    guest_nodes[text] = place.removeprefix("nodes/")
+    return references, guest_nodes

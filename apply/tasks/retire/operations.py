@@ -121,7 +121,7 @@ class _Retirement:
                 await self._steps.record_paths(inspection)
         if reasons:
             await self._refuse(reasons, inspection)
-        self._notes += [f"remove the entry in {entry}, because it refers to the dead LUN" for entry in inspection.listed_in]
+        self._notes += [f"remove the entry in {entry}, because it refers to the dead LUN" for entry in inspection.located_entries]
         if inspection.users:
             await self._wait_for_users(inspection)
         await self._remove(inspection)

@@ -6,6 +6,7 @@ The command applies these rules to the inspections of all nodes before it create
 from collections.abc import Iterator, Sequence
 
 from apply.cells.tasks import LunInspection
+from apply.tasks.retire.manual import end_queueing_command
 from apply.tasks.task import Operation, Task
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject, finding
@@ -14,6 +15,7 @@ from store.codes.retire import (
     RETIRE_HAS_VOLUMES,
     RETIRE_IN_USE,
     RETIRE_LISTED,
+    RETIRE_MAP_RESTORED,
     RETIRE_MAYBE_OUTAGE,
     RETIRE_NOT_DEAD,
     RETIRE_SHARED_GROUP,
@@ -30,9 +32,12 @@ def refusals(task: Task, inspection: LunInspection) -> list[Finding]:
     """Return the reasons why the inspected node must not retire the LUN. Neither they nor their messages name the node.
 
     `retire-unknown` means that the node's answer is unknown, and comes last. The task's confirmations remove `retire-has-volumes`
-    and `retire-maybe-outage`. Nothing overrides the others.
+    and `retire-maybe-outage`. Nothing overrides the others. `retire-map-restored` advises steps that skip all checks for users, so it
+    is withheld while there is any other reason but the contents.
     """
     problems = [problem(task, code, message) for code, message in _reasons(task, inspection)]
+    if task.operation is Operation.RETIRE and inspection.map_restored_by and all(item.code == RETIRE_HAS_VOLUMES for item in problems):
+        problems.append(_map_restored(task, inspection))
     if task.operation is Operation.RETIRE and may_be_dead(inspection):
         return [item if item.code in (RETIRE_BOOT_DISK, RETIRE_UNKNOWN) else with_dead_hint(task, item) for item in problems]
     return problems
@@ -68,6 +73,22 @@ def listing(names: Sequence[str], separator: str = ", ") -> str:
     return separator.join(names[:_MAX_NAMED]) + more
 
 
+def _map_restored(task: Task, inspection: LunInspection) -> Finding:
+    """Return the refusal with the order of steps. A map that still queues after the unmapping would make LVM, and so pvestatd, hang."""
+    message = (
+        f"Proxmox VE would create the map of {task.name or task.wwid} again within seconds, "
+        f"because its storage {listing(inspection.map_restored_by)} has `managed-multipath`"
+    )
+    refusal = problem(task, RETIRE_MAP_RESTORED, message)
+    if not inspection.map_name:
+        return refusal
+    hint = (
+        f"First end the queueing of its map on every node, there with `{end_queueing_command(inspection.map_name)}`. "
+        f"Then unmap the LUN on the array, and run `{shell_command('pathmesh', 'lun', 'retire', task.wwid, '--dead')}`"
+    )
+    return refusal._replace(hint=hint)
+
+
 def _reasons(task: Task, inspection: LunInspection) -> Iterator[tuple[Code, str]]:
     name, dead = task.name or task.wwid, task.operation is Operation.RETIRE_DEAD
     if inspection.boot:
@@ -81,7 +102,7 @@ def _live_reasons(task: Task, name: str, inspection: LunInspection) -> Iterator[
     if inspection.users:
         yield RETIRE_IN_USE, f"{name} is in use: {listing(inspection.users, '; ')}"
     if inspection.listed_in:
-        yield RETIRE_LISTED, f"{name} is listed in {listing(inspection.listed_in, '; ')}"
+        yield RETIRE_LISTED, f"{name} is listed in {listing(inspection.located_entries, '; ')}"
     if inspection.other_disks:
         group = f"volume group {inspection.volume_group}" if inspection.volume_group else "a volume group"
         yield RETIRE_SHARED_GROUP, f"{name} is part of {group} with other disks: {listing(inspection.other_disks)}"

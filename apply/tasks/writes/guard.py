@@ -34,6 +34,8 @@ class CheckedWrite(NamedTuple):
 
     warnings: Sequence[str]
     run: Callable[[], Awaitable[None]]
+    lacking_lvm_entry: Collection[str] = ()
+    """The nodes whose LVM will not find a new volume group, because their devices file does not list the LUN."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,10 +59,12 @@ class WriteGuard:
         report = await lvm.report()
         contents = await probe_contents(self.host.programs, device)
         check_new_group(report, self.wwid, group, contents)
-        warnings += await self._check_users(all_users)
+        answers = await self.inspect_everywhere()
+        warnings += self._check_users(answers, all_users)
         # This comes last, because its hints are safe only for a LUN without users.
         check_blank(report, self.wwid, contents, overwrite_unknown_data=overwrite_unknown_data)
-        return CheckedWrite(warnings, partial(self._write, partial(lvm.vgcreate, group, device, autoactivate=autoactivate)))
+        lacking = {node for node, answer in answers.items() if isinstance(answer, LunInspection) and answer.lacks_lvm_entry}
+        return CheckedWrite(warnings, partial(self._write, partial(lvm.vgcreate, group, device, autoactivate=autoactivate)), lacking)
 
     async def resize_volume(self, lvm: Lvm, volume: LvmDevice, report: LvmReport) -> CheckedWrite:
         """Check `pvresize` of the physical volume on the LUN's map.
@@ -79,7 +83,7 @@ class WriteGuard:
 
     async def check_host_may_resize(self) -> list[str]:
         """Check that the LUN's contents are the hosts' own, and return the warnings. Advice on growing them needs this check too."""
-        return [*await self._check_users(disk_users), *await self._check_paths()]
+        return [*self._check_users(await self.inspect_everywhere(), disk_users), *await self._check_paths()]
 
     async def _write(self, write: Callable[[], Awaitable[None]], others: Sequence["WriteGuard"] = ()) -> None:
         for retries_left in reversed(range(LOCK_RETRIES + 1)):
@@ -94,8 +98,8 @@ class WriteGuard:
             else:
                 return
 
-    async def _check_users(self, users_in: Callable[[str, LunInspection | str], DiskUsers]) -> list[str]:
-        answers = {self.host.node: "it is not a member of the cluster", **await self.inspect_everywhere()}
+    def _check_users(self, answers: Answers, users_in: Callable[[str, LunInspection | str], DiskUsers]) -> list[str]:
+        answers = {self.host.node: "it is not a member of the cluster", **answers}
         users = {node: users_in(self.wwid, answer) for node, answer in answers.items()}
         check_users(users, lun=self.name, writer=self.host.node, ignored=self.ignored)
         return unchecked_users(self.wwid, answers)

@@ -23,11 +23,11 @@ def check_new_group(report: LvmReport, wwid: str, name: str, contents: Sequence[
         hint = "Choose another LUN. This one may belong to a guest, or to a volume group with another host's system ID or with lvmlockd"
         raise UsageError(message, code=LVM_IGNORES_MAP, hint=hint)
     if map_device is None:
-        raise UsageError(
-            f"LVM ignores the map of LUN {wwid}",
-            code=LVM_IGNORES_MAP,
-            hint=hint_for(LVM_IGNORES_MAP, DEVICE=device_path(wwid)),
+        hint = (
+            f"{hint_for(LVM_IGNORES_MAP, DEVICE=device_path(wwid))}. Run that command on each other node of the storage that uses a "
+            "devices file too, or LVM will not find the new volume group there"
         )
+        raise UsageError(f"LVM ignores the map of LUN {wwid}", code=LVM_IGNORES_MAP, hint=hint)
     if map_device.group == name:
         raise UsageError(f"volume group {name} already exists on LUN {wwid}", code="exists", hint="No action is needed")
     if map_device.group:

@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from apply.cells.tasks import Answers, DiskUsers, LunInspection
+from apply.cells.tasks import LISTED_IN, Answers, DiskUsers, LunInspection
 from store.codes.storages import USERS_UNKNOWN
 from store.errors import UnavailableError, UsageError, abbreviate_list
 from store.shell import shell_command
@@ -46,7 +46,7 @@ def all_users(wwid: str, answer: LunInspection | str) -> DiskUsers:
     if isinstance(answer, str):
         return users
     groups = [f"it belongs to volume group {answer.volume_group}"] if answer.volume_group else []
-    return replace(users, others=[*answer.users, *answer.boot, *(f"it is listed in {entry}" for entry in answer.listed_in), *groups])
+    return replace(users, others=[*answer.users, *answer.boot, *(f"{LISTED_IN}{entry}" for entry in answer.listed_in), *groups])
 
 
 def is_guest_disk(users: Collection[DiskUsers]) -> bool | None:
@@ -66,7 +66,11 @@ def check_users(users: Mapping[str, DiskUsers], *, lun: str, writer: str, ignore
     for by_guest in (True, False):
         for node in nodes:
             if descriptions := users[node].guests if by_guest else users[node].others:
-                raise _in_use(lun, node, descriptions, is_local=node == writer, by_guest=by_guest)
+                # Every node of Proxmox VE reads the configurations of all guests, so the reporting node need not have the guest.
+                owners = {text: users[node].guest_nodes.get(text.removeprefix(LISTED_IN), node) for text in descriptions}
+                owner = owners[descriptions[0]]
+                of_owner = [text for text in descriptions if owners[text] == owner]
+                raise _in_use(lun, owner, of_owner, is_local=owner == writer, by_guest=by_guest)
     unknown = {node: _reasons(users[node]) for node in nodes if not users[node].known and node not in awaited}
     if writer in unknown:
         message = f"cannot verify that LUN {lun} is unused on {writer}: {unknown[writer]}"

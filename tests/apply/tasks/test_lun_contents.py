@@ -247,6 +247,34 @@ async def test_only_the_iscsi_storage_of_the_luns_target_rescans_it(host):
     assert (inspection.rescanned_by, codes(inspection)) == (("san-a",), [])
 
 
+@pytest.mark.parametrize(
+    ("target", "options", "refused"),
+    [("a", "", True), ("a", "\tnodes n1\n", True), ("b", "", False), ("a", "\tnodes n2\n", False), ("a", "\tdisable\n", False)],
+)
+async def test_managed_multipath_refuses_only_while_proxmox_would_restore_the_map(host, target, options, refused):
+    host.hypervisors = host.hypervisors._replace(host_names={"n1"})
+    host.write(
+        "etc/pve/storage.cfg", f"iscsi: san\n\tportal p\n\ttarget iqn.2004-04.com.example:{target}\n\tmanaged-multipath 1\n{options}"
+    )
+    assert codes(await host.inspect()) == ["retire-map-restored"] * refused
+    host.answers = {"sda": UNMAPPED, "sdb": UNMAPPED}
+    inspection = await host.inspect()
+    assert (codes(inspection), codes(inspection, Operation.RETIRE_DEAD)) == ([], [])
+
+
+async def test_the_steps_for_managed_multipath_are_withheld_while_the_lun_is_in_use(host):
+    host.hypervisors = host.hypervisors._replace(host_names={"n1"})
+    host.write("etc/pve/storage.cfg", "iscsi: san\n\tportal p\n\ttarget iqn.2004-04.com.example:a\n\tmanaged-multipath 1\n")
+    host.process(10, "dd", "dm-0")
+    assert codes(await host.inspect()) == ["retire-in-use"]
+
+
+async def test_a_devices_file_without_the_lun_is_reported(host):
+    assert not (await host.inspect()).lacks_lvm_entry
+    host.write("etc/lvm/devices/system.devices", "VERSION=1.1.2\n")
+    assert (await host.inspect()).lacks_lvm_entry
+
+
 async def test_a_probe_that_hangs_on_an_unmapped_lun_leads_to_dead(host):
     host.features = "1 queue_if_no_path"
     host.process(10, "vgs", "dm-0")

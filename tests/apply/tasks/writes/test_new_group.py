@@ -33,7 +33,7 @@ def test_unknown_data_needs_the_option():
     ("rows", "signatures", "code", "expected"),
     [
         ([], (), "lvm-ignores-map", "devices file"),
-        ([row(DISK)], (), "lvm-ignores-map", "devices file"),
+        ([row(DISK)], (), "lvm-ignores-map", "each other node"),
         ([], ("LVM2_member",), "lvm-ignores-map", "Choose another LUN"),
         ([row(), row(PATH)], (), "lvm-sees-paths", "/dev/8:0"),
         ([member()], ("LVM2_member",), "exists", "already"),

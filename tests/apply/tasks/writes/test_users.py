@@ -137,3 +137,14 @@ def test_every_use_of_the_contents_forbids_a_new_group(field):
 def test_a_guest_is_ruled_out_only_if_all_nodes_have_answered():
     free, unknown, guest = DiskUsers(known=True), DiskUsers(), DiskUsers(guests=["guest 104"])
     assert [is_guest_disk(users) for users in ([free], [free, unknown], [], [unknown, guest])] == [False, None, None, True]
+
+
+@pytest.mark.parametrize("users_in", [disk_users, all_users])
+@pytest.mark.parametrize(("owner", "code"), [("n1", "in-use"), ("n2", "in-use-elsewhere")])
+async def test_the_refusal_names_the_node_that_has_the_guest(host, users_in, owner, code):
+    host.link("etc/pve/local", "nodes/n1")
+    host.write("etc/pve/nodes/n1/lrm_status", "{}")
+    host.write(f"etc/pve/nodes/{owner}/qemu-server/104.conf", f"scsi1: /dev/disk/by-id/dm-uuid-mpath-{WWID}")
+    with pytest.raises(LunInUse) as caught:
+        check_users({"n1": users_in(WWID, await host.inspect())}, lun="old", writer="n1", ignored=())
+    assert caught.value.code == code and f"disk on {owner}: " in caught.value.message
