@@ -61,6 +61,7 @@ from agent.features.membership.restored_copy import announce_clone, is_original_
 from agent.features.tasks.cleanup import TaskCleanup
 from agent.features.tasks.events import TaskEvents
 from agent.features.tasks.findings import task_problems
+from agent.features.tasks.returned import ReturnedLuns
 from agent.host.loops import Host
 from agent.node import Node
 from agent.reports.own_node.node_findings import own_findings
@@ -346,7 +347,7 @@ class _NodeBuilder:
 
 def problem_sources() -> list[ProblemSource]:
     """Return the features' sources of problems for one agent. Every interface shows what they find."""
-    return [AuditProblems(), san_problems, task_problems]
+    return [AuditProblems(), san_problems, task_problems, ReturnedLuns()]
 
 
 def _build_engine(settings: Settings, state: OpenedState, writing_checkpoint: Callable[[], bool]) -> tuple[Engine, Recording]:

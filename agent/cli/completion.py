@@ -183,7 +183,7 @@ _SOURCES: Mapping[str, CandidateSource] = {
     "incident_id": _field_source("/v1/incidents", "id"),
     "edit": _changes,
     "status name": lambda ctx, begun: [*_nodes(ctx, begun), *_luns(ctx, begun)],
-    "lun add wwid": lambda ctx, _: [entry["wwid"] for entry in _get(ctx, "/v1/luns/scan")["luns"]],
+    "lun add wwid": lambda ctx, _: [entry["wwid"] for entry in _get(ctx, "/v1/luns/scan")["luns"] if not entry.get("retired")],
     "storage add type": _storage_types,
     "storage add storage_id": lambda ctx, _: (),
     "config history key": lambda ctx, begun: ["defaults", "overrides", *_luns(ctx, begun), *_storages(ctx, begun)],

@@ -357,6 +357,7 @@ class ApplyLoop:
             find_multipaths=choice,
             retiring=frozenset(task.wwid for task in retirements) - model.enabled_wwids,
             dead=frozenset(task.wwid for task in retirements if task.operation is Operation.RETIRE_DEAD),
+            retired=self._state.tasks.retired | self._state.tasks.retiring,
         )
 
 

@@ -47,6 +47,7 @@ class DesiredState:
     - `find_multipaths`: the choice with which the files were rendered.
     - `retiring`: the LUNs that a task is removing from this host. Their lines and sections stay, and no error reports that.
     - `dead`: the retiring LUNs whose queueing must stay off once it is off.
+    - `retired`: the LUNs that a task has removed from this host. They are meant to have no map, even if their paths are back.
     """
 
     digest: str
@@ -62,6 +63,7 @@ class DesiredState:
     find_multipaths: FindMultipaths = field(default_factory=FindMultipaths)
     retiring: frozenset[str] = frozenset()
     dead: frozenset[str] = frozenset()
+    retired: frozenset[str] = frozenset()
 
 
 class PlanHold(enum.StrEnum):

@@ -357,6 +357,8 @@ def scan(console: Console) -> None:
             ]
         )
     console.table(("WWID", "VENDOR", "PRODUCT", "SIZE", "PATHS PER NODE", "DISK"), rows, empty="all visible LUNs are already configured")
+    if console.output != "tsv" and any(entry.get("retired") for entry in body["luns"]):
+        console.info("A retired LUN is back. Run `pathmesh lun retire WWID` again, and follow its advice on unmapping.")
 
 
 lun.add_command(accept)

@@ -22,6 +22,7 @@ from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, decode_note, finding
 from store.codes.host import APPLY_BEHIND
 from store.codes.maps import PATH_USED_DIRECTLY, REPORTER_OFFLINE, REPORTER_STALE, REPORTER_UNHEARD
+from store.codes.retire import RETIRED_PATHS_BACK
 from store.codes.table import HIDES_STATE, lookup_condition, needs_action, worst_first
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.errors import abbreviate_list
@@ -154,7 +155,8 @@ def rowless_findings(evidence: Evidence) -> Iterator[Finding]:
     """Yield the rest of `resource_findings`. No cause explains them."""
     contributed = (problem for problem in evidence.contributed if problem.ids)
     errors = (error.finding(evidence.rows[MULTIPATH_MAP]) for error in evidence.san_errors)
-    direct = evidence.setups.findings(direct_use_findings(evidence.direct, evidence.rows))
+    retired = {problem.wwid for problem in evidence.contributed if problem.code == RETIRED_PATHS_BACK}
+    direct = evidence.setups.findings(direct_use_findings(evidence.direct, evidence.rows, retired))
     return with_host_commands(chain(contributed, errors, direct), evidence.distributions)
 
 

@@ -4,7 +4,7 @@ If the LUN is expected on the node, its missing map is a problem already. That p
 problem is reported.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from apply.cells.direct_disks import DirectDisk
 from store.codes.finding import Finding, Subject, finding
@@ -24,6 +24,7 @@ _UNEXPLAINED_CODES = frozenset({NOT_ASSEMBLED, BLACKLISTED, NOT_VISIBLE})
 _USE_TEXTS = {"mount": "mounted on {}", "swap": "swap", "pv": "volume group {}", "md": "RAID array {}", "zfs": "ZFS pool {}"}
 _USE_TEXTS |= {"dm": "held by {}", "open": "opened by {}", "loop": "loop device {}", "journal": "a journal", "export": "exported as {}"}
 _BYPASS_HINT = "Stop the user of the path device on NODE, and configure it to use the LUN's map in /dev/mapper instead"
+_RETIRED_HINT = "The LUN was retired. Stop the user of the path device on NODE, and run `pathmesh lun retire LUN` again"
 
 
 def single_path_uses(disks_by_node: Mapping[str, Iterable[DirectDisk]]) -> DirectUses:
@@ -36,13 +37,17 @@ def single_path_uses(disks_by_node: Mapping[str, Iterable[DirectDisk]]) -> Direc
     return uses
 
 
-def direct_use_findings(uses: DirectUses, rows: Mapping[str, Mapping[str, Row]]) -> Iterator[Finding]:
-    """Yield a finding for each use that the rows do not report as another problem."""
+def direct_use_findings(uses: DirectUses, rows: Mapping[str, Mapping[str, Row]], retired: Collection[str] = ()) -> Iterator[Finding]:
+    """Yield a finding for each use that the rows do not report as another problem. The `retired` LUNs must not get a map."""
     for (wwid, node), disks in sorted(uses.items()):
         row = rows[MULTIPATH_MAP].get(wwid)
         if row is None or not _is_reported(row, node, disks, rows[STORAGE].values()):
             problem = finding(PATH_USED_DIRECTLY, _describe(disks), about=Subject.LUN, ids=(wwid,), nodes=(node,))
-            yield problem._replace(hint=_bypass_hint(disks)) if disks[0].has_map else problem
+            if wwid in retired:
+                problem = problem._replace(hint=_RETIRED_HINT)
+            elif disks[0].has_map:
+                problem = problem._replace(hint=_bypass_hint(disks))
+            yield problem
 
 
 def _bypass_hint(disks: Sequence[DirectDisk]) -> str:

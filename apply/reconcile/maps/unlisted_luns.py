@@ -23,7 +23,8 @@ def find_multipaths_notes(desired: DesiredState, live: DaemonSnapshot) -> Iterat
         yield Finding(FIND_MULTIPATHS_HOST, f"Pathmesh does not set find_multipaths on this host: {origin} applies{effect}")
     elif _is_unconfirmed(choice) and live.config.merged("defaults").get(FIND_MULTIPATHS) == "strict":
         without_map = keys_not_in(keys_not_in(live.lun_paths, live.maps), desired.allow_list)
-        if withheld := [wwid for wwid in without_map if len(live.lun_paths[wwid].hcil) > 1]:
+        unwanted = desired.retired | desired.retiring
+        if withheld := [wwid for wwid in without_map if wwid not in unwanted and len(live.lun_paths[wwid].hcil) > 1]:
             yield _withheld_warning(choice, withheld)
 
 

@@ -1,5 +1,6 @@
 """Disks in use without a map, and drift between maps, as another node reports them."""
 
+import dataclasses
 import json
 from collections.abc import Sequence
 from typing import Any
@@ -17,7 +18,9 @@ from agent.reports.status import status_body
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.multipath_map import no_paths
 from store.codes.entry import Code
+from store.codes.finding import Subject, finding
 from store.codes.maps import NAMES_DIFFER
+from store.codes.retire import RETIRED_PATHS_BACK
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell
 from store.health.matrix import Expectation, Freshness, Row, RowInputs
 from tests.agent.problems_of import alert_collector
@@ -48,6 +51,12 @@ def test_a_direct_use_is_a_warning_of_its_node_only() -> None:
     status, summary, _ = check_cluster(evidence(DISK))
     assert status == 1 and summary.startswith(f"{A} on n2: {USE} (path-used-directly)")
     assert [check_cluster(scope_to_node(evidence(DISK), node)).status for node in FRESH] == [0, 1]
+
+
+def test_the_direct_use_of_a_retired_lun_does_not_advise_adding_it() -> None:
+    back = finding(RETIRED_PATHS_BACK, about=Subject.LUN, ids=(A,), nodes=("n2",))
+    findings = diagnose_cluster(dataclasses.replace(evidence(DISK), contributed=[back])).findings
+    assert ["lun retire" in item.hint and "lun add" not in item.hint for item in findings] == [True, True]
 
 
 @pytest.mark.parametrize("disk", [replace(DISK, paths=1), replace(DISK, confirmed=False)])

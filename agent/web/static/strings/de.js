@@ -737,7 +737,7 @@ export default {
   "tasks.found.none": "Keine neuen LUNs gefunden",
   "tasks.found.table": "Gefundene LUNs",
   "tasks.found.fewer": "Weniger Pfade auf {nodes}",
-  "tasks.found.retired": "stillgelegt: Entfernen Sie die Zuordnung am Array",
+  "tasks.found.retired": "stillgelegt: Legen Sie die LUN erneut still, bevor Sie die Zuordnung entfernen",
   "tasks.found.add": { one: "{n} LUN zur Konfiguration hinzufügen …", other: "{n} LUNs zur Konfiguration hinzufügen …" },
   "tasks.resize.open": "Vergrößern …",
   "tasks.resize.title": "{name} auf allen Knoten vergrößern?",

@@ -737,7 +737,7 @@ export default {
   "tasks.found.none": "No new LUNs were found",
   "tasks.found.table": "Found LUNs",
   "tasks.found.fewer": "Fewer paths on {nodes}",
-  "tasks.found.retired": "retired: unmap it on the array",
+  "tasks.found.retired": "retired: retire it again before you unmap it",
   "tasks.found.add": { one: "Add {n} LUN to the configuration …", other: "Add {n} LUNs to the configuration …" },
   "tasks.resize.open": "Resize …",
   "tasks.resize.title": "Resize {name} on all nodes?",

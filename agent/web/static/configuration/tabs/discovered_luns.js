@@ -143,7 +143,7 @@ export class DiscoveredLuns {
     this.name.disabled = this.add.disabled || this.pattern.value.trim() === "";
     this.pattern.disabled = this.#locked;
     const shown = matches.slice(0, MAX_ROWS);
-    this.all.checked = n > 0 && shown.every(({ wwid }) => this.#selected.has(wwid));
+    this.all.checked = n > 0 && shown.every(({ wwid, retired }) => retired || this.#selected.has(wwid));
     this.all.indeterminate = n > 0 && !this.all.checked;
     this.all.disabled = this.#locked;
     for (const control of this.manualForm.elements) control.disabled = this.#locked;
@@ -185,11 +185,11 @@ export class DiscoveredLuns {
     return candidates.filter((lun) => this.lunSearch.matchesWwid(lun.wwid) || words.every((word) => haystack(lun).includes(word)) || document.activeElement?.closest("tr")?.dataset.wwid === lun.wwid);
   }
 
-  /** Select or deselect all visible LUNs. */
+  /** Select or deselect all visible LUNs. A retired LUN can be selected only on its own. */
   #selectAll(all) {
-    for (const { wwid } of this.#matching(this.#candidates()).slice(0, MAX_ROWS)) {
-      if (all) this.#selected.add(wwid);
-      else this.#selected.delete(wwid);
+    for (const { wwid, retired } of this.#matching(this.#candidates()).slice(0, MAX_ROWS)) {
+      if (!all) this.#selected.delete(wwid);
+      else if (!retired) this.#selected.add(wwid);
     }
     this.#paint();
   }

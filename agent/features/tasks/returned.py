@@ -1,0 +1,53 @@
+"""The problems of retired LUNs that are back, because the array still presents them. They outlast the task of the retirement.
+
+Paths alone are harmless, and any scan or Fibre Channel login brings them back. A map is not: it can queue I/O once the LUN is unmapped.
+"""
+
+from collections.abc import Iterator
+
+from agent.cluster.problems.sources import Contribution, Scope
+from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.retired_luns import has_current_maps, has_map, is_wanted_again, retired_luns_on
+from apply.cells.tasks import TASK_PROGRESS, TaskProgress
+from store.codes.finding import Finding, Subject, finding
+from store.codes.retire import RETIRE_DEVICES_KEPT, RETIRED_MAP_BACK, RETIRED_PATHS_BACK
+
+
+class ReturnedLuns:
+    """The source of these problems. It decodes a node's visible LUNs again only after a new report of that node."""
+
+    def __init__(self) -> None:
+        self._cache: dict[str, tuple[object, frozenset[str]]] = {}
+
+    def __call__(self, scope: Scope) -> Contribution:
+        view, previous = scope.view, self._cache
+        self._cache = {}
+        findings: list[Finding] = []
+        for node in scope.nodes:
+            entries, cached = view.entries(node), previous.get(node)
+            retired = cached[1] if cached is not None and cached[0] is entries else retired_luns_on(view, node)
+            self._cache[node] = (entries, retired)
+            if retired and has_current_maps(view, node):
+                findings += _findings_on(view, node, retired)
+        return Contribution(findings)
+
+
+def _findings_on(view: ClusterView, node: str, retired: frozenset[str]) -> Iterator[Finding]:
+    for wwid in sorted(retired):
+        if is_wanted_again(view, wwid):
+            continue
+        if not has_map(view, node, wwid):
+            if not _kept_devices(view, node, wwid):
+                yield finding(RETIRED_PATHS_BACK, about=Subject.LUN, ids=(wwid,), nodes=(node,))
+        elif view.maps(node).cells[wwid].state != "failed":  # otherwise it may be unmapped, and the map's own problem advises `--dead`
+            yield finding(RETIRED_MAP_BACK, about=Subject.LUN, ids=(wwid,), nodes=(node,))
+
+
+def _kept_devices(view: ClusterView, node: str, wwid: str) -> bool:
+    """Return whether a listed retirement has left the paths on purpose. Its report has the next steps."""
+    for entry in view.config.tasks.values():
+        if entry.task is not None and entry.task.wwid == wwid and not entry.lun_added_again:
+            cell = view.cell(node, TASK_PROGRESS, entry.id)
+            if cell is not None and cell.read(TaskProgress).code == RETIRE_DEVICES_KEPT:
+                return True
+    return False
