@@ -13,9 +13,11 @@ from agent.cluster.problems.causes import causes_json
 from agent.cluster.problems.collector import storages_on
 from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.config_view import ConfigView
-from agent.cluster.view.matrix.cell_json import map_cell_json, reported_map_name
+from agent.cluster.view.matrix.cell_json import map_cell_json
+from agent.cluster.view.matrix.lun_naming import DisplayNames
 from agent.cluster.view.matrix.shared_json import CellEncoder, CellGroups
 from agent.cluster.view.matrix.state_since import StateSince
+from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.trials import trials_json
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
 from agent.cluster.view.single_flight import join_json_array, let_requests_pass
@@ -51,9 +53,10 @@ async def status_body(node: Node) -> bytes:
     encoder = CellEncoder(view, {name: {"age_seconds": _rounded(view.host_age_seconds(name))} for name in view.node_names()})
     # The LUNs are encoded while other tasks run, so all their inputs are read now.
     config, rows = view.config, [(row, view.matrix.state_since(row.kind, row.id)) for row in view.matrix.rows(MULTIPATH_MAP).values()]
+    names = display_names(view)
     await let_requests_pass()
     return await join_json_array(
-        head, (msgspec.json.encode(_build_lun(config, row, since, encoder.nodes(row))) for row, since in rows), tail
+        head, (msgspec.json.encode(_build_lun(config, names, row, since, encoder.nodes(row))) for row, since in rows), tail
     )
 
 
@@ -61,11 +64,11 @@ async def grouped_status_body(node: Node) -> bytes:
     """Return the encoded status with each distinct cell listed once. Its size grows with the LUNs plus the nodes, not their product."""
     view = node.view
     await view.prepare_diagnosis()
-    config, groups = view.config, CellGroups()
+    config, names, groups = view.config, display_names(view), CellGroups()
     luns: list[GroupedLunJson] = []
     for row in view.matrix.rows(MULTIPATH_MAP).values():
         group, target = groups.add(row)
-        luns.append({**_identity(config, row), "state": row.state, "group": group, "target": target or None})
+        luns.append({**_identity(config, names, row), "state": row.state, "group": group, "target": target or None})
     return msgspec.json.encode({**_document(node, luns), "groups": groups.groups, "cells": groups.cells})
 
 
@@ -117,24 +120,24 @@ def lun_json(node: Node, row: Row) -> AffectedLunJson:
         name: {**map_cell_json(cell, view.seq(name, row.kind, row.id)), "age_seconds": _rounded(view.host_age_seconds(name))}
         for name, cell in row.nodes.items()
     }
-    lun = _build_lun(view.config, row, view.matrix.state_since(row.kind, row.id), cells)
+    lun = _build_lun(view.config, display_names(view), row, view.matrix.state_since(row.kind, row.id), cells)
     return {**lun, "affects": impact_json([row], storages_on(view))}
 
 
-def _identity(config: ConfigView, row: Row) -> LunIdentityJson:
-    """Return the names of a LUN and the facts about its disk, each from the first node that reports it."""
+def _identity(config: ConfigView, names: DisplayNames, row: Row) -> LunIdentityJson:
+    """Return the names of a LUN, and each fact about its disk from the first node that reports it."""
     lun = config.monitored.luns.get(row.id)
-    alias, vendor, product, size = lun.alias if lun else None, "", "", None
+    vendor, product, size = "", "", None
     for effective in row.nodes.values():
         if effective.cell is not None:
             inventory = split_cell(effective.cell).inventory
-            alias, vendor, product = alias or inventory.alias, vendor or inventory.vendor, product or inventory.product
+            vendor, product = vendor or inventory.vendor, product or inventory.product
             size = inventory.size_bytes if size is None else size
-            if alias and vendor and product and size:
+            if vendor and product and size:
                 break
     return {
         "wwid": row.id,
-        "alias": (alias or None) if lun else reported_map_name(row),
+        "alias": names.aliases.get(row.id),
         "configured": lun is not None and lun.enabled and lun.configured,
         "vendor": vendor or None,
         "product": product or None,
@@ -142,10 +145,10 @@ def _identity(config: ConfigView, row: Row) -> LunIdentityJson:
     }
 
 
-def _build_lun(config: ConfigView, row: Row, since: StateSince, cells: Any) -> LunJson:
+def _build_lun(config: ConfigView, names: DisplayNames, row: Row, since: StateSince, cells: Any) -> LunJson:
     expected = config.expected.get(row.id)
     return {
-        **_identity(config, row),
+        **_identity(config, names, row),
         "device": device_path(row.id),
         "state": row.state.value,
         **since.json(),

@@ -25,6 +25,7 @@ class LunIdentityJson(TypedDict):
 
     wwid: str
     alias: str | None
+    """The configured alias, or the name of the map if all nodes use it for this LUN and for no other."""
     configured: bool
     vendor: str | None
     product: str | None

@@ -78,7 +78,19 @@ class Situation:
 class Inventory:
     """A node's facts about one LUN. Create it with `shared_inventory`. To save memory, only the facts that tables need stay decoded."""
 
-    __slots__ = ("__weakref__", "accepted_size", "alias", "disk", "encoded", "guests", "product", "size_bytes", "target", "vendor")
+    __slots__ = (
+        "__weakref__",
+        "accepted_size",
+        "alias",
+        "disk",
+        "encoded",
+        "guests",
+        "map_name",
+        "product",
+        "size_bytes",
+        "target",
+        "vendor",
+    )
 
     def __init__(self, encoded: bytes, target: str) -> None:
         self.encoded = encoded
@@ -87,6 +99,8 @@ class Inventory:
         fields = self.fields()
         detail, last = read_detail(fields, MapDetail), _read_last(fields) or MapDetail()
         self.alias, self.size_bytes = detail.alias, detail.size_bytes
+        self.map_name = last.alias or detail.alias
+        """The alias, or the last known one if the state of the map is unknown."""
         self.vendor, self.product = sys.intern(detail.vendor), sys.intern(detail.product)
         self.accepted_size = detail.accepted_size or last.accepted_size or 0
         self.disk: tuple[tuple[str, object], ...] = _shared_tuple((*_disk_claims(detail), *_disk_claims(last)))

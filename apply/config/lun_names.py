@@ -20,6 +20,8 @@ from store.shell import shell_command
 
 DeviceNamesByNode = Mapping[str, Mapping[str, str]]
 """By node: its device names, each with the WWID of its LUN."""
+MapsByName = Callable[[str], Iterable[tuple[str, str]]]
+"""Returns the node and the WWID of each map that has a name, or had it when its node last saw the map."""
 
 _DEVICE_PREFIXES = ("/dev/disk/by-id/dm-name-", "/dev/mapper/", "/dev/", "dm-name-")
 _MAX_TYPO_LENGTH = 2
@@ -42,12 +44,14 @@ class LunNames:
         get_visible: Callable[[], Collection[str]],
         get_host_names: Callable[[], DeviceNamesByNode],
         local_node: str,
+        maps_named: MapsByName = lambda _: (),
     ) -> None:
         """`aliases` maps the effective aliases to WWIDs, `get_visible()` returns the WWIDs that nodes see, and `local_node` is asked."""
         self._stored = {key.removeprefix(WWID_PREFIX): options for key, options in document.items() if key.startswith(WWID_PREFIX)}
         self._aliases = aliases
         self._get_visible, self._get_host_names = get_visible, get_host_names
         self._local_node = local_node
+        self._maps_named = maps_named
 
     @cached_property
     def visible(self) -> Collection[str]:
@@ -162,15 +166,29 @@ class LunNames:
     def _by_host(self, words: Iterable[str], *, writing: bool) -> str | None:
         for word in words:
             local_wwid = self._host_names.get(self._local_node, {}).get(word)
-            if local_wwid is None:
-                continue
-            wwid_by_node = {node: names[word] for node, names in sorted(self._host_names.items()) if word in names}
-            if writing and len({*wwid_by_node.values()}) > 1:
-                details = abbreviate_list([f"{wwid} on {node}" for node, wwid in wwid_by_node.items()], 8)
-                hint = f"Specify the LUN by its WWID. On {self._local_node}, which received the request, the WWID is {local_wwid}"
-                raise UsageError(f"{quote_for_message(word)} is not the same LUN on all nodes: {details}", code="ambiguous-name", hint=hint)
-            return local_wwid
+            if writing:
+                self._require_one_meaning(word, local_wwid)
+            if local_wwid is not None:
+                return local_wwid
         return None
+
+    def _require_one_meaning(self, word: str, local_wwid: str | None) -> None:
+        uses = {(node, names[word]) for node, names in self._host_names.items() if word in names}.union(self._maps_named(word))
+        if len({wwid for _, wwid in uses}) < 2:
+            return
+        hint = "Specify the LUN by its WWID"
+        if local_wwid is not None:
+            hint += f". On {self._local_node}, which received the request, the WWID is {local_wwid}"
+        message = f"{quote_for_message(word)} is not the same LUN on all nodes: {list_candidates(uses)}"
+        raise UsageError(message, code="ambiguous-name", hint=hint)
+
+
+def list_candidates(uses: Iterable[tuple[str, str]]) -> str:
+    """Return a list of the LUNs that a name can mean, given as node and WWID. Each LUN appears once, with its nodes."""
+    nodes_by_wwid: dict[str, list[str]] = {}
+    for node, wwid in sorted(uses):
+        nodes_by_wwid.setdefault(wwid, []).append(node)
+    return abbreviate_list([f"{wwid} on {abbreviate_list(nodes, 3)}" for wwid, nodes in nodes_by_wwid.items()], 8)
 
 
 def closest_name(word: str, names: Iterable[str]) -> str | None:

@@ -4,7 +4,7 @@ Diagnoses, validation results, apply errors and alarms are all findings. They be
 or returned as JSON.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from store.codes.finding_json import FindingJson, ProblemJson
 
 _MAX_NAMED_HOSTS = 3
+_MAX_COMMAND_VARIANTS = 8
+"""For how many further groups of nodes a hint prints their own commands."""
 
 
 class Subject(StrEnum):
@@ -70,7 +72,8 @@ class Finding(NamedTuple):
     def instructions(self) -> str:
         """Return the hint for display, with its nodes. Call this once, on a hint that is still a template.
 
-        If the commands differ between the nodes or the LUNs, they have the arguments of the first, and the hint says to repeat them.
+        The commands are those of the first LUN. A map or a device can have another name on each node, and the same name can mean
+        another LUN there. A node that has other names than the first node therefore gets its own commands.
         """
         if not self.nodes:
             return self.hint
@@ -79,15 +82,29 @@ class Finding(NamedTuple):
         hosts = ", ".join(self.nodes) if len(self.nodes) <= _MAX_NAMED_HOSTS else "each affected node"
         if not used:
             return name_host(self.hint, hosts)
-        steps = without_pointers(self.hint)
-        commands = commands_in(fill_placeholders(steps, self._values(first)))
-        differs = any(commands_in(fill_placeholders(steps, self._values(node))) != commands for node in others)
-        where = first if differs else hosts
-        hint = fill_placeholders(name_host(self.hint, where), self._values(first), where)
+        variants = self._nodes_by_commands()
         repeats = ["the other LUNs"] if used != {NODE} and len(self.ids) > 1 else []
-        if differs:
+        where, own_commands = hosts, []
+        if len(variants) > 1 and self._has_local_names(used):
+            where, own_commands = ", ".join(next(iter(variants.values()))), list(_other_commands(variants))
+        elif len(variants) > 1:
+            where = first
             repeats.append(", ".join(others) if len(others) <= _MAX_NAMED_HOSTS else "the other nodes")
+        hint = ". ".join([fill_placeholders(name_host(self.hint, where), self._values(first), where), *own_commands])
         return f"{hint}. Do the same for {', and for '.join(repeats)}" if repeats else hint
+
+    def _has_local_names(self, used: Set[str]) -> bool:
+        """Return whether the nodes differ in more than their own names."""
+        values = map(self._values, self.nodes)
+        return len({tuple(own.get(placeholder) for placeholder in sorted(used - {NODE})) for own in values}) > 1
+
+    def _nodes_by_commands(self) -> dict[tuple[str, ...], list[str]]:
+        """Return the nodes that have the same commands, beginning with those of the first node."""
+        steps = without_pointers(self.hint)
+        variants: dict[tuple[str, ...], list[str]] = {}
+        for node in self.nodes:
+            variants.setdefault(tuple(commands_in(fill_placeholders(steps, self._values(node)))), []).append(node)
+        return variants
 
     def _values(self, node: str) -> dict[str, str]:
         """Return the values for the placeholders on one node."""
@@ -126,6 +143,16 @@ class Finding(NamedTuple):
         if self.line:
             document["line"], document["column"] = self.line, self.column
         return document
+
+
+def _other_commands(variants: Mapping[tuple[str, ...], Sequence[str]]) -> Iterator[str]:
+    """Yield a sentence for each variant but the first, with the commands in which it differs from the first."""
+    (usual, _), *others = variants.items()
+    for commands, nodes in others[:_MAX_COMMAND_VARIANTS]:
+        own = dict.fromkeys(f"`{command}`" for command in commands if command not in usual)
+        yield f"On {', '.join(nodes)}, use {' and '.join(own)} instead"
+    if len(others) > _MAX_COMMAND_VARIANTS:
+        yield "The names differ on the other nodes too. Look them up with `pathmesh node maps` on each node"
 
 
 def finding(

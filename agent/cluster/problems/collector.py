@@ -28,7 +28,7 @@ from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
 from agent.cluster.problems.starts import ProblemStarts
 from agent.cluster.view.cluster_view import ClusterView
-from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.display_names import command_aliases, display_names
 from agent.cluster.view.queries.forgotten_maintenance import forgotten_maintenance
 from agent.cluster.view.queries.host_facts import ReportedHostFacts
 from agent.cluster.view.queries.trials import overdue_trials
@@ -170,7 +170,7 @@ class Problems:
             node_count=len(view.node_names()),
             storages_on=storages_on(view),
             name_of=display_names(view).short,
-            aliases=view.config.command_aliases,
+            aliases=command_aliases(view),
             label_paths=path_labeller(view),
             direct=found.direct,
             setups=found.setups,

@@ -142,7 +142,7 @@ def plan_paths(view: ClusterView, wwid: str, nodes: Sequence[str] | None) -> Acc
         else:
             left_out[name] = "no-paths"
     if not accepted:
-        raise _nothing_to_accept_error(lun, left_out)
+        raise _nothing_to_accept_error(lun, view.config.command_name(wwid), left_out)
     expected = view.config.expected.get(wwid)
     still_expected = frozenset(
         name for name, paths in accepted.items() if not paths.kept and expected is not None and name in expected.nodes
@@ -202,12 +202,12 @@ def paths_to_accept(node: str, lun: str, cell: CellView) -> NodePaths:
     return NodePaths((*usable, *failing, *unlisted), given_up, failing, detail.paths["expected"] or 0, configured, from_proxmox)
 
 
-def _nothing_to_accept_error(lun: str, left_out: Mapping[str, str]) -> UsageError:
+def _nothing_to_accept_error(lun: str, command_name: str, left_out: Mapping[str, str]) -> UsageError:
     gone = [name for name, code in left_out.items() if code == "no-paths"]
     if not gone:
-        command = shell_command("pathmesh", "lun", "show", lun)
+        command = shell_command("pathmesh", "lun", "show", command_name)
         return UsageError(f"the status of LUN {lun} is unknown on all nodes", code="cell-unknown", hint=f"Run `{command}` for details")
-    hint = f"{lost_lun_hint(lun)}. To stop expecting its paths on a single node, specify that node"
+    hint = f"{lost_lun_hint(command_name)}. To stop expecting its paths on a single node, specify that node"
     return UsageError(f"no node sees a path of LUN {lun}", code="nothing-usable", hint=hint)
 
 

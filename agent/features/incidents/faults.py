@@ -33,7 +33,7 @@ from store.codes.finding import decode_note
 from store.codes.host import DAEMON_CODES
 from store.codes.table import FOLLOWS_LUN, FOLLOWS_PATH_LOSS, HANGS_IO, LACKS_DEVICE, NO_INCIDENT, STOPS_IO, lookup_condition, worst_first
 from store.errors import abbreviate_list
-from store.health.cells import MULTIPATH_APPLY, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, Freshness
 
 MAX_NAMED = 3
@@ -213,7 +213,7 @@ class Observation:
         omits_maps = self._view.node_facts(node).omits_maps
         incident.guests_complete &= is_complete and not omits_maps
         # An incident lists either an NVMe subsystem or its namespaces, and a filter may name the other.
-        has_nvme = bool(self._rows[NVME_SUBSYSTEM]) and not luns <= names.rows.keys()
+        has_nvme = bool(self._rows[NVME_SUBSYSTEM]) and not luns <= self._view.matrix.rows(MULTIPATH_MAP).keys()
         incident.luns_complete &= not omits_maps and not has_nvme
         return disks, is_complete
 

@@ -20,6 +20,7 @@ from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.incidents.change_words import change_in_words
 from agent.features.incidents.model import ANY, Filters, Gap, GapReason, Incident
+from agent.features.incidents.old_names import without_misleading_names
 from agent.features.incidents.recorder import IncidentRecorder
 from agent.features.incidents.report import Lines, Totals, detail_json
 from agent.features.incidents.selection import Figures, Selection
@@ -117,7 +118,7 @@ async def show_incident(recorder: IncidentRecorder, incident_id: str) -> Inciden
     if incident is None:
         hint = "Run `pathmesh incidents` to list the IDs. Each node has its own"
         raise UsageError(f"this node has no incident {quote_for_message(incident_id)}", code="not-found", hint=hint)
-    detail = detail_json(incident, recorder.view.own_name)
+    detail = detail_json(without_misleading_names(incident, display_names(recorder.view)), recorder.view.own_name)
     if changes := [step for step in detail["before"] if step["kind"] == "change"]:
         san, names = await recorder.view.prepare_san(), display_names(recorder.view)
         for step in changes:
@@ -165,10 +166,10 @@ async def scan(
 
 def _selecting(query: Query, view: ClusterView, visit: Callable[[Selection, Figures], None]) -> Callable[[Incident], None]:
     """Return a visitor of incidents that passes on those that harmed the selection within the range."""
-    filters = query.filters(view)
+    filters, names = query.filters(view), display_names(view)
 
     def select(incident: Incident) -> None:
-        selection = Selection(incident, filters)
+        selection = Selection(without_misleading_names(incident, names), filters)
         figures = selection.figures()
         if figures is not None and figures.overlaps(query.since, query.until):
             visit(selection, figures)

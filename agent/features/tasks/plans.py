@@ -4,9 +4,10 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
 from agent.cluster.view.queries.remote_usage import complete_answers
-from agent.features.tasks.report import TaskState, task_report
+from agent.features.tasks.report import TaskState, shown_name, task_report
 from agent.features.tasks.resize_risks import (
     activation_warnings,
     check_no_other_pvresize,
@@ -17,7 +18,6 @@ from agent.features.tasks.resize_risks import (
 )
 from agent.host.tasks.peer_sizes import nodes_without_size
 from agent.responses.tasks import PlanJson
-from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import Answers, LunInspection, StepState
 from apply.tasks.task import Operation, Task
 from apply.tasks.writes.users import disk_users, is_guest_disk
@@ -154,13 +154,12 @@ def has_map(view: ClusterView, node: str, wwid: str) -> bool:
 
 
 def lun_name(view: ClusterView, wwid: str) -> str:
-    """Return the LUN's alias, or else its name in an earlier task or the name of one of its maps. It is empty if there is none."""
-    lun = view.config.monitored.luns.get(wwid)
+    """Return the LUN's alias, or else its name in an earlier task or the name of its maps. It is empty if no name means only this LUN."""
+    lun, current = view.config.monitored.luns.get(wwid), display_names(view)
     if lun is not None and lun.alias:
         return lun.alias
     earlier = [entry.task.name for entry in view.config.tasks.values() if lun is None and entry.task and entry.task.wwid == wwid]
-    cells = (view.cell(node, MULTIPATH_MAP, wwid) for node in (view.own_name, *view.node_names()))
-    names = (*reversed(earlier), *(cell.read(MapDetail).alias for cell in cells if cell is not None))
+    names = (*(name for name in reversed(earlier) if not current.is_misleading(name, wwid)), current.aliases.get(wwid))
     return next((name for name in names if name and name != wwid and name.isprintable() and len(name) <= _MAX_NAME_CHARS), "")
 
 
@@ -183,7 +182,7 @@ def check_no_active_task(view: ClusterView, wwid: str, *, dead: bool = False) ->
         report = task_report(view, entry.id)
         active = [node["node"] for node in report["nodes"] if node["state"] in _ACTIVE_STEPS]
         if active and report["state"] in (TaskState.RUNNING, TaskState.WAITING):
-            subject = f"{entry.task.operation} {entry.task.name or wwid}"
+            subject = f"{entry.task.operation} {shown_name(view, entry.task) or wwid}"
             show, cancel = (shell_command("pathmesh", "task", verb, entry.id) for verb in ("show", "cancel"))
             raise ConflictError(
                 f"task {entry.id} ({subject}) has not finished on {list_nodes(active, len(view.config.members), MAX_NAMED)}",

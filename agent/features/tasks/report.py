@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE, Summary, found_again, repeat_command, summarize
 from agent.host.tasks.history import DONE_BEFORE_RESTORE, reports_lun_added
@@ -67,6 +68,11 @@ def task_reports(view: ClusterView) -> list[TaskJson]:
     return [task_report(view, task_id) for task_id in view.config.tasks]
 
 
+def shown_name(view: ClusterView, task: Task) -> str:
+    """Return the name that a task has recorded for its LUN, or an empty string if that name would now lead to another LUN."""
+    return "" if display_names(view).is_misleading(task.name, task.wwid) else task.name
+
+
 def task_report(view: ClusterView, task_id: str) -> TaskJson:
     """Return the report of the task with this full ID, which must exist."""
     reports = {}
@@ -77,7 +83,9 @@ def task_report(view: ClusterView, task_id: str) -> TaskJson:
     entry = view.config.tasks[task_id]
     found_on = _found_by_later_scans(view, entry)
     merged = _with_remembered_results(reports, view.own_name)
-    return build_report(entry, merged, view.config.model.enabled_wwids, found_on, is_repeat=_was_retired_before(view, entry))
+    report = build_report(entry, merged, view.config.model.enabled_wwids, found_on, is_repeat=_was_retired_before(view, entry))
+    report["name"] = (entry.task and shown_name(view, entry.task)) or None
+    return report
 
 
 def _with_remembered_results(reports: Mapping[str, NodeReport], own_name: str) -> Mapping[str, NodeReport]:

@@ -6,6 +6,7 @@ from dataclasses import replace
 import msgspec
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
 from agent.edits.trial_writes import check_may_retire
 from agent.edits.writer import EditRejected
@@ -49,9 +50,13 @@ def draft_retirement(view: ClusterView, task_id: str, lun: str, *, dead: bool, i
 def _resolve(view: ClusterView, text: str) -> str:
     """Return the WWID of a configured LUN, a leftover map, or a LUN that an earlier retirement knew by this name."""
     wwid, names = resolve_lun(view, text, writing=True), lun_names(view)
-    if wwid in view.config.monitored.luns or names.find(wwid) is not None:
-        return wwid
     retired = sorted({task.wwid for task in _retirements(view) if text in (task.name, task.wwid)})
+    if wwid in view.config.monitored.luns or names.find(wwid) is not None:
+        # A repeated command must not select the next LUN to which multipathd has given the name.
+        if former := [other for other in retired if display_names(view).is_misleading(text, other)]:
+            message = f"{quote_for_message(text)} is the name of {wwid} now, but was that of the retired LUN {former[0]}"
+            raise UsageError(message, code="ambiguous-name", hint="Specify the LUN by its WWID")
+        return wwid
     if len(retired) > 1:
         message = f"{quote_for_message(text)} was the name of more than one retired LUN: {abbreviate_list(retired, MAX_NAMED)}"
         raise UsageError(message, code="ambiguous-name", hint="Specify the LUN by its WWID")

@@ -9,7 +9,7 @@ from weakref import WeakKeyDictionary
 from agent.cluster.diagnosis.grouping import group_findings
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.cluster_view import ClusterView
-from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.display_names import command_aliases, display_names
 from agent.cluster.view.queries.trials import trial_json
 from agent.features.trials.coverage import Coverage
 from agent.features.trials.evidence import UNKNOWN_HEALTH, HealthSnapshot, health_snapshot, observe
@@ -140,4 +140,4 @@ def _watch_of(view: ClusterView, edit: Dot) -> TrialWatch | None:
 
 
 def _problems_json(view: ClusterView, problems: Iterable[Finding]) -> list[FindingJson]:
-    return [problem.json() for problem in group_findings(problems, display_names(view).short, view.config.command_aliases)]
+    return [problem.json() for problem in group_findings(problems, display_names(view).short, command_aliases(view))]

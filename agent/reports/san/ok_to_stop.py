@@ -160,7 +160,7 @@ def _ignored_luns(view: ClusterView, san: San, names: Sequence[str]) -> frozense
         return frozenset()
     known = {lun for node in san.nodes.values() for group in (*node.groups, *node.detaching) for lun in group.luns}
     known |= {storage.name for node in san.nodes for storage in view.direct_disks(node).pathless}
-    ignored = frozenset(name if name in known else resolve_lun(view, name) for name in names)
+    ignored = frozenset(name if name in known else resolve_lun(view, name, writing=True) for name in names)
     if unknown := ignored - known:
         raise UsageError(f"no node has a LUN named {quote_for_message(min(unknown))}", code="not-found", hint="Run `pathmesh status`")
     return ignored

@@ -7,11 +7,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 
 from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import split_cell
 from apply.options.wwid import device_path
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.hints import NODE, placeholders
-from store.codes.maps import LUN_SHRUNK, NON_OPTIMIZED_GROUP, NOT_ASSEMBLED, PATH_LEFT_OUT
+from store.codes.maps import LUN_SHRUNK, MAP_VANISHED, NON_OPTIMIZED_GROUP, NOT_ASSEMBLED, PATH_LEFT_OUT
 from store.codes.table import lookup_condition, needs_action, worst_first
 from store.health.matrix import CellState, EffectiveCell, Expectation
 
@@ -104,15 +105,18 @@ def _needs_arguments(code: Code, hint: str) -> bool:
     return code == LUN_SHRUNK or bool(placeholders(hint) - {NODE, "LUN"})
 
 
-def lun_arguments(wwid: str, alias: str | None) -> dict[str, str]:
-    """Return the values for the placeholders that name a LUN."""
+def lun_arguments(wwid: str, effective: EffectiveCell) -> dict[str, str]:
+    """Return the values for the placeholders that name a LUN on one node."""
+    # The last known name may belong to another LUN by now, for example after a reboot. The WWID never does.
+    has_map = effective.state not in _UNAVAILABLE_STATES and MAP_VANISHED not in effective.reasons
+    alias = split_cell(effective.cell).inventory.alias if has_map and effective.cell is not None else None
     return {"DEVICE": device_path(wwid), "MAP": alias or wwid, "WWID": wwid}
 
 
 def _hint_arguments(wwid: str, effective: EffectiveCell) -> dict[str, str]:
     """Return the values for the placeholders in a LUN's hints on one node."""
     detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
-    values = lun_arguments(wwid, detail.alias)
+    values = lun_arguments(wwid, effective)
     if detail.better_group:
         values["GROUP"] = str(detail.better_group)
     if detail.left_out:

@@ -121,9 +121,9 @@ class MapRowBuilder:
             stencil = _Stencil.of(self._template(wwid, cells, shapes), cells)
             if not names_targets:
                 self._stencils[situations, expectation] = stencil
-        template = stencil.template
-        findings = tuple([self._finding_for(problem, wwid, cells) for problem in template.findings])
-        return Row(MULTIPATH_MAP, wwid, template.state, stencil.fill(cells, inventories), findings, template.rank)
+        template, nodes = stencil.template, stencil.fill(cells, inventories)
+        findings = tuple([_finding_for(problem, wwid, nodes) for problem in template.findings])
+        return Row(MULTIPATH_MAP, wwid, template.state, nodes, findings, template.rank)
 
     def _template(self, wwid: str, cells: _Cells, shapes: tuple[bytes | None, ...]) -> _Template:
         targets = () if self._naming_paths.isdisjoint(shapes) else tuple(cell and cell.inventory.target for cell in cells)
@@ -164,14 +164,13 @@ class MapRowBuilder:
                 verdicts.append((node, position, cell.state, cell.reasons))
         return _Template(sample.row.state, verdicts, [_on_twins(problem, twins) for problem in sample.row.findings], sample.row.rank)
 
-    def _finding_for(self, problem: Finding, wwid: str, cells: _Cells) -> Finding:
-        """Return another LUN's finding with the names of this LUN."""
-        arguments = []
-        for node, placeholder, value in problem.arguments:
-            cell = cells[self._positions[node]]
-            names = lun_arguments(wwid, cell.inventory.alias if cell else None)
-            arguments.append((node, placeholder, names.get(placeholder, value)))
-        return problem._replace(ids=(wwid,), arguments=tuple(arguments))
+
+def _finding_for(problem: Finding, wwid: str, nodes: Mapping[str, EffectiveCell]) -> Finding:
+    """Return another LUN's finding with the names of this LUN."""
+    arguments = []
+    for node, placeholder, value in problem.arguments:
+        arguments.append((node, placeholder, lun_arguments(wwid, nodes[node]).get(placeholder, value)))
+    return problem._replace(ids=(wwid,), arguments=tuple(arguments))
 
 
 def _on_twins(problem: Finding, twins: Mapping[str, str]) -> Finding:

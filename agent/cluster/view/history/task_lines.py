@@ -1,5 +1,6 @@
 """The wording of edits that create, cancel or delete tasks."""
 
+from apply.options.wwid import FRIENDLY_NAME
 from apply.tasks.entry import InvalidTask, parse_task, task_id_of
 from apply.tasks.task import Operation
 from store.document import TASK_PREFIXES, WWID_PREFIX, Changes
@@ -25,5 +26,6 @@ def describe_task_changes(changes: Changes) -> str:
     others = {other: value for other, value in changes.items() if other != key}
     if others and not (task.operation.retires and others == {WWID_PREFIX + task.wwid: None}):
         return ""
-    goal = _GOALS[task.operation].format(lun=task.name or task.wwid)
+    is_generated = FRIENDLY_NAME.fullmatch(task.name) is not None  # such a name may mean another LUN by now
+    goal = _GOALS[task.operation].format(lun=f"{task.name} ({task.wwid})" if is_generated else task.name or task.wwid)
     return f"{'cancelled' if task.cancelled else 'created'} task {task.id} to {goal}"

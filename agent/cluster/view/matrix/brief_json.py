@@ -12,7 +12,7 @@ from typing import Any
 
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.view.config_view import ConfigView
-from agent.cluster.view.matrix.cell_json import last_known_state, reported_map_name
+from agent.cluster.view.matrix.cell_json import last_known_state
 from apply.cells.situations import split_cell
 from store.codes.table import worst_first
 from store.health.cells import MULTIPATH_MAP, CellView
@@ -49,21 +49,20 @@ def configured_fields(config: ConfigView, kind: str, name: str) -> dict[str, Any
         return {}
     lun, expected = config.monitored.luns.get(name), config.expected.get(name)
     return {
-        "alias": (lun.alias or None) if lun is not None else None,
         "configured": lun is not None and lun.enabled and lun.configured,
         "storages": [c.storage for c in expected.consumers] if expected else [],
         "expected_nodes": sorted(expected.nodes) if expected else [],
     }
 
 
-def brief_row(row: Row, config: Mapping[str, Any], since: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the compact form of a row. `config` is the result of `configured_fields`.
+def brief_row(row: Row, config: Mapping[str, Any], since: Mapping[str, Any], alias: str | None = None) -> dict[str, Any]:
+    """Return the compact form of a row. `config` is the result of `configured_fields`, and `alias` is the name of a LUN.
 
     `since` is the result of `StateSince.json`. Its `since_before` means that the state began at some unknown earlier time.
     """
     reported = _reported_fields(row.nodes[name].cell for name in sorted(row.nodes)) if row.kind in KINDS_WITH_PATHS else {}
-    if row.kind == MULTIPATH_MAP and not config.get("configured"):
-        reported["alias"] = reported_map_name(row)
+    if row.kind == MULTIPATH_MAP:
+        reported["alias"] = alias
     return {
         "kind": row.kind,
         "id": row.id,

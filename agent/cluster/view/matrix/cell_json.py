@@ -14,12 +14,11 @@ from agent.cluster.view.time_format import format_timestamp
 from agent.responses.cells import AcceptanceJson, CellJson
 from apply.cells.apply_outcome import APPLIED_CLOCK
 from apply.cells.multipath_map import MapDetail, MapMeasures, ReportedAcceptance, listed_paths
-from apply.cells.situations import split_cell
 from apply.health.classify import PathClass
 from store.codes.table import HANGS_IO
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView, LastKnown, last_known
 from store.health.detail import read_detail
-from store.health.matrix import SEVERITY, CellState, EffectiveCell, Row
+from store.health.matrix import CellState, EffectiveCell, Row
 from store.replica.audit_user import sanitize_user_name
 
 
@@ -30,16 +29,6 @@ def last_known_state(effective: EffectiveCell) -> LastKnown | None:
         return None
     last = last_known(cell) if cell.state == CellState.UNKNOWN else LastKnown(cell.state, cell.reasons)
     return last if last is not None and last.state else None
-
-
-def reported_map_name(row: Row) -> str | None:
-    """Return the name of a LUN's map, or None if it is named by its WWID.
-
-    A name such as `mpatha` can differ between nodes. The name on the node with the worst state is the one that an admin needs.
-    """
-    cells = sorted(row.nodes.values(), key=lambda effective: -SEVERITY[effective.state])
-    aliases = (split_cell(effective.cell).inventory.alias for effective in cells if effective.cell is not None)
-    return next(filter(None, aliases), None)
 
 
 def failed_paths(detail: MapDetail) -> list[str]:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.matrix.lun_naming import DisplayNames, LunNaming
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.reported_storages import ReportedProxmoxStorages
 from apply.cells.apply_outcome import ApplyDetail
@@ -37,6 +38,8 @@ class DirtyRows:
         )
         self._entries: dict[str, Mapping[RowKey, StoredEntry]] = {}
         self._maps: dict[str, NodeMaps] = {}
+        self._naming = LunNaming()
+        self.lun_names = DisplayNames()
         self._applied: dict[str, str | None] = {}
         self._luns: tuple[Mapping[str, tuple[str | None, bool]], Mapping[str, ExpectedNodes]] = ({}, {})
         """All parts of the configuration that any form of a row shows."""
@@ -54,7 +57,9 @@ class DirtyRows:
             self._applied.pop(node, None)
             if (cell := self._cells.cell(node, *_APPLY)) is not None:
                 self._applied[node] = cell.read(ApplyDetail).applied
-        return changed_entry_keys(before, now) + [(MULTIPATH_MAP, wwid) for wwid in maps.changed_since(maps_before)]
+        wwids = maps.changed_since(maps_before)
+        self._naming.update_maps(maps_before.cells, maps.cells, wwids)
+        return changed_entry_keys(before, now) + [(MULTIPATH_MAP, wwid) for wwid in wwids]
 
     def update_luns(self, config: ConfigView) -> list[RowKey]:
         """Return the keys of the LUNs whose configuration changed."""
@@ -62,6 +67,7 @@ class DirtyRows:
         previous_luns, previous_expected = self._luns
         self._luns = (self._displayed_cache(config.monitored.luns), expected)
         changed = [(MULTIPATH_MAP, wwid) for wwid in changed_keys(previous_luns, self._luns[0]) | changed_keys(previous_expected, expected)]
+        self._naming.update_aliases(config.monitored.luns, (wwid for _, wwid in changed))
         for _, wwid in changed:
             if (lun := config.monitored.luns.get(wwid)) is not None and lun.enabled:
                 expected_nodes = expected[wwid]
@@ -69,6 +75,13 @@ class DirtyRows:
             else:
                 maps.pop(wwid, None)
         return changed
+
+    def update_names(self) -> list[RowKey]:
+        """Return the keys of the LUNs whose name has changed. The map of another LUN can cause that."""
+        before, self.lun_names = self.lun_names, self._naming.names()
+        if before is self.lun_names:
+            return []
+        return [(MULTIPATH_MAP, wwid) for wwid in changed_keys(before.aliases, self.lun_names.aliases)]
 
     def update_other_kinds(self, config: ConfigView) -> list[RowKey]:
         """Return the keys of the apply and storage rows whose expected nodes changed."""

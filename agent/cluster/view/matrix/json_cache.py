@@ -49,7 +49,8 @@ class RowJsonCache:
         """Return the brief JSON of the given rows. See `agent.cluster.view.matrix.brief_json`."""
 
         def brief(row: Row) -> dict[str, Any]:
-            return brief_row(row, configured_fields(self._config(), row.kind, row.id), self._matrix.state_since(row.kind, row.id).json())
+            since, alias = self._matrix.state_since(row.kind, row.id).json(), self._matrix.lun_names().aliases.get(row.id)
+            return brief_row(row, configured_fields(self._config(), row.kind, row.id), since, alias)
 
         return self._encode(keys, self._brief, brief)
 

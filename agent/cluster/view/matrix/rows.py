@@ -17,6 +17,7 @@ from agent.cluster.diagnosis.rows.map_classes import MapRowBuilder
 from agent.cluster.view.clock_steps import ClockSteps
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.matrix.change_tracking import DirtyRows, RowChanges, RowKey, RowVersions
+from agent.cluster.view.matrix.lun_naming import DisplayNames
 from agent.cluster.view.matrix.state_since import RowStateTimes, StateSince
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.reported_storages import ReportedProxmoxStorages
@@ -112,6 +113,11 @@ class Matrix:
         self._refresh()
         return self._rows
 
+    def lun_names(self) -> DisplayNames:
+        """Return the names of the LUNs. This rebuilds no row."""
+        self._mark_dirty()
+        return self._tracker.lun_names
+
     def rows_including(self, node: str) -> Mapping[str, Mapping[str, Row]]:
         """Return all rows by kind, diagnosed as if `node` were not in maintenance. This shows an admin what is left to repair."""
         self._mark_dirty()
@@ -192,10 +198,10 @@ class Matrix:
             touched.update(tracker.update_cells(node))
             self._newest_cache.pop(node, None)
         self._changed_nodes.clear()
-        if config is not self._marked_config:
-            luns = tracker.update_luns(config)
-            self._versions.mark_changed((key for key in luns if key[1] in self._rows[MULTIPATH_MAP]), self._version)
-            touched.update(luns)
+        luns = tracker.update_luns(config) if config is not self._marked_config else []
+        luns += tracker.update_names()
+        self._versions.mark_changed((key for key in luns if key[1] in self._rows[MULTIPATH_MAP]), self._version)
+        touched.update(luns)
         for key in touched:  # the encodings contain more than the row, so they can change even if the row does not
             self._notify_stale(key)
         if config is not self._marked_config or any(kind == STORAGE for kind, _ in touched):

@@ -1,14 +1,16 @@
 """Construction of the LUN name resolver (`apply.config.lun_names`) from the cluster view."""
 
 from collections.abc import Collection
+from functools import partial
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.multipath_map import MapMeasures
 from apply.cells.situations import MapCell
-from apply.config.lun_names import DeviceNamesByNode, LunNames
+from apply.config.lun_names import DeviceNamesByNode, LunNames, list_candidates
 from store.document import Document
-from store.errors import UsageError, abbreviate_list, quote_for_message
+from store.errors import UsageError, quote_for_message
 from store.health.cells import MULTIPATH_MAP
 from store.health.detail import read_detail
 
@@ -20,28 +22,44 @@ def lun_names(view: ClusterView, document: Document | None = None) -> LunNames:
     config = view.config
     aliases = {lun.alias: wwid for wwid, lun in config.monitored.luns.items() if lun.alias} if document is None else {}
     document = config.document if document is None else document
-    return LunNames(document, aliases, lambda: visible_wwids(view), lambda: _device_names_by_node(view), view.own_name)
+    return LunNames(
+        document, aliases, lambda: visible_wwids(view), lambda: _device_names_by_node(view), view.own_name, partial(_maps_named, view)
+    )
 
 
 def resolve_lun(view: ClusterView, text: str, nodes: Collection[str] | None = None, *, writing: bool = False) -> str:
     """Return the WWID that `text` denotes, as `LunNames.resolve_existing` does, but also by the name of a map on another node.
 
     If `nodes` are given, the names of their maps take precedence over this node's device names. Raises UsageError `ambiguous-name`
-    if the name belongs to several LUNs.
+    if the name belongs to several LUNs. With `writing`, that includes a configured alias that a node uses for another LUN.
     """
     names, rows = lun_names(view), view.matrix.rows(MULTIPATH_MAP)
     is_configured = any(text == lun.alias for lun in view.config.model.luns.values())
-    if text in rows or is_configured or (not nodes and names.find(text, writing=writing) is not None):
-        return names.resolve_existing(text, writing=writing)
     name = text.removeprefix("/dev/mapper/")
-    matches = [
-        (wwid, node) for node in nodes or view.node_names() for wwid, cell in view.maps(node).cells.items() if cell.inventory.alias == name
-    ]
-    if len({wwid for wwid, _ in matches}) > 1:
-        details = abbreviate_list([f"{wwid} on {node}" for wwid, node in matches], 8)
-        message = f"{quote_for_message(name)} is the name of more than one LUN: {details}"
-        raise UsageError(message, code="ambiguous-name", hint="Specify the LUN by its WWID")
-    return matches[0][0] if matches else names.resolve_existing(text, writing=writing)
+    matches = [(node, wwid) for node, wwid in _maps_named(view, name) if not nodes or node in nodes]
+    if text in rows or is_configured or (not nodes and names.find(text, writing=writing) is not None):
+        wwid = names.resolve_existing(text, writing=writing)
+        if writing and text not in rows and (others := [match for match in matches if match[1] != wwid]):
+            raise _ambiguous(f"{quote_for_message(name)} is the alias of {wwid}, but also the name of {list_candidates(others)}")
+        return wwid
+    if len({wwid for _, wwid in matches}) > 1:
+        raise _ambiguous(f"{quote_for_message(name)} is the name of more than one LUN: {list_candidates(matches)}")
+    return matches[0][1] if matches else names.resolve_existing(text, writing=writing)
+
+
+def _ambiguous(message: str) -> UsageError:
+    return UsageError(message, code="ambiguous-name", hint="Specify the LUN by its WWID")
+
+
+def _maps_named(view: ClusterView, name: str) -> list[tuple[str, str]]:
+    """Return the node and the WWID of each map that has this name, or had it when its node last saw the map."""
+    maps = []
+    for wwid in display_names(view).meanings.get(name, ()):
+        for node in view.node_names():
+            cell = view.maps(node).cells.get(wwid)
+            if cell is not None and cell.inventory.map_name == name:
+                maps.append((node, wwid))
+    return maps
 
 
 def visible_wwids(view: ReportedCells) -> frozenset[str]:

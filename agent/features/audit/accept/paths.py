@@ -86,7 +86,7 @@ def _change(view: ClusterView, evidence: Evidence, node: str, name: str, paths: 
         message = f"{place} also has no path to a configured portal, and that path would no longer be expected"
         raise refusal(message, "Restore that path first, or accept both problems in one command")
     if detail.acked is not None and detail.acked.expires and not expires:
-        command = shell_command("pathmesh", "lun", "accept", view.config.command_name(name), "--node", node)
+        command = shell_command("pathmesh", "lun", "accept", evidence.aliases.get(name, name), "--node", node)
         message = f"a temporary acceptance is in effect for {place}, and it would become permanent"
         raise refusal(message, f"Add --expires. To accept all current paths permanently, run `{command}`")
     codes = {code for code in (*cell.reasons, *detail.flags, *wanted.codes) if code in ENDED_BY_ACCEPTING}

@@ -43,8 +43,29 @@ def test_a_command_uses_the_name_that_the_map_has_on_its_node(diagnose_row):
     )
     [both] = group_findings(row.findings, str)
     task = f"Run `pathmesh lun resize {both.ids[0]}`. By hand: "
-    assert both.instructions() == task + "run `multipathd resize map mpath-n1` on n1. Do the same for n2"
+    assert both.instructions() == task + "run `multipathd resize map mpath-n1` on n1. On n2, use `multipathd resize map mpath-n2` instead"
     assert both._replace(nodes=("n2",)).instructions() == task + "run `multipathd resize map mpath-n2` on n2"
+
+
+def test_no_node_is_told_to_repeat_a_command_with_the_names_of_another(diagnose_row):
+    cells = {f"n{number:02}": lun_cell("degraded", "map-not-resized", alias=f"map{number // 2}") for number in range(20)}
+    [all_nodes] = group_findings(diagnose_row(cells, expected=tuple(cells)).findings, str)
+    hint = all_nodes.instructions()
+    assert "`multipathd resize map map0` on n00, n01. On n02, n03, use `multipathd resize map map1` instead" in hint
+    assert "map8" in hint and "map9" not in hint and "`pathmesh node maps`" in hint and "the same" not in hint
+
+
+def test_each_node_gets_its_own_path_device(diagnose_row):
+    cells = {node: lun_cell("degraded", "path-left-out", left_out=[device]) for node, device in (("n1", "sdc"), ("n2", "sdf"))}
+    [both] = group_findings(diagnose_row(cells, expected=("n1", "n2")).findings, str)
+    on_n1, on_n2 = both.instructions().split(". On n2, use ")
+    assert "add path sdc` on n1" in on_n1 and "/dev/sdf " in on_n2 and "add path sdf`" in on_n2 and "sdc" not in on_n2
+
+
+def test_a_command_does_not_use_the_last_known_name_of_a_map(diagnose_row):
+    row = diagnose_row({"n1": lun_cell("unknown", "daemon-down", alias="mpatha", flags=["lun-shrunk"])})
+    [shrunk] = [each for each in group_findings(row.findings, str) if each.code == "lun-shrunk"]
+    assert f"`multipathd resize map {row.id}`" in shrunk.instructions()
 
 
 def test_a_command_that_is_the_same_on_all_nodes_names_them_once(diagnose_row):

@@ -1,11 +1,12 @@
 """Unconfigured maps across the cluster: their names, accepting their paths, and the LUNs that storages need."""
 
+import json
 from typing import Any
 
 import pytest
 
-from agent.cluster.view.queries.display_names import display_names
-from agent.cluster.view.queries.lun_names import resolve_lun
+from agent.cluster.view.queries.display_names import command_aliases, display_names
+from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
 from agent.edits.accept.paths import accept_paths
 from agent.host.health.needed_luns import needed_luns
 from apply.config.expected_nodes import Consumer, ProxmoxNodes
@@ -30,19 +31,70 @@ def test_a_storage_needs_its_luns_only_on_its_nodes() -> None:
 
 
 @pytest.mark.anyio
-async def test_a_map_is_named_and_accepted_by_its_name_on_the_affected_node(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_map_is_accepted_by_its_name_on_the_affected_node(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await wait_until_fresh(cluster, eventually)
     cluster["n1"].runner.observe([named(A, "mpatha"), named(B, "mpathb")])
     cluster["n2"].runner.observe([named(A, "mpathb", "failed", "map-vanished")])
     view = cluster["n1"].view
     await eventually("n2 has reported", lambda: A in view.cells_of("n2", MULTIPATH_MAP))
-    assert display_names(view).full(A) == f"mpathb ({A})"
+    assert display_names(view).full(A) == A
     assert (resolve_lun(view, "/dev/mapper/mpatha"), resolve_lun(view, "mpathb", ["n2"], writing=True)) == (A, A)
-    with pytest.raises(UsageError, match="more than one LUN"):
+    with pytest.raises(UsageError, match=f"{B} on n1 and {A} on n2|{B} on n1, {A} on n2"):
         resolve_lun(view, "mpathb", writing=True)
     result = await accept_paths(view, cluster["n1"].writer, A, None, by="n1", reason="", expires_seconds=None, dry_run=False)
     assert list(result.paths) == ["n2"] and list(view.config.acks) == [f"ack/n2/{A}"]
+
+
+async def reporting(memory_cluster: Any, eventually: Any, **cells: list[Cell]) -> Any:
+    """Return the first node of a cluster whose nodes have reported these cells."""
+    cluster = memory_cluster(*cells)
+    await wait_until_fresh(cluster, eventually)
+    for name, reported in cells.items():
+        cluster[name].runner.observe(reported)
+    view = cluster["n1"].view
+    await eventually("all have reported", lambda: all(len(view.maps(name).cells) == len(cells[name]) for name in cells))
+    return cluster["n1"]
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(
+    "other",
+    [
+        named(B, "mpatha"),
+        named(B, "mpatha", "failed", "map-vanished"),
+        Cell(MULTIPATH_MAP, B, "unknown", ("daemon-down",), {"last": {"state": "healthy", "alias": "mpatha"}}),
+    ],
+)
+async def test_a_write_refuses_a_name_that_has_another_meaning_elsewhere(memory_cluster: Any, eventually: Any, other: Cell) -> None:
+    view = (await reporting(memory_cluster, eventually, n1=[named(A, "mpatha")], n2=[other])).view
+    for local_names in ({"mpatha": A}, {}):
+        view.device_names = local_names.copy
+        for resolve in (lun_names(view).resolve_new, lambda text: resolve_lun(view, text, writing=True)):
+            with pytest.raises(UsageError, match=f"{A} on n1.*{B} on n2") as refusal:
+                resolve("/dev/mapper/mpatha")
+            assert refusal.value.code == "ambiguous-name"
+
+
+@pytest.mark.anyio
+async def test_an_alias_that_a_node_uses_for_another_lun_selects_no_lun_for_a_task(memory_cluster: Any, eventually: Any) -> None:
+    node = await reporting(memory_cluster, eventually, n1=[named(A, "mail")], n2=[named(B, "mail")])
+    await node.writer.record({f"wwid/{A}": {"alias": "mail"}}, reason="")
+    assert (resolve_lun(node.view, "mail"), lun_names(node.view).find("mail", writing=True)) == (A, A)
+    assert command_aliases(node.view) == {}
+    with pytest.raises(UsageError, match=f"alias of {A}, but also the name of {B} on n2"):
+        resolve_lun(node.view, "mail", writing=True)
+
+
+@pytest.mark.anyio
+async def test_the_page_gets_a_row_again_when_another_lun_takes_its_name(memory_cluster: Any, eventually: Any) -> None:
+    node = await reporting(memory_cluster, eventually, n1=[], n2=[named(A, "mpatha")])
+    key, view = (MULTIPATH_MAP, A), node.view
+    assert json.loads(view.json_cache.brief_rows([key])[0])["alias"] == "mpatha"
+    version = view.matrix.version
+    node.runner.observe([named(B, "mpatha")])
+    await eventually("the row has changed", lambda: key in view.matrix.changes_since(version).changed)
+    assert json.loads(view.json_cache.brief_rows([key])[0])["alias"] is None
 
 
 @pytest.mark.anyio

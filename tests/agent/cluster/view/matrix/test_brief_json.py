@@ -42,14 +42,14 @@ def test_flags_are_included_worst_first_if_a_cell_has_any() -> None:
 
 def test_a_row_describes_its_lun() -> None:
     row = Row(MULTIPATH_MAP, "w", RollUp.DEGRADED, {"n2": shown(), "n1": EffectiveCell(CellState.PENDING, (), None)})
-    brief = brief_row(row, NOTHING | {"storages": ["san"]}, StateSince(0.0).json())
+    brief = brief_row(row, NOTHING | {"storages": ["san"]}, StateSince(0.0).json(), "mine")
     assert brief == {
         "kind": MULTIPATH_MAP,
         "id": "w",
         "state": "degraded",
         "since": "1970-01-01T00:00:00Z",
         "since_before": False,
-        "alias": "told",
+        "alias": "mine",
         "vendor": "PURE",
         "product": "FlashArray",
         "size_bytes": 2**30,
@@ -58,9 +58,6 @@ def test_a_row_describes_its_lun() -> None:
         "expected_nodes": [],
         "cells": {"n2": ["degraded", 1, 2, ["path-failed"]], "n1": ["pending", None, None]},
     }
-    assert brief_row(row, NOTHING | {"alias": "mine"}, StateSince(0.0).json())["alias"] == "mine", (
-        "the configured alias takes precedence over the reported one"
-    )
 
 
 def test_other_kinds_have_no_paths() -> None:
