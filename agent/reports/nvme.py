@@ -6,6 +6,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.matrix.cell_json import cell_json, map_cell_json
 from agent.responses.status import NamespaceJson, SubsystemCellJson, SubsystemJson
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
+from apply.host.kernel.nvme_records import controller_works
 from store.health.cells import NVME_SUBSYSTEM
 from store.health.matrix import CellState, EffectiveCell, Expectation, Row, read_state, roll_up
 
@@ -76,7 +77,7 @@ def _namespaces(row: Row, details: Mapping[str, SubsystemDetail], excluded: Coll
         )
         entry["size_bytes"] = entry["size_bytes"] or namespace.size_bytes
         # The ANA state of a controller that is not live is outdated, so the controller's own state is shown instead.
-        down = {path.id: path.state for path in details[node].path_list if path.state != "live"}
+        down = {path.id: path.state for path in details[node].path_list if not controller_works(path.state)}
         paths = {controller: down.get(controller, state) for controller, state in namespace.paths.items()}
         state = CellState.UNKNOWN if row.nodes[node].state is CellState.UNKNOWN else read_state(namespace.state)
         if row.nodes[node].state is CellState.PENDING and state is not CellState.HEALTHY:

@@ -9,6 +9,7 @@ import re
 from pathlib import Path
 
 from apply.files.host_paths import read_or_empty
+from apply.host.kernel import disks, system
 
 _ASSIGNMENT = re.compile(r"""^[ \t]*(hostonly|(?:force_add_|add_|omit_)?dracutmodules)(\+?)=("[^"]*"|'[^']*'|\S*)""", re.MULTILINE)
 _BOOT_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/etc", "/usr"})
@@ -55,11 +56,10 @@ def _read_settings(root: Path) -> dict[str, list[str]]:
 
 def boots_from_map(root: Path) -> bool:
     """Return whether a file system that the host boots with lies on a multipath map."""
-    mounts = (line.split() for line in read_or_empty(root / "proc/self/mounts").splitlines())
-    sources = {fields[0] for fields in mounts if len(fields) > 1 and fields[1] in _BOOT_MOUNTS and fields[0].startswith("/dev/")}
+    sources = {source for source, where in system.mount_sources(root) if where in _BOOT_MOUNTS and source.startswith("/dev/")}
     devices = {Path(os.path.realpath(root / source.lstrip("/"))).name for source in sources}
     for _ in range(_MAX_STACK_DEPTH):
-        if any(read_or_empty(root / "sys/block" / name / "dm/uuid").startswith("mpath-") for name in devices):
+        if any(disks.dm_uuid(root / "sys", name).startswith(disks.MAP_PREFIX) for name in devices):
             return True
-        devices = {below.name for name in devices for below in (root / "sys/block" / name / "slaves").glob("*")}
+        devices = {below for name in devices for below in disks.below(root / "sys", name)}
     return False

@@ -10,6 +10,7 @@ from msgspec import UNSET
 
 from apply.cells.node_facts import OMITTED_MAPS_NOTE, DaemonMeasures, NodeFacts, VisibleLun
 from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.system import lacks_module
 from apply.multipathd.client import DaemonTimeout, MalformedReply, MultipathdError, NotInstalled
 from apply.multipathd.releases import VERSION_COMMAND, parse_version
 from store.codes.entry import Code
@@ -86,7 +87,7 @@ def host_notes(root: Path = Path("/")) -> tuple[str, ...]:
     words = read_or_empty(root / "proc" / "cmdline").split()
     if "nompath" in words or "multipath=off" in words:
         notes.append(DISABLED_CMDLINE)
-    if (root / "sys" / "module").is_dir() and not (root / "sys" / "module" / "dm_multipath").is_dir():
+    if lacks_module(root, "dm_multipath"):
         notes.append(MODULE_MISSING)
     return tuple(notes)
 

@@ -21,9 +21,10 @@ from apply.config.checks.lint import keep_name_hint
 from apply.config.host_facts import ReportedLun
 from apply.files import allow_list_file
 from apply.files.friendly_names import aliases_in, names_in_drop_in
-from apply.files.host_paths import HostPaths, read_or_empty
+from apply.files.host_paths import HostPaths
 from apply.files.render import OVERRIDES_DROP_IN, RenderedFile
 from apply.health.identify_paths import identify_path
+from apply.host.kernel.disks import dm_uuid
 from apply.host.path_facts import NoFacts
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map
 from apply.reconcile.attempt import Attempt
@@ -203,7 +204,7 @@ def _other_device(node: Path, wwid: str, sysfs: Path) -> str:
     """Describe `/dev/mapper/<name>` if it exists and is not this LUN's map. Otherwise return an empty string."""
     if not (node.is_symlink() or node.exists()):
         return ""
-    uuid = read_or_empty(sysfs / "block" / node.resolve().name / "dm" / "uuid", "replace").strip()
+    uuid = dm_uuid(sysfs, node.resolve().name)
     return "" if uuid == f"mpath-{wwid}" else f"{node}{f' ({uuid})' if uuid else ''}"
 
 

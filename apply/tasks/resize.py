@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from apply.cells.tasks import StepState, TaskProgress
 from apply.multipathd.client import CommandFailed
+from apply.reconcile.maps.sizes import rescan_command
 from apply.tasks.activation import activation_notes, read_active_volumes
 from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.lun_sizes import CannotContinue, LunSizes, device_list, read_sizes
@@ -126,8 +127,7 @@ def _manual_commands(sizes: LunSizes) -> list[str]:
     """Return the commands that remain to be run. A device that is outside a map of the right size may be so on purpose."""
     if not sizes.stale and not sizes.must_grow:
         return []
-    files = [f"/sys/block/{device.name}/device/rescan" for device in sizes.stale]
-    commands = [f"echo 1 | {shell_command('tee', *files)}"] if files else []
+    commands = [rescan_command(device.name for device in sizes.stale)] if sizes.stale else []
     commands += [shell_command("multipathd", "resize", "map", sizes.map_name)] if sizes.must_grow else []
     return commands + [_add_path_command(device.name) for device in sizes.left_out if sizes.map_name and not device.holders]
 

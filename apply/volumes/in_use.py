@@ -10,6 +10,7 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Protocol
 
+from apply.host.kernel import disks
 from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.volumes.boot.entries import BootEntry, present_device, read_entries
 from apply.volumes.inventory.model import BlockDevice, Use
@@ -53,11 +54,10 @@ class HostUsageCheck:
 
         If there is none, return an empty string if the map does not exist, and None if it does and its open count must be checked.
         """
-        block = self._root / "sys" / "block"
         try:
-            next(block.iterdir(), None)
+            disks.inodes(self._root / "sys")
         except OSError as error:
-            return f"cannot determine whether it has a map: {block}: {error.strerror}"
+            return f"cannot determine whether it has a map: {error.filename}: {error.strerror}"
         inventory = Inventory(self._root)
         device = next((device for device in inventory.maps_of(wwid) if device.is_map), None)
         if device is not None and (use := first_use(inventory.holders(device), inventory.uses(device, ()))):

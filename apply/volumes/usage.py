@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from types import MappingProxyType
 
-from apply.host.kernel.files import read_or_empty
+from apply.host.kernel import disks
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, UseKind, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory
@@ -119,19 +119,16 @@ def with_groups(
 
 def classify_device(number: str, root: Path = Path("/")) -> tuple[str, str]:
     """Return a block device's kind and its LUN's WWID, if any. The kind is `map`, `partition` (of a map), `path` or `other`."""
-    link = root / "sys" / "dev" / "block" / number
-    if not re.fullmatch(r"[0-9]+:[0-9]+", number) or not link.exists():
+    device = disks.with_number(root / "sys", number)
+    if device is None:
         return "other", ""
-    device = link.resolve()
-    uuid = read_or_empty(device / "dm" / "uuid")
-    if match := MAP_UUID.fullmatch(uuid):
-        return "partition" if uuid.startswith("part") else "map", match[1]
-    if (device / "dm").exists():
+    if device.dm_uuid is not None:
+        if match := MAP_UUID.fullmatch(device.dm_uuid):
+            return "partition" if device.dm_uuid.startswith("part") else "map", match[1]
         return "other", ""
-    disk = device.parent if (device / "partition").exists() else device
     inventory = Inventory(root)
-    holders = inventory.holders(inventory.device(disk.name))
-    wwid = next((holder.wwid for holder in holders if holder.wwid), _wwid_of_disk(disk))
+    holders = inventory.holders(inventory.device(device.name))
+    wwid = next((holder.wwid for holder in holders if holder.wwid), device.wwid)
     return ("path", wwid) if wwid else ("other", "")
 
 
@@ -146,19 +143,11 @@ def _disks_below(device: BlockDevice, inventory: Inventory, kinds: dict[str, tup
     `kinds` collects the results of `classify_device` in one scan, because many volumes share a disk.
     """
     root = inventory.root
-    disks = [name for name in inventory.below(device.kernel) if not name.startswith("dm-")]
-    for name in disks:
-        if name not in kinds and (number := read_or_empty(root / device.directory / "slaves" / name / "dev")):
+    names = [name for name in inventory.below(device.kernel) if not name.startswith("dm-")]
+    for name in names:
+        if name not in kinds and (number := disks.number_below(root / "sys", device.kernel, name)):
             kinds[name] = classify_device(number, root)
-    return [(name, kinds[name][1]) for name in disks if name in kinds and kinds[name][0] == "path"]
-
-
-def _wwid_of_disk(disk: Path) -> str:
-    """Return a disk's WWID. For SCSI this is udev's ID_SERIAL form, with 3 for `naa.` and 2 for `eui.`. An NVMe WWID is unchanged."""
-    kind, dot, rest = read_or_empty(disk / "device" / "wwid").partition(".")
-    if prefix := {"naa": "3", "eui": "2"}.get(kind if dot else ""):
-        return prefix + rest
-    return read_or_empty(disk / "wwid") if disk.name.startswith("nvme") else ""
+    return [(name, kinds[name][1]) for name in names if name in kinds and kinds[name][0] == "path"]
 
 
 def parse_open_counts(text: str) -> dict[str, int]:

@@ -4,9 +4,12 @@ An attribute that cannot be read yields an empty value or None.
 """
 
 import os
+import re
 from pathlib import Path
+from typing import NamedTuple
 
 from apply.host import vpd_page83
+from apply.host.kernel import pci
 from apply.host.kernel.files import list_names, read_attribute, read_bytes_or_empty, read_number
 
 SECTOR_BYTES = 512
@@ -15,6 +18,15 @@ MAP_PREFIX = "mpath-"
 _VPD_HEADER_BYTES = 4
 _TPGS_BYTE, _TPGS_MASK = 5, 0x30
 """The field of the standard INQUIRY data that is zero without ALUA (SPC-4, section 6.6.2)."""
+
+
+class NumberedDevice(NamedTuple):
+    """The device that has a number. For a partition of a disk, `name` and `wwid` are those of the disk."""
+
+    name: str
+    wwid: str
+    dm_uuid: str | None
+    """None unless it is a device-mapper device."""
 
 
 def inodes(sysfs: Path) -> dict[str, int]:
@@ -32,8 +44,34 @@ def inode(sysfs: Path, dev: str) -> int | None:
 
 
 def number(sysfs: Path, dev: str) -> str:
-    """Return the device number, `major:minor`."""
-    return read_attribute(f"{sysfs}/block/{dev}/dev")
+    """Return the device number, `major:minor`, of a disk or a partition."""
+    return read_attribute(f"{sysfs}/block/{dev}/dev") or read_attribute(f"{sysfs}/class/block/{dev}/dev")
+
+
+def numbers(sysfs: Path) -> dict[str, str]:
+    """Return the number of each device by name, sorted, with each disk before its partitions."""
+    partitions = (marker.parent for marker in sysfs.glob("block/*/*/partition"))
+    return {directory.name: read_attribute(directory / "dev") for directory in sorted((*sysfs.glob("block/*"), *partitions))}
+
+
+def with_number(sysfs: Path, number: str) -> NumberedDevice | None:
+    """Return the device that has the number `major:minor`, or None."""
+    link = sysfs / "dev/block" / number
+    if not re.fullmatch(r"[0-9]+:[0-9]+", number) or not link.exists():
+        return None
+    device = link.resolve()
+    name = device.parent.name if (device / "partition").exists() else device.name
+    return NumberedDevice(name, wwid(sysfs, name), read_attribute(device / "dm/uuid") if (device / "dm").exists() else None)
+
+
+def below(sysfs: Path, dev: str) -> list[str]:
+    """Return the names of the devices on which a device is stacked directly."""
+    return list_names(f"{sysfs}/block/{dev}/slaves")
+
+
+def number_below(sysfs: Path, dev: str, lower: str) -> str:
+    """Return the number of one of the devices `below` a device."""
+    return read_attribute(f"{sysfs}/block/{dev}/slaves/{lower}/dev")
 
 
 def size_bytes(sysfs: Path, dev: str) -> int | None:
@@ -128,6 +166,16 @@ def is_path_of_map(sysfs: Path, dev: str) -> bool:
     return any(read_attribute(f"{directory}/{name}/dm/uuid").startswith(MAP_PREFIX) for name in list_names(directory))
 
 
+def pci_function(sysfs: Path, dev: str) -> str:
+    """Return the address of the PCI function through which a disk is attached."""
+    return pci.function_of(sysfs, f"block/{dev}/device")
+
+
 def dm_uuid(sysfs: Path, dev: str) -> str:
     """Return the UUID of a device-mapper device."""
     return read_attribute(f"{sysfs}/block/{dev}/dm/uuid")
+
+
+def dm_name(sysfs: Path, dev: str) -> str:
+    """Return the name of a device-mapper device."""
+    return read_attribute(f"{sysfs}/block/{dev}/dm/name")

@@ -80,6 +80,11 @@ def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], no
     return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
 
 
+def rescan_command(devices: Iterable[str]) -> str:
+    """Return the command that makes the kernel read the sizes of these SCSI devices again."""
+    return "echo 1 | " + shell_command("tee", *(f"/sys/block/{device}/device/rescan" for device in devices))
+
+
 def _rescan(devices: Iterable[str], node: str) -> str:
-    files = [f"/sys/block/{device}/device/rescan" for device in sorted(devices) if device.startswith("sd")]
-    return f"rescan the paths on {node}" + (f" with `echo 1 | {shell_command('tee', *files)}`" if files else "")
+    disks = [device for device in sorted(devices) if device.startswith("sd")]
+    return f"rescan the paths on {node}" + (f" with `{rescan_command(disks)}`" if disks else "")

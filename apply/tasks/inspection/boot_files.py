@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.host.kernel import disks
 from apply.host.kernel.files import kernel_name, read_or_empty
 from apply.host.udev_database import udev_properties
 from apply.tasks.inspection.stack import LunStack, label
@@ -86,7 +87,7 @@ def references_to(references: Collection[Reference], names: LunNames, stack: Lun
         present = kernel_name(device, stack.root)
         if present in own or refers_to_lun(device, names.wwid, ""):
             return True
-        if present and (number := _device_number(present, stack.root)):
+        if present and (number := disks.number(stack.root / "sys", present)):
             # A guest's disk can contain the labels and volume names that the host's own disk has, so only a fellow member counts.
             return udev_properties(number, stack.root).get("ID_FS_UUID") in names.spanning
         if "-iscsi-" in device and any(kernel_name(link, stack.root) in own for link in _through_other_portals(device, stack.root)):
@@ -124,7 +125,3 @@ def iscsi_links(address: str, root: Path) -> Iterator[str]:
 def _through_other_portals(device: str, root: Path) -> Iterator[str]:
     """Yield the links to the same iSCSI target and LUN number. The entry's own portal may have no session now."""
     return iscsi_links(re.sub(r"-part[0-9]+$", "", device.partition("-iscsi-")[2]), root)
-
-
-def _device_number(name: str, root: Path) -> str:
-    return read_or_empty(root / "sys/block" / name / "dev") or read_or_empty(root / "sys/class/block" / name / "dev")

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.host.kernel.files import read_or_empty
+from apply.host.kernel import disks
 from apply.host.run_command import ProgramRunner
 from apply.host.udev_database import udev_properties
 from apply.tasks.inspection.boot_files import links_for
@@ -96,7 +96,7 @@ async def _content_links(
 def _disk_names(members: Sequence[LvmDevice], root: Path) -> list[str]:
     """Return the names of physical volumes. LVM was not allowed to read them, so udev's database provides the names."""
     names: dict[str, str] = {}
-    for directory in sorted((*root.glob("sys/block/*"), *(marker.parent for marker in root.glob("sys/block/*/*/partition")))):
-        uuid = udev_properties(read_or_empty(directory / "dev"), root).get("ID_FS_UUID", "").replace("-", "")
-        names.setdefault(uuid, read_or_empty(directory / "dm" / "name") or directory.name)  # `dm-N` sorts before its paths
+    for name, number in disks.numbers(root / "sys").items():
+        uuid = udev_properties(number, root).get("ID_FS_UUID", "").replace("-", "")
+        names.setdefault(uuid, disks.dm_name(root / "sys", name) or name)  # `dm-N` sorts before its paths
     return sorted(member.name if member.number else names.get(member.uuid, f"physical volume {member.uuid}") for member in members)

@@ -7,6 +7,7 @@ array has given the LUN's number to a new disk, the map's queued writes then lan
 from collections.abc import Collection, Mapping, Sequence, Set
 from dataclasses import replace
 
+from apply.host.kernel.system import shows_devices
 from apply.host.scsi.devices import ScsiDevice
 from apply.multipathd.topology import Map
 from apply.reconcile.verify import MAX_APPLY_ERRORS
@@ -47,7 +48,7 @@ async def stale_path_errors(host: TaskHost, in_use: UsageCheck, wwids: Collectio
             return {}
         message = f"the apply is waiting, because failed paths may lead to other disks and cannot be checked: {error.message}"
         unknown = Finding(MAP_AT_RISK, message, hint_for(SCSI_FAILED))
-        if await run_in_thread((host.root / "sys" / "block").exists):
+        if await run_in_thread(shows_devices, host.root):
             return dict.fromkeys(sorted(wwids), unknown)
         # multipathd finds its paths in sysfs, so without sysfs it cannot build a map from real disks.
         return {wwid: unknown for wwid, mpath in maps.items() if await in_use.reason(wwid, mpath.name)}

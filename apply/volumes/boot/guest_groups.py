@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from apply.cells.audit.boot import GuestGroup
-from apply.host.kernel.files import kernel_name, read_or_empty
+from apply.host.kernel.disks import number_below
+from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import sanitize
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory
@@ -71,6 +72,6 @@ def _lower_devices(inventory: Inventory, device: BlockDevice) -> Iterator[BlockD
         if name.startswith(("dm-", "md")):
             yield inventory.device(name)
             continue
-        number = read_or_empty(inventory.root / device.directory / "slaves" / name / "dev")
+        number = number_below(inventory.root / "sys", device.kernel, name)
         if wwid := classify_device(number, inventory.root)[1]:
             yield from (mpath for mpath in inventory.mapper_devices() if mpath.is_map and mpath.wwid == wwid)

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.kernel.files import read_or_empty
-from apply.host.kernel.iscsi import SessionDetail, portal_text
+from apply.host.kernel.iscsi import SessionDetail, boot_portals, portal_text
 from apply.options.portals import DEFAULT_PORT, canonical_portal
 
 _COMMENT = re.compile(r"<!--.*?-->", re.DOTALL)
@@ -25,10 +25,8 @@ class Pool(NamedTuple):
 def firmware_portals(root: Path) -> dict[str, set[str]]:
     """Return the portals of the boot firmware by lower-case target. An empty string stands for one that the firmware does not show."""
     portals = defaultdict(set)
-    for file in root.glob("sys/firmware/i*/target*/target-name"):
-        address, port = (read_or_empty(file.with_name(name)) for name in ("ip-addr", "port"))
-        portal = canonical_portal(portal_text(address, port)) if address.strip("0.:") else ""
-        portals[read_or_empty(file).lower()].add(portal)
+    for target, portal in boot_portals(root / "sys"):
+        portals[target.lower()].add(portal and canonical_portal(portal))
     return dict(portals)
 
 

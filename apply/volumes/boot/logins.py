@@ -10,6 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, Login, Logins
+from apply.host.kernel import net
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SOFTWARE_DRIVER, SessionDetail
 from apply.multipathd.topology import sanitize
 from apply.options.portals import DEFAULT_INTERFACE
@@ -167,7 +168,7 @@ class LoginScan:
             return False
         if session.connection is not None and session.connection.device == device:
             return False  # it may be an alternative name, which sysfs does not list
-        return not os.path.lexists(self._root / "sys/class/net" / device)
+        return not net.exists(self._root / "sys", device)
 
     def _is_from_firmware(self, session: SessionDetail) -> bool:
         return is_from_firmware(session, self._firmware_portals)

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.identity.path_identity import PathIdentity
-from apply.host.kernel import disks, fc, iscsi, nvme, pci, sas
+from apply.host.kernel import disks, fc, iscsi, nvme, sas
 from apply.host.kernel.attachment import attachment_of
 from apply.host.path_facts import Bus, PathFacts
 from apply.host.sysfs import Sysfs
@@ -91,7 +91,7 @@ class HostDisks:
         elif ends := sas.path_ends(sysfs, dev):
             path = DaemonPath(dev, host_adapter=ends[0], target_wwnn=ends[1])
         else:
-            path = DaemonPath(dev, host_adapter=pci.function_of(sysfs, f"block/{dev}/device"))
+            path = DaemonPath(dev, host_adapter=disks.pci_function(sysfs, dev))
         return sanitize(self._identify(path, self._sysfs).text())
 
     def running_identity(self, dev: str) -> str:

@@ -12,13 +12,13 @@ A check before a write or a deletion must not use the cache.
 """
 
 import math
-import os
 import threading
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from apply.host.kernel import disks
 from apply.host.kernel.files import KernelFiles
 from apply.volumes.inventory.model import BlockDevice, whole_disk
 
@@ -102,7 +102,6 @@ class DeviceCache:
     def _read_inodes(self) -> dict[str, int]:
         """Return the inode of each entry of /sys/block, which differs for a later device of the same name."""
         try:
-            with os.scandir(self.root / "sys/block") as entries:
-                return {entry.name: entry.inode() for entry in entries}
+            return disks.inodes(self.root / "sys")
         except OSError:
             return {}

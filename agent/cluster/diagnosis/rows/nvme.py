@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from agent.cluster.diagnosis.rows.cell_findings import cell_findings
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from apply.health.classify import PathClass
+from apply.host.kernel.nvme_records import controller_works
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
 from store.codes.maps import ALL_PATHS_FAILED, ANA_INACCESSIBLE, CONTROLLER_LOST, FLAPPING, IO_HANGS, NAMESPACE_LOST, NO_PATHS
@@ -78,7 +79,7 @@ def _lost_namespaces(detail: SubsystemDetail, message: str) -> _Text:
 
 
 def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
-    live = {path.id for path in detail.path_list if path.state == "live"}
+    live = {path.id for path in detail.path_list if controller_works(path.state)}
 
     def affected(namespace: ListedNamespace) -> bool:
         states = {state for controller, state in namespace.paths.items() if controller in live}

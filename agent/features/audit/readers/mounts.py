@@ -16,7 +16,8 @@ from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Service
 from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, NOT_OPENED, OTHER_TYPE, PATH_DEVICE, MountEntry, MountFacts
 from apply.health.identify_paths import identify_path
-from apply.host.kernel.files import kernel_name, read_or_empty
+from apply.host.kernel import nvme, system
+from apply.host.kernel.files import kernel_name
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
@@ -85,7 +86,7 @@ class MountReader:
 
 def shows_mounts(host: AuditHost) -> bool:
     """Return whether the host has a mount table. A simulated host has one only after a LUN has had a user."""
-    return host.access.is_real or (root_of(host) / "proc/self/mountinfo").exists()
+    return host.access.is_real or system.shows_mounts(root_of(host))
 
 
 def read_boot_entries(root: Path) -> tuple[list[Reference], Sequence[str]]:
@@ -144,7 +145,7 @@ class _EntryScan:
         if not source and not luns:
             return self._examine_missing(facts, entry, device)
         if not luns:
-            is_nvme = any(map(self._is_fabric_namespace, backing.disks))
+            is_nvme = any(nvme.is_native_over_fabric(self._root / "sys", disk) for disk in backing.disks)
             return replace(facts, source_doubt=NATIVE_NVME, order_doubt=NATIVE_NVME) if is_nvme else None
         if not source and device.startswith(_BY_CONTENT) and self._is_unknown_to_udev(mounted):
             return self._examine_order(replace(facts, source_doubt=UNSEEN), entry, backing)
@@ -251,10 +252,6 @@ class _EntryScan:
 
     def _is_attached_early(self, session: SessionDetail) -> bool:
         return session.driver == FIRMWARE_DRIVER or session.target.lower() in self._early_targets
-
-    def _is_fabric_namespace(self, disk: str) -> bool:
-        transports = self._root.glob(f"sys/block/{disk}/device/nvme*/transport") if disk.startswith("nvme") else ()
-        return any(read_or_empty(file) != "pcie" for file in transports)
 
     @cached_property
     def _sessions(self) -> dict[str, SessionDetail]:

@@ -36,6 +36,7 @@ from apply.health.identify_paths import identify_path
 from apply.health.maps.inputs import PollContext
 from apply.health.ports import PortCollector
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
+from apply.host.kernel.system import shows_devices
 from apply.multipathd.client import MultipathdClient
 from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
 from store.codes.finding import Finding, Subject, decode_note, finding
@@ -88,7 +89,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
 
 async def _scan_direct_disks(access: HostAccess, collector: HealthCollector) -> DirectDiskReport | None:
     root = access.polled_root
-    if root is None or not (root / "sys/block").is_dir():
+    if root is None or not shows_devices(root):
         return None
     scan = partial(DirectDiskScanner(root, identify_path).scan, collector.mapped_paths(), full=True)
     first = await run_in_thread(scan)
