@@ -82,6 +82,7 @@ class CellJson(CellStateJson, PathSummaryJson):
     flapping_paths: NotRequired[Sequence[str]]
     slow_paths: NotRequired[Sequence[str]]
     erring_paths: NotRequired[Sequence[str]]
+    blocked_paths: NotRequired[Sequence[str]]
     guests: NotRequired[GuestsJson]
     age_seconds: NotRequired[float | None]
 
@@ -96,6 +97,7 @@ class GroupedCellJson(PathSummaryJson):
     flapping_paths: NotRequired[Sequence[str]]
     slow_paths: NotRequired[Sequence[str]]
     erring_paths: NotRequired[Sequence[str]]
+    blocked_paths: NotRequired[Sequence[str]]
 
 
 class ResourceCellJson(CellStateJson):

@@ -40,7 +40,8 @@ class GuestListJson(TypedDict):
 class GuestPathJson(TypedDict):
     """A path. `name` consists of the labels of its ports, whose IDs are those of `/v1/san`.
 
-    `impairments` lists whether it is `slow`, `erring` or `flapping`. `reason` and `candidates` are set if it is known why it is down.
+    `impairments` lists whether it is `slow`, `erring`, `flapping` or `blocked`.
+    `reason` and `candidates` are set if it is known why it is down.
     """
 
     id: str

@@ -37,6 +37,8 @@ class DirectDisk(Detail, frozen=True):
     """The running guests that use the device. UNSET means unknown, as with an older version."""
     has_map: bool | UnsetType = UNSET
     """True if the LUN has a map on this node."""
+    blocked: bool | UnsetType = UNSET
+    """True if the device's remote port, session or controller could not carry I/O at the last scan."""
 
 
 class PathlessStorage(Detail, frozen=True):

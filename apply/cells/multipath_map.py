@@ -16,6 +16,12 @@ from store.codes.storages import COPIED_LUN
 from store.health.cells import Cell, LastKnown
 from store.health.detail import ALL_OR_NOTHING, Detail, read_detail
 
+BLOCKED = "blocked"
+"""The `dev_state` of a path whose remote port, session or controller cannot carry I/O, and that has not failed yet.
+
+Its class may still be a usable one (see `apply.health.classify`), so a rule that needs a working path must check both.
+"""
+
 
 class PathCounts(TypedDict):
     """The number of paths in each class. `visible` is the total, and `expected` is None if no number is expected."""
@@ -153,6 +159,16 @@ class MapDetail(Detail, frozen=True):
     """The users of the map on its node. UNSET means unknown, whereas an empty list means unused."""
     guests: Guests | UnsetType = UNSET
     """The running guests on the map. UNSET means unknown, as with an older version."""
+
+    @property
+    def blocked_paths(self) -> list[str]:
+        """The identities of the paths that are `BLOCKED`."""
+        return [path.id for path in self.path_list if path.dev_state == BLOCKED]
+
+    @property
+    def has_new_block(self) -> bool:
+        """Whether a path is blocked, but still counts as usable. The state and the counts then say too much, and I/O may wait."""
+        return any(path.dev_state == BLOCKED and path.cls != "suspect" for path in self.path_list)
 
     def path_ids(self, *classes: str) -> list[str]:
         """Return the identities of the listed paths that are in one of `classes`."""

@@ -21,6 +21,8 @@ class ListedController(Detail, frozen=True):
     """The path class. It is sent as `class`."""
     group: int = 0
     state: str = ""
+    dev_state: str | UnsetType = UNSET
+    """`BLOCKED` while the controller is reconnecting, and still has a usable class."""
 
 
 class ListedNamespace(Detail, frozen=True):

@@ -124,7 +124,7 @@ class LunInspection(Detail, frozen=True):
     needs_storage_lock: bool = False
     """Whether the group is or may be a shared storage of Proxmox VE. The node checks this again before `pvresize`."""
     usable_paths: Sequence[str] = ()
-    """The paths that work or are standby."""
+    """The paths that work, are standby, or are blocked and may still return."""
     unmapped: bool = False
     """Whether the array answered "LUN not supported" on every path that does not lead to another disk.
 

@@ -3,6 +3,16 @@
 Two of multipathd's values are misleading. It counts standby paths as up although they serve no I/O, and a map's `dm_st` stays
 `active` when every path is dead. A map's state is therefore derived from its paths alone, and a path's class from all of its state
 fields together.
+
+multipathd also keeps listing a path as ready while the kernel holds its I/O, because its remote port, session or controller is gone.
+Such a path is *blocked*. It may return within seconds, as after a LIP, and the kernel usually fails it after 5 to 15 s.
+
+    path                              event                                  class
+    usable                            it is blocked                          unchanged, but marked as blocked
+    blocked                           `BLOCKED_SECONDS` pass                 suspect, with the problem of a failed path
+    not usable, or not seen before    multipathd lists it as ready, blocked  the same
+    blocked                           multipathd fails it                    failed
+    blocked                           its endpoint returns                   as multipathd reports it
 """
 
 import enum
@@ -34,6 +44,8 @@ from store.codes.maps import (
 
 TRANSIENT_SECONDS = 30.0
 """How long a path keeps its previous class while it is being checked. Exceeding a sane checker timeout would only hide dead paths."""
+BLOCKED_SECONDS = 20.0
+"""How long a blocked path keeps its previous class. It exceeds the built-in `fast_io_fail_tmo` of every array."""
 SUSPENDED_SECONDS = 30.0
 """How long a map may be suspended for a table load before that counts as a problem."""
 
@@ -130,18 +142,29 @@ _SETTLED = {cls: PathMemory(cls) for cls in PathClass}
 """Shared by the thousands of paths whose checks are finished."""
 
 
-def debounce_class(observed: PathClass, memory: PathMemory | None, now: float) -> tuple[PathClass, PathMemory]:
+def debounce_class(
+    observed: PathClass, memory: PathMemory | None, now: float, seconds: float = TRANSIENT_SECONDS
+) -> tuple[PathClass, PathMemory]:
     """Return the class to report and the updated memory.
 
-    During an unfinished check, a path keeps its previous class for `TRANSIENT_SECONDS` and then becomes suspect.
+    During an unfinished check, a path keeps its previous class for this many `seconds` and then becomes suspect.
     """
     if observed is not PathClass.TRANSIENT:
         return observed, _SETTLED[observed]
     previous = memory.last_class if memory else None
     since = memory.transient_since if memory and memory.transient_since is not None else now
-    if now - since >= TRANSIENT_SECONDS:
+    if now - since >= seconds:
         return PathClass.SUSPECT, PathMemory(previous, since)
     return previous or PathClass.TRANSIENT, PathMemory(previous, since)
+
+
+def debounce_block(memory: PathMemory | None, now: float) -> tuple[PathClass, PathMemory]:
+    """Return the class of a blocked path and its updated memory.
+
+    A path that was not seen working gets no time, because the block may be old. A restart of the agent therefore hides no problem.
+    """
+    was_usable = memory is not None and memory.last_class in USABLE
+    return debounce_class(PathClass.TRANSIENT, memory, now, BLOCKED_SECONDS if was_usable else 0.0)
 
 
 class PathExpectation(Struct, frozen=True):

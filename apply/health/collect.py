@@ -12,6 +12,7 @@ from msgspec.structs import asdict, replace
 
 from apply.cells.apply_outcome import apply_cell
 from apply.cells.node_facts import VisibleLun
+from apply.health.arrivals import ArrivalFacts, OutsidePaths
 from apply.health.baseline import (
     Acceptance,
     Baseline,
@@ -31,7 +32,7 @@ from apply.health.maps.inputs import PollContext, PollInputs
 from apply.health.nvme.cells import NvmeKey, nvme_baselines, observe_nvme
 from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
-from apply.health.observation import OutsidePaths, PathKey
+from apply.health.observation import PathKey
 from apply.health.outside_paths import UdevProperties, find_claimed_paths, identify_outside_paths
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo, SickPathMonitor
@@ -58,16 +59,16 @@ CANDIDATE_FLUSH_SECONDS = 60.0
 """How often the start times of candidate paths are persisted. A flapping path must not cause a disk flush on every poll."""
 
 
-class DeviceFacts(PathFacts, Protocol):
+class DeviceFacts(PathFacts, ArrivalFacts, Protocol):
     """The kernel's information about block devices and iSCSI sessions."""
 
     def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]: ...
 
-    def path_size(self, dev: str) -> int | None: ...
-
     def attached_disks(self, is_confirmed: Callable[[str, str], bool] | None = None) -> Mapping[str, str]: ...
 
     def sessions(self) -> tuple[IscsiSession, ...]: ...
+
+    def interrupted_disks(self) -> frozenset[str]: ...
 
 
 def parse_acceptance(options: Mapping[str, str], dot: str) -> Acceptance:
@@ -145,6 +146,8 @@ class HealthCollector:
         """The inputs of the node's facts cells, and the cells built from them."""
         self.awaits_usage = False
         """Whether the last poll needs a new scan of the maps' users to tell a detach from a failure."""
+        self.arriving: Mapping[str, int] = {}
+        """The number of each LUN's devices that were arriving in the last poll."""
         self._lost_baselines: tuple[str, ...] = ()
         """The LUNs whose stored baselines were unreadable at startup."""
 
@@ -193,7 +196,7 @@ class HealthCollector:
             answered=self.facts.answered,
         )
         view, derived, error = await self._derive_and_persist(view)
-        self._memory, self.awaits_usage = derived.memory, derived.awaits_usage
+        self._memory, self.awaits_usage, self.arriving = derived.memory, derived.awaits_usage, view.arriving
         nvme = await self._observe_nvme(view, learning=context.learning and not error)
         ports = await self._ports.cells(wall) if self._ports is not None else ()
         cells = [*derived.cells, *nvme, *ports, *self._facts_cells(view, derived.truncated, error)]
@@ -337,8 +340,17 @@ class HealthCollector:
         self._diskless_twice, self._diskless_once = tuple(sorted(diskless & self._diskless_once)), diskless
         endpoints = frozenset((session.target, session.portal) for session in sessions)
         disks = self._devices.attached_disks(lambda name, wwid: wwid in view.lun_paths and name in view.lun_paths[wwid].hcil)
-        outside = self._outside.update(disks, view.topology, self._devices.path_size, view.now)
-        return replace(view, sizes=sizes, path_sizes=paths, outside_map=outside, attached=frozenset(disks.values()), sessions=endpoints)
+        outside = self._outside.update(disks, view.topology, self._devices, view.now)
+        return replace(
+            view,
+            sizes=sizes,
+            path_sizes=paths,
+            outside_map=outside.left_out,
+            arriving=outside.arriving,
+            attached=frozenset(disks.values()),
+            sessions=endpoints,
+            interrupted=self._devices.interrupted_disks(),
+        )
 
     def _facts_cells(self, view: PollInputs, truncated: int, error: str) -> list[Cell]:
         notes = [*self._notes()] if self.facts.state not in ("running", "busy") else []

@@ -1,37 +1,36 @@
-"""The maps as this node currently sees them, with each path identified and classified, and their missing devices.
+"""The maps as this node currently sees them, with each path identified and classified.
 
 The work is incremental: a map is only observed again if its inputs have changed or if its state depends on time.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from apply.health.classify import SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, classify_path, debounce_class
+from apply.health.classify import SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, classify_path, debounce_block, debounce_class
 from apply.health.identify_paths import identify_map_paths, identifying_fields
 from apply.host.path_facts import PathFacts
 from apply.multipathd.topology import DaemonPath, LunPaths, Map, Topology
 from store.codes.entry import MaybeCode
-from store.codes.maps import PATH_SUSPECT
+from store.codes.maps import PATH_FAILED, PATH_SUSPECT
 from store.document import changed_keys, keys_not_in
 
-OUTSIDE_GRACE_SECONDS = 5.0
-"""How long udev and multipathd may take to add a new device to its map."""
 PathKey = tuple[str, str]
 """WWID and identity."""
 
 
 class PathView(Struct, frozen=True, gc=False):
-    """One path with its identity, class, reason code and path group."""
+    """One path with its identity, class, reason code and path group. `blocked` is defined in `apply.health.classify`."""
 
     id: str
     cls: PathClass
     reason: MaybeCode
     group: int
     path: DaemonPath
+    blocked: bool = False
 
 
 class MapView(Struct, frozen=True, gc=False):
@@ -63,7 +62,8 @@ class ObservationInputs(NamedTuple):
 class MapObservations(Struct, frozen=True):
     """The maps of one poll by WWID, and the state for the next poll: the path classes, and since when maps are suspended.
 
-    `steady` has the maps that cannot change through time alone, each with the devices whose tokens it depends on.
+    `steady` has the maps whose identities cannot change through time alone, each with the devices whose tokens it depends on.
+    `with_blocked_paths` are classified again in the next poll.
     """
 
     maps: dict[str, MapView]
@@ -71,6 +71,7 @@ class MapObservations(Struct, frozen=True):
     suspended: Mapping[str, float]
     steady: dict[str, Collection[str]]
     inputs: ObservationInputs
+    with_blocked_paths: frozenset[str] = frozenset()
 
     def to_identify(self, current: ObservationInputs) -> set[str]:
         """Return the WWIDs of the maps whose paths must be identified again, even if multipathd lists them as before."""
@@ -94,15 +95,17 @@ def observe_maps(
     now: float,
     expected: Mapping[str, Collection[str]] | None = None,
     before: MapObservations = NOT_OBSERVED,
+    interrupted: Collection[str] = (),
 ) -> MapObservations:
     """Identify and classify every path.
 
     `paths`, `suspended` and `before` are the state from the last poll. `now` is in monotonic seconds. `expected` has the expected
-    identities by WWID.
+    identities by WWID, and `interrupted` the devices whose endpoints cannot carry I/O.
     """
     inputs = ObservationInputs(topology.by_wwid, dict(luns), dict(expected or {}), dict(facts.cache_tokens()))
     to_identify = before.to_identify(inputs)
-    outdated = to_identify | changed_keys(before.inputs.maps, inputs.maps)
+    with_blocked_paths = _with_blocked_paths(topology, interrupted)
+    outdated = to_identify | changed_keys(before.inputs.maps, inputs.maps) | with_blocked_paths | before.with_blocked_paths
     if not outdated:
         return replace(before, inputs=inputs)
     identified = {}
@@ -126,13 +129,30 @@ def observe_maps(
         views = []
         for name, group, path in named_paths:
             raw, reason = classify_path(path)
+            if _is_blocked(path, interrupted):
+                cls, memory[wwid, name] = debounce_block(paths.get((wwid, name)), now)
+                # The code is that of the failure that follows, so that both have one ID and one alert.
+                views.append(PathView(name, cls, reason if cls in USABLE else PATH_FAILED, group, path, blocked=True))
+                continue
             cls, memory[wwid, name] = debounce_class(raw, paths.get((wwid, name)), now)
             if raw is PathClass.TRANSIENT:
                 steady.pop(wwid, None)
                 reason = PATH_SUSPECT if cls is PathClass.SUSPECT else reason
             views.append(PathView(name, cls, reason, group, path))
         maps[wwid] = MapView(mpath, tuple(views), wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
-    return MapObservations(maps, memory, since, steady, inputs)
+    return MapObservations(maps, memory, since, steady, inputs, with_blocked_paths)
+
+
+def _is_blocked(path: DaemonPath, interrupted: Collection[str]) -> bool:
+    """Return whether a path cannot carry I/O, and multipathd has not noticed yet."""
+    return path.dev in interrupted and classify_path(path)[0] not in (PathClass.FAILED, PathClass.SUSPECT)
+
+
+def _with_blocked_paths(topology: Topology, interrupted: Collection[str]) -> frozenset[str]:
+    """Return the WWIDs of the maps that have a blocked path."""
+    if not interrupted:
+        return frozenset()
+    return frozenset(mpath.uuid for mpath in topology.maps if any(_is_blocked(path, interrupted) for _, path in mpath.paths()))
 
 
 def _with_same_identities(before: MapView, mpath: Map) -> list[tuple[str, int, DaemonPath]] | None:
@@ -175,30 +195,3 @@ def _identified_paths(mpath: Map, facts: PathFacts, hcil: Mapping[str, str], pre
     gone = partial(facts.is_removed, sysfs=mpath.sysfs, wwid=mpath.uuid)
     identified = identify_map_paths((path for _, path in grouped), facts, hcil, gone, previous)
     return [(name, groups[id(path)], path) for name, path in identified]
-
-
-class OutsidePaths:
-    """The path devices that exist on the host but are not part of their LUN's map. A path that is just being added is not reported."""
-
-    def __init__(self) -> None:
-        self._since: dict[tuple[str, str], float] = {}
-
-    def __bool__(self) -> bool:
-        """Return whether a device is outside its map, even if its grace time has not ended."""
-        return bool(self._since)
-
-    def update(
-        self, disks: Mapping[str, str], topology: Topology | None, size_of: Callable[[str], int | None], now: float
-    ) -> dict[str, dict[str, int]]:
-        """Return, by WWID, the sizes of the devices that have been outside their map for the grace time.
-
-        `disks` maps the host's SCSI devices to their WWIDs, and `now` is monotonic. A device of size 0 is unmapped and is ignored.
-        """
-        maps = topology.by_wwid if topology is not None and disks else {}
-        members = {path.dev for mpath in maps.values() for group in mpath.path_groups for path in group.paths}
-        self._since = {(wwid, dev): self._since.get((wwid, dev), now) for dev, wwid in disks.items() if dev not in members and wwid in maps}
-        outside: dict[str, dict[str, int]] = {}
-        for (wwid, dev), since in self._since.items():
-            if now - since >= OUTSIDE_GRACE_SECONDS and (size := size_of(dev)):
-                outside.setdefault(wwid, {})[dev] = size
-        return outside

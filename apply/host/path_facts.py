@@ -130,6 +130,15 @@ class NoFacts:
     def sessions(self) -> tuple[IscsiSession, ...]:
         return ()
 
+    def interrupted_disks(self) -> frozenset[str]:
+        return frozenset()
+
+    def inodes(self) -> dict[str, int]:
+        return {}
+
+    def handled_at(self, dev: str) -> float | None:
+        return None
+
 
 def nvme_address(transport: str, address: str) -> NvmeAddress:
     """Parse the endpoints of a controller's connection from its `transport` and `address` attributes."""

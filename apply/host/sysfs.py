@@ -14,8 +14,10 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from apply.host import udev_database
 from apply.host.kernel import disks, iscsi, nvme
 from apply.host.kernel.attachment import attachment_of
+from apply.host.kernel.endpoints import is_interrupted
 from apply.host.kernel.files import read_or_empty
 from apply.host.path_facts import Attachment, Bus, IscsiPortal, IscsiSession, NvmeAddress
 from apply.host.vpd_page83 import target_port
@@ -99,6 +101,22 @@ class Sysfs:
         """Return the iSCSI sessions that are logged in."""
         return tuple(iscsi.logged_in_sessions(self.root))
 
+    def interrupted_disks(self) -> frozenset[str]:
+        """Return the devices whose remote port, session or controller cannot carry I/O now. Call `attached_disks` first.
+
+        This reads one file for each endpoint, and none for each device.
+        """
+        devices = self._device_cache.copy()  # an apply in another thread may change it
+        endpoints = {device.attachment.endpoint: device.attachment for device in devices.values()}
+        interrupted = {name for name, attachment in endpoints.items() if is_interrupted(self.root, attachment)}
+        if not interrupted:
+            return frozenset()
+        return frozenset(name for name, device in devices.items() if device.attachment.endpoint in interrupted)
+
+    def handled_at(self, dev: str) -> float | None:
+        """Return when udev has handled a device (see `apply.host.udev_database.handled_at`), or None if it has not yet."""
+        return udev_database.handled_at(self._udev_record(dev))
+
     def attachment(self, dev: str) -> Attachment | None:
         """Return how a device is attached, without its `location`, which would use memory for each path."""
         device = self._device(dev)
@@ -174,9 +192,12 @@ class Sysfs:
 
     def _id_path(self, dev: str) -> str | None:
         """Return udev's ID_PATH. This is the fallback when sysfs does not provide the device's position."""
-        number = disks.number(self.root, dev)
-        match = re.search(r"^E:ID_PATH=(.+)$", read_or_empty(self._udev / f"b{number}"), re.MULTILINE) if number else None
+        match = re.search(r"^E:ID_PATH=(.+)$", self._udev_record(dev), re.MULTILINE)
         return match[1] if match is not None else None
+
+    def _udev_record(self, dev: str) -> str:
+        number = disks.number(self.root, dev)
+        return read_or_empty(self._udev / f"b{number}") if number else ""
 
 
 def _ancestry(location: str) -> str:

@@ -45,7 +45,7 @@ from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import describe_unread
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, parse_open_counts
 from store.codes.host import PROGRAM_FAILED
-from store.errors import PathmeshError, UnavailableError
+from store.errors import PathmeshError, UnavailableError, abbreviate_list
 from store.threads import run_in_thread
 
 READ_SECONDS = 40.0
@@ -114,6 +114,9 @@ class LunInspector:
         usable, unknown = _usable_paths(mpath, verdicts), list[str]()
         if others := [path.dev for _, path in (mpath.paths() if mpath else ()) if path.dev.startswith(NON_SCSI_PREFIXES)]:
             unknown.append(f"only SCSI devices can be deleted, but the map has the path {others[0]}")
+        blocked = [disk.name for disk in disks if disk.is_blocked]
+        if blocked:
+            unknown.append(f"the kernel has blocked {abbreviate_list(blocked, 4)}, until the port or session returns or is given up")
         # A probe such as `vgs` never ends on a map that queues for a LUN that is gone.
         probes_hang = mpath is not None and mpath.queues and not usable
         stack, users = await self._find_users(wwid, [*devices, *others], with_probes=probes_hang)
@@ -142,7 +145,7 @@ class LunInspector:
             volume_group=sanitize(", ".join(volumes.groups)),
             other_disks=_texts(volumes.other_disks),
             inactive_volumes=(*volumes.inactive, *described),
-            usable_paths=_texts(usable),
+            usable_paths=_texts(sorted({*usable, *blocked})),
             unmapped=Verdict.UNMAPPED in verdicts.values() and {*verdicts.values()} <= STALE,
             foreign_allow_list_entry=foreign_entry,
             contents=described,

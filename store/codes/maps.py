@@ -315,8 +315,8 @@ DAEMON_STARTING = NO_MAP_CODES.info(
 )
 PATHS_SETTLING = NO_MAP_CODES.info(
     "paths-settling",
-    "the first path checks are still running",
-    "die ersten Pfadprüfungen laufen noch",
+    "new paths are being added to the map, or checked for the first time",
+    "neue Pfade werden gerade in die Map aufgenommen oder zum ersten Mal geprüft",
 )
 HOST_STARTING = NO_MAP_CODES.info(
     "host-starting",

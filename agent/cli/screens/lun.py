@@ -140,6 +140,7 @@ def _bad_paths(cell: "CellJson") -> Iterator[tuple[str, str]]:
     paths_by_kind = {
         "missing": cell.get("missing_paths"),
         "failed": cell.get("failed_paths"),
+        "blocked": cell.get("blocked_paths"),
         "flapping": cell.get("flapping_paths"),
         "slow": cell.get("slow_paths"),
         "erring": cell.get("erring_paths"),
@@ -149,7 +150,7 @@ def _bad_paths(cell: "CellJson") -> Iterator[tuple[str, str]]:
 
 
 def _path_lines(cells: "Mapping[str, CellJson]", label: Labeller) -> list[str]:
-    """Return a line per lost, failed, flapping, slow or erring path."""
+    """Return a line per lost, failed, blocked, flapping, slow or erring path."""
     lines = [
         printable_line(f"{'lost' if kind == 'missing' else kind} path on {node}: {label(path)}")
         for node, cell in sorted(cells.items())

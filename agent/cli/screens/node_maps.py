@@ -58,11 +58,12 @@ def _path_rows(entry: "NodeMapJson", label: Labeller) -> Iterator[list[TableCell
     has_io = _has_io(entry)
     for group in entry.get("path_groups") or ():
         for path in group.get("paths") or ():
+            state = "blocked" if path.get("dev_state") == "blocked" else path.get("class")
             yield [
                 f"{group.get('group')}{' (active)' if group.get('active') else ''}",
                 format_value(path.get("priority")),
                 format_value(path.get("dev")),
-                ColouredCell(format_value(path.get("class")), _PATH_ROLES.get(str(path.get("class")), "unknown")),
+                ColouredCell(format_value(state), _PATH_ROLES.get(str(state), "unknown")),
                 format_value(path.get("chk")),
                 format_value(path.get("dm")),
                 *(_io_cells(path.get("io")) if has_io else ()),

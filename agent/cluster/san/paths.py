@@ -16,13 +16,18 @@ from store.health.matrix import Freshness
 
 
 class PathState(StrEnum):
-    """The state of one path. `CHECKING` is neither up nor down: the path's check or reconnection has not finished."""
+    """The state of one path. `CHECKING` is neither up nor down: the path's check or reconnection has not finished.
+
+    A path is `BLOCKED` for the first seconds after its port has left. It still counts as up, so that a LIP blames no part, but it
+    carries no I/O.
+    """
 
     WORKING = "working"
     STANDBY = "standby"
     MARGINAL = "marginal"
     FLAPPING = "flapping"
     SICK = "sick"
+    BLOCKED = "blocked"
     CHECKING = "checking"
     FAILED = "failed"
     LOST = "lost"
@@ -81,7 +86,7 @@ class Pattern(NamedTuple):
 
     @property
     def paths_up(self) -> int:
-        """The number of paths that can carry I/O."""
+        """The number of paths that are up."""
         return sum(path.state in UP_STATES for path in self.paths)
 
 

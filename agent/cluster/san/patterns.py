@@ -82,6 +82,7 @@ def _mark_down_again(path: SanPath, flapping: Set[tuple[str, str]]) -> SanPath:
 def _impairments(detail: MapDetail) -> dict[str, PathState]:
     """Return the paths that are unreliable even if they are up. A later list takes precedence."""
     lists = (
+        (detail.blocked_paths, PathState.BLOCKED),
         (detail.slow_paths, PathState.SICK),
         (detail.erring_paths, PathState.SICK),
         (detail.formerly_marginal_paths, PathState.MARGINAL),
@@ -122,7 +123,8 @@ def _without_doubles(paths: list[SanPath]) -> list[SanPath]:
 def direct_pattern(disk: DirectDisk) -> Pattern:
     """Return the pattern of a disk that is in use without a map."""
     in_use = InUse.YES if disk.confirmed else InUse.UNKNOWN
-    return Pattern((SanPath(*path_ends(disk.path), PathState.WORKING),), in_use, 1, True, Attachment.DIRECT)
+    state = PathState.BLOCKED if disk.blocked else PathState.WORKING
+    return Pattern((SanPath(*path_ends(disk.path), state),), in_use, 1, True, Attachment.DIRECT)
 
 
 def with_direct_ports(facts: PortFacts, disks: Sequence[DirectDisk]) -> PortFacts:

@@ -187,8 +187,11 @@ def expiry_fields(seconds: int | None) -> dict[str, str]:
 
 
 def paths_to_accept(node: str, lun: str, cell: CellView) -> NodePaths:
-    """Return the paths to keep and to stop expecting on one node. Raises UsageError `nothing-usable` if no visible path is usable."""
+    """Return the paths to keep and to stop expecting on one node. Raises UsageError if a path is blocked, or no visible one is usable."""
     detail = cell.read(MapDetail)
+    if detail.blocked_paths:
+        message = f"a path of LUN {lun} is blocked on {node}, so it is not known which paths remain"
+        raise UsageError(message, code="cell-unknown", hint="Try again when the path has returned or failed")
     classes = {path.id: path.cls for path in detail.path_list if path.id}
     usable = [path for path, path_class in classes.items() if path_class in _USABLE]
     visible = max(len(classes), detail.paths["visible"])

@@ -19,6 +19,7 @@ from agent.features.alerts.delivery_state import AGENT_CELL, AgentFindings
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.situations import split_cell
+from apply.health.classify import PathClass
 from gossip.engine import Engine
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
@@ -175,5 +176,7 @@ def _path_summary(effective: EffectiveCell | None) -> PathSummary | None:
     detail = cell.situation.detail
     counts, lost = detail.paths, tuple(map(cell.real_path, detail.missing_paths))
     expected = max(counts["expected"] or 0, counts["visible"])
-    gone = (*map(cell.real_path, failed_paths(detail)), *lost)
+    # A path that has been blocked for long is already gone, so that its failure is no further loss.
+    long_blocked = [path for path in detail.path_ids(PathClass.SUSPECT) if path in detail.blocked_paths]
+    gone = (*map(cell.real_path, sorted([*failed_paths(detail), *long_blocked])), *lost)
     return PathSummary(counts["usable"], expected, gone, effective.state, lost, io_fails(effective))

@@ -134,3 +134,5 @@ def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[str, Seq
             yield f"the state of the map is {state}", luns
         elif not has_path:
             yield NO_WORKING_PATH, luns
+        elif situation.detail.has_new_block:
+            yield "the kernel has just blocked a path", luns

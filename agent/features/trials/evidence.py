@@ -123,7 +123,7 @@ def _obstacle(view: ClusterView, name: str, luns: Collection[str], before: Healt
         if is_affected_map or key not in before.unapplied:
             return f"does not have the change in effect ({report.code}: {report.message})"
     for situation, wwids in view.maps(name).groups.items():
-        if situation.fields.state in _UNSETTLED:
+        if situation.fields.state in _UNSETTLED or situation.detail.has_new_block:
             return f"does not know the state of {display_names(view).short(wwids[0])} yet"
     for storage, cell in view.cells_of(name, STORAGE).items():
         if cell.state == CellState.PENDING:

@@ -1,6 +1,6 @@
 """The grace period after boot, in which paths, sessions and volume groups that have not come up yet are not problems."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Set
 
 import msgspec
 
@@ -40,7 +40,7 @@ _FEWER_PATHS = frozenset(
         NAMESPACE_LOST,
         NO_OPTIMIZED,
         NO_PATHS,
-        PATH_LEFT_OUT,  # The kernel has the disk, but udev has not passed it to multipathd yet.
+        PATH_LEFT_OUT,  # multipathd may still be starting.
         PATH_LOST,
         SINGLE_PATH,
     }
@@ -94,8 +94,14 @@ class BootGrace:
         ever_present = present | (before or frozenset())
         if present or before is not None:
             self._seen_paths[cell.key] = ever_present
-        only_lacks_paths = (detail.health or cell.state) in _UNHEALTHY and _FEWER_PATHS.issuperset(reasons) and IO_HANGS not in detail.flags
-        return only_lacks_paths and not detail.paths["failed"] and ever_present == present
+        return only_lacks_paths(cell, detail, reasons) and ever_present == present
+
+
+def only_lacks_paths(cell: Cell, detail: MapDetail, reasons: Set[str]) -> bool:
+    """Return whether a map or subsystem with these reasons has too few paths, and no other problem."""
+    if (detail.health or cell.state) not in _UNHEALTHY or IO_HANGS in detail.flags or detail.paths["failed"]:
+        return False
+    return _FEWER_PATHS.issuperset(reasons)
 
 
 def _without_late_maps(cell: Cell, lost: Collection[str]) -> Cell:

@@ -23,7 +23,7 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.ports import path_ends
 from apply.cells.link_ages import LINK_AGES_CELL, MAX_CHANGED_LINKS, LinkAge, LinkAges
-from apply.cells.multipath_map import ListedPath
+from apply.cells.multipath_map import BLOCKED, ListedPath
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.health.classify import USABLE
 from store.codes.maps import DETACHING
@@ -167,8 +167,12 @@ class LinkAgeTracker:
 
 
 def _usable_paths(cell: Cell) -> dict[str, set[str]]:
-    """Return the identities of the usable paths: those of the map or subsystem under the empty key, and those of each namespace."""
-    paths = {"": {path.id for path in cell.read(_PathList).path_list if path.cls in USABLE and path.id}}
+    """Return the identities of the usable paths: those of the map or subsystem under the empty key, and those of each namespace.
+
+    A block counts as a change of its link. That also keeps an older agent, which knows no blocked paths, from saying yes.
+    """
+    listed = cell.read(_PathList).path_list
+    paths = {"": {path.id for path in listed if path.cls in USABLE and path.dev_state != BLOCKED and path.id}}
     if cell.kind == NVME_SUBSYSTEM:
         for namespace in cell.read(SubsystemDetail).namespaces or ():
             paths[f"{namespace.nsid}"] = {path for path, state in namespace.paths.items() if state in _USABLE_ANA_STATES}

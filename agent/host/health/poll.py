@@ -18,6 +18,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.connectivity import Connectivity, ConnectivityFilter, connectivity_cell, observe_connectivity
 from agent.cluster.view.expiry.timers import boot_id
+from agent.host.health.arrival_grace import ArrivalGrace
 from agent.host.health.baseline_recovery import BaselineRecovery, BaselineResponder, offered_baselines
 from agent.host.health.boot_grace import BootGrace
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
@@ -175,6 +176,7 @@ class PollLoop:
         self._allowed_model: Model | None = None
         self._uptime = uptime
         self._boot_grace = BootGrace()
+        self._arrival_grace = ArrivalGrace()
         self.link_ages = LinkAgeTracker(state.settings.poll_interval_ms / 1000 + MAX_POLL_DELAY_SECONDS)
         self._has_no_devices = has_no_devices
         self.backports = BackportProbe(client, lambda: self.collector.facts.pid)
@@ -327,7 +329,9 @@ class PollLoop:
             self._usage.request_scan()
         if not self._cells:
             return  # no poll has succeeded yet, and a report without maps would mean that the host has none
-        cells = self._boot_grace.mask(self._add_storage_cells(self._cells), booting=self.is_booting(self._view.host_config))
+        cells = self._arrival_grace.mask(self._cells, self.collector.arriving)
+        cells = self._boot_grace.mask(self._add_storage_cells(cells), booting=self.is_booting(self._view.host_config))
+        self._arrival_grace.record(cells)
         report = [self._with_agent_facts(cell, wall, corrected_by) if cell.kind == NODE_FACTS else cell for cell in cells]
         now = boottime_ms() / 1000
         self.link_ages.record_poll(self._cells if observed else None, now)

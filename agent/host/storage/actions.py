@@ -284,6 +284,9 @@ class StorageActions:
         if self._loop.maps.blocks_io:
             message = "LVM would hang, because a map on this node is suspended or is queueing I/O without paths"
             raise UnavailableError(message, code=IO_HANGS)
+        if self._loop.maps.has_new_block:
+            message = "LVM might hang, because the kernel has just blocked a path of this node"
+            raise UnavailableError(message, code=MAP_UNKNOWN, hint="Try again in a minute")
         if self._view.freshness_by_node().get(self._name, Freshness.FRESH) is not Freshness.FRESH:
             message = "the status of this node's maps is out of date, because a poll is hanging"
             raise UnavailableError(message, code=MAP_UNKNOWN)

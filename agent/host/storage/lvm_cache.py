@@ -2,15 +2,17 @@
 
 LVM is queried when devices appear or disappear, when a LUN becomes readable again, when the configured groups change, when another
 node reports a missing group, and otherwise periodically. It is not queried while any map blocks I/O or might do so, because LVM
-would hang.
+would hang. While a path has only just been blocked, the last report stays valid.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 import structlog
 
 from agent.cluster.view.matrix.cell_json import blocks_io, map_problem_codes
+from apply.cells.multipath_map import MapDetail
 from apply.cells.storage_lock import StorageLock
 from apply.config.model import Storage
 from apply.volumes.lvm import Lvm
@@ -35,37 +37,48 @@ _READABLE = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRAD
 log = structlog.get_logger("host")
 
 
+class _MapFacts(NamedTuple):
+    state: str
+    codes: frozenset[str] | None
+    has_new_block: bool
+
+
+def _facts_of(cell: Cell) -> _MapFacts:
+    return _MapFacts(cell.state, map_problem_codes(cell), cell.read(MapDetail).has_new_block)
+
+
 @dataclass(frozen=True)
 class MapSummary:
     """A summary of this node's maps, as far as they affect LVM. Nothing is known before the first poll.
 
     `blocks_io` means that a read from some map would hang. `has_unknown` means that some map's state has never been known.
-    `readable` contains the LUNs whose map has a usable path.
+    `readable` contains the LUNs whose map has a usable path. `has_new_block` means that a read may wait for a blocked path.
     """
 
     polled: bool = False
     blocks_io: bool = False
     has_unknown: bool = False
     readable: frozenset[str] = frozenset()
-    cache: Mapping[str, tuple[Cell, frozenset[str] | None]] = field(default_factory=dict, compare=False, repr=False)
-    """Each map's cell and problem codes. They are cached because most are unchanged at the next poll."""
+    has_new_block: bool = False
+    cache: Mapping[str, tuple[Cell, _MapFacts]] = field(default_factory=dict, compare=False, repr=False)
+    """Each map's cell and facts. They are cached because most are unchanged at the next poll."""
 
     def is_unchanged_by(self, cells: Iterable[Cell]) -> bool:
         """Return whether replacing the cached cells with these leaves the summary unchanged."""
         pairs = ((cell, *self.cache[cell.id]) for cell in cells if cell.kind == MULTIPATH_MAP)
-        return all(is_repeated(cell, old) or (cell.state == old.state and map_problem_codes(cell) == codes) for cell, old, codes in pairs)
+        return all(is_repeated(cell, old) or _facts_of(cell) == facts for cell, old, facts in pairs)
 
     def updated(self, maps: Iterable[Cell]) -> "MapSummary":
         """Return the summary after another poll. A map that is currently unknown keeps its previous classification."""
         cached = {
-            cell.id: old if (old := self.cache.get(cell.id)) and is_repeated(cell, old[0]) else (cell, map_problem_codes(cell))
-            for cell in maps
+            cell.id: old if (old := self.cache.get(cell.id)) and is_repeated(cell, old[0]) else (cell, _facts_of(cell)) for cell in maps
         }
         entries = cached.values()
         return MapSummary(
             polled=True,
-            blocks_io=any(blocks_io(codes) for _, codes in entries if codes),
-            has_unknown=any(codes is None for _, codes in entries),
+            blocks_io=any(blocks_io(facts.codes) for _, facts in entries if facts.codes),
+            has_unknown=any(facts.codes is None for _, facts in entries),
+            has_new_block=any(facts.has_new_block for _, facts in entries),
             readable=frozenset(
                 cell.id for cell, _ in entries if cell.state in _READABLE or (cell.state == CellState.UNKNOWN and cell.id in self.readable)
             ),
@@ -121,6 +134,8 @@ class LvmCache:
             self.state = replace(self.state, failure=IO_HANGS if maps.blocks_io else MAP_UNKNOWN)
             # Only a query clears the failure, and after the outage the inputs are usually the same as before it.
             self.invalidate()
+            return
+        if maps.has_new_block:
             return
         self._polls_since_query, self._last_inputs = 0, inputs
         try:

@@ -165,6 +165,8 @@ def _check_row(row: Row, hosts: Mapping[str, GuestHost]) -> Iterator[tuple[str, 
             obstacle = _Obstacle(NO, state.value)
         elif node in problems:
             obstacle = _Obstacle(NO, problems[node])
+        elif cells[node].situation.detail.has_new_block:
+            obstacle = _Obstacle(UNKNOWN, "a path is blocked")
         elif (cells[node].inventory.size_bytes or 0) < largest:
             obstacle = _Obstacle(NO, "smaller than on another node")
         elif is_writable and cells[node].situation.detail.read_only:

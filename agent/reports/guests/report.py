@@ -162,6 +162,7 @@ class GuestReport:
         paths += [self._path(node, identity, "lost") for identity in detail.missing_paths]
         reasons = reasons_by_path(current_reasons(self._view, self._view.fresh_nodes()), node, wwid, detail)
         impaired = {"slow": detail.slow_paths, "erring": detail.erring_paths, "flapping": detail.flapping_paths}
+        impaired["blocked"] = detail.blocked_paths
         for path in paths:
             path["impairments"] = [name for name, identities in impaired.items() if path["id"] in (identities or ())]
             if known := reasons.get(path["id"]):

@@ -114,7 +114,9 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
         return _all_unknown(view, rules, memory, baselines)
     expected = {wwid: baseline.identities for wwid, baseline in baselines.items()}
     busy_since = None if is_daemon_idle(view.daemon_status) else view.now if memory.busy_since is None else memory.busy_since
-    observed = observe_maps(view.topology, view.lun_paths, view.facts, memory.paths, memory.suspended, view.now, expected, memory.observed)
+    observed = observe_maps(
+        view.topology, view.lun_paths, view.facts, memory.paths, memory.suspended, view.now, expected, memory.observed, view.interrupted
+    )
     learned = {wwid: expire_acceptance(entry, view.wall) if entry.accepted else entry for wwid, entry in baselines.items()}
     if not view.learning:
         learned = {wwid: reset_candidates(entry) for wwid, entry in learned.items()}

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from apply.cells.multipath_map import ListedPath, MapDetail
+from apply.cells.multipath_map import BLOCKED, ListedPath, MapDetail
 from apply.config.expected_portals import leads_to_session
 from apply.health.baseline import Baseline, PeerComparison
 from apply.health.classify import (
@@ -140,7 +140,9 @@ def _flags(inputs: PathInputs, missing: Collection[str], diagnosis: MapDiagnosis
     if flag := _PEER_FLAGS.get(compare_with_peers(inputs, baseline)):
         flags.append(flag)
     is_serving = any(path.cls in SERVING for path in mpath.paths)
-    if diagnosis.state is MapHealth.FAILED and not is_serving and mpath.queueing in ("on", "retry"):
+    # The kernel holds the I/O of a blocked path, whatever the map's settings are.
+    holds_io = mpath.queueing in ("on", "retry") or any(path.dev_st == BLOCKED for path in mpath.paths)
+    if diagnosis.state is MapHealth.FAILED and not is_serving and holds_io:
         flags.append(IO_HANGS)
     if inputs.drifted:
         flags.append(MAP_DIFFERS)

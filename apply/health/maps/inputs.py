@@ -86,7 +86,7 @@ class MapInputs(Struct, frozen=True, gc=False):
     """All inputs of one map's health. `PollInputs` describes the fields.
 
     `mpath` has no paths if the map does not exist. `drifted` means that the last apply found it to differ from its configuration.
-    `detaching` means that other software appears to be removing the map.
+    `detaching` means that other software appears to be removing the map, and `has_arrivals` that a device of its LUN is arriving.
     """
 
     wwid: str
@@ -109,6 +109,7 @@ class MapInputs(Struct, frozen=True, gc=False):
     retiring: bool = False
     claimed: frozenset[str] = frozenset()
     used_directly: frozenset[str] = frozenset()
+    has_arrivals: bool = False
 
     @property
     def enabled_lun(self) -> Lun | None:
@@ -167,12 +168,13 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     """All inputs of one poll: its context, and the data from multipathd and the kernel.
 
     `now` is in monotonic seconds and `wall` in unix seconds. `sessions` are the logged-in iSCSI sessions, as (target, portal).
+    `interrupted` are the devices whose remote port, session or controller cannot carry I/O.
 
     `topology` is None if the daemon was unreachable, and `failure` is then the error code. `daemon_status` is the daemon's own status,
     which may be empty. `answered` is when it last listed its maps (unix seconds, 0 = never).
 
     The mappings are keyed by WWID. `sizes` are the map sizes, and `path_sizes` the path sizes by device, where the kernel reported
-    them. `outside_map` has the sizes of the path devices that exist on the host and are not part of the LUN's map.
+    them. `outside_map` has the sizes of the path devices that were left out of the LUN's map, and `arriving` counts the new ones.
     `outside_paths` has the identities of those that are running and that the map expects. `claimed` are those that belong in a map
     which does not expect them by name.
     """
@@ -185,11 +187,13 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     sizes: Mapping[str, int] = {}
     path_sizes: Mapping[str, Mapping[str, int]] = {}
     outside_map: Mapping[str, Mapping[str, int]] = {}
+    arriving: Mapping[str, int] = {}
     outside_paths: Mapping[str, Mapping[str, str]] = {}
     claimed: Mapping[str, frozenset[str]] = {}
     facts: PathFacts = field(default_factory=NoFacts)
     attached: frozenset[str] = frozenset()
     sessions: frozenset[tuple[str, str]] = frozenset()
+    interrupted: frozenset[str] = frozenset()
     daemon_status: str = ""
     answered: float = 0.0
     sick: Mapping[str, SickPaths] = {}
@@ -237,6 +241,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             wwid in self.retiring,
             self.claimed.get(wwid, _NO_DEVICES),
             self.used_directly,
+            wwid in self.arriving,
         )
 
 

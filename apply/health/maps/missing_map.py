@@ -44,6 +44,7 @@ def missing_map_cell(
     record = inputs.disk_record(baseline)
     # Proxmox VE creates the map of a LUN that only it lists, whatever the mode of this node.
     monitor_only = inputs.allowed and view.outcome is not None and view.outcome.state is ApplyState.MONITOR
+    has_empty_session = not inputs.has_arrivals and leads_to_session(expected.names, view.sessions)
     detail = MapDetail(
         monitor_only=monitor_only or UNSET,
         alias=inputs.lun.alias if inputs.lun else None,
@@ -53,7 +54,7 @@ def missing_map_cell(
         allowed=inputs.allowed,
         paths={**count_paths([], expected), "visible": len(lun_paths.hcil) if lun_paths else 0},
         missing_paths=sorted(expected.names),
-        flags=[*record.risks, *([SESSION_WITHOUT_PATH] if leads_to_session(expected.names, view.sessions) else [])],
+        flags=[*record.risks, *([SESSION_WITHOUT_PATH] if has_empty_session else [])],
         serials=list(record.serials) or UNSET,
         confirmed_serials=sorted(inputs.disk_acceptance.confirmation.serials) or UNSET,
         baseline=list(baseline.identities),
@@ -106,6 +107,8 @@ def _missing_reason(view: PollInputs, wwid: str) -> Code:
     codes = {error.code for error in view.outcome.errors if error.wwid == wwid} if view.outcome else set()
     if wwid in view.lun_paths:
         return CREATE_FAILED if WWID_CREATE_FAILED in codes else NOT_ASSEMBLED
+    if wwid in view.arriving:  # multipathd cannot know the devices yet, so an outage keeps its code until the map is back
+        return NOT_VISIBLE
     return BLACKLISTED if wwid in view.attached or WWID_BLACKLISTED in codes else NOT_VISIBLE
 
 

@@ -6,6 +6,7 @@ from functools import cached_property
 
 from msgspec import Struct
 
+from apply.cells.multipath_map import BLOCKED
 from apply.config.expected_portals import ExpectedPortals, targets_of
 from apply.config.model import ExpectedPaths, PathmeshDefaults
 from apply.health.baseline import Baseline
@@ -23,7 +24,7 @@ _MANAGEABLE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@,-]{0,126}")
 
 
 class PathStatus(Struct, frozen=True, gc=False, array_like=True):
-    """One path: the fields of `PathView`, and its raw states from multipathd."""
+    """One path: the fields of `PathView`, and its raw states from multipathd. `dev_st` is also `BLOCKED`, as in `ListedPath`."""
 
     id: str
     cls: PathClass
@@ -78,6 +79,7 @@ class PathInputs(Struct, frozen=True, gc=False, array_like=True):
     """All inputs of `derive_paths`. `MapInputs` and `HostRules` describe the fields of the same names.
 
     `portals` are the configured iSCSI portals by target. `sessions` and `planned_paths` have only the entries that concern this map.
+    `sessions` is empty while a device is arriving, because a session without a path is then no sign of a missing mapping.
     `has_left_out` and `has_left_out_if_missing` are whether `left_out_devices` finds a device, without and with a missing path.
     `left_out_paths` are the known identities of these devices.
     """
@@ -133,7 +135,7 @@ class PathInputsBuilder:
             recovery_seconds=recovery_time(inputs.lun.options if inputs.lun else {}, rules.recovery_defaults),
             manageable=_MANAGEABLE.fullmatch(inputs.wwid) is not None,
             portals=portals,
-            sessions=self._sessions_for_missing_paths(baseline, present, portals),
+            sessions=[] if inputs.has_arrivals else self._sessions_for_missing_paths(baseline, present, portals),
             planned_paths=rules.planned_paths & holddown.history.usable if holddown else frozenset(),
             has_left_out=bool(left_out_devices(inputs, path_missing=False)),
             has_left_out_if_missing=bool(left_out),
@@ -194,7 +196,8 @@ def _map_status(mpath: MapView) -> MapStatus:
     paths = []
     for view in mpath.paths:
         raw = view.path
-        paths.append(PathStatus(view.id, view.cls, view.reason, view.group, raw.pri, raw.chk_st, raw.dm_st, raw.dev_st, raw.marginal_st))
+        dev_st = BLOCKED if view.blocked else raw.dev_st
+        paths.append(PathStatus(view.id, view.cls, view.reason, view.group, raw.pri, raw.chk_st, raw.dm_st, dev_st, raw.marginal_st))
     listed = mpath.map
     groups = [(group.group, group.dm_st) for group in listed.path_groups]
     awaits_failback = "/" in listed.failback  # multipathd shows a deferred failback as a countdown such as `XX........ 2/10`

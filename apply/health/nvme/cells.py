@@ -11,10 +11,14 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import msgspec
 
+from apply.cells.multipath_map import BLOCKED
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, LostNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.baseline import Baseline
 from apply.health.classify import (
+    BLOCKED_SECONDS,
     SERVING,
+    TRANSIENT_SECONDS,
+    USABLE,
     MapDiagnosis,
     MapHealth,
     PathClass,
@@ -188,7 +192,8 @@ def _subsystem_cell(
     def settled(controller: Controller, ana: str, nsid: int) -> tuple[PathClass, MaybeCode]:
         raw, reason = (PathClass.FAILED, CONTROLLER_LOST) if controller.name in awaited else classify_nvme_path(controller.state, ana)
         key = (subsystem.nqn, ids[controller.name], nsid)
-        cls, memory[key] = debounce_class(raw, before.get(key), now)
+        seconds = TRANSIENT_SECONDS if controller.state == "live" else BLOCKED_SECONDS
+        cls, memory[key] = debounce_class(raw, before.get(key), now, seconds)
         if not reason and cls in (PathClass.SUSPECT, PathClass.FAILED):
             return cls, ANA_INACCESSIBLE if controller_works(controller.state) else CONTROLLER_LOST
         return cls, reason
@@ -272,12 +277,17 @@ def _detail(
         missing_paths=sorted(expected.names - set(names)),
         flags=[SINGLE_FAILURE_DOMAIN] if single_failure_domain(names) else [],
         path_list=[
-            ListedController(ids[controller.name], classes[controller.name].value, 0, sanitize(controller.state))
+            _listed_controller(ids[controller.name], classes[controller.name], controller)
             for controller in sorted(subsystem.controllers, key=lambda c: ids[c.name])
         ],
         baseline=list(baseline.identities),
         acked=baseline.reported_acceptance(),
     )
+
+
+def _listed_controller(identity: str, cls: PathClass, controller: Controller) -> ListedController:
+    is_blocked = cls in USABLE and controller.state != "live"
+    return ListedController(identity, cls.value, 0, sanitize(controller.state), BLOCKED if is_blocked else msgspec.UNSET)
 
 
 def _measures(subsystem: Subsystem, ids: Mapping[str, str]) -> SubsystemMeasures:

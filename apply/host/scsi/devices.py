@@ -28,6 +28,11 @@ class ScsiDevice(NamedTuple):
     instance: int = 0
     """A number that differs if the device was deleted and another one has received its name and address."""
 
+    @property
+    def is_blocked(self) -> bool:
+        """Whether the kernel holds the device's I/O, because its port or session may still return. Nothing is known about its LUN."""
+        return self.state in ("blocked", "created-blocked")
+
 
 class Answer(StrEnum):
     """How a device responded to the question which disk it is."""

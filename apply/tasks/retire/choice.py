@@ -1,6 +1,6 @@
 """The choice of the SCSI devices that a retirement deletes. This module does no I/O.
 
-A device is deleted only if nothing holds it, the kernel does not take it for another disk, and one of these applies:
+A device is deleted only if nothing holds it, it is not blocked, the kernel does not take it for another disk, and one of these applies:
 
 1. It answers with the LUN's WWID.
 2. The array answers that no LUN has its number.
@@ -57,6 +57,8 @@ def _is_other_disk(wwid: str, record: RetireRecord, device: ScsiDevice, verdict:
 def _obstacle(wwid: str, record: RetireRecord, device: ScsiDevice, verdict: Verdict) -> str:
     if device.holders:
         return f"is held by {', '.join(device.holders)}"
+    if device.is_blocked:
+        return "is blocked, and its port or session may still return"
     if verdict is Verdict.UNVERIFIABLE:
         return "does not report the LUN's WWID, so it cannot be told from another disk"
     if device.wwids and wwid not in device.wwids:

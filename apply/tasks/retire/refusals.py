@@ -115,7 +115,12 @@ def _live_reasons(task: Task, name: str, inspection: LunInspection) -> Iterator[
 
 
 def _dead_reasons(task: Task, name: str, inspection: LunInspection) -> Iterator[tuple[Code, str]]:
-    if inspection.usable_paths:
+    if inspection.usable_paths and set(inspection.usable_paths) <= set(inspection.silent_paths):
+        yield (
+            RETIRE_NOT_DEAD,
+            f"{name} may not be dead, because these paths are silent but have not failed: {listing(inspection.usable_paths)}",
+        )
+    elif inspection.usable_paths:
         yield RETIRE_NOT_DEAD, f"{name} is not dead, because these paths work or are standby: {listing(inspection.usable_paths)}"
     elif (inspection.map_name or inspection.devices) and not inspection.unmapped and not task.lose_queued_writes:
         yield (

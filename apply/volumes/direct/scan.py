@@ -13,6 +13,8 @@ from msgspec.structs import replace
 
 from apply.cells.direct_disks import DirectDisk, DirectDiskReport
 from apply.cells.guests import Guest, Guests
+from apply.host.kernel.attachment import attachment_of
+from apply.host.kernel.endpoints import is_interrupted
 from apply.host.path_facts import Bus
 from apply.multipathd.topology import sanitize
 from apply.volumes.direct.disks import Disk, HostDisks, IdentifyPath
@@ -103,6 +105,7 @@ class DirectDiskScanner:
     def _used_disks(self, inventory: Inventory, paths: Sequence[_Path]) -> Iterator[DirectDisk]:
         """Yield those paths of one LUN that are in use."""
         uses, map_paths = self._uses(inventory, paths), sum(path.in_map for path in paths)
+        sysfs = self._root / "sys"
         for path in paths:
             disk = path.disk
             if disk.dev not in uses:
@@ -121,6 +124,7 @@ class DirectDiskScanner:
                 product=product or UNSET,
                 guests=self._guests(inventory, path),
                 has_map=map_paths > 0 or UNSET,
+                blocked=is_interrupted(sysfs, attachment_of(sysfs, disk.dev)) or UNSET,
             )
 
     def _uses(self, inventory: Inventory, paths: Sequence[_Path]) -> dict[str, set[str]]:

@@ -8,24 +8,12 @@ from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from apply.config.model import Lun
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance
 from apply.health.maps.inputs import WrongPaths
-from apply.health.observation import OUTSIDE_GRACE_SECONDS, OutsidePaths
 from apply.health.outside_paths import find_claimed_paths, identify_outside_paths
-from apply.multipathd.topology import Topology
 from store.health.cells import MULTIPATH_MAP, pack
 from store.health.matrix import Expectation, Freshness, RowInputs
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, model, only, poll, view
 
 GIB = 2**30
-
-
-def test_a_device_is_reported_after_the_grace_time_until_it_is_added():
-    tracker, disks = OutsidePaths(), {"sda": W, "sdb": W, "sdc": W, "sdd": "3no-map"}
-    sizes = {"sda": GIB, "sdb": 2 * GIB, "sdc": 0, "sdd": GIB}.get
-    before, after = Topology((a_map(fc("sda")),)), Topology((a_map(fc("sda"), fc("sdb")),))
-    assert tracker.update(disks, before, sizes, 0.0) == {}
-    assert tracker.update(disks, before, sizes, OUTSIDE_GRACE_SECONDS) == {W: {"sdb": 2 * GIB}}
-    assert tracker.update(disks, after, sizes, OUTSIDE_GRACE_SECONDS + 1) == {}
-    assert tracker.update(disks, before, sizes, OUTSIDE_GRACE_SECONDS + 2) == {}, "the grace time starts again"
 
 
 @pytest.mark.parametrize(

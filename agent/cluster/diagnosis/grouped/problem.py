@@ -274,7 +274,7 @@ class Problem:
         return text[:1].upper() + text[1:]
 
     def _named_paths(self) -> Iterator[str]:
-        """Yield the failed and the lost paths of a problem that concerns one working LUN on one node."""
+        """Yield the failed, blocked and lost paths of a problem that concerns one working LUN on one node."""
         places = {(name, node) for item in self._about_paths for name in item.ids for node in item.nodes} if len(self.nodes) == 1 else ()
         if len(places) != 1 or self._without_access:
             return
@@ -282,7 +282,8 @@ class Problem:
         for row in filter(None, (self._evidence.rows[kind].get(name) for kind in KINDS_WITH_PATHS)):
             cell = row.nodes[node].cell if node in row.nodes else None
             detail = cell.read(MapDetail) if cell is not None else MapDetail()
-            for title, paths in (("Failed", detail.path_ids(PathClass.FAILED)), ("Lost", detail.missing_paths)):
+            listed = {"Failed": detail.path_ids(PathClass.FAILED), "Blocked": detail.blocked_paths, "Lost": detail.missing_paths}
+            for title, paths in listed.items():
                 if paths:
                     yield f"{title}: {self._evidence.label_paths(abbreviate_list(paths, 2))}."
 

@@ -65,6 +65,11 @@ _HANGS_AND_NOT_WANTED = (
     "run `multipathd disablequeueing map MAP` on NODE, stop the processes that use the map, then run `multipath -f MAP`"
 )
 """How to remove a map that is no longer wanted but still has queued I/O."""
+_MAY_STILL_RETURN = (
+    "Restore a path: check the fabric, the array ports and the cables. "
+    "The kernel has not given up on all paths, and `pathmesh node maps NODE` shows their states"
+)
+"""The usual hints also offer to give up the LUN, which a blocked path never permits."""
 _MAY_BE_DIFFERENT_DISKS = (
     "This WWID is not unique, and the nodes do not reach it through one target, so they may see different disks. "
     "Give each disk its own WWID on the storage server"
@@ -148,7 +153,7 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
     if PATH_FAILED in findings and set(findings[PATH_FAILED].nodes) <= set(without_paths):
         del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
     problems = list(_with_path_names(with_monitor_hints(_without_futile_acceptance(findings.values(), cells), cells), details))
-    problems = list(with_left_out_steps(problems, details))
+    problems = list(with_left_out_steps(list(_without_giving_up(problems, details)), details))
     return RowDiagnosis(cells, tuple(with_wrong_disk_advice(problems, reports)), RollUp.FAILED if unsafe else min_state)
 
 
@@ -195,6 +200,25 @@ def _without_futile_acceptance(findings: Iterable[Finding], cells: Mapping[str, 
         if others := tuple(node for node in problem.nodes if node not in refused):
             yield problem._replace(nodes=others)
         yield problem._replace(nodes=tuple(refused), hint=_RESTORE_PATHS)
+
+
+def _without_giving_up(findings: Iterable[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:
+    """Yield the findings. No hint offers `--dead`, or to fail the queued I/O, on a node where a path is not known to be dead."""
+    for problem in findings:
+        undecided = tuple(
+            node for node in problem.nodes if problem.code in (ALL_PATHS_FAILED, IO_HANGS) and _is_undecided(details.get(node))
+        )
+        if not undecided:
+            yield problem
+            continue
+        if others := tuple(node for node in problem.nodes if node not in undecided):
+            yield problem._replace(nodes=others, arguments=tuple(item for item in problem.arguments if item[0] in others))
+        yield problem._replace(nodes=undecided, hint=_MAY_STILL_RETURN, arguments=())
+
+
+def _is_undecided(detail: MapDetail | None) -> bool:
+    """Return whether a map has a path that is neither usable nor failed, such as a blocked one."""
+    return detail is not None and detail.paths["visible"] > detail.paths["usable"] + detail.paths["failed"]
 
 
 def _has_failure(cell: EffectiveCell) -> bool:

@@ -15,6 +15,7 @@ from agent.cluster.san.probes import Probes
 
 _REPAIR = "Repair the path (see `pathmesh status`), and add `--wait`"
 _STATE_DOUBTS = {
+    PathState.BLOCKED: Doubt("it is blocked, and its port or session carries no I/O", WAIT),
     PathState.CHECKING: Doubt("its check has not finished", WAIT),
     PathState.SICK: Doubt("it is slow or has errors", _REPAIR),
 }

@@ -84,6 +84,8 @@ def map_cell_json(effective: EffectiveCell, seq: int) -> CellJson:
         document["slow_paths"] = detail.slow_paths
     if detail.erring_paths:
         document["erring_paths"] = detail.erring_paths
+    if blocked := detail.blocked_paths:
+        document["blocked_paths"] = blocked
     if detail.guests is not UNSET and (guests := guests_json([effective])) is not None:
         document["guests"] = guests
     if (last := last_known_state(effective)) is not None:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Sequence
 from agent.cluster.view.matrix.cell_json import blocks_io, map_problem_codes
 from agent.host.readers.source import AuditHost
 from apply.cells.audit.boot import SharedGroup, SharedGroupFacts
+from apply.cells.multipath_map import MapDetail
 from apply.host.run_command import ProgramRunner
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.storage_lock import read_storage_cfg_text, storage_lock_in
@@ -69,7 +70,8 @@ def require_usable_lvm(host: AuditHost) -> None:
     if not host.access.has_tools:
         raise UnavailableError("the storage tools are disabled on this node", code=PROGRAM_FAILED)
     maps = host.cells.cells_of(host.node, MULTIPATH_MAP).values()
-    if any(codes is None or blocks_io(codes) for codes in map(map_problem_codes, maps)):
+    has_new_block = any(cell.read(MapDetail).has_new_block for cell in maps)
+    if has_new_block or any(codes is None or blocks_io(codes) for codes in map(map_problem_codes, maps)):
         raise UnavailableError("LVM is not queried while a map may block I/O", code=PROGRAM_FAILED)
 
 

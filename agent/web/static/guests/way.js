@@ -11,7 +11,7 @@ import { compare, t, tOr } from "../strings.js";
 import { stateRank, stateView } from "./parts.js";
 
 const CAPTIONS = ["disk", "lun", "host-port", "path", "array-port"];
-const IMPAIRMENTS = { slow: "multipath.path-slow", erring: "multipath.path-erring", flapping: "multipath.path-flapping" };
+const IMPAIRMENTS = { slow: "multipath.path-slow", erring: "multipath.path-erring", flapping: "multipath.path-flapping", blocked: "multipath.path-blocked" };
 
 /** Render the disks of a guest, the worst first. `model` is the SAN, or null until it has loaded. */
 export function wayView(app, guest, model) {

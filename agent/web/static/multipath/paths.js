@@ -55,7 +55,8 @@ export function pathLine() {
 export function paintPath(element, path) {
   const [state, target, dev, more] = element.children;
   const kind = path.class ?? "unknown";
-  const style = path.known ? kind : "unknown";
+  // A blocked path keeps its class for some seconds, but carries no I/O.
+  const style = !path.known ? "unknown" : path.dev_state === "blocked" ? "suspect" : kind;
   const label = tOr(`multipath.path.${kind}`, kind);
   attr(element, "data-state", style);
   attr(state, "data-state", style);

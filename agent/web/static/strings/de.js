@@ -275,6 +275,7 @@ export default {
   "multipath.path.transient": "wird geprüft",
   "multipath.path.failed": "ausgefallen",
   "multipath.path.lost": "verloren",
+  "multipath.path-blocked": "blockiert",
   "multipath.path-slow": "langsam",
   "multipath.path-erring": "E/A-Fehler",
   "multipath.path-flapping": "instabil",

@@ -275,6 +275,7 @@ export default {
   "multipath.path.transient": "being checked",
   "multipath.path.failed": "failed",
   "multipath.path.lost": "lost",
+  "multipath.path-blocked": "blocked",
   "multipath.path-slow": "slow",
   "multipath.path-erring": "I/O errors",
   "multipath.path-flapping": "flapping",

@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance
 from apply.health.classify import PathClass, PathMemory
 from apply.health.nvme.cells import NvmeKey, classify_nvme_path, live_controllers, observe_nvme
@@ -178,7 +179,8 @@ def test_the_details_of_a_cell() -> None:
 def test_a_brief_controller_reset_is_ignored_and_a_long_one_is_a_loss() -> None:
     up, away = subsystem("live", "live", ("optimized", "optimized")), subsystem("live", "connecting", ("optimized", "optimized"))
     cells = diagnose(up, away, away, away, away, away)
-    assert [cell.state for cell in cells] == ["healthy"] * 4 + ["degraded"] * 2
+    assert [cell.state for cell in cells] == ["healthy"] * 3 + ["degraded"] * 3
+    assert [bool(cell.read(MapDetail).blocked_paths) for cell in cells] == [False, True, True, False, False, False]
     assert cells[-1].reasons == ("controller-lost",)
 
 
