@@ -15,6 +15,7 @@ from apply.cells.tasks import Answers, LunInspection, StepState, TaskProgress
 from apply.files.host_paths import HostPaths
 from apply.host.run_command import ProgramRunner
 from apply.host.scsi.devices import ScsiDevices
+from apply.host.scsi.scan_scope import ExpectedLinks
 from apply.host.udev import UdevNotifier
 from apply.multipathd.control import DaemonControl
 from apply.tasks.task import Task
@@ -83,6 +84,8 @@ class TaskContext:
     """Returns the nodes that have the LUN and are known to run Proxmox VE."""
     nodes_without_agent: Callable[[], Sequence[str]] = tuple
     """Returns the nodes of Proxmox VE that can use the LUN, but have no agent."""
+    expected_links: Callable[[], ExpectedLinks] = ExpectedLinks
+    """Returns the links over which this node has or expects paths."""
     is_recent: Callable[[], bool | None] = lambda: None
     """Returns whether the task was requested less than `RECENT_SECONDS` ago, or None if this node cannot tell at present."""
     booting: bool = False

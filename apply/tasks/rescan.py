@@ -53,12 +53,18 @@ async def rescan(context: TaskContext) -> Outcome:
         async with context.exclusive():
             context.report("scan")
             await check_before_scan(context.host, context.configured())
+            down = await _down_ports(context)
             notes = await context.host.devices.scan_hosts()
+            down += await _down_ports(context)  # a port can return or fail during the scan
         failpoint("task.rescan.scanned")
         await context.host.udev.settle()
-        return await _finish(context, await context.host.devices.disks(), record, notes)
+        return await _finish(context, await context.host.devices.disks(), record, [*dict.fromkeys(down), *notes])
     except UnavailableError as error:
         return Outcome(StepState.FAILED, TaskProgress(step="scan", code=error.code, message=error.message, hint=error.hint))
+
+
+async def _down_ports(context: TaskContext) -> list[str]:
+    return await run_in_thread(unreachable_ports, context.host.root, context.expected_links())
 
 
 async def _read_or_create_record(context: TaskContext) -> RescanRecord:
@@ -79,7 +85,7 @@ async def _watch_manual_scan(context: TaskContext, record: RescanRecord) -> Outc
     if len(disks) != record.last_total:
         await context.journal.save(msgspec.json.encode(msgspec.structs.replace(record, last_total=len(disks))))
     elif not commands or was_scanned(disks, record.paths_before, record.targets_before, context.configured()):
-        return await _finish(context, disks, record, [*await run_in_thread(unreachable_ports, context.host.root), *scope.excluded])
+        return await _finish(context, disks, record, [*await _down_ports(context), *scope.excluded])
     progress = await _result(context, disks, record.paths_before, scope.excluded)
     message = "this node is in monitor mode: run the command there to scan for LUNs"
     return Outcome(StepState.MANUAL, msgspec.structs.replace(progress, step="scan", message=message, commands=commands))

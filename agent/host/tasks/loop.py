@@ -21,6 +21,7 @@ from agent.cluster.view.queries.proxmox_nodes import proxmox_nodes
 from agent.cluster.view.queries.remote_usage import complete_answers
 from agent.host.removal_gate import RemovalGate
 from agent.host.shared_state import HostState
+from agent.host.tasks.expected_links import expected_links
 from agent.host.tasks.gate import TaskGate
 from agent.host.tasks.history import DONE_BEFORE_RESTORE, extend_history, was_done_before_restore
 from agent.host.tasks.inspections import InspectionExchange
@@ -326,6 +327,7 @@ class TaskLoop:
             inspect_everywhere=partial(self.inspect_before_write, task.wwid),
             proxmox_nodes=partial(proxmox_nodes, self._view, task.wwid),
             nodes_without_agent=lambda: [node.name for node in agentless_users(self._view, task.wwid).certain],
+            expected_links=partial(expected_links, self._view),
             is_recent=partial(self._is_recent, task.id),
             booting=self._is_booting(),
         )

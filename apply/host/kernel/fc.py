@@ -51,6 +51,11 @@ class Port(NamedTuple):
         return wwn_digits(self.port_name)
 
     @property
+    def is_removed(self) -> bool:
+        """Whether this is a remote port that has stayed away for longer than `dev_loss_tmo`."""
+        return self.state == "Not Present"
+
+    @property
     def works(self) -> bool | None:
         """See `port_works`."""
         return port_works(self.state)

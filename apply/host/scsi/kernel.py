@@ -17,7 +17,7 @@ from apply.host.scsi import listing
 from apply.host.scsi.blocking_calls import BlockingCalls, NoResult
 from apply.host.scsi.commands import SendCommand, ask_capacity, ask_identity, open_disk
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
-from apply.host.scsi.scan_scope import ALL_TARGETS, scan_scope, unreachable_ports
+from apply.host.scsi.scan_scope import ALL_TARGETS, scan_scope
 from store.codes.resize import SCSI_FAILED
 from store.errors import MonitorModeError, UnavailableError, abbreviate_list
 
@@ -100,13 +100,10 @@ class KernelScsiDevices:
         for host, pattern in scope.requests:
             name = host if pattern == ALL_TARGETS else f"{host} [{pattern}]"
             calls[name] = partial(_write, self._root / "sys/class/scsi_host" / host / "scan", pattern.encode(), lambda: True)
-        # A port can return or fail during the scan.
-        down = await self._read("the ports", partial(unreachable_ports, self._root))
         errors = _errors(await self._scans.run(calls, self._timing.scan), self._timing.scan)
         if calls and len(errors) == len(calls):
             raise UnavailableError(f"cannot scan {abbreviate_list(errors, 3)}", code=SCSI_FAILED)
-        down += await self._read("the ports", partial(unreachable_ports, self._root))
-        return [*(f"cannot scan {error}" for error in errors), *dict.fromkeys(down), *scope.excluded]
+        return [*(f"cannot scan {error}" for error in errors), *scope.excluded]
 
     async def _read(self, subject: str, read: Callable[[], _Result]) -> _Result:
         try:

@@ -27,6 +27,35 @@ class ScanScope(NamedTuple):
     """A message for each iSCSI session that must not be scanned."""
 
 
+class ExpectedLinks(NamedTuple):
+    """The links over which this node has or expects paths. The default knows nothing, so that no port counts as given up."""
+
+    links: frozenset[tuple[str, str]] = frozenset()
+    """The host port and the array port, each as the digits of a WWPN, an address or a portal. An unknown port is empty."""
+    is_learned: bool = False
+    """Whether the node has learned paths, which remain in `links` when they are lost."""
+    has_accepted: bool = False
+    """Whether an admin has accepted paths of this node, as `pathmesh san forget` does."""
+
+    def includes(self, host_port: str, array_port: str) -> bool:
+        """Return whether a link may join these ports. An empty port stands for any."""
+        for near, far in self.links:
+            ends = [(known, asked) for known, asked in ((near, host_port), (far, array_port)) if known and asked]
+            if ends and all(known == asked for known, asked in ends):
+                return True
+        return False
+
+    def has_given_up(self, host_port: str, array_port: str, *, is_removed: bool = False) -> bool:
+        """Return whether a link that the kernel still knows is no longer needed.
+
+        A link without expected paths may also lead to an array whose first LUN the admin is looking for. It is therefore given up
+        only after an acceptance, or if the kernel has removed the array port too.
+        """
+        if not array_port or self.includes(host_port, array_port):
+            return False
+        return self.has_accepted or (is_removed and self.is_learned)
+
+
 def scan_scope(root: Path) -> ScanScope:
     """Return the scans that can lead to an array. A scan of a SATA port would reset the link of a local disk."""
     sysfs = root / "sys"
@@ -49,19 +78,35 @@ def scan_scope(root: Path) -> ScanScope:
     return ScanScope(requests, [_session_message(sysfs, session, reason) for session, reason in exclusions.items() if reason])
 
 
-def unreachable_ports(root: Path) -> list[str]:
-    """Return a message for each iSCSI session and Fibre Channel port through which a scan finds nothing at present."""
+def unreachable_ports(root: Path, expected: ExpectedLinks) -> list[str]:
+    """Return a message for each iSCSI session and Fibre Channel port that should carry paths, but is down."""
     sysfs = root / "sys"
-    logged_out = [session for session in iscsi.session_names(sysfs) if not iscsi.session_works(iscsi.session_state(sysfs, session))]
-    return [*(_session_message(sysfs, session, "it is not logged in") for session in logged_out), *_fibre_channel_messages(sysfs)]
+    return [*_session_messages(sysfs, expected), *_fibre_channel_messages(sysfs, expected)]
 
 
-def _fibre_channel_messages(sysfs: Path) -> Iterator[str]:
-    ports = [("Fibre Channel port", port) for port in fc.host_ports(sysfs)]
-    ports += [("array port", port) for port in fc.remote_ports(sysfs) if port.is_target]
-    for title, port in ports:
-        if port.works is False:
-            yield f"{title} {port.port_name} ({port.name}) was not scanned, because its state is {port.state}"
+def _session_messages(sysfs: Path, expected: ExpectedLinks) -> Iterator[str]:
+    for session in iscsi.session_names(sysfs):
+        if iscsi.session_works(iscsi.session_state(sysfs, session)):
+            continue
+        portal = iscsi.session_portal(sysfs, session)
+        if portal is None or not expected.has_given_up("", iscsi.portal_text(portal.address, str(portal.port))):
+            yield _session_message(sysfs, session, "it is not logged in")
+
+
+def _fibre_channel_messages(sysfs: Path, expected: ExpectedLinks) -> Iterator[str]:
+    hosts = {port.name: port for port in fc.host_ports(sysfs)}
+    targets = []
+    for port in fc.remote_ports(sysfs):
+        host_wwpn = hosts[port.scsi_host].wwpn if port.scsi_host in hosts else ""
+        if port.is_target and not expected.has_given_up(host_wwpn, port.wwpn, is_removed=port.is_removed):
+            targets.append(port)
+    # A host port that has never been cabled has seen no array, and no path is expected through it.
+    cabled = {port.scsi_host for port in targets}
+    wanted = [host for host in hosts.values() if host.name in cabled or expected.includes(host.wwpn, "")]
+    for title, ports in (("Fibre Channel port", wanted), ("array port", targets)):
+        for port in ports:
+            if port.works is False:
+                yield f"{title} {port.port_name} ({port.name}) was not scanned, because its state is {port.state}"
 
 
 def _exclusion(root: Path, session: str) -> str:

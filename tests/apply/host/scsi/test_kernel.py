@@ -119,11 +119,7 @@ async def test_monitor_mode_only_reads(sysfs, array):
 async def test_a_scan_skips_local_buses_and_reports_what_it_could_not_reach(sysfs, devices):
     iscsi, broken, sata = sysfs.add_host(1), sysfs.add_host(2), sysfs.add_host(3, "pci0000:00/ata1")
     (broken / "scan").unlink()
-    sysfs.write("class/iscsi_session/session2", state="FAILED")
-    assert await devices.scan_hosts() == [
-        "cannot scan host2 (No such file or directory)",
-        "iSCSI session2 to iqn.2001-05.com.example:a was not scanned, because it is not logged in",
-    ]
+    assert await devices.scan_hosts() == ["cannot scan host2 (No such file or directory)"]
     assert ((iscsi / "scan").read_text(), (sata / "scan").read_text()) == ("- - -", "")
     (iscsi / "scan").unlink()
     with pytest.raises(UnavailableError, match="cannot scan host1"):
