@@ -81,7 +81,7 @@ from scripts.golden.host.reconfigure import reconfigure_files
 from scripts.golden.host.retirement import retirement_files
 from scripts.golden.host.storage_lock import storage_lock_files
 from scripts.golden.host.task_journal import task_journal_files
-from scripts.golden.host.usable import idle_files, usable_files
+from scripts.golden.host.usable import idle_files, io_cause_files, usable_files
 from scripts.golden.incidents import incident_files, incident_span_files
 from scripts.golden.revocation import revocation_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
@@ -167,7 +167,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"return_times-1": return_time_files, "trial_requests-1": trial_request_files})
             create_files(directory, {"path_reasons-1": path_reason_files})
         case ["usable"] | ["usable", _]:
-            create_files(directory, {"usable-1": usable_files, "idle-1": idle_files})
+            create_files(directory, {"usable-1": usable_files, "idle-1": idle_files, "iocauses-1": io_cause_files})
         case ["direct"] | ["direct", _]:
             create_files(directory, {"direct-1": direct_disk_files})
         case ["ports"] | ["ports", _]:

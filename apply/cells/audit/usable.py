@@ -8,6 +8,7 @@ from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
 
 READS, WRITES = "reads", "writes"
+UNMAPPED, OTHER_DISK, UNKNOWN_CAUSE = "unmapped", "other-disk", "unknown"
 MAX_IDLE_LUNS = 200
 """How many idle LUNs are listed, so that the facts fit into one cell."""
 
@@ -35,3 +36,5 @@ class UsableFacts(Facts, frozen=True):
     """The WWIDs by the reason why they are not checked. A reason that concerns the whole node, or very many LUNs, has none."""
     idle_luns: Sequence[str] | UnsetType = UNSET
     """Of a canary: the first WWIDs without I/O between the first and the latest requested reading of its trial."""
+    io_causes: Mapping[str, Sequence[str]] | UnsetType = UNSET
+    """The WWIDs in `failing_io` that their path has not confirmed, by `UNMAPPED`, `OTHER_DISK` or `UNKNOWN_CAUSE`."""

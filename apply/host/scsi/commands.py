@@ -132,11 +132,14 @@ def ask_identity(send: SendCommand, vendor: str, product: str) -> Identity:
     if reply.sense == _LUN_NOT_SUPPORTED or qualifier == _NO_LUN_QUALIFIER:
         return Identity(Answer.UNMAPPED)
     page_refused = reply.sense is not None and reply.sense[0] == _ILLEGAL_REQUEST
-    in_doubt = qualifier == _NOT_CONNECTED_QUALIFIER or page_refused
-    if in_doubt and _send_with_retries(send, _TEST_UNIT_READY, 0).sense == _LUN_NOT_SUPPORTED:
-        return Identity(Answer.UNMAPPED)
+    is_stand_in = False
+    if qualifier == _NOT_CONNECTED_QUALIFIER or page_refused:
+        readiness = _send_with_retries(send, _TEST_UNIT_READY, 0)
+        if readiness.sense == _LUN_NOT_SUPPORTED:
+            return Identity(Answer.UNMAPPED)
+        is_stand_in = not page_refused and readiness.data is not None
     wwids = disk_wwids(page, vendor, product) if len(page) >= _page_length(page) else ()
-    return Identity(Answer.IDENTIFIED, frozenset(wwids)) if wwids else Identity(Answer.SILENT)
+    return Identity(Answer.IDENTIFIED if wwids else Answer.SILENT, frozenset(wwids), is_stand_in)
 
 
 def ask_capacity(send: SendCommand) -> int | None:

@@ -48,6 +48,8 @@ class Identity(NamedTuple):
 
     answer: Answer
     wwids: frozenset[str] = frozenset()
+    is_stand_in: bool = False
+    """Whether the device is ready although it reports that no disk is connected. LIO answers so for an unmapped LUN 0."""
 
 
 class ScsiDevices(Protocol):

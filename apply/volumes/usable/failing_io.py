@@ -99,6 +99,8 @@ class _Fault:
     failures: int = 0
     proven_at: float | None = None
     confirmed: bool = False
+    carriers: Sequence[str] = ()
+    """The paths on which requests failed last."""
 
 
 class FailingIoMonitor:
@@ -127,6 +129,11 @@ class FailingIoMonitor:
             else:
                 unchecked[wwid] = STALE if fault.confirmed else SUSPECT
         return failing, unchecked
+
+    def working_paths(self, wwid: str) -> list[str]:
+        """Return the paths of a failing map that can carry I/O, beginning with those on which it has failed."""
+        paths = self._maps[wwid].paths if wwid in self._maps else ()
+        return sorted(paths, key=lambda dev: dev not in self._faults[wwid].carriers)
 
     def scan(self, inventory: Inventory, maps: Mapping[str, MapDevices], now: float, *, complete: bool, full: bool) -> None:
         """Sample the maps that are due, or all of them if `full`. `complete` states that the host has no other maps."""
@@ -209,6 +216,7 @@ class FailingIoMonitor:
         if is_proven:
             fault.direction, fault.last_at = direction, now
             fault.failures += failures
+            fault.carriers = [dev for dev, path in zip(self._maps[wwid].paths, windows, strict=True) if path.requests.of(direction)]
             if fault.proven_at is None and fault.failures >= MIN_FAILURES:
                 fault.proven_at = now
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import msgspec
 
 from apply.cells.audit.facts import facts_cell
-from apply.cells.audit.usable import READS, WRITES, FailedFileSystem, UsableFacts
+from apply.cells.audit.usable import OTHER_DISK, READS, UNKNOWN_CAUSE, UNMAPPED, WRITES, FailedFileSystem, UsableFacts
 from apply.volumes.usable.file_systems import MountRecord
 from apply.volumes.usable.memory import Memory
 
@@ -14,6 +14,9 @@ USABLE_FACTS = UsableFacts(
     [FailedFileSystem("/dev/mapper/data", ["/srv"], ["36001"])],
     {"no path is known to be up": ["36003"]},
     {"the error count of ext4 cannot be read": ["36004"]},
+)
+CAUSE_FACTS = UsableFacts(
+    {WRITES: ["36001", "36002", "36003", "36004"]}, io_causes={UNMAPPED: ["36001"], OTHER_DISK: ["36002"], UNKNOWN_CAUSE: ["36003"]}
 )
 USABLE_MEMORY = Memory(
     "boot-1",
@@ -26,6 +29,11 @@ def usable_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     yield "usable.cell", msgspec.msgpack.encode(facts_cell(USABLE_FACTS.SUBJECT, USABLE_FACTS))
     yield "memory.json", msgspec.json.encode(USABLE_MEMORY)
+
+
+def io_cause_files() -> Iterator[tuple[str, bytes]]:
+    """Yield a cell with the causes of failing I/O."""
+    yield "usable.cell", msgspec.msgpack.encode(facts_cell(UsableFacts.SUBJECT, CAUSE_FACTS))
 
 
 def idle_files() -> Iterator[tuple[str, bytes]]:

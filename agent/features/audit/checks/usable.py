@@ -1,27 +1,59 @@
 """The checks that LUNs with working paths are usable."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.evidence import AuditEvidence
-from apply.cells.audit.usable import FailedFileSystem, UsableFacts
+from apply.cells.audit.usable import OTHER_DISK, UNMAPPED, FailedFileSystem, UsableFacts
 from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
 from store.errors import abbreviate_list
 from store.shell import shell_command
 
+_MAPPING_FAULTS = {
+    UNMAPPED: (
+        "the array no longer presents the LUN",
+        "Stop using the LUN on this node, because reads may return zeros. Check the LUN masking for this host's ports on the array, and "
+        "map the LUN under its old number. The problem ends when such I/O succeeds again",
+    ),
+    OTHER_DISK: (
+        "a path of the map leads to another disk",
+        "First unmap the other disk from this node on the array. Until then, do not rescan, restore paths or unmount, because every "
+        "write can damage that disk. Then map this LUN under its old number, and check the data of both disks",
+    ),
+}
+"""The reason and the cure for each cause."""
+
 
 def _failing_io(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(UsableFacts).items():
+        causes = {wwid: cause for cause, luns in (facts.io_causes or {}).items() for wwid in luns}
         for direction, luns in facts.failing_io.items():
-            text = f"{direction} fail on every path in use; a likely cause is another host's reservation"
-            yield Warn(node, text, _io_cure(luns), luns, broken=True)
+            by_cause = defaultdict(list)
+            for wwid in luns:
+                by_cause[causes.get(wwid, "")].append(wwid)
+            for cause, affected in by_cause.items():
+                yield _io_warning(node, direction, cause, affected)
         for reason, luns in facts.unchecked_io.items():
             yield NotChecked(node, reason, luns)
         yield from examined_maps(evidence, node, facts.unchecked_io.values())
 
 
-def _io_cure(luns: Sequence[str]) -> str:
+def _io_warning(node: str, direction: str, cause: str, luns: Sequence[str]) -> Warn:
+    """Return the warning for one cause. It is empty if the LUNs have confirmed their WWIDs, or if the node is too old to ask them."""
+    text = f"{direction} fail on every path in use"
+    if cause in _MAPPING_FAULTS:
+        reason, cure = _MAPPING_FAULTS[cause]
+        # With its own key, the warning is not hidden by the acceptance of a reservation.
+        return Warn(node, f"{text}, because {reason}", cure, luns, key=cause, broken=True)
+    if cause:
+        cure = f"Check the LUN masking for this host's ports on the array. {_reservation_cure(luns)}"
+        return Warn(node, f"{text}; the cause is unknown, because no path has reported which disk it leads to", cure, luns, broken=True)
+    return Warn(node, f"{text}; a likely cause is another host's reservation", _reservation_cure(luns), luns, broken=True)
+
+
+def _reservation_cure(luns: Sequence[str]) -> str:
     scope = "the reservation" if len(luns) == 1 else "the reservation of each LUN, for example"
     show = shell_command("mpathpersist", "--in", "--read-reservation", f"/dev/disk/by-id/dm-uuid-mpath-{luns[0]}")
     return (

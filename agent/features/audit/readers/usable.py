@@ -11,6 +11,7 @@ import structlog
 from msgspec import UNSET, UnsetType
 
 from agent.cluster.view.expiry.timers import boot_id
+from agent.features.audit.readers.io_causes import IoCauses
 from agent.host.readers.source import AuditHost, Source
 from apply.cells.audit.usable import MAX_IDLE_LUNS, UsableFacts
 from apply.cells.node_maps import NO_MAPS, NodeMaps
@@ -57,6 +58,10 @@ class _Monitors:
         self._io.scan(inventory, self._devices, now, complete=complete, full=full)
         return self._facts(now, has_nvme), Memory(self._boot_id, self._io.confirmed(), self._file_systems.mounts)
 
+    def working_paths(self, facts: UsableFacts) -> dict[str, list[str]]:
+        """Return the working paths of the failing LUNs in the facts of the last scan."""
+        return {wwid: self._io.working_paths(wwid) for luns in facts.failing_io.values() for wwid in luns}
+
     def _facts(self, now: float, has_nvme: bool) -> UsableFacts:
         failing, gaps = self._io.results(now)
         if self._is_local:
@@ -80,6 +85,7 @@ class UsableReader:
     def __init__(self, host: AuditHost) -> None:
         self._host = host
         self._monitors: _Monitors | None = None
+        self._causes = IoCauses(lambda: host.access.task_host.devices, lambda wwid: host.access.task_host.report_other_disk(wwid))
         self._stored: Memory | None = None
         self._store_failed = False
         self._trial = ""
@@ -120,7 +126,8 @@ class UsableReader:
         facts, memory = await run_in_thread(self._monitors.scan, maps, complete, has_nvme, requested)
         if memory != self._stored:
             await self._store(memory)
-        return facts
+        causes = await self._causes.of(self._monitors.working_paths(facts))
+        return msgspec.structs.replace(facts, io_causes=_by_value(causes) or UNSET)
 
     async def _store(self, memory: Memory) -> None:
         """Store the state. A failure must not hide the facts, because the database may be on the file system that has stopped."""

@@ -1,5 +1,6 @@
 """The checks of unusable LUNs, from the kernel's files to the results."""
 
+import asyncio
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -9,14 +10,16 @@ import pytest
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.checks.usable import CHECKS
-from agent.features.audit.readers import usable
+from agent.features.audit.readers import io_causes, usable
 from agent.host.readers.source import AuditHost
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.usable import UsableFacts
+from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.usable import failing_io, file_systems
 from apply.volumes.usable.memory import Memory, decode_memory
-from scripts.golden.host.usable import USABLE_FACTS, USABLE_MEMORY
+from scripts.golden.host.usable import CAUSE_FACTS, USABLE_FACTS, USABLE_MEMORY
+from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.kv import MemoryRecords
 from tests.agent.features.audit.evidence import evidence_of
@@ -26,13 +29,35 @@ pytestmark = pytest.mark.anyio
 REFUSED = {"writes": 5, "bad": 5, "good": 1}
 
 
+SAME = Identity(Answer.IDENTIFIED, frozenset({WWID}))
+STAND_IN = Identity(Answer.IDENTIFIED, frozenset({"1LIO-ORG_RAMDISK-MCP:"}), is_stand_in=True)
+
+
+class Devices:
+    """The SCSI disks of a node. Without an `answer`, a question hangs."""
+
+    def __init__(self):
+        self.answer, self.asked = SAME, []
+        disk = ScsiDevice("", "", "", frozenset({WWID}), 1, "running", (f"mpath-{WWID}",))
+        self.listed = {name: disk._replace(name=name) for name in ("sda", "sdb")}
+
+    async def disks(self):
+        return list(self.listed.values())
+
+    async def identify(self, devices):
+        self.asked += [device.name for device in devices]
+        if isinstance(self.answer, Exception):
+            raise self.answer
+        return [self.answer or await asyncio.Future()]
+
+
 class Node(Host):
     """A host with a reader whose clock advances at each scan."""
 
     def __init__(self, root):
         super().__init__(root)
         self.now, self.records = 0.0, MemoryRecords()
-        self.cells = SimpleNamespace()
+        self.cells, self.devices, self.other_disks = SimpleNamespace(), Devices(), []
         self.set_paths("active")
         self.restart()
 
@@ -43,7 +68,8 @@ class Node(Host):
         vars(self.cells).update(maps=given.maps, node_facts=given.node_facts, cells_of=given.cells_of)
 
     def restart(self, *, is_local=False, is_real=True):
-        access = SimpleNamespace(is_real=is_real, has_tools=True, polled_root=self.root)
+        task_host = SimpleNamespace(devices=self.devices, report_other_disk=self.other_disks.append)
+        access = SimpleNamespace(is_real=is_real, has_tools=True, polled_root=self.root, task_host=task_host)
         self.reader = usable.UsableReader(AuditHost("n1", None, access, self.cells, self.records, None, is_local))
 
     async def scan(self, seconds=10):
@@ -252,6 +278,60 @@ async def test_many_failed_file_systems_fit_into_the_cell(node):
 async def test_the_agent_of_a_simulated_host_ignores_the_machine(node):
     node.restart(is_real=False)
     assert await node.load(**REFUSED) == []
+    assert node.devices.asked == []
+
+
+@pytest.mark.parametrize(
+    ("answer", "words", "key"),
+    [
+        (SAME, "reservation", ""),
+        (SAME._replace(is_stand_in=True), "reservation", ""),
+        (STAND_IN, "no longer presents", "unmapped"),
+        (Identity(Answer.SILENT, is_stand_in=True), "no longer presents", "unmapped"),
+        (Identity(Answer.UNMAPPED), "no longer presents", "unmapped"),
+        (Identity(Answer.IDENTIFIED, frozenset({"36002"})), "another disk", "other-disk"),
+        (Identity(Answer.SILENT), "unknown", ""),
+        (UnavailableError("the agent may not send SCSI commands", code="scsi-failed"), "unknown", ""),
+        (None, "unknown", ""),
+    ],
+)
+async def test_one_path_is_asked_once_for_the_cause(node, monkeypatch, answer, words, key):
+    monkeypatch.setattr(io_causes, "ASK_SECONDS", 0.01 if answer is None else 60)
+    node.devices.answer = answer
+    await node.load(**REFUSED)
+    (warning,) = await node.load(**REFUSED)
+    assert warning.broken and words in warning.evidence and warning.key == key
+    assert ("reservation" in warning.cure) == (not key)
+    assert (node.devices.asked, node.other_disks) == (["sda"], [WWID] if key == "other-disk" else [])
+
+
+async def test_each_occurrence_has_its_own_question_on_a_path_that_fails(node):
+    await node.load(**REFUSED)
+    assert await node.load(writes=5, good=5) == []
+    node.devices.answer = STAND_IN
+    (warning,) = await node.load(**REFUSED, paths=["sdb"])
+    assert (warning.key, node.devices.asked) == ("unmapped", ["sda", "sdb"])
+
+
+@pytest.mark.parametrize("change", [{"state": "blocked"}, {"state": "transport-offline"}, {"holders": ("mpath-36002",)}])
+async def test_only_a_running_path_of_the_map_is_asked(node, change):
+    sound = node.devices.listed
+    node.devices.listed = {name: disk._replace(**change) for name, disk in sound.items()}
+    (warning,) = await node.load(**REFUSED)
+    assert "unknown" in warning.evidence and node.devices.asked == []
+    node.devices.listed["sdb"] = sound["sdb"]
+    (warning,) = await node.scan()
+    assert "reservation" in warning.evidence and node.devices.asked == ["sdb"]
+
+
+async def test_many_failing_luns_take_turns(node):
+    names = [f"sd{number}" for number in range(io_causes.MAX_LUNS_PER_READING + 1)]
+    disk, node.devices.answer = node.devices.listed["sda"], STAND_IN
+    node.devices.listed = {name: disk._replace(name=name, holders=(f"mpath-{name}",)) for name in names}
+    causes, failing = io_causes.IoCauses(lambda: node.devices, node.other_disks.append), {name: [name] for name in names}
+    assert await causes.of(failing) == dict.fromkeys(names, "unmapped") | {names[-1]: "unknown"}
+    assert await causes.of(failing) == dict.fromkeys(names, "unmapped")
+    assert node.devices.asked == names
 
 
 def test_the_golden_files_are_readable_and_another_boot_is_forgotten():
@@ -260,6 +340,8 @@ def test_the_golden_files_are_readable_and_another_boot_is_forgotten():
     assert read_facts(cell, UsableFacts).facts == USABLE_FACTS
     of_canary = msgspec.msgpack.decode((directory.parent / "idle-1/usable.cell").read_bytes(), type=Cell)
     assert read_facts(of_canary, UsableFacts).facts.idle_luns == ["36001"]
+    with_causes = msgspec.msgpack.decode((directory.parent / "iocauses-1/usable.cell").read_bytes(), type=Cell)
+    assert read_facts(with_causes, UsableFacts).facts.io_causes == CAUSE_FACTS.io_causes
     stored = (directory / "memory.json").read_bytes()
     assert decode_memory(stored, "boot-1") == USABLE_MEMORY
     assert decode_memory(stored, "boot-2") == decode_memory(b"{", "boot-2") == Memory("boot-2")

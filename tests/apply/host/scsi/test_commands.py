@@ -81,6 +81,20 @@ def test_a_doubtful_reply_means_unmapped_if_test_unit_ready_confirms_it(disk, re
     assert disk.commands[1:] == ["000000000000"] * 2
 
 
+@pytest.mark.parametrize(
+    ("reply", "readiness", "is_stand_in"),
+    [
+        ({"data": page(designator(1, b"LIO-ORG RAMDISK-MCP:", binary=False), first_byte=0x3F)}, {}, True),
+        ({"data": page(first_byte=0x3F)}, {}, True),
+        ({"data": page(first_byte=0x3F)}, fixed(2, 0x04, 0x0C), False),
+        (fixed(5, 0x24), {}, False),
+    ],
+)
+def test_a_ready_device_without_a_connected_disk_is_a_stand_in(disk, reply, readiness, is_stand_in):
+    disk.replies = [reply, readiness]
+    assert ask_identity(disk.send, "", "").is_stand_in is is_stand_in
+
+
 def test_a_long_page_is_read_completely(disk):
     disk.replies = [{"data": page(designator(8, b"x" * 248, association=2), designator(3, NAA))}] * 2
     assert (ask_identity(disk.send, "", "").wwids, disk.commands[1]) == ({WWID}, "120183011400")
