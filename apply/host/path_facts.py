@@ -84,6 +84,8 @@ class PathFacts(Protocol):
 
     def target_port(self, dev: str) -> str: ...
 
+    def is_on_only_scsi_host(self, dev: str) -> bool: ...
+
     def is_removed(self, dev: str, sysfs: str, wwid: str) -> bool: ...
 
     def cache_tokens(self) -> Mapping[str, object]:
@@ -108,6 +110,9 @@ class NoFacts:
 
     def target_port(self, dev: str) -> str:
         return ""
+
+    def is_on_only_scsi_host(self, dev: str) -> bool:
+        return False
 
     def is_removed(self, dev: str, sysfs: str, wwid: str) -> bool:
         return False

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from apply.host import udev_database
 from apply.host.kernel import disks, iscsi, nvme
-from apply.host.kernel.attachment import attachment_of
+from apply.host.kernel.attachment import attachment_of, is_on_only_scsi_host
 from apply.host.kernel.endpoints import is_interrupted
 from apply.host.kernel.files import read_or_empty
 from apply.host.path_facts import Attachment, Bus, IscsiPortal, IscsiSession, NvmeAddress
@@ -139,6 +139,10 @@ class Sysfs:
         """Return the target port from the disk's VPD page 0x83, or "" if the disk does not report one."""
         device = self._device(dev)
         return device.target_port if device is not None else ""
+
+    def is_on_only_scsi_host(self, dev: str) -> bool:
+        """Return whether the path's adapter is known to have no other SCSI host."""
+        return is_on_only_scsi_host(self.root, dev)
 
     def is_removed(self, dev: str, sysfs: str, wwid: str) -> bool:
         """Return whether the kernel has removed this path of the map `sysfs` (`dm-N`) although multipathd still lists it."""

@@ -5,11 +5,12 @@ This module does no I/O.
 A cell lists the node's expected and missing paths. An unknown cell lists neither, so changes are reported once the cell is known again.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from apply.health.classify import USABLE, PathClass
+from apply.health.renumbering import new_spellings
 from store.errors import abbreviate_list
 from store.health.cells import CellView
 from store.health.detail import read_detail
@@ -59,9 +60,14 @@ def path_events(old_cell: CellView | None, new_cell: CellView | None) -> list[Pa
 
 def _path_changes(old: MapDetail, new: MapDetail) -> tuple[tuple[str, tuple[str, ...], int], ...]:
     """Return `kind`, `paths` and `before` of each event."""
-    old_missing, new_missing = set(old.missing_paths), set(new.missing_paths)
-    old_failed, new_failed = set(old.path_ids(PathClass.FAILED)), set(new.path_ids(PathClass.FAILED))
-    old_baseline, new_baseline = set(old.baseline), set(new.baseline)
+    spellings = new_spellings(old.baseline, new.baseline)
+
+    def respelled(names: Iterable[str]) -> set[str]:
+        return {spellings.get(name, name) for name in names}
+
+    old_missing, new_missing = respelled(old.missing_paths), set(new.missing_paths)
+    old_failed, new_failed = respelled(old.path_ids(PathClass.FAILED)), set(new.path_ids(PathClass.FAILED))
+    old_baseline, new_baseline = respelled(old.baseline), set(new.baseline)
     failed = new_failed - old_failed
     returned = (new_baseline & (old_missing - new_missing)) - failed
     restored = returned | (old_failed - new_failed).intersection(new.path_ids(*USABLE))

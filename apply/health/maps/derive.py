@@ -30,6 +30,7 @@ from apply.health.maps.missing_map import MAP_PENDING_SECONDS, missing_map_cell,
 from apply.health.maps.path_inputs import PathInputsBuilder
 from apply.health.maps.same_disk import DiskFaults, ObservedDisk
 from apply.health.observation import NOT_OBSERVED, MapObservations, PathKey, observe_maps
+from apply.health.renumbering import follow_renumbering
 from store.codes.entry import Code
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED
 from store.codes.maps import MAP_NOT_RESIZED, PATH_LEFT_OUT, PATH_SIZES_DIFFER
@@ -118,6 +119,7 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
         view.topology, view.lun_paths, view.facts, memory.paths, memory.suspended, view.now, expected, memory.observed, view.interrupted
     )
     learned = {wwid: expire_acceptance(entry, view.wall) if entry.accepted else entry for wwid, entry in baselines.items()}
+    learned |= follow_renumbering(learned, observed.maps, view.facts)
     if not view.learning:
         learned = {wwid: reset_candidates(entry) for wwid, entry in learned.items()}
     reported = observed.maps if len(observed.maps) <= MAX_MAPS else dict(sorted(observed.maps.items())[:MAX_MAPS])

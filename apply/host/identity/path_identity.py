@@ -24,6 +24,9 @@ UNREADABLE_PORT = "[unknown]"
 """multipathd's text for a Fibre Channel port that is no longer in sysfs. Older nodes report it as an endpoint."""
 ANY_ENDPOINT = "*"
 """A wildcard endpoint, used because the initiator of a missing path is unknown."""
+SAS_DEVICE = "/end_device-"
+"""The text that shows that a position in the device tree is below a SAS port."""
+_SAS_HOST_NUMBER = re.compile(r"(/(?:port|expander|end_device)-)[0-9]+(?=:)")
 _COUNT = re.compile(r"(.*)#([2-9]|[1-9][0-9]{1,8})", re.DOTALL)
 _TRANSPORT = re.compile(r"([a-z-]*):(.*)", re.DOTALL)
 """The kernel's name of the NVMe transport, which precedes the host endpoint. An adapter's address begins with a digit instead."""
@@ -150,6 +153,15 @@ def with_any_target(text: str) -> str:
     ports, _, target = text.rpartition(",")
     has_portal = ports.startswith("iscsi:") and ">" in ports
     return f"{ports},{ANY_ENDPOINT}" if has_portal and target.startswith("iqn.") else text
+
+
+def without_host_number(text: str) -> str:
+    """Return the text by which to compare an identity with those of earlier boots.
+
+    A SAS path without a SAS address is identified by its position, such as `port-2:0/end_device-2:0`. The first number of each
+    name is that of the SCSI host, which the kernel assigns in order of discovery. Any other identity is unchanged.
+    """
+    return _SAS_HOST_NUMBER.sub(r"\1", text) if text.startswith("other:") else text
 
 
 def with_count_suffix(text: str, count: int) -> str:

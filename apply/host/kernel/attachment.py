@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from apply.host.kernel import nvme
-from apply.host.kernel.files import device_location
+from apply.host.kernel.files import device_location, list_names
 from apply.host.path_facts import Attachment, Bus
 
 _SCSI_HOST = re.compile(r"host[0-9]+")
@@ -38,6 +38,15 @@ def _attachment_at(location: str) -> Attachment:
     if "/end_device-" in location:
         return Attachment(Bus.SAS, host, "", location)
     return Attachment(Bus.OTHER if location.startswith("/devices/") else Bus.UNKNOWN, host, "", location)
+
+
+def is_on_only_scsi_host(sysfs: Path, dev: str) -> bool:
+    """Return whether the kernel shows that the adapter of a block device has no other SCSI host."""
+    attachment = attachment_of(sysfs, dev)
+    if not attachment.scsi_host:
+        return False
+    adapter = attachment.location.rpartition(f"/{attachment.scsi_host}/")[0]
+    return [name for name in list_names(f"{sysfs}{adapter}") if _SCSI_HOST.fullmatch(name)] == [attachment.scsi_host]
 
 
 def _last_part(pattern: re.Pattern[str], location: str) -> str:
