@@ -3,14 +3,17 @@
 import argparse
 import functools
 import shlex
+import subprocess
 import sys
 
-from scripts.hostlab import image, qemu
+from scripts.hostlab import capture, image, qemu
 from scripts.hostlab.booting import commands as booting_commands
 from scripts.hostlab.booting import disk
 from scripts.hostlab.booting.lab import BootingLab
 from scripts.hostlab.checks.acceptance import run_lab_scenario
 from scripts.hostlab.errors import LabError
+from scripts.hostlab.fibre_channel import commands as fc_commands
+from scripts.hostlab.fibre_channel.lab import FcLab
 from scripts.hostlab.lab import MAX_GUESTS, Lab, common_directory, found
 from scripts.hostlab.node import Node, each, make_cluster
 
@@ -19,34 +22,43 @@ NAMESPACE = "pathmesh-lab"
 
 def main() -> int:
     """Run the subcommand and return the exit status."""
-    parser = argparse.ArgumentParser(
-        prog="scripts/lab", description="The real host in User-Mode Linux guests. See docs/internals/testing.md."
-    )
+    parser = argparse.ArgumentParser(prog="scripts/lab", description="The real host in guests. See docs/internals/testing.md.")
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
     build = commands.add_parser("build", help="build the images, if they are not there")
     only = build.add_mutually_exclusive_group()
     only.add_argument("--release", choices=image.RELEASES, help="only the one with the tools of this release of Debian")
-    only.add_argument("--nvme", action="store_true", help="build the QEMU image for the NVMe test instead")
+    only.add_argument("--qemu", "--nvme", action="store_true", help="build the QEMU image for Fibre Channel and NVMe instead")
     build.add_argument("--booting", action="store_true", help="also build the guests that boot like real hosts")
     build.set_defaults(do=_build)
     up = commands.add_parser("up", help="boot guests 1 to N")
     up.add_argument("guests", type=int, metavar="N")
-    up.add_argument("--luns", type=int, default=2, metavar="L", help="LUNs with two ALUA paths each in every guest (default 2)")
+    up.add_argument("--luns", type=int, default=2, metavar="L", help="the number of LUNs that every guest sees (default 2)")
     up.add_argument("--release", choices=image.RELEASES, default="", help="whose tools they have (default: this machine's)")
-    up.add_argument("--booting", action="store_true", help="boot like real hosts; the LUNs are on an iSCSI target outside the guests")
+    kind = up.add_mutually_exclusive_group()
+    kind.add_argument("--fc", action="store_true", help="boot Debian 13 under QEMU; the LUNs are on a Fibre Channel array in guest N+1")
+    kind.add_argument("--booting", action="store_true", help="boot like real hosts; the LUNs are on an iSCSI target outside the guests")
     up.set_defaults(do=_up)
     run = commands.add_parser("run", help="run a command in guest N; its output and exit status are passed on")
     run.add_argument("--timeout", type=float, default=120.0, metavar="SECONDS")
     run.add_argument("guest", type=int, metavar="N")
     run.add_argument("words", nargs=argparse.REMAINDER, metavar="COMMAND …", help="several words, or one word with a line of shell")
     run.set_defaults(do=_run)
+    client = commands.add_parser("pathmesh", help="run a pathmesh command on this machine, connected to the agent of guest N")
+    client.add_argument("guest", type=int, metavar="N")
+    client.add_argument("words", nargs=argparse.REMAINDER, metavar="ARGUMENT …")
+    client.set_defaults(do=_pathmesh)
     cluster = commands.add_parser("cluster", help="start the agent in every guest and join them into one cluster")
     cluster.add_argument("--mode", choices=("manage", "monitor"), default="manage", help="the mode of all nodes (default: manage)")
     cluster.set_defaults(do=_cluster)
+    commands.add_parser("reinstall", help="upgrade booting or Fibre Channel guests to the current code").set_defaults(do=_reinstall)
     booting_commands.add_commands(commands)
+    fc_commands.add_commands(commands)
     commands.add_parser("status", help="which guests run").set_defaults(do=_status)
     commands.add_parser("down", help="end the guests and remove their networks and disks").set_defaults(do=_down)
     commands.add_parser("scenario", help="the acceptance scenario on three guests of its own").set_defaults(do=_scenario)
+    captures = commands.add_parser("capture", help="record the sysfs trees in tests/data/sysfs again, in guests of its own")
+    captures.add_argument("transport", choices=capture.TRANSPORTS)
+    captures.set_defaults(do=_capture)
     args = parser.parse_args()
     try:
         return int(args.do(args))
@@ -61,11 +73,11 @@ def main() -> int:
 def _build(args: argparse.Namespace) -> int:
     say = functools.partial(print, flush=True)
     releases = [args.release] if args.release else image.RELEASES
-    if args.nvme:
+    if args.qemu:
         qemu.build(say)
     if args.booting:
         disk.build(releases, say)
-    elif not args.nvme:
+    elif not args.qemu:
         image.build(releases, say)
     return 0
 
@@ -75,9 +87,17 @@ def _up(args: argparse.Namespace) -> int:
         raise LabError(f"{args.guests} guests: from 1 to {MAX_GUESTS}")
     if found(common_directory()) is not None:
         raise LabError("the lab is up already", "./scripts/lab down")
-    lab = (BootingLab if args.booting else Lab)(common_directory(), NAMESPACE, args.release)
-    lab.up([f"n{number}" for number in range(1, args.guests + 1)])
-    if isinstance(lab, BootingLab):
+    if args.fc and args.release not in ("", qemu.RELEASE):
+        raise LabError(f"the Fibre Channel guests have only the release {qemu.RELEASE}")
+    kind = FcLab if args.fc else BootingLab if args.booting else Lab
+    lab = kind(common_directory(), NAMESPACE, args.release)
+    lab.up([f"n{number}" for number in range(1, args.guests + 1)], systemd=args.fc)
+    if isinstance(lab, FcLab):
+        lab.connect(args.luns)
+        fc_commands.print_ports(lab.san)
+        for number in range(args.luns):
+            fc_commands.print_lun(number)
+    elif isinstance(lab, BootingLab):
         booting_commands.print_target(lab.array.add_target("lab", args.luns), args.luns)
     elif args.luns:
         each([Node(guest) for guest in lab.guests], lambda node: node.san.up(args.luns))
@@ -98,10 +118,27 @@ def _run(args: argparse.Namespace) -> int:
     return result.code if result.code >= 0 else 128 - result.code
 
 
+def _pathmesh(args: argparse.Namespace) -> int:
+    lab = _running_lab()
+    if isinstance(lab, BootingLab):
+        raise LabError("a booting guest runs its own client", f"./scripts/lab run {args.guest} pathmesh status")
+    with qemu.outside_client(lab.guest(args.guest)) as client:
+        return subprocess.run([*client, *args.words], check=False).returncode
+
+
+def _reinstall(_args: argparse.Namespace) -> int:
+    lab = _running_lab()
+    if not isinstance(lab, BootingLab | FcLab):
+        raise LabError("these guests keep the code that they were started with", "./scripts/lab down, and start them again")
+    lab.reinstall()
+    return 0
+
+
 def _cluster(args: argparse.Namespace) -> int:
     lab = _running_lab()
-    make_cluster([*lab.hosts] if isinstance(lab, BootingLab) else [Node(guest) for guest in lab.guests], mode=args.mode)
-    print(lab.guests[0].run(["pathmesh", "status"]).out, end="")
+    nodes: list[Node] = [*lab.hosts] if isinstance(lab, BootingLab | FcLab) else [Node(guest) for guest in lab.guests]
+    make_cluster(nodes, mode=args.mode)
+    print(nodes[0].run("status").out, end="")
     return 0
 
 
@@ -128,7 +165,14 @@ def _scenario(_args: argparse.Namespace) -> int:
     return 0 if run_lab_scenario(lambda line: print(line, flush=True)) else 1
 
 
+def _capture(args: argparse.Namespace) -> int:
+    capture.capture(args.transport, functools.partial(print, flush=True))
+    return 0
+
+
 def _kind() -> type[Lab]:
+    if FcLab.is_in(common_directory()):
+        return FcLab
     return BootingLab if BootingLab.is_in(common_directory()) else Lab
 
 

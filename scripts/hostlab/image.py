@@ -153,22 +153,26 @@ def bootstrap(of: str, tools: Path, root: Path, packages: Sequence[str]) -> None
 def install_dependencies(root: Path) -> None:
     """Install the dependencies with the guest's Python, using this environment's pip and this machine's pip configuration.
 
-    The guest's loader starts the guest's interpreter on this machine's file system. As a result, pip selects wheels that fit the
-    guest and still finds this machine's indexes and certificates.
+    As a result, pip selects wheels that fit the guest and still finds this machine's indexes and certificates.
     """
     import pip
 
+    run_python(
+        root, Path(pip.__file__).parent, "install",
+        "--quiet", "--disable-pip-version-check", "--no-cache-dir", "--only-binary=:all:", "--target", root / PYTHON_SITE, *dependencies(),
+    )  # fmt: skip
+
+
+def run_python(root: Path, *arguments: str | Path) -> None:
+    """Run the Python of the root file system `root` on this machine's file system, through the loader of `root`."""
     loaders = sorted(root.glob("lib*/ld-linux*.so.*")) or sorted(root.glob("usr/lib*/ld-linux*.so.*"))
     interpreters = sorted(root.glob("usr/bin/python3.[0-9]*[0-9]"))
-    if not loaders or not interpreters or pip.__file__ is None:
+    if not loaders or not interpreters:
         raise LabError("the root file system has no Python of a known shape")
     loader = loaders[0].resolve() if not loaders[0].is_symlink() else _resolve_in_root(root, loaders[0])
     libraries = ":".join(str(path) for path in sorted(root.glob("usr/lib/*-linux-gnu")))
-    run(
-        loader, "--library-path", libraries, interpreters[-1], "-B", Path(pip.__file__).parent, "install",
-        "--quiet", "--disable-pip-version-check", "--no-cache-dir", "--only-binary=:all:", "--target", root / PYTHON_SITE, *dependencies(),
-        env={"PYTHONHOME": str(root / "usr"), "PYTHONNOUSERSITE": "1", "PYTHONPATH": ""},
-    )  # fmt: skip
+    environment = {"PYTHONHOME": str(root / "usr"), "PYTHONNOUSERSITE": "1", "PYTHONPATH": ""}
+    run(loader, "--library-path", libraries, interpreters[-1], "-B", *arguments, env=environment)
 
 
 def _resolve_in_root(root: Path, link: Path) -> Path:

@@ -19,6 +19,7 @@ from scripts.hostlab.errors import LabError
 
 _CLONE_NEWNET = 0x40000000
 _CONNECT_SECONDS = 10.0
+MTU = 1500
 BRIDGE = 254
 """The last byte of each bridge's own address."""
 
@@ -64,11 +65,12 @@ class Network:
         """The command prefix that runs a program in the namespace."""
         return ("ip", "netns", "exec", self.name)
 
-    def plug(self, guest: int) -> list[str]:
+    def plug(self, guest: int, storage_mtu: int = MTU) -> list[str]:
         """Create a guest's tap interfaces and return their names in the order of `Net`."""
         for net in Net:
             self._ip("tuntap", "add", _tap(guest, net), "mode", "tap")
-            self._ip("link", "set", _tap(guest, net), "master", _bridge(net), "up")
+            mtu = MTU if net is Net.MANAGEMENT else storage_mtu
+            self._ip("link", "set", _tap(guest, net), "mtu", str(mtu), "master", _bridge(net), "up")
         return [_tap(guest, net) for net in Net]
 
     def unplug(self, guest: int) -> None:

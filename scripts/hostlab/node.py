@@ -37,6 +37,8 @@ class Node:
         self.name = guest.name
         self.san = San(guest)
         self.pid = 0
+        self.alerts: dict[str, Any] = {}
+        """The `[alerts]` settings that `configure` writes."""
         self._http: GuestHttp | None = None
 
     def configure(self, **multipath: Any) -> None:
@@ -48,6 +50,8 @@ class Node:
             "api": {"group": "root", "admin_group": "root"},
             "multipath": {**self.polling, **multipath},
         }
+        if self.alerts:
+            tables["alerts"] = self.alerts
         lines = [line for name, table in tables.items() for line in (f"[{name}]", *(f"{k} = {json.dumps(v)}" for k, v in table.items()))]
         self.guest.write(SETTINGS, "\n".join(lines) + "\n")
 

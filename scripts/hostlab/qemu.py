@@ -1,40 +1,54 @@
-"""Guests that run Debian's own kernel under QEMU, because the User-Mode Linux kernel has no NVMe drivers.
+"""Guests that run Debian's own kernel under QEMU, because the User-Mode Linux kernel has no NVMe or Fibre Channel drivers.
 
-They have an image of their own, which only `./scripts/lab build --nvme` builds. Once booted, they work like the lab's other guests.
+They have an image of their own, which only `./scripts/lab build --qemu` builds. Once booted, they work like the lab's other guests.
 """
 
 import os
+import shlex
 import shutil
+import subprocess
+import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from scripts.hostlab import cache, image
 from scripts.hostlab.cache import require_tools, run
 from scripts.hostlab.errors import LabError
+from scripts.hostlab.forwarding import forwarded
 from scripts.hostlab.lab import Lab
-from scripts.hostlab.machine import Guest
+from scripts.hostlab.machine import CommandFailed, Done, Guest
+from scripts.hostlab.network import Net
+from scripts.hostlab.node import SOCKET, Node
 from scripts.hostlab.packages import Archive, sources
 
 QEMU = "qemu-system-x86_64"
 RELEASE = "trixie"
 PACKAGES = (
-    "busybox", "e2fsprogs", "initramfs-tools", "iproute2", "kmod", "multipath-tools", "nvme-cli", "procps", "python3", "udev",
-    "util-linux", "zstd",
+    "busybox", "dmsetup", "e2fsprogs", "initramfs-tools", "iproute2", "iputils-ping", "kmod", "lvm2", "mount", "multipath-tools",
+    "nvme-cli", "open-iscsi", "procps", "psmisc", "python3", "sg3-utils", "strace", "systemd", "udev", "util-linux", "zstd",
 )  # fmt: skip
 KERNEL_PACKAGE = "linux-image-amd64"
 BOOT_MODULES = ("virtio_pci", "virtio_blk", "crc32c_generic", "ext4")
 """The drivers that the initramfs needs to mount the root file system."""
-DISK_MIB = 1536
+DISK_MIB = 4096
+"""The size of a guest's disk, which also stores the LUNs of an array. The file is sparse."""
 SHARE_MIB = 128
 MEMORY_MIB = 1024
-RECIPE = 1
+STORAGE_MTU = 2500
+"""The largest frame on the storage networks, which is enough for FCoE."""
+FAST_KERNEL = ("mitigations=off", "norandmaps")
+"""Kernel options that speed up emulation. With fixed addresses, QEMU need not translate the libraries again for each new process."""
+_LOCAL_COMMANDS = ("init", "join")
+"""The commands that tests run, and that work on a node's files instead of its socket."""
+RECIPE = 2
 """Increase this number when a change to this module changes the image."""
 BOOT = """\
 #!/bin/sh
 # The first process: mount the lab's files, give the network cards the names that they have in User-Mode Linux, and start the guest.
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 mount /dev/vdb /lab
-mkdir -p /etc/iscsi
 modprobe virtio_net
 for number in 0 1 2; do ip link set "eth$number" name "vec$number"; done
 exec sh /lab/guest/init
@@ -52,38 +66,38 @@ def why_not() -> str:
     if os.geteuid() != 0:
         return "the lab's networks need root"
     try:
-        require_tools(["ip", "mke2fs", QEMU], "the NVMe guest")
+        require_tools(["ip", "mke2fs", QEMU], "the QEMU guest")
         built = image_directory().is_dir()
     except LabError as error:
         return str(error)
-    return "" if built else "the NVMe guest is not built: ./scripts/lab build --nvme"
+    return "" if built else "the QEMU guest is not built: ./scripts/lab build --qemu"
 
 
 def build(say: image.Say) -> None:
     """Build the image unless it is up to date. Needs root and writes only to the cache directory. Raises LabError."""
     target = image_directory()
     if target.is_dir():
-        say(f"nvme: {target} is up to date")
+        say(f"qemu: {target} is up to date")
         return
     if os.geteuid() != 0:
-        raise LabError("building the NVMe guest needs root", "run the command again as root")
-    require_tools(["apt-get", "apt-config", "dpkg-deb", "perl", "mke2fs", "chroot", "unshare", "mount"], "building the NVMe guest")
+        raise LabError("building the QEMU guest needs root", "run the command again as root")
+    require_tools(["apt-get", "apt-config", "dpkg-deb", "perl", "mke2fs", "chroot", "unshare", "mount"], "building the QEMU guest")
     began = time.monotonic()
     cache.build_entry(target, lambda directory: _make(directory, say))
-    say(f"nvme: built {target} in {time.monotonic() - began:.0f} s")
+    say(f"qemu: built {target} in {time.monotonic() - began:.0f} s")
 
 
 def _make(directory: Path, say: image.Say) -> None:
     work = directory / "work"
     root, tools = work / "root", work / "tools"
     tools.mkdir(parents=True)
-    say("nvme: creating a root file system with Debian's kernel …")
+    say("qemu: creating a root file system with Debian's kernel …")
     Archive(work / "archive").unpack(["mmdebstrap"], tools)
     image.bootstrap(RELEASE, tools, root, (*PACKAGES, KERNEL_PACKAGE))
-    say("nvme: adding the agent's dependencies …")
+    say("qemu: adding the agent's dependencies …")
     image.install_dependencies(root)
     image.finish(root, BOOT)
-    say("nvme: writing the image …")
+    say("qemu: writing the image …")
     kernel = next(root.glob("boot/vmlinuz-*"))
     # The package's own initramfs contains most drivers, and unpacking it is slow under emulation.
     (root / "etc/initramfs-tools/conf.d/lab").write_text("MODULES=list\n")
@@ -93,11 +107,49 @@ def _make(directory: Path, say: image.Say) -> None:
     kernel.rename(directory / "vmlinuz")
     shutil.rmtree(root / "boot")
     _write_disk(root, directory / "base.ext4", DISK_MIB)
+    _keep_python(root, directory / "python")
     shutil.rmtree(work)
+
+
+def _keep_python(root: Path, target: Path) -> None:
+    """Move the guest's Python with its libraries to `target`, where it compiles the code under test without emulation."""
+    for pattern in ("usr/bin/python3.*", "usr/lib/python3.*", "usr/lib/*-linux-gnu", "usr/lib64"):
+        for path in list(root.glob(pattern)):
+            kept = target / path.relative_to(root)
+            kept.parent.mkdir(parents=True, exist_ok=True)
+            path.rename(kept)
 
 
 def _write_disk(content: Path, disk: Path, mebibytes: int) -> None:
     run("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-d", content, disk, f"{mebibytes}M")
+
+
+def mac_address(guest: int, net: Net) -> str:
+    """Return the MAC address of a guest's card on a network."""
+    return f"52:54:00:00:{int(net):02x}:{guest:02x}"
+
+
+@contextmanager
+def outside_client(guest: Guest) -> Iterator[list[str]]:
+    """Yield a `pathmesh` command that runs on this machine and connects to the guest's agent. It starts much faster than in the guest."""
+    with forwarded(guest, SOCKET) as socket:
+        yield ["env", f"PYTHONPATH={guest.share / 'code'}", f"PATHMESH_SOCKET={socket}", sys.executable, "-P", "-m", "agent.cli"]
+
+
+class QemuNode(Node):
+    """A node whose commands run outside its guest if they only need the agent."""
+
+    polling = {}  # noqa: RUF012 (a Mapping). Faster polling would keep the emulated processor busy.
+
+    def run(self, *words: str, check: bool = True, stdin: str = "", seconds: float = 300.0) -> Done:
+        if words[0] in _LOCAL_COMMANDS:
+            return super().run(*words, check=check, stdin=stdin, seconds=seconds)
+        with outside_client(self.guest) as client:
+            result = subprocess.run([*client, *words], input=stdin, capture_output=True, text=True, timeout=seconds, check=False)
+        if check and result.returncode:
+            output = (result.stdout + result.stderr).strip()[-1500:]
+            raise CommandFailed(f"{self.name}: pathmesh {shlex.join(words)}: exit {result.returncode}: {output}")
+        return Done(result.returncode, result.stdout, result.stderr)
 
 
 class QemuLab(Lab):
@@ -106,6 +158,11 @@ class QemuLab(Lab):
     def _why_not(self) -> str:
         return why_not()
 
+    def _prepare(self) -> None:
+        super()._prepare()
+        compile_all = ("-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash", "-s", self.share, "-p", "/lab")
+        image.run_python(image_directory() / "python", *compile_all, self.share / "code")
+
     def _boot(self, guest: Guest, *, multipathd: bool) -> None:
         built = image_directory()
         guest.directory.mkdir(parents=True, exist_ok=True)
@@ -113,15 +170,15 @@ class QemuLab(Lab):
         _write_disk(self.share, share, SHARE_MIB)
         arguments = [
             "root=/dev/vda", "rw", "init=/sbin/lab-boot", "console=ttyS0", "net.ifnames=0", "quiet", "panic=-1", "fsck.mode=skip",
-            *guest.lab_arguments(multipathd=multipathd),
+            *FAST_KERNEL, *guest.lab_arguments(multipathd=multipathd),
         ]  # fmt: skip
         command = [
-            *self.network.inside, QEMU, "-accel", "tcg", "-cpu", "max", "-m", str(MEMORY_MIB), "-nodefaults", "-no-reboot",
+            *self.network.inside, QEMU, "-accel", "tcg", "-cpu", "qemu64", "-m", str(MEMORY_MIB), "-nodefaults", "-no-reboot",
             "-display", "none", "-serial", "stdio", "-kernel", str(built / "vmlinuz"), "-initrd", str(built / "initramfs"),
             "-append", " ".join(arguments), "-drive", f"file={built / 'base.ext4'},format=raw,if=virtio,snapshot=on",
             "-drive", f"file={share},format=raw,if=virtio",
         ]  # fmt: skip
-        for net, tap in enumerate(self.network.plug(guest.number)):
-            command += ["-netdev", f"tap,id=net{net},ifname={tap},script=no,downscript=no"]
-            command += ["-device", f"virtio-net-pci,netdev=net{net},romfile=,mac=52:54:00:00:{net:02x}:{guest.number:02x}"]
+        for net, tap in zip(Net, self.network.plug(guest.number, STORAGE_MTU), strict=True):
+            command += ["-netdev", f"tap,id={net.name},ifname={tap},script=no,downscript=no"]
+            command += ["-device", f"virtio-net-pci,netdev={net.name},romfile=,mac={mac_address(guest.number, net)}"]
         guest.launch(command, {"TMPDIR": str(guest.directory)})  # QEMU keeps the snapshot of the root disk there.

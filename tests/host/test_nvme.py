@@ -32,8 +32,7 @@ def real_host() -> None:
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[Node]:
     with running(tmp_path / "lab", ["n1"], kind=qemu.QemuLab) as lab:
-        node = Node(lab.guests[0])
-        node.guest.run("python3 -m compileall -q /lab/code", seconds=600)  # Otherwise every command compiles under emulation.
+        node = qemu.QemuNode(lab.guests[0])
         try:
             yield node
         finally:

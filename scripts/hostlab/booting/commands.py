@@ -19,7 +19,6 @@ def add_commands(commands: Any) -> None:
     reboot.add_argument("guest", type=int, metavar="N")
     reboot.add_argument("--power-cut", action="store_true", help="skip the shutdown")
     reboot.set_defaults(do=_reboot)
-    commands.add_parser("reinstall", help="install the package of the current code in the booting guests").set_defaults(do=_reinstall)
     target = commands.add_parser("target", help="create an iSCSI target for the booting guests")
     target.add_argument("name", metavar="NAME")
     target.add_argument("--luns", type=int, default=1, metavar="L", help="the number of LUNs (default 1)")
@@ -60,11 +59,6 @@ def _reboot(args: argparse.Namespace) -> int:
     reached = guest.wait_booted()
     print(f"{guest.name} has reached {reached}.target")
     return 0 if reached is Boot.MULTI_USER else 1
-
-
-def _reinstall(_args: argparse.Namespace) -> int:
-    _lab().reinstall()
-    return 0
 
 
 def _target(args: argparse.Namespace) -> int:
