@@ -3,7 +3,7 @@
 import time
 from collections import Counter
 
-from agent.cluster.diagnosis.cause_hints import FLAPPING_HINT, MAPPING_HINT, ON_WORKING_LINKS, PLANNED_HINT, SICK_HINT
+from agent.cluster.diagnosis.cause_hints import FLAPPING_HINT, FLAPPING_IP_HINT, MAPPING_HINT, ON_WORKING_LINKS, PLANNED_HINT, SICK_HINT
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
@@ -32,6 +32,7 @@ _STANDARD_STEPS = {
     hint_for(COMMON_CAUSE): "down",
     SICK_HINT: "sick",
     FLAPPING_HINT: "flapping",
+    FLAPPING_IP_HINT: "flapping.ip",
     MAPPING_HINT: "lun",
     f"Other LUNs work through the same ports. {first_step(ON_WORKING_LINKS[ALL_PATHS_FAILED])}": "lun",
     PLANNED_HINT: "planned",

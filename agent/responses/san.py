@@ -63,6 +63,8 @@ class SanCauseJson(TypedDict):
     luns: int
     nodes: int
     paths_left: int
+    link: NotRequired[str]
+    """The link that the message names instead of the first part, because either end of it may be at fault."""
     truncated: NotRequired[bool]
     flapping: NotRequired[bool]
     reasons: NotRequired[list[PathReasonJson]]

@@ -204,7 +204,7 @@ NO_PATHS = MAP_CODES.error(
     "no-paths",
     "the map has no paths",
     "die Map hat keine Pfade",
-    "Check the zoning, the LUN masking and the iSCSI sessions of this node, then run `pathmesh lun rescan`. "
+    "Check the LUN masking, and the zoning or the logins of this node, then run `pathmesh lun rescan`. "
     "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`",
     stops_io=True,
 )
@@ -225,7 +225,7 @@ CONTROLLER_LOST = MAP_CODES.warning(
     "controller-lost",
     "the connection to an NVMe controller is lost",
     "die Verbindung zu einem NVMe-Controller ist verloren",
-    "Check the network and the array's ports, then run `nvme connect-all`. With `ctrl_loss_tmo -1` the kernel keeps reconnecting. "
+    "Check the links and the array's ports, then run `nvme connect-all`. With `ctrl_loss_tmo -1` the kernel keeps reconnecting. "
     "If the connection is no longer needed, disconnect its controller and then run `pathmesh accept ID --reason TEXT`",
     follows_path_loss=True,
     names_path_fault=True,
@@ -256,7 +256,7 @@ FLAPPING = MAP_CODES.warning(
     "a path is flapping (repeated failures within ten minutes)",
     "ein Pfad ist instabil (wiederholte Ausfälle innerhalb von zehn Minuten)",
     "Unless `pathmesh incidents` shows another reason, check the cable, the optics and the ports of this path. "
-    "For iSCSI, also check the MTU with `pathmesh audit`. The warning ends after ten minutes without a failure",
+    "The warning ends after ten minutes without a failure",
     names_path_fault=True,
 )
 
@@ -266,7 +266,7 @@ NOT_VISIBLE = NO_MAP_CODES.error(
     "not-visible",
     "the LUN is not visible on the node",
     "die LUN ist auf dem Knoten nicht sichtbar",
-    "Check the zoning, the LUN masking and the iSCSI sessions of this node, then rescan",
+    "Check the LUN masking, and the zoning or the logins of this node, then rescan",
     lacks_device=True,
 )
 MAP_VANISHED = NO_MAP_CODES.error(

@@ -73,7 +73,7 @@ def test_german_problems_keep_what_only_the_agent_can_say(cluster: Cluster, visi
 def test_the_step_of_a_reason_is_translated_unless_it_is_unknown(cluster: Cluster, visit: Any) -> None:
     page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
     values = {"nodes": "n2", "ports": MARKUP, "details": "pathmesh status 00000001"}
-    step = {"key": "candidates.alone", "values": values, "candidates": ["tcp-dropped", "no-route"], "has_others": True}
+    step = {"key": "candidates.alone.ip", "values": values, "candidates": ["tcp-dropped", "no-route"], "has_others": True}
     show_problems(page, [problem(1, reason_step=step), problem(2, reason_step=step | {"key": "of-a-later-version"})])
     known, unknown = page.locator(".problem-step dd").first, page.locator(".problem-step dd").last
     expect(known).to_contain_text(f"Die Verbindung von n2 zu {MARKUP} ist unterbrochen")

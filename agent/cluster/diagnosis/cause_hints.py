@@ -1,13 +1,15 @@
 """The hints that replace a code's general hint when the view of the SAN shows where the fault is."""
 
-from store.codes.maps import ALL_PATHS_FAILED, NO_PATHS, NOT_VISIBLE, PATH_FAILED, PATH_SUSPECT
+from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, NO_PATHS, NOT_VISIBLE, PATH_FAILED, PATH_SUSPECT
+from store.codes.table import hint_for
 
 PLANNED_HINT = "No action is required during the maintenance. Run `pathmesh san ls` to see the state of the ports"
 SICK_HINT = "Check the part and its connections for errors and congestion. For the figures, run `pathmesh node maps` on each node"
-FLAPPING_HINT = (
-    "Unless `pathmesh incidents` shows another reason, check this part of the SAN, its cables and its optics. "
-    "For iSCSI, also check the MTU with `pathmesh audit`. The warning ends after ten minutes without a failure"
-)
+_ENDS = "The warning ends after ten minutes without a failure"
+_MTU_AND_END = f"For iSCSI, also check the MTU with `pathmesh audit`. {_ENDS}"
+FLAPPING_HINT = f"Unless `pathmesh incidents` shows another reason, check this part of the SAN, its cables and its optics. {_ENDS}"
+FLAPPING_IP_HINT = FLAPPING_HINT.replace(_ENDS, _MTU_AND_END)
+FLAPPING_IP_PATH_HINT = hint_for(FLAPPING).replace(_ENDS, _MTU_AND_END)
 REMOVED_ON_PURPOSE = "If the paths were removed on purpose, run `pathmesh accept ID --reason TEXT`"
 MAPPING_HINT = "Unless the LUN was removed on purpose, check its state and its mapping on the array"
 
@@ -17,7 +19,7 @@ _SHOW_PATH = "`pathmesh node maps NODE` shows the failed path"
 # multipathd checks paths one by one, so the first failed path of a dead port looks the same, and so does the last one to recover.
 _ONE_LUN = (
     "Other LUNs work through the same ports. If only this path stays down or fails again, the possible reasons are "
-    f"the LUN's mapping on the array, the device on the host, and the loss of large packets. {_SHOW_PATH}"
+    f"the LUN's mapping on the array, the device on the host, and errors that affect only large requests. {_SHOW_PATH}"
 )
 _PARTS = "Check the parts that `pathmesh status` reports as the cause"
 

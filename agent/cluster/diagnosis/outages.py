@@ -10,7 +10,17 @@ from typing import NamedTuple
 
 import msgspec
 
-from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, FLAPPING_HINT, MAPPING_HINT, ON_WORKING_LINKS, PLANNED_HINT, SICK_HINT
+from agent.cluster.diagnosis.cause_hints import (
+    BEHIND_FAILED_PART,
+    FLAPPING_HINT,
+    FLAPPING_IP_HINT,
+    MAPPING_HINT,
+    ON_WORKING_LINKS,
+    PLANNED_HINT,
+    SICK_HINT,
+)
+from apply.cells.path_reasons import Reason
+from apply.host.identity.transports import Medium, medium_of
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import COMMON_CAUSE, FLAPPING
@@ -60,11 +70,20 @@ class Outage(NamedTuple):
     """Whether one of the links may lead through a part in maintenance."""
     unconfirmed: str = ""
     """The name of a second candidate that `summary` lacks, until the other nodes have had time to notice a failure."""
+    array_side_message: str = ""
+    array_side_summary: str = ""
+    """If the first part is a host port: the sentences for the case that the array ports have left the fabric."""
 
     @property
     def headline(self) -> str:
         """The sentences that describe the outage."""
         return f"{self.message} This is planned maintenance." if self.planned else self.message
+
+    def for_reason(self, reason: str) -> "Outage":
+        """Return the outage in words that agree with a next step that has this reason. No finding and no ID depends on a reason."""
+        if reason == Reason.LEFT_FABRIC and self.array_side_message:
+            return self._replace(message=self.array_side_message, summary=self.array_side_summary, unconfirmed="")
+        return self
 
     def finding(self) -> Finding:
         """Return the finding that names the cause."""
@@ -78,7 +97,7 @@ class Outage(NamedTuple):
         if not self.parts:
             return MAPPING_HINT
         if self.flapping:
-            return FLAPPING_HINT
+            return FLAPPING_IP_HINT if any(medium_of(array_port) is Medium.IP for _, _, array_port in self.links) else FLAPPING_HINT
         return SICK_HINT if self.sick else ""
 
 

@@ -10,6 +10,7 @@ from agent.cluster.diagnosis.grouped.text import impact_lines
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path, paths_rank
+from agent.cluster.diagnosis.reasons.steps import ReasonStep
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from agent.features.alerts.remarks import remarks
@@ -141,11 +142,17 @@ def _problem_json(problem: Problem, origin: Origin, wall: float) -> dict[str, An
     return {**problem.json(since), "codes": problem.notable_codes}
 
 
-def _cause_json(outage: Outage, origin: Origin) -> dict[str, Any]:
-    counts = {"paths": outage.paths, "luns": len(outage.luns), "nodes": len(outage.nodes), "paths_left": outage.paths_left}
+def _reason_step(outage: Outage, origin: Origin) -> ReasonStep | None:
     problems = origin.problems.problems if origin.problems else ()
     steps = (problem.reason_step for problem in problems if problem.outage is not None and problem.outage.id == outage.id)
-    text = {"message": outage.headline, "hint": next((step.text for step in steps if step), outage.finding().hint)}
+    return next(filter(None, steps), None)
+
+
+def _cause_json(outage: Outage, origin: Origin) -> dict[str, Any]:
+    counts = {"paths": outage.paths, "luns": len(outage.luns), "nodes": len(outage.nodes), "paths_left": outage.paths_left}
+    text = {"message": outage.headline, "hint": outage.finding().hint}
+    if step := _reason_step(outage, origin):
+        text = {"message": outage.for_reason(step.reason).headline, "hint": step.text}
     return {"id": outage.id, "parts": list(outage.parts), **text, **counts, "affects": origin.affected_by(outage.id)}
 
 
@@ -216,6 +223,8 @@ def _subject(message: AlertMessage, due: DueAlert, origin: Origin) -> str:
 
 def _cause_subject(status: str, problems: Sequence[AlertProblem], origin: Origin, more: int) -> str:
     outage = min(_explaining_outages(problems, origin), key=lambda item: (item.planned, item.paths_left))
+    if step := _reason_step(outage, origin):
+        outage = outage.for_reason(step.reason)
     last = any(problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable) for problem in problems)
     if outage.unconfirmed:
         text = f"{LAST_PATH_LABEL if last else 'paths are down'}: {outage.unconfirmed} or {outage.name}"

@@ -303,6 +303,8 @@ class Observation:
         alternative = next((other.title for other in cause.parts if bool(other.node) != bool(part.node)), "")
         if down and alternative and self._lacks_reports(set().union(*cause.affected.values())):
             headline = replace(headline, alternative=alternative)
+        elif cause.link is not None:
+            headline = replace(headline, name=cause.link.title)
         planned = bool(self._view.san_maintenance()) and any(item.id == cause.id and item.planned for item in self._outages.causes)
         fault = Fault(headline, cause.affected, cause.message, links, part.links | links, cause.paths_left, not cause.paths_left, planned)
         shares, dead = self._shares(cause)

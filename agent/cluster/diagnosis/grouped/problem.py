@@ -124,7 +124,7 @@ class Problem:
             sentences = [self._lead_sentence(), self._paths_sentence(), *self._named_paths()]
             sentences += ["This is planned maintenance."] if self.group.planned else []
         elif self.outage.parts or not self._without_access:
-            sentences = [self.outage.headline]
+            sentences = [self.outage.for_reason(self.reason_step.reason if self.reason_step else "").headline]
         else:
             sentences = [self._dead_lun_sentence(self.outage)]
         return " ".join(filter(None, [*sentences, self._io_sentence()]))

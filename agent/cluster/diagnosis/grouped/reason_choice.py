@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, ON_WORKING_LINKS, WITH_REASON
+from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, FLAPPING_IP_PATH_HINT, ON_WORKING_LINKS, WITH_REASON
 from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, Group
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
@@ -53,7 +53,7 @@ def choose_step(
         return None
     names_luns = outage is not None and not outage.parts
     says_the_same = step.reason == Reason.LUN_REFUSED and names_luns
-    says_less = step.key == LOGGED_IN and (names_luns or any(item.code in NO_ACCESS for item in group.findings))
+    says_less = step.key.startswith(LOGGED_IN) and (names_luns or any(item.code in NO_ACCESS for item in group.findings))
     return None if says_the_same or says_less else step
 
 
@@ -90,4 +90,4 @@ def _is_about_down_paths(group: Group) -> bool:
 
 
 def _has_usual_hint(item: Finding) -> bool:
-    return item.hint in (hint_for(item.code), ON_WORKING_LINKS.get(item.code), BEHIND_FAILED_PART.get(item.code))
+    return item.hint in (hint_for(item.code), ON_WORKING_LINKS.get(item.code), BEHIND_FAILED_PART.get(item.code), FLAPPING_IP_PATH_HINT)

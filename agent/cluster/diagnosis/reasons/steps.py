@@ -8,12 +8,12 @@ from typing import NamedTuple
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
 from agent.cluster.diagnosis.reasons.wording import NAMES, STEPS
 from apply.cells.path_reasons import DownPaths, ListedDevice, Reason, Remedy
-from apply.host.identity.transports import is_in_session
+from apply.host.identity.transports import Medium, is_in_session, medium_of
 from apply.host.scsi.devices import attribute_file
 from store.shell import shell_command
 
 LOGGED_IN = "logged-in"
-"""The key of the step for paths of which only this is known."""
+"""The beginning of the keys of the steps for paths of which only this is known."""
 _MAX_LISTED = 3
 _ORDER = {reason.value: index for index, reason in enumerate(Reason)}
 _NAMES_A_DEVICE = (Reason.DEVICE_OFFLINE, Reason.REQUESTS_TOO_LARGE)
@@ -57,7 +57,7 @@ def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: s
         by_reason[item.entry.reason].append(item)
     if not by_reason:
         is_logged_in = bool(paths) and all(item.entry.evidence and not (item.entry.reason or item.entry.candidates) for item in paths)
-        return ReasonStep(LOGGED_IN, "", _values(paths, LOGGED_IN, reasons)) if is_logged_in else None
+        return ReasonStep(_for_medium(LOGGED_IN, paths), "", _values(paths, LOGGED_IN, reasons)) if is_logged_in else None
     reason = min(by_reason, key=lambda name: (not name, -sum(len(item.luns) for item in by_reason[name]), _ORDER.get(name, 0)))
     chosen = _for_one_command(by_reason[reason])
     candidates = sorted({name for item in chosen for name in item.entry.candidates}, key=_ORDER.__getitem__) if not reason else []
@@ -65,7 +65,12 @@ def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: s
     has_others = not all(item in chosen or _may_follow(item.entry, reason) for item in paths)
     has_others |= reason in _NAMES_A_DEVICE and (len(chosen[0].luns) > 1 or len(chosen[0].entry.devices) > 1)
     values = {**_values(chosen, key, reasons), "details": shell_command("pathmesh", "status", problem_id)}
-    return ReasonStep(key, reason, values, candidates, has_others and key != "candidates")
+    return ReasonStep(_for_medium(key, chosen), reason, values, candidates, has_others and key != "candidates")
+
+
+def _for_medium(key: str, paths: Sequence[ExplainedPaths]) -> str:
+    uses_ip = any(medium_of(item.link.array_port) is Medium.IP for item in paths)
+    return f"{key}.ip" if uses_ip and f"{key}.ip" in STEPS else key
 
 
 def _is_understood(item: ExplainedPaths) -> bool:

@@ -22,6 +22,9 @@ _OFFLINE = "The device {device} on {nodes} was set offline, by an admin or by er
 _KERNEL_LOG = "Look for the cause in `journalctl -k` there"
 _TOO_LARGE = "The map sends larger requests than the device {device} on {nodes} accepts"
 _OTHERS = "although other nodes reach it"
+_DOWN_ALONE = f"The connection from {{nodes}} to {{ports}} is down, {_OTHERS}. Possible reasons: {{candidates}}"
+_LOGGED_IN = "The connection from {nodes} to {ports} is logged in, and no reason for the failure is known yet"
+_READ_LOG = "After a brief interruption, the path returns automatically. Otherwise read `journalctl -k` there"
 
 STEPS: dict[str, tuple[str, str]] = {
     "iscsid-stopped": ("iscsid is not running on {nodes}, so no session can log in again", "Run `systemctl start iscsid` there"),
@@ -83,10 +86,8 @@ STEPS: dict[str, tuple[str, str]] = {
         "The connection from {nodes} to {ports} is down. Possible reasons: {candidates}",
         "Check the array port and the way to it. `{details}` shows what is known",
     ),
-    "candidates.alone": (
-        f"The connection from {{nodes}} to {{ports}} is down, {_OTHERS}. Possible reasons: {{candidates}}",
-        "Check the link and the route of {nodes}, and the host's access on the array",
-    ),
+    "candidates.alone": (_DOWN_ALONE, "Check the link and the zoning of {nodes}, and the host's access on the array"),
+    "candidates.alone.ip": (_DOWN_ALONE, "Check the link and the route of {nodes}, and the host's access on the array"),
     "candidates.detour": (
         "The connection from {nodes} to {ports} is down, and its route now uses {detour} instead of {interface}",
         "Unless that is intended, restore the route there. `{details}` lists the other possible reasons",
@@ -100,11 +101,11 @@ STEPS: dict[str, tuple[str, str]] = {
         "Possible reasons: {candidates}",
         "Compare `max_sectors_kb` of the device and the map. `{details}` shows both",
     ),
-    "logged-in": (
-        "The connection from {nodes} to {ports} is logged in, and no reason for the failure is known yet",
-        "After a brief interruption, the path returns automatically. Otherwise read `journalctl -k` there: "
-        "timeouts point to the network or its MTU, and rejected commands to the LUN's mapping",
-    ),
+    "logged-in": (_LOGGED_IN, f"{_READ_LOG}: timeouts point to link errors or congestion, and rejected commands to the LUN's mapping"),
+    "logged-in.ip": (_LOGGED_IN, f"{_READ_LOG}: timeouts point to the network or its MTU, and rejected commands to the LUN's mapping"),
     "others": ("", "`{details}` lists the other paths"),
 }
-"""What is known, and what to do. A key is a reason, followed by a remedy or by `alone` if other nodes reach the array port."""
+"""What is known, and what to do. A key is a reason, followed by a remedy or by `alone` if other nodes reach the array port.
+
+A step that any transport can have must not name things of IP, such as the MTU. Its variant with the suffix `ip` does.
+"""

@@ -11,6 +11,7 @@ from operator import attrgetter
 
 from msgspec import UNSET
 
+from agent.cluster.diagnosis.cause_hints import FLAPPING_IP_PATH_HINT
 from agent.cluster.diagnosis.disks import DiskDetail, DiskReport, compare_reports, describe_disks, nodes_by_target
 from agent.cluster.diagnosis.redundancy import fewer_paths_than_peers
 from agent.cluster.diagnosis.rows.cell_findings import IMPAIRED_STATES, cell_findings, with_monitor_hints
@@ -19,6 +20,7 @@ from agent.cluster.diagnosis.rows.wrong_disks import with_wrong_disk_advice
 from apply.cells.multipath_map import LastMap, MapDetail
 from apply.cells.situations import Situation
 from apply.health.disk_identity import is_generic_wwid
+from apply.host.identity.transports import Medium, medium_of
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
 from store.codes.hints import needs_problem_id
@@ -236,15 +238,17 @@ def _with_path_names(findings: Iterable[Finding], details: Mapping[str, MapDetai
             yield problem
             continue
         listed, condition = _NAMED_PATHS[problem.code]
-        nodes_by_message: dict[str, list[str]] = {}
+        nodes_by_text: dict[tuple[str, str], list[str]] = {}
         for node in problem.nodes:
             paths = listed(details.get(node, MapDetail()))
-            message = problem.message
+            message, hint = problem.message, problem.hint
+            if problem.code == FLAPPING and any(medium_of(path) is Medium.IP for path in paths or ()):
+                hint = FLAPPING_IP_PATH_HINT
             if paths:
                 subject = f"path {paths[0]} is" if len(paths) == 1 else f"paths {abbreviate_list(paths, 4)} are"
                 message = f"{subject} {condition}"
-            nodes_by_message.setdefault(message, []).append(node)
-        yield from (problem._replace(message=message, nodes=tuple(nodes)) for message, nodes in nodes_by_message.items())
+            nodes_by_text.setdefault((message, hint), []).append(node)
+        yield from (problem._replace(message=message, hint=hint, nodes=tuple(nodes)) for (message, hint), nodes in nodes_by_text.items())
 
 
 def _is_used(detail: MapDetail) -> bool:

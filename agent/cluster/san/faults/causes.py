@@ -16,12 +16,15 @@ from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.san.paths import DOWN_STATES, Group, PathState, Pattern
 from agent.cluster.san.wording import UNKNOWN_REMAINDER, either, lost_disks, other_luns_paths, paths_of, paths_through, remaining_paths
 from agent.responses.san import SanCauseJson
-from store.errors import amount
+from store.errors import abbreviate_list, amount
 
 MAX_LUN_CAUSES = 3
 """More LUNs than this that are down on working links share one cause."""
 _ARRAY_SIDE = frozenset({PartKind.LINK, PartKind.ARRAY_PORT, PartKind.NODE_CONTROLLER, PartKind.CONTROLLER, PartKind.ARRAY})
 _BETWEEN_PARTS = frozenset({PartKind.LINK, PartKind.NODE_CONTROLLER})
+_CLEARED_OR_NAMED = frozenset({PartKind.HOST_PORT, PartKind.ADAPTER, PartKind.HOST, PartKind.ARRAY_PORT})
+"""The parts that the link of a host port clears, and the array ports, which the sentence then names anyway."""
+_MAX_NAMED_PORTS = 3
 
 
 class CauseKind(StrEnum):
@@ -88,12 +91,27 @@ class Cause(NamedTuple):
     unconfirmed: Part | None = None
     """A part that only other nodes clear, which have not had time to notice a failure (`agent.cluster.san.faults.unconfirmed`)."""
 
+    link: Part | None = None
+    """The link that the sentences name instead of a host port, because either end of that link may be at fault."""
+    array_side_message: str = ""
+    array_side_summary: str = ""
+    """If the first part is a host port: the sentences for the case that the port has a link, and its array ports have left the fabric."""
+
+    @property
+    def subject(self) -> Part:
+        """The part that the sentences name. The cause must have parts."""
+        return self.link or self.parts[0]
+
     @property
     def current_message(self) -> str:
         """The message with the `unconfirmed` part, which is of no interest in a record of the past."""
-        if self.unconfirmed is None:
-            return self.message
-        return f"{self.message} The other nodes may not have noticed yet, so the cause may also be {self.unconfirmed.title}."
+        return self.with_unconfirmed(self.message)
+
+    def with_unconfirmed(self, message: str) -> str:
+        """Return one of the messages, followed by the sentence about the `unconfirmed` part."""
+        if self.unconfirmed is None or not message:
+            return message
+        return f"{message} The other nodes may not have noticed yet, so the cause may also be {self.unconfirmed.title}."
 
     def json(self) -> SanCauseJson:
         """Return the form that the API shows."""
@@ -108,6 +126,8 @@ class Cause(NamedTuple):
             "nodes": self.nodes,
             "paths_left": self.paths_left,
         }
+        if self.link is not None:
+            document["link"] = self.link.id
         if self.truncated:
             document["truncated"] = True
         if self.flapping:
@@ -286,20 +306,34 @@ class _PartCauses:
         paths += sum(len(path.luns - mapped.get(path.link.node, frozenset())) for path in direct)  # a map has counted the others
         truncated = any(loss.group.pattern.truncated for loss in losses)
         extent = f"{amount(len(luns), 'LUN')}, {amount(len(affected), 'node')}"
-        if truncated:
-            summary = f"At least {paths} paths {paths_through(parts[0])} are down ({extent})"
-        elif failing:
-            total = paths + sum(self._san.links[link].paths_up for link in links)
-            summary = f"Paths {paths_through(parts[0])} are failing: {paths} of {total} are down ({extent})"
-        else:
-            summary = f"{paths_of(paths)} {paths_through(parts[0])} are down ({extent})"
+
+        def summary_of(place: str) -> str:
+            if truncated:
+                return f"At least {paths} paths {place} are down ({extent})"
+            if failing:
+                total = paths + sum(self._san.links[link].paths_up for link in links)
+                return f"Paths {place} are failing: {paths} of {total} are down ({extent})"
+            return f"{paths_of(paths)} {place} are down ({extent})"
+
         alternatives = tuple(tuple(self._likely_parts(other)[0] for other in cover) for cover in explanation.alternatives)
         flapping = links <= self._down_again
         dead_anyway = [loss for loss in losses if not _paths_left(loss.group.pattern) and not self._faulty.issuperset(loss.links)]
         own = [loss for loss in losses if loss not in dead_anyway]
         own_left = 0 if direct else min((_paths_left(loss.group.pattern) for loss in own), default=0)
-        remainder = self._remainder(own, direct, others_dead=bool(dead_anyway)) if own else self._remainder(losses, direct)
-        sentences = [f"{summary}.", "They are flapping."] if flapping else [f"{summary}."]
+        remainder = list(self._remainder(own, direct, others_dead=bool(dead_anyway)) if own else self._remainder(losses, direct))
+
+        def message_of(place: str, other_parts: Iterable[Part]) -> str:
+            sentences = [f"{summary_of(place)}.", "They are flapping."] if flapping else [f"{summary_of(place)}."]
+            return " ".join([*sentences, *self._other_suspects(other_parts, alternatives, luns), *remainder])
+
+        only_link = self._undecided_link(parts)
+        place = paths_through(only_link or parts[0])
+        unnamed = [part for part in parts[1:] if only_link is None or part.kind is not PartKind.ARRAY_PORT]
+        array_side_message = array_side_summary = ""
+        if parts[0].kind is PartKind.HOST_PORT:
+            between = [part for part in parts if part.kind not in _CLEARED_OR_NAMED]
+            to_array_ports = self._to_array_ports(parts[0].node, links)
+            array_side_message, array_side_summary = message_of(to_array_ports, between), summary_of(to_array_ports)
         return Cause(
             id=parts[0].id,
             kind=CauseKind.FAILING if failing else CauseKind.DOWN,
@@ -312,10 +346,13 @@ class _PartCauses:
             luns=len(luns),
             nodes=len(affected),
             paths_left=0 if direct else min(_paths_left(loss.group.pattern) for loss in losses),
-            message=" ".join([*sentences, *self._other_suspects(parts, alternatives, luns), *remainder]),
+            message=message_of(place, unnamed),
             direct=direct,
             truncated=truncated,
-            summary=summary,
+            summary=summary_of(place),
+            link=only_link,
+            array_side_message=array_side_message,
+            array_side_summary=array_side_summary,
             flapping=flapping,
             own=Harm(_by_node(own, direct), own_left) if dead_anyway else None,
             others_unmapped=own_left > 0 and all(_looks_unmapped(loss, self._down) for loss in dead_anyway),
@@ -331,6 +368,17 @@ class _PartCauses:
             parts = [part for part in parts if part.kind not in _ARRAY_SIDE] or parts
         return tuple(sorted(parts, key=lambda part: part.kind in _BETWEEN_PARTS))
 
+    def _undecided_link(self, parts: Sequence[Part]) -> Part | None:
+        """Return the only down link of a suspected host port, unless the port itself reports that it has no link."""
+        first = parts[0]
+        if first.kind is not PartKind.HOST_PORT or (first.node, first.port) in self._unplugged:
+            return None
+        return next((part for part in parts if part.kind is PartKind.LINK and part.array_ports), None)
+
+    def _to_array_ports(self, node: str, links: Iterable[Link]) -> str:
+        names = sorted({self._san.port_name(link.array_port) or "?" for link in links})
+        return f"from {node} to array port{'s' if len(names) > 1 else ''} {abbreviate_list(names, _MAX_NAMED_PORTS)}"
+
     def _direct_losses(self, parts: Sequence[Part], links: Set[Link], *, is_down: bool) -> tuple[DirectPath, ...]:
         """Return the direct uses that have lost their path. A link that no map uses is down if it leads through every suspected part."""
         lost = []
@@ -342,8 +390,8 @@ class _PartCauses:
                 lost.append(self._direct[link])
         return tuple(lost)
 
-    def _other_suspects(self, parts: Sequence[Part], alternatives: Sequence[Sequence[Part]], luns: Set[str]) -> Iterator[str]:
-        others = [part.title for part in parts[1:] if part.kind not in _BETWEEN_PARTS]
+    def _other_suspects(self, parts: Iterable[Part], alternatives: Sequence[Sequence[Part]], luns: Set[str]) -> Iterator[str]:
+        others = [part.title for part in parts if part.kind not in _BETWEEN_PARTS]
         others += [" together with ".join(part.title for part in cover) for cover in alternatives[:2]]
         if len(luns) == 1:  # a dead link and an unmapped LUN look alike
             others.append(f"the mapping of LUN {self._lun_name(min(luns))}")

@@ -9,7 +9,8 @@ export const isListedPart = (id) => !/^(host|link|node-controller):/.test(id);
 /** Return the sentences for the cause of a problem, or null if its kind is unknown or its counts are inexact. */
 export function translateCause(cause, sanParts, problem) {
   if (cause.truncated) return null;
-  const { id, kind, parts: ids, alternatives = [], paths, luns, nodes } = cause;
+  const { id, kind, link, alternatives = [], paths, luns, nodes } = cause;
+  const ids = link ? [link, ...cause.parts.slice(1).filter((partId) => !link.endsWith(`>${partId}`))] : cause.parts;
   const parts = new Map(sanParts.map((part) => [part.id, part]));
   const counts = { luns: t("san.count.lun", { n: luns }), nodes: t("san.count.node", { n: nodes }) };
   if (kind === "lun") return t("san.cause.lun", { n: luns, paths, ...counts, luns: id.startsWith("lun:") ? `LUN ${problem.names[0]}` : counts.luns });

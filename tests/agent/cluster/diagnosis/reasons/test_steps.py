@@ -68,11 +68,11 @@ def test_a_map_that_may_lead_to_another_disk_is_doubted(detail, is_doubted):
     assert (suspect.dev, suspect.map.is_doubted) == ("sdb", is_doubted)
 
 
-def step(entries, *codes, working=(), hint="", outages=NO_OUTAGES, elsewhere=()):
+def step(entries, *codes, working=(), hint="", outages=NO_OUTAGES, elsewhere=(), ends=ENDS):
     """Return the step of a problem of the LUN `a`, whose path is down on the nodes that have an entry or None."""
     states = dict.fromkeys(entries, PathState.FAILED) | dict.fromkeys(working, PathState.WORKING)
-    san = San(SanNode(name, (Group(Pattern((SanPath(*ENDS, state),)), frozenset("a")),)) for name, state in states.items())
-    reports = {name: PathReasons([DownPaths(*ENDS, rest=True, **entry)]) for name, entry in entries.items() if entry}
+    san = San(SanNode(name, (Group(Pattern((SanPath(*ends, state),)), frozenset("a")),)) for name, state in states.items())
+    reports = {name: PathReasons([DownPaths(*ends, rest=True, **entry)]) for name, entry in entries.items() if entry}
     lead, *symptoms = (finding(code, hint=hint, about=Subject.LUN, ids=["a"], nodes=list(entries)) for code in codes or [PATH_FAILED])
     group = FindingGroup("0000000a", leads=[lead], symptoms=symptoms)
     row = Row(MULTIPATH_MAP, "a", RollUp.DEGRADED, {}, tuple(finding(code, ids=["a"], nodes=["n9"]) for code in elsewhere))
@@ -121,11 +121,18 @@ def test_one_more_failure_does_not_hide_that_a_path_flaps():
 
 def test_a_path_that_is_logged_in_is_blamed_on_no_part():
     logged_in = {"evidence": ["the iSCSI session is logged in"]}
-    assert step({"n1": logged_in}).key == "logged-in"
+    assert step({"n1": logged_in}).key == "logged-in.ip"
     assert step({"n1": logged_in, "n2": None}) is None
     assert step({"n1": logged_in, "n2": {"reason": "no-link"}}).key == "no-link"
     assert step({"n1": logged_in}, ALL_PATHS_FAILED) is None, "the usual step says how to restore or retire the LUN"
     assert step({"n1": logged_in}, PATH_FAILED, FLAPPING) is None
+
+
+@pytest.mark.parametrize("ends", [("fc:2100000000000001", "fc:5200000000000001"), ("sas:0000:01:00.0", "sas:5000000000000001")])
+@pytest.mark.parametrize("entry", [{"evidence": ["the device is running"]}, {"candidates": ["no-link", "left-fabric"], "lasting": True}])
+def test_only_a_step_for_ip_names_the_mtu_or_a_route(ends, entry):
+    assert re.search("MTU|route", step({"n1": entry}, working=["n2"]).text)
+    assert not re.search("MTU|route|network", step({"n1": entry}, working=["n2"], ends=ends).text)
 
 
 def test_a_route_through_another_interface_is_the_first_thing_to_check():
