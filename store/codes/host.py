@@ -166,7 +166,7 @@ WAITING_IO = APPLY_CODES.error(
     "waiting-io",
     "the apply is postponed because it would fail queued I/O",
     "das Anwenden ist verschoben, weil wartendes I/O dabei fehlschlagen würde",
-    "Restore a path. If the array has removed the LUN, run `pathmesh lun retire MAP --dead`. "
+    "Restore a path. If the array has removed the LUN, run `pathmesh lun retire WWID --dead`. "
     "To fail the queued I/O instead, which loses its data, run `multipathd disablequeueing map MAP`",
     harmless_in_trial=True,
 )

@@ -63,6 +63,6 @@ def queued_io_errors(names: Mapping[str, str]) -> list[Finding]:
     """Return an error for each map (WWID to name) whose option cannot be retained, because the managed file has no section for it."""
     loses = "is queued until a path is usable, and would be lost if multipathd reloaded its configuration now"
     return [
-        Finding(WAITING_IO, f"I/O on the map {name} {loses}", hint_for(WAITING_IO, MAP=name), ids=(wwid,))
+        Finding(WAITING_IO, f"I/O on the map {name} {loses}", hint_for(WAITING_IO, MAP=name, WWID=wwid), ids=(wwid,))
         for wwid, name in sorted(names.items())
     ]

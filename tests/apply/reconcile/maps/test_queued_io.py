@@ -4,7 +4,7 @@ import pytest
 
 from apply.files.main_file import MainFile
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
-from apply.reconcile.maps.queued_io import overrides_drop_queueing, queued_io_at_risk, with_retained_queueing
+from apply.reconcile.maps.queued_io import overrides_drop_queueing, queued_io_at_risk, queued_io_errors, with_retained_queueing
 from apply.syntax.reader import EMPTY_CONF
 
 W = "361"
@@ -48,3 +48,8 @@ def test_queueing_may_have_come_from_the_overrides() -> None:
     assert overrides_drop_queueing(text, "")
     assert not any([overrides_drop_queueing(text, text), overrides_drop_queueing("", text), overrides_drop_queueing("", "")])
     assert queued_io_at_risk(main_file(), main_file(), waiting("on"), writes=True, overrides_lose=True) == {W: "queue"}
+
+
+def test_only_the_command_for_the_host_has_the_name_of_the_map():
+    [error] = queued_io_errors({"3600a": "mpathb"})
+    assert "`pathmesh lun retire 3600a --dead`" in error.hint and "`multipathd disablequeueing map mpathb`" in error.hint
