@@ -90,6 +90,11 @@ class Node:
         return self.directory / "multipathd.sock"
 
     @property
+    def host_root(self) -> Path:
+        """The directory with the simulated host's /sys and /proc."""
+        return self.directory / "multipathd.sock.host"
+
+    @property
     def program(self) -> Path:
         return self.directory / "multipathd"
 
@@ -156,6 +161,7 @@ class Node:
 
     def start_agent(self, env: Mapping[str, str] | None = None, *, wait: bool = True, prefix: tuple[str, ...] = ()) -> None:
         """Start the agent and, with `wait`, wait until it has the cluster's state. `prefix` is a wrapper command."""
+        self.host_root.mkdir(exist_ok=True)  # otherwise an agent that starts before its host reads the sysfs of this machine
         self.agent = self._start("agent", ["--config", self.directory / "pathmesh.toml", "agent"], env, prefix)
         if wait:
             self.wait_ready()

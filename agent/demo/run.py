@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from agent.base.demo_agent import DEMO_AGENT_VARIABLE
+from agent.base.settings.schema import STANDALONE_FILE
 from agent.cli.running_demo import MARKER
 from agent.demo.nodes import Cluster, Launcher, Node
 from agent.demo.ports import free_ports
@@ -67,8 +68,8 @@ def prepare_cluster(san: SimulatedSan, program: tuple[str, ...]) -> Cluster:
         listen, join, web = free_ports(3)
         node = Node(name, san.directory / name, (listen, listen, join), _SETTINGS, web_port=web, launcher=launcher)
         node.prepare()
-        # A host with its own sysfs reads none of this machine's devices (see `HostAccess`).
-        Path(f"{node.host_socket}.sys/block").mkdir(parents=True)
+        node.host_root.mkdir()
+        (node.host_root / STANDALONE_FILE).touch()
         nodes.append(node)
     san.write()
     san.write_device_table()

@@ -4,11 +4,12 @@
     host port n1-hba1, n2-hba1, …  --  fabric B  --  array ports CT0.FC1 and CT1.FC1
 
 To inject a fault, call `fail` or `restore` with the name of a part, and then `write`. The hosts notice it at their next poll.
+`hold` keeps a part in one of the `PHASES` that a real host passes within seconds.
 """
 
 import json
 import string
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -21,6 +22,10 @@ STATE_FILE = "san.json"
 RAW_LUN, RAW_LUN_INDEX = "raw-01", 199
 """The LUN of the guest on a raw path (`Wiring.raw_guest`). It is not part of the cluster's configuration."""
 SLOW_MS = 200
+PHASES = ("blocked", "failed", "removed", "scanned", "handled")
+"""The phases of a path between a failure and its return to the map, in their order (`apply.simulated.lun_file.Phase`)."""
+_PRECEDENCE = ("removed", "failed", "blocked", "scanned", "handled")
+"""If the parts of a path are in different phases, the path is in the first of these."""
 
 
 @dataclass
@@ -45,6 +50,8 @@ class SimulatedSan:
     """The parts whose links never existed, such as `n3+CT1`."""
     faults: dict[str, bool] = field(default_factory=dict)
     """The parts and LUNs that are down. The value is True if the kernel has removed their paths."""
+    held: dict[str, str] = field(default_factory=dict)
+    """The parts that are `blocked`, and thus also in `faults`, or that have returned as far as `scanned` or `handled`."""
     slowed: list[str] = field(default_factory=list)
     """The parts and LUNs whose paths work, but take `SLOW_MS` for each request."""
     sizes: dict[str, int] = field(default_factory=dict)
@@ -81,6 +88,11 @@ class SimulatedSan:
         return {f"vm-{index + 1:02}": self.pool(index).wwid.format(index + 1) for index in range(self.luns + self.exported)}
 
     @property
+    def has_phases(self) -> bool:
+        """Whether the paths pass all `PHASES`. Other paths can only fail or be removed."""
+        return self.wiring.transport in ("fc", "iscsi")
+
+    @property
     def array_ports(self) -> list[Port]:
         return self.wiring.visible_array_ports
 
@@ -105,14 +117,34 @@ class SimulatedSan:
         """Fail the paths of these parts or LUNs. With `vanish`, the paths are removed, as the kernel does after `dev_loss_tmo`."""
         self._check(parts)
         self.faults |= dict.fromkeys(parts, vanish)
+        self._release(parts)
+
+    def hold(self, phase: str, *parts: str) -> None:
+        """Put the paths of these parts into one of the `PHASES`, until `fail`, `restore` or another `hold`. Raises ValueError."""
+        if phase not in PHASES:
+            raise ValueError(f"unknown phase {phase!r} (phases: {', '.join(PHASES)})")
+        is_short = phase not in ("failed", "removed")
+        if is_short and not self.has_phases:
+            raise ValueError(f"only Fibre Channel and iSCSI paths can be {phase}")
+        if phase == "blocked" and not self.wwids.keys().isdisjoint(parts):
+            raise ValueError("a LUN cannot be blocked, because the kernel blocks whole remote ports and sessions")
+        self.fail(*parts, vanish=phase == "removed")
+        if phase in ("scanned", "handled"):
+            self.faults = {part: vanish for part, vanish in self.faults.items() if part not in parts}
+        if is_short:
+            self.held |= dict.fromkeys(parts, phase)
+
+    def _release(self, parts: Collection[str]) -> None:
+        self.held = {part: phase for part, phase in self.held.items() if part not in parts}
 
     def restore(self, *parts: str) -> None:
-        """Undo only `fail` for these parts, or for all parts if none is given. Raises ValueError for a part that was not failed."""
+        """Undo only `fail` and `hold` for these parts, or for all if none is given. Raises ValueError for a part that was not failed."""
         self._check(parts)
         for part in parts:
-            if part not in self.faults:
+            if part not in self.faults and part not in self.held:
                 raise ValueError(f"{part} was not failed (failed parts: {', '.join(self.faults) or 'none'})")
         self.faults = {part: vanish for part, vanish in self.faults.items() if parts and part not in parts}
+        self._release(parts or self.held)
 
     def slow(self, *parts: str) -> None:
         """Make the paths of these parts or LUNs slow."""
@@ -122,12 +154,13 @@ class SimulatedSan:
     def reset(self, *parts: str) -> None:
         """Undo `fail`, `slow` and `unmap` for these parts, or for all if none is given. Raises ValueError for a part without a fault."""
         self._check(parts)
-        faulty = list(dict.fromkeys((*self.faults, *self.slowed, *self.unmapped)))
+        faulty = list(dict.fromkeys((*self.faults, *self.held, *self.slowed, *self.unmapped)))
         for part in parts:
             if part not in faulty:
                 raise ValueError(f"{part} has no fault (parts with a fault: {', '.join(faulty) or 'none'})")
         restored = parts or faulty
         self.faults = {part: vanish for part, vanish in self.faults.items() if part not in restored}
+        self._release(restored)
         self.slowed = [part for part in self.slowed if part not in restored]
         self.unmapped = [lun for lun in self.unmapped if lun not in restored]
 
@@ -210,18 +243,21 @@ class SimulatedSan:
         return "\n".join(lines) + "\n"
 
     def _state(self, parts: Iterable[str]) -> str:
-        """Return the state of a path that depends on these parts: `ready`, `failed` or `removed`."""
-        vanished = [self.faults[part] for part in parts if part in self.faults]
-        if any(vanished):
-            return "removed"
-        return "failed" if vanished else "ready"
+        """Return the state of a path that depends on these parts: `ready`, or one of the `PHASES`."""
+        phases = {part: "removed" if vanish else "failed" for part, vanish in self.faults.items()} | self.held
+        return min((phases[part] for part in parts if part in phases), key=_PRECEDENCE.index, default="ready")
 
     def _link_states(self, node: str) -> dict[Link, str]:
         states = {}
         for link in self.links(node):
             causes = self.wiring.cut_by(link, self.faults, ports_move=self.ports_move)
-            states[link] = "removed" if any(map(link.uses, self.unzoned)) else self._state(causes)
+            for part in self.held.keys() - self.faults.keys():  # a returning part has new devices only where it had cut the link
+                causes |= self.wiring.cut_by(link, [part], ports_move=self.ports_move)
+            states[link] = "removed" if self._is_unzoned(link) else self._state(causes)
         return states
+
+    def _is_unzoned(self, link: Link) -> bool:
+        return any(map(link.uses, self.unzoned))
 
     def _lun(self, index: int) -> Iterator[str]:
         pool = self.pool(index)
@@ -231,16 +267,13 @@ class SimulatedSan:
             yield 'hwhandler = "1 alua"'
 
     def _paths(self, lun: str, index: int, links: Mapping[Link, str]) -> Iterator[str]:
-        pool, transport = self.pool(index), self.wiring.transport
+        pool, transport, lun_state = self.pool(index), self.wiring.transport, self._state([lun])
         for number, (link, link_state) in enumerate(links.items()):
-            states = (link_state, self._state([lun]))
-            if "removed" in states or link.array not in pool.ports:
+            if lun_state == "removed" or link.array not in pool.ports or self._is_unzoned(link):
                 continue
             scsi_host = number if transport == "iscsi" else self.host_ports(link.host.owner).index(link.host)
             yield from ("[[lun.path]]", f'dev = "{_device(index * len(links) + number)}"')
-            yield f'state = "{"failed" if "failed" in states else "ready"}"'
-            if "failed" in states and transport != "sas":
-                yield f'fault = "{"unreachable" if link_state == "failed" else "lun-refused"}"'
+            yield from self._state_lines(link_state, lun_state)
             yield f'hcil = "{scsi_host}:0:{number}:{index + 1}"'
             yield from path_end_lines(transport, link, lun)
             if not self._is_optimized(link, index):
@@ -250,9 +283,19 @@ class SimulatedSan:
             if self._is_slow(link, lun):
                 yield f"latency_ms = {SLOW_MS}"
 
+    def _state_lines(self, link_state: str, lun_state: str) -> list[str]:
+        """Return the lines that describe the state of a path, given that of its link and that of its LUN."""
+        phase = lun_state if link_state == "ready" and lun_state != "failed" else link_state
+        if not self.has_phases and phase != "removed":
+            return [f'state = "{"failed" if "failed" in (link_state, lun_state) else "ready"}"']
+        if phase in ("failed", "removed"):
+            return [f'phase = "{phase}"', 'fault = "unreachable"']
+        lines = ['state = "failed"', 'fault = "lun-refused"'] if lun_state == "failed" else ['state = "ready"']
+        return lines if phase == "ready" else [*lines, f'phase = "{phase}"']
+
     def _is_optimized(self, link: Link, index: int) -> bool:
         # If the owners of a LUN are down, the other controllers take it over.
-        owners = [owner for owner in self.pool(index).optimized if self._state([owner, self.wiring.array_of(owner)]) == "ready"]
+        owners = [owner for owner in self.pool(index).optimized if self.faults.keys().isdisjoint([owner, self.wiring.array_of(owner)])]
         return not owners or link.array.owner in owners
 
     def _is_slow(self, link: Link, lun: str) -> bool:
@@ -264,7 +307,7 @@ class SimulatedSan:
         for index, lun in enumerate(self.wwids):
             if lun not in self.unmapped:
                 namespaces[index + 1] = (self.sizes.get(lun, _first_size(index)), self._state([lun]))
-        write_nvme_tree(self.directory / node / "multipathd.sock.sys", self.pool(0), self._link_states(node), namespaces)
+        write_nvme_tree(self.directory / node / "multipathd.sock.host/sys", self.pool(0), self._link_states(node), namespaces)
 
     def _array_changes(self, lun: str, index: int) -> Iterator[str]:
         """Yield the lines that describe the changes to a LUN that a host does not notice automatically."""

@@ -6,21 +6,21 @@
     another             off              the simulated host      the simulated host
     another             auto             this machine            the simulated host
 
-The reconciler's guards read this machine, because another socket may still lead to its multipathd. The exception is a simulated host
-with its own sysfs, as in the demo.
+Another socket may still lead to this machine's multipathd. Therefore the polls read this machine's sysfs unless the simulated host's root
+exists when the agent starts, and the reconciler's guards read this machine unless that root has the `STANDALONE_FILE`, as in the demo.
 """
 
+import os
 from collections.abc import Callable, Collection, Mapping
 from functools import cached_property, partial
 from pathlib import Path
 
-from agent.base.settings.schema import Settings
+from agent.base.settings.schema import STANDALONE_FILE, Settings
 from agent.host.hba_ports import host_ports
 from agent.host.storage.proxmox_members import host_names
 from apply.files.host_paths import HostPaths
 from apply.host.io_counters import KernelIoCounters
 from apply.host.run_command import HostProgramRunner
-from apply.host.simulated_sysfs import SimulatedSysfs
 from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev
 from apply.multipathd.client import MultipathdClient
@@ -53,9 +53,11 @@ class HostAccess:
         self.polled_root = Path("/") if self.has_tools else simulated_root
         """The directory whose /sys and /proc show the users of disks, or None if they are not polled."""
         self.is_proxmox_host = self.polled_root is not None and (self.polled_root / "usr/bin/pmxcfs").exists()
-        self.sysfs = SimulatedSysfs(simulated_root.with_suffix(".ports")) if simulated_root else Sysfs()
-        has_own_devices = not self.is_real and self.sysfs.root != Path("/sys")
-        self.guarded_root = root = simulated_root if simulated_root and has_own_devices else Path("/")
+        self.device_root = simulated_root if simulated_root and not self.is_real and os.path.lexists(simulated_root) else Path("/")
+        """The directory whose /sys and /run describe the paths that multipathd lists."""
+        self.sysfs = _sysfs_of(self.device_root)
+        has_own_devices = self.device_root != Path("/") and os.path.lexists(self.device_root / STANDALONE_FILE)
+        self.guarded_root = root = self.device_root if has_own_devices else Path("/")
         """The directory whose /dev, /sys, /proc and /etc the guards read."""
         self.paths = HostPaths(multipath.etc_dir, settings.node.state_dir, root / "dev/mapper", root / "sys", root, root / "etc/machine-id")
         self.programs = HostProgramRunner(read_only=multipath.monitor_only)
@@ -75,9 +77,7 @@ class HostAccess:
 
     def io_counters(self) -> KernelIoCounters | None:
         """Return the I/O counters of this machine, or those of a simulated host (see `apply.simulated.tree.io_counters`)."""
-        if self.has_tools:
-            return KernelIoCounters()
-        return KernelIoCounters(self.polled_root.with_suffix(".io")) if self.polled_root is not None else None
+        return KernelIoCounters(self.polled_root) if self.polled_root is not None else None
 
     def daemon_control(self, reply_cache: ReplyCache | None = None) -> DaemonControl:
         """Return a new interface to multipathd. Each user needs its own, because it keeps the last snapshot."""
@@ -86,14 +86,15 @@ class HostAccess:
 
     def reconcile_host(self) -> ReconcileHost:
         """Return the access for applies."""
+        guarded = self.sysfs if self.guarded_root == self.device_root else _sysfs_of(self.guarded_root)
         return ReconcileHost(
             node=self._node,
             read_only=self._settings.multipath.monitor_only,
             in_use=self.in_use,
-            attached=self.sysfs.attached_wwids,
+            attached=guarded.attached_wwids,
             udev=Udev(self.programs) if self._settings.multipath.udev == "auto" else NoUdev(),
             facts=self.sysfs,
-            sizes=Sysfs(self.sysfs.root),  # not `self.sysfs`, whose cache of sizes the poll uses from another thread
+            sizes=_sysfs_of(self.guarded_root),  # not `self.sysfs`, whose cache of sizes the poll uses from another thread
             direct_use=partial(direct_use, root=self.guarded_root),
             stale_paths=self._stale_path_errors,
         )
@@ -137,3 +138,7 @@ class HostAccess:
 
         in_use = self.in_use if self.is_real else StackUsageCheck(self.task_host.root)
         return await stale_path_errors(self.task_host, in_use, wwids, dead)
+
+
+def _sysfs_of(root: Path) -> Sysfs:
+    return Sysfs(root / "sys", root / "run/udev/data")

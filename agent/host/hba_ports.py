@@ -28,12 +28,11 @@ def port_sysfs(simulated_root: Path | None) -> PortSysfs:
     """Return the source of the facts about the ports of the real host, or of a simulated one (see `apply.simulated.tree.ports`)."""
     if simulated_root is None:
         return PortSysfs(Path("/sys"), _real_addresses, outgoing_interface)
-    root = simulated_root.with_suffix(".ports")
-    return PortSysfs(root / "sys", lambda: _simulated_addresses(root))
+    return PortSysfs(simulated_root / "sys", lambda: _simulated_addresses(simulated_root))
 
 
 def _simulated_addresses(root: Path) -> list[tuple[str, str]]:
-    return [line.partition(" ")[::2] for line in read_or_empty(root / "addresses").splitlines()]
+    return [line.partition(" ")[::2] for line in read_or_empty(root / "run/addresses").splitlines()]
 
 
 def _real_addresses() -> list[tuple[str, str]]:

@@ -184,7 +184,7 @@ class Host:
             storages=self._add_storage_cells,
             usage=self._storage_loop,
             io_counters=access.io_counters(),
-            identify_device=HostDisks(access.guarded_root, identify_path).running_identity,
+            identify_device=HostDisks(access.device_root, identify_path).running_identity,
             notes=access.notes,
             ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
             monitored=self._proxmox.requested.monitored if self._proxmox is not None else None,
@@ -266,12 +266,14 @@ class Host:
 
     async def _scan_direct_disks(self, root: Path, scanner: DirectDiskScanner, full: bool) -> DirectDiskReport | None:
         """Return the disks in use without a map, or None for a simulated host that does not show its devices."""
-        if not (root / "sys" / "block").is_dir():
-            self._has_no_devices = not (self._access.is_real or self._access.has_tools)
-            return None
-        self._has_no_devices = False
-        own_pids = await self._access.programs.wait_for_readers(0.0)
-        return await run_in_thread(lambda: scanner.scan(self._poll_loop.collector.mapped_paths(), own_pids, full=full))
+        report = None
+        if (root / "sys" / "block").is_dir():
+            own_pids = await self._access.programs.wait_for_readers(0.0)
+            report = await run_in_thread(lambda: scanner.scan(self._poll_loop.collector.mapped_paths(), own_pids, full=full))
+        # A simulated host may show its disks although its LUN file describes no user.
+        is_unused = report is None or (report.complete and not report.disks and not self._storage_loop.users.shows_users)
+        self._has_no_devices = is_unused and not (self._access.is_real or self._access.has_tools)
+        return report
 
     async def baselines(self) -> Mapping[str, Baseline]:
         """Return the paths that this host expects, by WWID or NQN."""

@@ -34,21 +34,22 @@ host sees. docs/reference/demo-setups.md lists its fields for users. These are t
 
     [[lun.path]]
     dev = "sda"                     # dev_t and lun_hex are derived if left out
-    hcil = "0:0:1:1"                # if left out: path number, 0, 0, LUN number
+    hcil = "0:0:1:1"                # if left out: path number, 0, 0, LUN number; `attachment` corrects the host and the target
     host_wwpn = "0x10000090fa000001"   # also host_wwnn, target_wwnn, target_wwpn, host_adapter; "[undef]" if left out
     protocol = "scsi:fcp"           # derived from the names if left out
-    state = "ready"                 # ready ghost faulty failed offline shaky pending timeout delayed
+    state = "ready"                 # ready ghost faulty failed offline shaky pending timeout delayed; offline in the phase failed
     prio = 50                       # if left out: 1, and for ALUA 50 when ready and 1 when ghost
     marginal = false
     port_group = 1                  # the ALUA target port group; none if left out
-    iops = 200                      # reads per second while the path is ready (see `io_tree`); 0 if left out
+    iops = 200                      # reads per second while the path is ready (see `tree.io_counters`); 0 if left out
     latency_ms = 100                # the duration of each read; 1 if left out
     errors_per_minute = 30          # also timeouts_per_minute: the growth of the SCSI counters; 0 if left out
     portal = "10.0.1.200:3260"      # the portal of an iSCSI path; none if left out
-    fault = "unreachable"           # the evidence of why the path is down (see `tree.faults`); none if left out. Also: unavailable,
+    fault = "unreachable"           # the evidence of why the path is down (see `tree.endpoints`); none if left out. Also: unavailable,
                                     # lun-refused, small-requests, and for iSCSI no-route, dropped, login-refused, no-iscsid
+    phase = "blocked"               # blocked failed removed scanned handled mapped (see `lun_file.Phase`); mapped if left out
 
-    [[host_port]]                   # optional facts about a port of the host (see `port_tree`)
+    [[host_port]]                   # optional facts about a port of the host (see `tree.ports`)
     wwpn = "0x10000090fa000001"     # or for iSCSI: address = "10.0.1.11" and interface = "eth1"
     pci = "0000:3b:00.0"            # ports that differ only in the last digit are on one adapter
     link = "up"                     # up (the default) or down
@@ -65,8 +66,8 @@ and need no `reconfigure`.
 Additional commands list, rescan, scan and delete the SCSI disks (see `scsi.commands`). A deleted disk returns at the next scan if the
 array still exports it. A restart of the simulator undoes these commands.
 
-Once any LUN has `open`, `mount`, `volume_group` or a guest, an agent can see the users of all maps (see `host_tree`). This requires a
-socket that is a file.
+If the socket is a file, the directory `<socket>.host` has the host's /sys, /proc and other files (see `tree.host`). Once any LUN has
+`open`, `mount`, `volume_group` or a guest, an agent can see the users of all maps there.
 
 Failures caused by a command take precedence over the file and survive `reconfigure`. `fail path` lasts until `reinstate path`, and
 `del path` lasts until `add path`. Two LUNs with the same WWID are merged silently, as in the real daemon.

@@ -52,7 +52,33 @@ class PathCondition(Enum):
 _FAULTY_WORDS = ("failed", "disconnected")
 """Other words for `faulty`. multipathd converts the checker's result `disconnected` to that state before it stores it."""
 STATE_WORDS: Mapping[str, PathCondition] = {s.name.lower(): s for s in PathCondition} | dict.fromkeys(_FAULTY_WORDS, PathCondition.FAULTY)
-FAULTS = ("unreachable", "no-route", "dropped", "login-refused", "no-iscsid", "unavailable", "lun-refused", "small-requests")
+TRANSPORT_FAULTS = ("unreachable", "no-route", "dropped", "login-refused", "no-iscsid")
+FAULTS = (*TRANSPORT_FAULTS, "unavailable", "lun-refused", "small-requests")
+
+
+class Phase(Enum):
+    """The steps of a path whose remote port or session leaves and returns, in their order."""
+
+    BLOCKED = "blocked"
+    """The kernel holds back the I/O. multipathd keeps the path's last state."""
+    FAILED = "failed"
+    """`fast_io_fail_tmo` or `recovery_tmo` has expired."""
+    REMOVED = "removed"
+    """`dev_loss_tmo` has expired or the session has ended, and the device is gone."""
+    SCANNED = "scanned"
+    """The kernel has created a new device."""
+    HANDLED = "handled"
+    """udev has recorded the device, but multipathd does not know it yet."""
+    MAPPED = "mapped"
+
+    def __init__(self, word: str) -> None:
+        self.is_down = word in ("blocked", "failed", "removed")
+        self.is_arriving = word in ("scanned", "handled")
+        self.device_state = {"blocked": "blocked", "failed": "transport-offline"}.get(word, "")
+
+
+_PHASES = {phase.value: phase for phase in Phase}
+_PHASE_WORDS = f"one of {', '.join(_PHASES)}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +137,12 @@ class PathSpec:
     portal: str = ""
     fault: str = ""
     """One of `FAULTS`: what the kernel shows about the cause while the path is down."""
+    phase: Phase = Phase.MAPPED
+
+    @property
+    def device_state(self) -> str:
+        """The kernel's word for the state of the device. multipathd lists only `running` or `offline`."""
+        return self.phase.device_state or self.state.device
 
 
 @dataclass(frozen=True, slots=True)
@@ -225,7 +257,7 @@ _GUEST_FIELDS = ("type", "id", "name", "disk", "running")
 _PORT_FIELDS = ("wwpn", "address", "interface", "pci", "link", "fabric_name", "physical")
 _PATH_FIELDS = (
     "dev", "dev_t", "hcil", "host_wwnn", "host_wwpn", "target_wwnn", "target_wwpn", "host_adapter", "lun_hex", "protocol", "state",
-    "prio", "marginal", "size_bytes", "port_group", "portal", "fault", *_IO_FIELDS,
+    "prio", "marginal", "size_bytes", "port_group", "portal", "fault", "phase", *_IO_FIELDS,
 )  # fmt: skip
 
 
@@ -345,7 +377,9 @@ def _parse_path(table: _Table, lun: int, index: int, hwhandler: str) -> PathSpec
     host, channel, target, number = (int(part) for part in hcil.split(":"))
     dev_t = table.text("dev_t", _device_number(dev), _matches(r"\d+:\d+"), "major:minor")
     lun_hex = table.text("lun_hex", _lun_hex(number), _matches(r"0x[0-9a-f]{1,16}"), "0x and up to 16 hex digits")
-    word = table.text("state", "ready", lambda v: v in STATE_WORDS, f"one of {', '.join(STATE_WORDS)}")
+    phase = _PHASES[table.text("phase", "mapped", _PHASES.__contains__, _PHASE_WORDS)]
+    usual_state = "offline" if phase in (Phase.FAILED, Phase.REMOVED) else "ready"
+    word = table.text("state", usual_state, lambda v: v in STATE_WORDS, f"one of {', '.join(STATE_WORDS)}")
     state = STATE_WORDS[word]
     host_wwpn = table.text("host_wwpn", UNDEFINED)
     target_wwnn = table.text("target_wwnn", UNDEFINED)
@@ -369,6 +403,7 @@ def _parse_path(table: _Table, lun: int, index: int, hwhandler: str) -> PathSpec
         io=IoSpec(**io) if (io := {name: table.integer(name, None, 0, 10**6) for name in _IO_FIELDS if table.has(name)}) else _IDLE,
         portal=table.text("portal", "", _matches(r"[0-9.]{7,15}:\d{1,5}"), "an IPv4 address and a port, such as 10.0.1.200:3260"),
         fault=table.text("fault", "", lambda v: v in FAULTS, f"one of {', '.join(FAULTS)}"),
+        phase=phase,
     )
 
 

@@ -7,14 +7,14 @@ file and expired timers (queueing, failback). `configure` runs one `reconfigure`
 
 import logging
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path as FilePath
 
 from apply.simulated import allow_list, bindings, transitions
 from apply.simulated.conf import parser
 from apply.simulated.conf.model import MapOptions, SimulatedConfig, merge_config_files, without_duplicate_aliases
-from apply.simulated.lun_file import HostPortSpec, LunFile, LunSpec, PathCondition, PathSpec
+from apply.simulated.lun_file import LunFile, LunSpec, PathCondition, PathSpec
 from apply.simulated.maps import (
     CHECKERS,
     PRIORITIZERS,
@@ -88,14 +88,6 @@ class SimulatedDaemon:
         """The LUNs of the paths that the daemon monitors."""
         return tuple({id(p.lun): p.lun for p in self.paths.values()}.values())
 
-    def ports(self) -> tuple[Sequence[HostPortSpec], Sequence[LunSpec]]:
-        """Return the host ports and the LUNs of the file."""
-        return self._lun_file.host_ports, self.scsi.luns
-
-    def directly_used_luns(self) -> list[LunSpec]:
-        """Return the LUNs of the file that are used through a path device."""
-        return [lun for lun in self.scsi.luns if lun.users is not None and lun.users.direct]
-
     def find_map(self, name: str) -> SimulatedMap | None:
         """Find a map by its name or its dm device, but not by its WWID."""
         return next((m for m in self.maps.values() if name in (m.name, f"dm-{m.minor}")), None)
@@ -143,12 +135,12 @@ class SimulatedDaemon:
         self._plug({dev: pair for dev, pair in visible.items() if dev not in self.paths and dev not in self._size_mismatched})
 
     def _visible_paths(self) -> VisiblePaths:
-        """Return the paths that discovery would find, in its order: present, not deleted by command, and not blacklisted."""
+        """Return the paths that discovery would find, in its order: known, not deleted by command, and not blacklisted."""
         discovered = [
             (path.hcil, path.dev, lun, path)
             for lun in self.scsi.luns
             for path in lun.paths
-            if path.dev not in self._deleted_by_command and not self.config.is_blacklisted(lun, path)
+            if not path.phase.is_arriving and path.dev not in self._deleted_by_command and not self.config.is_blacklisted(lun, path)
         ]
         return {dev: (lun, path) for _, dev, lun, path in sorted(discovered, key=lambda f: f[:2])}
 
@@ -459,7 +451,7 @@ class SimulatedDaemon:
     def add_path(self, dev: str) -> str:
         """Add a path device again, and return the daemon's reply text."""
         specs = next(((lun, p) for lun in self.scsi.luns for p in lun.paths if p.dev == dev), None)
-        if specs is None:
+        if specs is None or specs[1].phase.is_arriving:
             return "fail"
         if self.config.is_blacklisted(*specs):
             return "blacklisted"

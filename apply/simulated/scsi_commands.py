@@ -62,7 +62,7 @@ def _describe_disks(daemon: SimulatedDaemon) -> Iterator[dict[str, object]]:
                 "target_port": _target_port(path),
                 "wwid": lun.wwid,
                 "size_bytes": lun.size_bytes if path.size_bytes is None else path.size_bytes,
-                "state": path.state.device,
+                "state": path.device_state,
                 "holders": in_tables.get(path.dev) or _direct_holders(lun, path),
                 "vendor": lun.vendor,
                 "product": lun.product,

@@ -1,10 +1,11 @@
 """The SCSI disks of the simulated host: the paths of the LUN file, as changed by rescans, scans and deletions."""
 
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import count
 
-from apply.simulated.lun_file import LunFile, LunSpec, PathCondition, PathSpec
+from apply.simulated.attachment import Bus, ScsiNumbering, bus_of
+from apply.simulated.lun_file import HostPortSpec, LunFile, LunSpec, PathCondition, PathSpec, Phase
 
 SILENT, UNMAPPED = "silent", "unmapped"
 
@@ -43,8 +44,18 @@ class ScsiDisks:
         self._instances = count(1)
         self._disks: dict[str, _Disk] = {}
         self._stale = False
+        self.numbering = ScsiNumbering()
         self._follow_file()
         self.luns = tuple(self._visible_luns())
+
+    @property
+    def host_ports(self) -> Sequence[HostPortSpec]:
+        return self._file.host_ports
+
+    @property
+    def paths(self) -> list[PathSpec]:
+        """All paths of the file with their SCSI addresses, including those without a device."""
+        return [disk.path for disk in self._disks.values()]
 
     def refresh(self) -> bool:
         """Read the file again, and return whether `luns` may have changed. Raises UsageError once for an invalid file."""
@@ -67,7 +78,7 @@ class ScsiDisks:
     def inquire(self, dev: str) -> tuple[str, str]:
         """Return how an existing device responds to an INQUIRY, and the WWID in the response, if any."""
         disk = self._disks[dev]
-        if disk.offline or not disk.path.state.usable or dev in self._cut:
+        if disk.offline or disk.path.phase.is_down or not disk.path.state.usable or dev in self._cut:
             return SILENT, ""
         if disk.lun.array.unmapped or disk.path.size_bytes == 0:
             return UNMAPPED, ""
@@ -112,10 +123,12 @@ class ScsiDisks:
         """Adopt the file's entries. A path keeps its state while it stays in the file with the same WWID."""
         old, self._disks = self._disks, {}
         known_wwids = {disk.lun.wwid for disk in old.values()}
+        numbered = self.numbering.number(self._file.luns, self._file.host_ports)
         for lun in self._file.luns:
-            for path in lun.paths:
+            for path in (numbered[path.dev] for path in lun.paths):
                 disk = old.get(path.dev)
-                if disk is None or disk.lun.wwid != lun.wwid:
+                is_scanned = disk is not None and _is_scanned_at_login(disk.path, path)
+                if disk is None or disk.lun.wwid != lun.wwid or _gets_new_device(disk.path.phase, path.phase):
                     disk = _Disk(lun, path, next(self._instances), lun.wwid, present=not lun.array.needs_scan)
                     reads_size = lun.wwid in known_wwids
                 else:
@@ -126,6 +139,10 @@ class ScsiDisks:
                         disk.size_bytes = None
                     disk.lun, disk.path = lun, path
                 self._disks[path.dev] = disk
+                if path.phase is Phase.REMOVED:
+                    disk.present = False
+                elif is_scanned:
+                    self._discover(path.dev)
                 if reads_size and lun.array.size_bytes is not None:
                     self.rescan(path.dev)
 
@@ -139,3 +156,15 @@ class ScsiDisks:
             yield lun if own == lun.paths else replace(lun, paths=own)
             for wwid, moved in paths.items():
                 yield replace(lun, wwid=wwid, paths=tuple(moved), open=False, users=None, removed=False)
+
+
+def _gets_new_device(before: Phase, now: Phase) -> bool:
+    """Return whether a path's device has been removed, even if the file has skipped that phase."""
+    return before is Phase.REMOVED or (now.is_arriving and not before.is_arriving)
+
+
+def _is_scanned_at_login(before: PathSpec, now: PathSpec) -> bool:
+    """Return whether a path's target is scanned now. That follows each login of a remote port, and the first login of a session."""
+    if now.phase.is_down:
+        return False
+    return before.phase is Phase.REMOVED or (before.phase.is_down and bus_of(now) is Bus.FC)

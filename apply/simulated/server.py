@@ -17,10 +17,7 @@ from pathlib import Path
 
 from apply.simulated.commands import NO_REPLY, execute_command
 from apply.simulated.multipathd import SimulatedDaemon
-from apply.simulated.tree.faults import FaultTree
 from apply.simulated.tree.host import HostTree
-from apply.simulated.tree.io_counters import IoTree
-from apply.simulated.tree.ports import PortTree
 from store.codes.node_lifecycle import SIMULATED_PROGRAM, SIMULATED_SOCKET, SOCKET_IN_USE
 from store.errors import UnavailableError
 
@@ -93,9 +90,6 @@ class _Server:
     def __init__(self, daemon: SimulatedDaemon, uid_of: PeerUid, socket_file: str | None) -> None:
         self._daemon = daemon
         self._tree = HostTree(Path(f"{socket_file}.host")) if socket_file else None
-        self._ports = PortTree(Path(f"{socket_file}.ports")) if socket_file else None
-        self._faults = FaultTree(Path(f"{socket_file}.faults")) if socket_file else None
-        self._io = IoTree(Path(f"{socket_file}.io")) if socket_file else None
         self._uid_of = uid_of
         self._tasks: set[asyncio.Task[None]] = set()
         self._reconfigure_timer: asyncio.TimerHandle | None = None
@@ -176,14 +170,8 @@ class _Server:
         self._update_tree()
 
     def _update_tree(self) -> None:
-        if self._ports is not None:
-            self._ports.update(*self._daemon.ports())
-        if self._faults is not None:
-            self._faults.update(*self._daemon.ports(), self._daemon.maps, self._daemon.now)
-        if self._io is not None:
-            self._io.update(self._daemon.ports()[1], self._daemon.now)
         if self._tree is not None:
-            self._tree.update(self._daemon.maps.values(), self._daemon.users, self._daemon.directly_used_luns())
+            self._tree.update(self._daemon)
 
 
 def _listen(address: str) -> sockets.socket:

@@ -35,6 +35,9 @@ from agent.base.settings.value_types import (
 _NODE_NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?")
 _GROUP_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]{0,31}")
 
+STANDALONE_FILE = "standalone"
+"""The file in `Settings.simulated_root` by which the demo declares that its host shares no device with this machine."""
+
 
 def _default_name() -> str:
     """Return the short host name, converted to a valid node name, so that a node can run without a settings file."""
@@ -389,7 +392,7 @@ class Settings:
 
     @property
     def simulated_root(self) -> Path | None:
-        """The directory in which a simulated host shows the users of its maps, or None. The directory need not exist."""
+        """The root directory of a simulated host, or None. The directory need not exist."""
         socket = self.multipath.socket
         return Path(f"{socket}.host") if self.multipath.storage_tools == "off" and not socket.startswith("@") else None
 

@@ -76,7 +76,7 @@ def write_nvme_tree(root: Path, pool: Pool, links: Mapping[Link, str], namespace
         files |= {f"nvme0n{nsid}/nsid": str(nsid), f"nvme0n{nsid}/wwid": pool.wwid.format(nsid), f"nvme0n{nsid}/size": str(size // 512)}
     # The agent must never see half of a controller, so a link switches between two copies.
     current = subsystem.readlink().name if subsystem.is_symlink() else ""
-    copy = root.absolute() / ("odd" if current == "even" else "even")
+    copy = root.absolute() / "devices/virtual/nvme-subsystem" / ("odd" if current == "even" else "even")
     shutil.rmtree(copy, ignore_errors=True)
     for name, text in files.items():
         (copy / name).parent.mkdir(parents=True, exist_ok=True)

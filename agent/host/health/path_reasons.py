@@ -141,5 +141,5 @@ def _offline(suspects: Sequence[Suspect], results: _Results) -> list[Suspect]:
 def _examined_host(host: AuditHost) -> ExaminedHost:
     if host.access.is_real:
         return ExaminedHost(Path("/"), port_sysfs(None), KernelNetwork, path_ends)
-    faults = root_of(host).with_suffix(".faults")
-    return ExaminedHost(faults, port_sysfs(root_of(host)), lambda: SimulatedNetwork(faults / "network"), path_ends)
+    root = root_of(host)
+    return ExaminedHost(root, port_sysfs(root), lambda: SimulatedNetwork(root / "run/network"), path_ends)

@@ -42,7 +42,7 @@ class KernelNetwork:
 
 
 class SimulatedNetwork:
-    """The network of a simulated host, from the files below `root` (see `apply.simulated.tree.faults`)."""
+    """The network of a simulated host, from the files below `root` (see `apply.simulated.tree.endpoints`)."""
 
     def __init__(self, root: Path) -> None:
         self._root = root

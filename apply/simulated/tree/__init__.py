@@ -1,1 +1,1 @@
-"""The files below /sys, /proc and /etc/pve that the simulated host keeps for the agent to read."""
+"""The root directory of the simulated host, `<socket>.host`, with the files below /sys, /proc, /run, /dev and /etc/pve that agents read."""

@@ -1,172 +1,95 @@
-"""The parts of /sys, /proc and /etc/pve that show who uses the simulated host's maps.
+"""The root directory of the simulated host. It remains when the simulator stops, as the kernel's devices do when multipathd stops.
 
-The tree is the directory `<socket>.host`. It is created when the LUN file first describes a user, and is maintained from then on. It
-remains when the simulator stops, as the kernel's devices do when multipathd stops. Without the tree, the usage of all maps is unknown.
-
-The layout is that of a real host, with two exceptions that avoid the need for privileges. The entries of `dev` are regular files, and
-`run/open-counts` contains what `dmsetup info --columns -o major,minor,open` would print.
+The ports, remote ports, sessions and mounts are always there. The disks and maps take about 15 entries for each path, so they appear only
+once the LUN file needs them (`_needs_devices`), and then stay. The users of the maps are known only if `run/open-counts` exists.
 """
 
-import hashlib
-import json
-import logging
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+import shutil
+from collections.abc import Sequence
 from pathlib import Path
 
-from apply.simulated.lun_file import LunSpec
-from apply.simulated.maps import SimulatedMap
-from apply.simulated.tree.path_devices import path_device_entries
+from apply.simulated.attachment import Bus, bus_of
+from apply.simulated.lun_file import HostPortSpec, LunSpec, Phase
+from apply.simulated.multipathd import SimulatedDaemon
+from apply.simulated.scsi_disks import ScsiDisks
+from apply.simulated.tree.endpoints import endpoint_entries
+from apply.simulated.tree.io_counters import IoCounters
+from apply.simulated.tree.maps import OPEN_COUNTS, MapLayout
+from apply.simulated.tree.path_devices import device_fault, path_device_entries
+from apply.simulated.tree.places import HostPlaces, host_port_places
+from apply.simulated.tree.ports import port_entries
 from apply.simulated.tree.writer import Entries, TreeWriter
-from apply.simulated.users import GuestSpec, Users
+from apply.simulated.users import Users
 
-_MAJOR = 253
-_FIRST_VOLUME_MINOR = 500_000
-"""The minor number of the first logical volume. It is above that of any map."""
-_FIRST_PID = 1000
-_PROXMOX_NODE = "simulated"
-
-log = logging.getLogger(__name__)
+_FORMER_MARKER = "simulated-host"
+"""The file by which earlier versions recognized their tree. They kept no list of its entries."""
 
 
 class HostTree:
-    """The tree on disk."""
+    """The tree on disk. Each of its parts is built again only if its inputs have changed."""
 
     def __init__(self, root: Path) -> None:
         self._root = root.absolute()
-        self._writer = TreeWriter(root)
-        self._enabled = self._writer.exists()
-        self._inputs: object = None
+        if (root / _FORMER_MARKER).exists():
+            shutil.rmtree(root, ignore_errors=True)
+        self._ports, self._disks, self._maps = (TreeWriter(root, part) for part in ("ports", "disks", "maps"))
+        self._counters = IoCounters(root)
+        self._shows_users = OPEN_COUNTS in self._maps.entries
+        self._shows_devices = self._shows_users or bool(self._disks.entries)
+        self._luns: Sequence[LunSpec] | None = None
+        self._host_ports: Sequence[HostPortSpec] = ()
+        self._places: HostPlaces = {}
+        self._instances: dict[str, int | None] = {}
+        self._map_inputs: object = None
         self._volume_minors: dict[str, int] = {}
 
-    def update(self, maps: Iterable[SimulatedMap], users: Mapping[str, Users], direct: Sequence[LunSpec] = ()) -> None:
-        """Make the tree show these maps and their users, by WWID, and the LUNs that are used through a path. A failure is logged."""
-        self._enabled = self._enabled or bool(users)
-        if not self._enabled:
-            return
-        devices = [(m.wwid, m.name, m.minor, users.get(m.wwid, Users())) for m in maps]
-        if (devices, direct) == self._inputs:
-            return
-        self._inputs = (devices, direct)
-        layout = _Layout(self._root, self._volume_minors)
-        for device in devices:
-            layout.add_map(*device)
-        for lun in direct:
-            layout.add_direct(lun)
-        try:
-            self._writer.write(layout.finish())
-        except OSError as error:
-            log.error("cannot write the users of maps to %s: %s", self._root, error.strerror)
+    def update(self, daemon: SimulatedDaemon) -> None:
+        """Make the tree show the daemon's host. The server calls this before each reply. A failure is logged."""
+        if daemon.scsi.luns is not self._luns or daemon.scsi.host_ports is not self._host_ports:
+            self._update_kernel(daemon)
+        if self._shows_devices:
+            self._counters.update(daemon.scsi.luns, self._places, daemon.now)
+        maps = [(m.wwid, m.name, m.minor, m.sectors, m.table) for m in daemon.maps.values()] if self._shows_devices else []
+        if (daemon.config, maps) != self._map_inputs:
+            self._map_inputs = (daemon.config, maps)
+            self._maps.write(self._map_entries(daemon))
+
+    def _update_kernel(self, daemon: SimulatedDaemon) -> None:
+        scsi = daemon.scsi
+        self._luns, self._host_ports, self._map_inputs = scsi.luns, scsi.host_ports, None
+        self._places = host_port_places(scsi.host_ports, scsi.numbering.host_of)
+        self._shows_users = self._shows_users or bool(daemon.users)
+        self._shows_devices = self._shows_devices or self._shows_users or any(map(_needs_devices, scsi.luns))
+        paths = scsi.paths
+        self._ports.write(port_entries(scsi.host_ports, paths, self._places) | endpoint_entries(scsi.host_ports, paths, self._places))
+        if self._shows_devices:
+            self._update_disks(scsi)
+
+    def _update_disks(self, scsi: ScsiDisks) -> None:
+        entries: Entries = {}
+        for lun in scsi.luns:
+            entries |= path_device_entries(lun, self._places)
+        before, self._instances = self._instances, {path.dev: scsi.instance(path.dev) for lun in scsi.luns for path in lun.paths}
+        for dev, instance in self._instances.items():
+            if before.get(dev, instance) != instance:  # readers recognize a new device with an old name by the inode of this link
+                self._disks.renew(f"sys/block/{dev}")
+        self._disks.write(entries)
+
+    def _map_entries(self, daemon: SimulatedDaemon) -> Entries:
+        layout = MapLayout(self._root, self._places, self._volume_minors)
+        if self._shows_devices:
+            for lun in daemon.scsi.luns:
+                layout.add_paths(lun, daemon.maps.get(lun.wwid), daemon.config)
+            for m in daemon.maps.values():
+                layout.add_map(m, daemon.users.get(m.wwid, Users()))
+        return layout.finish(with_users=self._shows_users)
 
 
-class _Layout:
-    """A builder of the tree's entries. `volume_minors` keeps the number of each logical volume stable between builds."""
-
-    def __init__(self, root: Path, volume_minors: dict[str, int]) -> None:
-        self._root = root
-        self._volume_minors = volume_minors
-        self._entries: Entries = {}
-        self._open_counts: Counter[int] = Counter()
-        self._mounts: list[str] = []
-        self._open_devices: dict[tuple[str, str], list[str]] = {}
-        """The devices that each process has open, by program and control group."""
-        self._proxmox_guests: dict[str, dict[str, object]] = {}
-
-    def add_map(self, wwid: str, name: str, minor: int, users: Users) -> None:
-        self._add_device(minor, name, f"mpath-{wwid}")
-        if users.direct:
-            return
-        if users.process:
-            self._open(minor, "dd", "/user.slice/user-0.slice/session-1.scope")
-        if users.mount:
-            self._open_counts[minor] += 1
-            self._add_mount(f"{_MAJOR}:{minor}", f"dm-{minor}", users.mount)
-        for guest in users.guests:
-            self._add_guest(guest, minor, users.volume_group)
-
-    def add_direct(self, lun: LunSpec) -> None:
-        """Add the path devices of a LUN, and the users of one of them."""
-        users, paths = lun.users or Users(), path_device_entries(lun)
-        self._entries |= paths
-        path = next((path for path in lun.paths if path.dev == users.direct), None)
-        if path is None:
-            return
-        programs = [("dd", "/user.slice/user-0.slice/session-1.scope")] if users.process else []
-        programs += [_guest_process(guest) for guest in users.guests if guest.running and guest.disk == "raw" and guest.type != "ct"]
-        for program in programs:
-            self._open_devices.setdefault(program, []).append(path.dev)
-        if users.mount:
-            self._add_mount(path.dev_t, path.dev, users.mount)
-        if users.volume_group:
-            minor, block = self._add_volume(users.volume_group, "data", ""), str(paths[f"sys/block/{path.dev}"]).removeprefix("../")
-            self._entries[f"sys/{block}/holders/dm-{minor}"] = self._root / f"sys/block/dm-{minor}"
-
-    def _add_mount(self, number: str, dev: str, mount: str) -> None:
-        where = mount.replace("\\", "\\134").replace(" ", "\\040")
-        self._mounts.append(f"{100 + len(self._mounts)} 1 {number} / {where} rw - ext4 /dev/{dev} rw\n")
-
-    def finish(self) -> Entries:
-        """Return all entries, in the order in which they are to be written."""
-        for pid, ((program, cgroup), devs) in enumerate(self._open_devices.items(), _FIRST_PID):
-            self._entries |= {f"proc/{pid}/comm": f"{program}\n", f"proc/{pid}/cgroup": f"0::{cgroup}\n"}
-            self._entries |= {f"proc/{pid}/fd/{fd}": self._root / "dev" / dev for fd, dev in enumerate(devs, 3)}
-        self._entries["proc/self/mountinfo"] = "".join(self._mounts)
-        guests = {"ids": self._proxmox_guests} if self._proxmox_guests else {}
-        self._entries["etc/pve/.vmlist"] = json.dumps({"version": 1, **guests})
-        self._entries["etc/pve/.members"] = json.dumps({"nodename": _PROXMOX_NODE, "version": 0})
-        self._entries["run/open-counts"] = "".join(f"{_MAJOR} {minor} {count}\n" for minor, count in self._open_counts.items())
-        return self._entries
-
-    def _add_guest(self, guest: GuestSpec, minor: int, group: str) -> None:
-        if guest.disk == "thin":
-            data, metadata = (self._add_volume(group, "data", layer, minor) for layer in ("tdata", "tmeta"))
-            minor = self._add_volume(group, "data", "tpool", data, metadata)
-        if guest.has_active_volume:
-            minor = self._add_volume(group, f"{guest.name}-root" if guest.type == "libvirt" else f"vm-{guest.id}-disk-0", "", minor)
-        if guest.type != "libvirt":
-            kind, directory, key = ("qemu", "qemu-server", "name") if guest.type == "vm" else ("lxc", "lxc", "hostname")
-            self._proxmox_guests[str(guest.id)] = {"node": _PROXMOX_NODE, "type": kind, "version": 1}
-            name = f"{key}: {guest.name}\n" if guest.name else ""
-            self._entries[f"etc/pve/nodes/{_PROXMOX_NODE}/{directory}/{guest.id}.conf"] = f"cores: 2\n{name}memory: 2048\n"
-        if not guest.running:
-            return
-        if guest.type != "ct":
-            self._open(minor, *_guest_process(guest))
-        else:
-            self._open_counts[minor] += 1  # mounted in the container's own namespace, so no process has it open
-
-    def _add_volume(self, group: str, volume: str, layer: str, *below: int) -> int:
-        """Add a logical volume or one of its layers on top of the devices `below`, and return its minor number."""
-        suffix = {"": "", "tpool": "-tpool"}.get(layer, f"_{layer}")
-        name = f"{group.replace('-', '--')}-{volume.replace('-', '--')}{suffix}"
-        minor = self._volume_minors.setdefault(name, _FIRST_VOLUME_MINOR + len(self._volume_minors))
-        self._add_device(minor, name, f"LVM-{_lvm_uuid(group)}{_lvm_uuid(name)}{f'-{layer}' if layer else ''}")
-        for lower in below:
-            holder = f"sys/block/dm-{lower}/holders/dm-{minor}"
-            if holder not in self._entries:
-                self._open_counts[lower] += 1
-                self._entries[holder] = Path(f"../../dm-{minor}")
-                self._entries[f"sys/block/dm-{minor}/slaves/dm-{lower}"] = Path(f"../../dm-{lower}")
-        return minor
-
-    def _add_device(self, minor: int, name: str, uuid: str) -> None:
-        device = f"sys/block/dm-{minor}"
-        self._open_counts.setdefault(minor, 0)
-        self._entries |= {f"dev/dm-{minor}": "", f"{device}/dev": f"{_MAJOR}:{minor}\n", f"{device}/dm/name": f"{name}\n"}
-        self._entries[f"{device}/dm/uuid"] = f"{uuid}\n"
-
-    def _open(self, minor: int, program: str, cgroup: str) -> None:
-        self._open_counts[minor] += 1
-        self._open_devices.setdefault((program, cgroup), []).append(f"dm-{minor}")
-
-
-def _guest_process(guest: GuestSpec) -> tuple[str, str]:
-    """Return the program and the control group of a virtual machine."""
-    if guest.type == "vm":
-        return "kvm", f"/qemu.slice/{guest.id}.scope"
-    unit = f"qemu-{guest.id}-{guest.name}".replace("-", "\\x2d")
-    return "qemu-system-x86", f"/machine.slice/machine-{unit}.scope/libvirt/emulator"
-
-
-def _lvm_uuid(name: str) -> str:
-    return hashlib.sha256(name.encode()).hexdigest()[:32]
+def _needs_devices(lun: LunSpec) -> bool:
+    """Return whether a LUN has a fact that only the entries of its disks can show."""
+    for path in lun.paths:
+        if path.portal or path.port_group is not None or path.io.iops or device_fault(lun, path):
+            return True
+        if path.phase in (Phase.BLOCKED, Phase.SCANNED, Phase.HANDLED) or bus_of(path) in (Bus.SAS, Bus.SATA, Bus.RAID):
+            return True
+    return False

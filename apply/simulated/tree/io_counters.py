@@ -1,22 +1,22 @@
 """The I/O counters of the simulated host's paths: /proc/diskstats, and the SCSI error and timeout counters in /sys.
 
-The tree is the directory `<socket>.io`. It is created when the LUN file first gives a path some I/O. It is separate from `host_tree`,
-whose existence means that the users of maps are known.
+They appear when the LUN file first gives a path some I/O, or a device refuses its commands.
 """
 
-import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from apply.simulated.lun_file import IoSpec, LunSpec, PathCondition, PathSpec
+from apply.simulated.lun_file import IoSpec, LunSpec, PathCondition, PathSpec, Phase
+from apply.simulated.tree.path_devices import device_fault
+from apply.simulated.tree.places import HostPlaces, device_place
 from apply.simulated.tree.writer import Entries, TreeWriter
 
+_NO_IO = IoSpec()
+_REFUSED = IoSpec(errors_per_minute=60)
 _SECTORS_PER_READ = 8
 _UPDATE_SECONDS = 0.5
 """The shortest time between two updates for an unchanged LUN file. One poll sends several commands."""
-
-log = logging.getLogger(__name__)
 
 
 @dataclass
@@ -33,42 +33,62 @@ class _Counters:
         self.timeouts += io.timeouts_per_minute * seconds / 60
 
 
-class IoTree:
-    """The tree on disk. The counters of a device grow while its path is ready, and start at zero when the device appears."""
+@dataclass(frozen=True)
+class _Device:
+    path: PathSpec
+    directory: str
+    io: IoSpec
+    counters: _Counters
+
+
+class IoCounters:
+    """The counters on disk. Those of a device start at zero when it appears."""
 
     def __init__(self, root: Path) -> None:
-        self._writer = TreeWriter(root)
-        self._enabled = self._writer.exists()
+        self._errors, self._diskstats = TreeWriter(root, "errors"), TreeWriter(root, "diskstats")
+        self._has_io = bool(self._diskstats.entries)
+        self._enabled = bool(self._errors.entries)
         self._luns: Sequence[LunSpec] = ()
-        self._paths: dict[tuple[str, str], PathSpec] = {}
-        self._counters: dict[tuple[str, str], _Counters] = {}
+        self._devices: dict[tuple[str, str], _Device] = {}
         self._updated_at = 0.0
 
-    def update(self, luns: Sequence[LunSpec], now: float) -> None:
-        """Count the I/O of the previous LUNs until `now`, then show the devices of these LUNs. A failure is logged."""
+    def update(self, luns: Sequence[LunSpec], places: HostPlaces, now: float) -> None:
+        """Count the I/O of the previous LUNs until `now`, then show the devices of these LUNs."""
         if luns is self._luns and (not self._enabled or now - self._updated_at < _UPDATE_SECONDS):
             return
-        for key, counters in self._counters.items():
-            if self._paths[key].state is PathCondition.READY:
-                counters.advance(self._paths[key].io, now - self._updated_at)
-        self._luns, self._updated_at = luns, now
-        self._enabled = self._enabled or any(path.io.iops for lun in luns for path in lun.paths)
-        if not self._enabled:
-            return
-        self._paths = {(lun.wwid, path.dev): path for lun in luns for path in lun.paths}
-        self._counters = {key: self._counters.get(key) or _Counters() for key in self._paths}
-        try:
-            self._writer.write(self._entries())
-        except OSError as error:
-            log.error("cannot write the I/O counters to %s: %s", self._writer.root, error.strerror)
+        for device in self._devices.values():
+            device.counters.advance(device.io, now - self._updated_at)
+        self._updated_at = now
+        if luns is not self._luns:
+            self._follow(luns, places)
+        if self._enabled:
+            self._write()
 
-    def _entries(self) -> Entries:
-        entries: Entries = {}
+    def _follow(self, luns: Sequence[LunSpec], places: HostPlaces) -> None:
+        self._luns, before, self._devices = luns, self._devices, {}
+        for lun in luns:
+            for path in lun.paths:
+                key, fault = (lun.wwid, path.dev), device_fault(lun, path)
+                self._has_io = self._has_io or bool(path.io.iops)
+                self._enabled = self._enabled or self._has_io or bool(fault)
+                counters = before[key].counters if key in before else _Counters()
+                self._devices[key] = _Device(path, device_place(path, places), _current_io(path, fault), counters)
+
+    def _write(self) -> None:
+        errors: Entries = {}
         lines = []
-        for key, path in self._paths.items():
-            counters, (major, minor) = self._counters[key], path.dev_t.split(":")
+        for device in self._devices.values():
+            counters, (major, minor) = device.counters, device.path.dev_t.split(":")
             reads, read_ms = int(counters.reads), int(counters.read_ms) % 2**32  # the kernel prints times as 32-bit numbers
-            lines.append(f"{major:>4} {minor:>7} {path.dev} {reads} 0 {reads * _SECTORS_PER_READ} {read_ms}{' 0' * 13}\n")
-            entries[f"sys/block/{path.dev}/device/ioerr_cnt"] = f"{int(counters.errors):#x}\n"
-            entries[f"sys/block/{path.dev}/device/iotmo_cnt"] = f"{int(counters.timeouts):#x}\n"
-        return entries | {"proc/diskstats": "".join(lines)}
+            lines.append(f"{major:>4} {minor:>7} {device.path.dev} {reads} 0 {reads * _SECTORS_PER_READ} {read_ms}{' 0' * 13}\n")
+            errors[f"{device.directory}/ioerr_cnt"] = f"{int(counters.errors):#x}\n"
+            errors[f"{device.directory}/iotmo_cnt"] = f"{int(counters.timeouts):#x}\n"
+        self._errors.write(errors)
+        if self._has_io:
+            self._diskstats.write({"proc/diskstats": "".join(lines)})
+
+
+def _current_io(path: PathSpec, fault: str) -> IoSpec:
+    if fault in ("unavailable", "lun-refused"):
+        return _REFUSED
+    return path.io if path.state is PathCondition.READY and path.phase is Phase.MAPPED else _NO_IO

@@ -1,44 +1,63 @@
-"""The sysfs entries of the path devices of a simulated LUN that is used without a map."""
+"""The entries of the SCSI disks that are the paths of a simulated LUN."""
 
 from pathlib import Path
+from types import MappingProxyType
 
-from apply.simulated.lun_file import SECTOR_BYTES, UNDEFINED, LunSpec, PathSpec
+from apply.simulated.attachment import Bus, bus_of
+from apply.simulated.lun_file import SECTOR_BYTES, TRANSPORT_FAULTS, UNDEFINED, LunSpec, PathCondition, PathSpec, Phase
+from apply.simulated.tree.places import HostPlaces, device_place
+from apply.simulated.tree.writer import Entries, attributes
 
+REQUEST_KB, _SMALL_REQUEST_KB = 1280, 64
 _WWID_KINDS = {"3": "naa.", "2": "eui."}
+_PORT_GROUP_DESIGNATOR = bytes([0x01, 0x15, 0, 4, 0, 0])
+"""The start of a binary designator of type 5 that is associated with the target port (SPC-4, 7.8.6.8)."""
 
 
-def path_device_entries(lun: LunSpec) -> dict[str, str | Path]:
+def path_device_entries(lun: LunSpec, ports: HostPlaces = MappingProxyType({})) -> Entries:
     """Return the files and links of all paths, in the order in which the kernel makes them visible."""
-    entries: dict[str, str | Path] = {}
+    entries: Entries = {}
+    wwid = _WWID_KINDS[lun.wwid[0]] + lun.wwid[1:] if lun.wwid[0] in _WWID_KINDS else f"t10.{lun.wwid}"
     for path in lun.paths:
-        parent, attributes = _transport(path)
-        device = f"devices/{parent}/target{':'.join(map(str, path.hcil[:3]))}/{':'.join(map(str, path.hcil))}"
+        device, fault = device_place(path, ports), device_fault(lun, path)
         block = f"{device}/block/{path.dev}"
         sectors = (lun.size_bytes if path.size_bytes is None else path.size_bytes) // SECTOR_BYTES
-        attributes[f"{device}/wwid"] = _WWID_KINDS[lun.wwid[0]] + lun.wwid[1:] if lun.wwid[0] in _WWID_KINDS else f"t10.{lun.wwid}"
-        attributes |= {f"{device}/vendor": lun.vendor, f"{device}/model": lun.product}
-        attributes |= {f"{block}/dev": path.dev_t, f"{block}/size": str(sectors)}
-        entries |= {f"sys/{name}": f"{value}\n" for name, value in attributes.items()}
-        entries |= {f"run/udev/data/b{path.dev_t}": f"E:ID_SERIAL={lun.wwid}\n", f"dev/{path.dev}": ""}
-        entries |= {f"sys/{block}/device": Path("../.."), f"sys/block/{path.dev}": Path("..", block)}
+        entries |= attributes(device, {"wwid": wwid, "vendor": lun.vendor, "model": lun.product, "state": _state(path, fault)})
+        entries |= attributes(block, {"dev": path.dev_t, "size": sectors})
+        if path.port_group is not None:
+            entries[f"{device}/vpd_pg83"] = _vpd_page(path.port_group)
+        if path.target_wwnn != UNDEFINED and bus_of(path) is Bus.SAS:
+            entries[f"{device}/sas_address"] = f"{path.target_wwnn}\n"
+        if fault:
+            entries[f"{device}/access_state"] = "unavailable\n" if fault == "unavailable" else "active/optimized\n"
+            request_kb = _SMALL_REQUEST_KB if fault == "small-requests" else REQUEST_KB
+            entries |= attributes(f"{block}/queue", {"max_sectors_kb": request_kb, "max_hw_sectors_kb": REQUEST_KB})
+        entries[f"{block}/device"] = Path("../../..", device.rpartition("/")[2])
+        entries[f"dev/{path.dev}"] = ""
+        entries[f"sys/block/{path.dev}"] = Path(f"../{block.removeprefix('sys/')}" if block.startswith("sys/") else f"../../{block}")
     return entries
 
 
-def _transport(path: PathSpec) -> tuple[str, dict[str, str]]:
-    """Return the parent of a path's target in the device tree, and the attributes of its transport by their path in /sys."""
-    number, channel, target, _ = path.hcil
-    # Each path gets its own adapter and port, because a LUN file may give one SCSI host several port names.
-    host = f"host{number}{path.dev_t.replace(':', '')}"
-    if path.host_wwpn != UNDEFINED:
-        port = f"rport-{host.removeprefix('host')}:{channel}-{target}"
-        names = {f"class/fc_host/{host}/port_name": path.host_wwpn, f"class/fc_remote_ports/{port}/port_name": path.target_wwpn}
-        return f"platform/{host}/{port}", names
-    if path.protocol == "scsi:iscsi":
-        session = host.replace("host", "session")
-        names = {f"class/iscsi_host/{host}/ipaddress": path.host_adapter, f"class/iscsi_session/{session}/targetname": path.target_wwnn}
-        if path.portal:
-            connection = f"class/iscsi_connection/{host.replace('host', 'connection')}:0"
-            names[f"{connection}/persistent_address"], names[f"{connection}/persistent_port"] = path.portal.split(":")
-            names[f"class/iscsi_session/{session}/tpgt"] = "1"
-        return f"platform/{host}/{session}", names
-    return f"platform/{host}", {}
+def device_fault(lun: LunSpec, path: PathSpec) -> str:
+    """Return the fault that the path's device shows, as opposed to its remote port or session, or an empty string."""
+    if path.phase.is_down:
+        return ""
+    if path.state is PathCondition.OFFLINE:
+        return "offline"
+    if path.state.usable:
+        return path.fault if path.fault == "small-requests" else ""
+    if path.fault in TRANSPORT_FAULTS:
+        return ""
+    return path.fault or ("lun-refused" if lun.array.unmapped else "")
+
+
+def _state(path: PathSpec, fault: str) -> str | None:
+    if path.state.usable or path.phase.is_down or fault:
+        return path.device_state
+    # The file gives no reason why the path is down. A running device would be evidence against most reasons.
+    return Phase.FAILED.device_state if path.fault else None
+
+
+def _vpd_page(group: int) -> str:
+    designator = _PORT_GROUP_DESIGNATOR + group.to_bytes(2, "big")
+    return (bytes([0, 0x83, 0, len(designator)]) + designator).decode("ascii", "surrogateescape")

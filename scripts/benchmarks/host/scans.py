@@ -5,13 +5,11 @@ The smaller host has the size of the `host` benchmark's guests. Its /sys and /pr
 
 from pathlib import Path
 
-from apply.simulated.lun_file import parse_luns
-from apply.simulated.tree.path_devices import path_device_entries
 from scripts.benchmarks.host.large_guest import FILES_PER_PROCESS, LUNS, OTHER_PROCESSES
 from scripts.benchmarks.load.fabric_cluster import Scenario, lun_file
 from scripts.benchmarks.support.steps import step, stepped_node, stop_audit
 from scripts.benchmarks.support.table import ResultRow
-from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.nodes import wait_for
 
 FACTOR = 10
 SHOWN_MS = 2.0
@@ -46,9 +44,7 @@ def _time_readers(luns: int, rounds: int) -> list[dict[str, float]]:
     """Return each round's milliseconds by reader."""
     with stepped_node(lun_file(Scenario(1, luns, guests_per_lun=2)), luns) as node:
         stop_audit(node)
-        root = node.host_socket.with_name(f"{node.host_socket.name}.host")
-        _add_paths(root, node)
-        _add_processes(root, OTHER_PROCESSES * luns // LUNS)
+        _add_processes(node.host_root, OTHER_PROCESSES * luns // LUNS)
 
         def sees_all_guests() -> bool:
             step(node, "time_readers")
@@ -56,23 +52,6 @@ def _time_readers(luns: int, rounds: int) -> list[dict[str, float]]:
 
         wait_for("the agent sees all guests", sees_all_guests, 120)
         return [step(node, "time_readers") for _ in range(rounds)]
-
-
-def _add_paths(root: Path, node: Node) -> None:
-    """Add the path devices below the maps, which the simulated host leaves out."""
-    maps = {file.read_text().strip(): file.parent.parent for file in root.glob("sys/block/dm-*/dm/uuid")}
-    for lun in parse_luns(node.luns.read_bytes(), node.luns):
-        entries, holder = path_device_entries(lun), maps[f"mpath-{lun.wwid}"]
-        for path in lun.paths:
-            entries[f"sys/block/{path.dev}/holders/{holder.name}"] = holder
-            entries[f"sys/block/{holder.name}/slaves/{path.dev}"] = root / "sys/block" / path.dev
-        for name, content in entries.items():
-            (root / name).parent.mkdir(parents=True, exist_ok=True)
-            (root / name).unlink(missing_ok=True)
-            if isinstance(content, Path):
-                (root / name).symlink_to(content)
-            else:
-                (root / name).write_text(content)
 
 
 def _add_processes(root: Path, count: int) -> None:

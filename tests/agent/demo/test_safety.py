@@ -19,8 +19,8 @@ from agent.demo.run import prepare_cluster
 from agent.demo.san import SimulatedSan
 from agent.host.access import HostAccess
 from agent.host.new_polls import CONFIRM_SECONDS
-from apply.simulated.lun_file import parse_host
-from apply.simulated.tree.ports import PortTree
+from apply.simulated.multipathd import SimulatedDaemon
+from apply.simulated.tree.host import HostTree
 from apply.tasks.inspection.stack import StackUsageCheck
 from scripts.cluster.nodes import PATHMESH, START_SECONDS, wait_for
 from store.errors import UsageError
@@ -48,7 +48,7 @@ def test_a_node_uses_nothing_of_this_machine(directory, monkeypatch):
     assert all(path.is_relative_to(directory) for path in (*roots, paths.mapper, paths.sysfs, paths.root, paths.main_conf))
     assert paths.machine_id.is_relative_to(directory)
     assert access.notes() == ()
-    (access.guarded_root / "proc").mkdir(parents=True)
+    (access.guarded_root / "proc").mkdir()
     (access.guarded_root / "proc/cmdline").write_text("nompath\n")
     assert access.notes() == ("disabled-cmdline",)
 
@@ -57,8 +57,7 @@ def test_a_node_uses_nothing_of_this_machine(directory, monkeypatch):
 def test_a_node_has_only_its_simulated_ports(directory, setup):
     san = SimulatedSan(directory, 1, setup=setup)
     [node] = prepare_cluster(san, ()).nodes
-    luns, _, ports = parse_host(san.lun_file("n1").encode(), Path("luns.toml"))
-    PortTree(Path(f"{node.host_socket}.ports")).update(ports, luns)
+    HostTree(node.host_root).update(SimulatedDaemon(node.etc, node.luns, lambda: 0.0))
     access = HostAccess("n1", load_settings(node.directory / "pathmesh.toml"), Mock())
     assert {port.removeprefix("0x") for port in access.ports()} == {port.address for port in san.host_ports("n1")}
 

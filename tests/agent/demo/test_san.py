@@ -12,7 +12,6 @@ from agent.demo.sample import configure
 from agent.demo.san import SimulatedSan
 from agent.demo.setups.catalogue import SETUPS
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
-from apply.host.simulated_sysfs import SimulatedSysfs
 from apply.simulated import lun_file
 from apply.simulated.lun_file import parse_luns
 from scripts.cluster import demo, san_faults
@@ -35,7 +34,7 @@ def working_paths(directory):
     file = directory / "n1/luns.toml"
     if luns := parse_luns(file.read_bytes(), file):
         return sum(path.state.usable for path in luns[0].paths)
-    (subsystem,) = NvmeSysfs(SimulatedSysfs(directory / "n1/multipathd.sock.ports").root).scan().subsystems
+    (subsystem,) = NvmeSysfs(directory / "n1/multipathd.sock.host/sys").scan().subsystems
     return sum(controller.state == "live" for controller in subsystem.controllers)
 
 

@@ -9,7 +9,7 @@ from store.errors import UsageError
 
 
 def test_all_ports_are_reported_or_none(tmp_path: Path) -> None:
-    host = tmp_path / "n1.ports/sys/class/fc_host/host3"
+    host = tmp_path / "n1.host/sys/class/fc_host/host3"
     host.mkdir(parents=True)
     with pytest.raises(UsageError, match="host3/port_name"):
         host_ports(tmp_path / "n1.host")

@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import dataclass, field
+from unittest.mock import patch
 
 import pytest
 from msgspec import UNSET
@@ -9,6 +10,7 @@ from msgspec.structs import replace
 
 from agent.cluster.problems.sources import Contribution
 from agent.cluster.view.cluster_view import ClusterView
+from agent.demo.setups.host_files import local_disk_lines, raid_wwid
 from agent.features.audit.problems import AuditProblems
 from agent.reports.guests import migration
 from apply.cells.storage import VolumeGroupDetail
@@ -161,7 +163,7 @@ def test_equal_names_are_refused_and_maintenance_hides_no_problem(site):
 def test_a_path_device_and_a_restricted_storage_give_no_yes(site):
     device = site.hosts.device(1, site.hosts.links("n1")[0])
     site.change({"n1/vm-02": f'direct = "{device}"\nguest = [{{id = 103}}]'})
-    site.cluster.wait(6 * POLL_SECONDS)  # path devices are scanned less often
+    site.cluster.get("/v1/audit?refresh=1")  # otherwise the processes are scanned only after a pause
     assert site.answer("103")[0] == "unknown" and f"{device} without multipath" in site.run("guest", "show", "103").stdout
     site.run("storage", "add", "lvm", "data", f"base=san:{site.hosts.wwids['vm-01']}", "vgname=data", "nodes=n1")
     assert "storage data is not enabled on n2" in site.answer()[1]
@@ -193,8 +195,16 @@ def test_the_cause_of_a_total_outage_is_shown(site):
         assert "paths to array PURE FlashArray are down" in site.run(*command.split(), check=False).stdout
 
 
-def test_a_mounted_local_disk_casts_no_doubt_on_the_guests():
+def test_a_mounted_local_disk_casts_doubt_on_the_guests_only_if_it_may_be_a_lun_of_a_sas_array():
     with running_night("mixed-hosts") as night:
+        guest = night.json("guest", "show", "102")
+        assert guest["state"] == "unknown" and "35000c500d1e20023" in str(guest["gaps"]) and raid_wwid("n2") not in str(guest["gaps"])
+        with patch(
+            "agent.demo.san.local_disk_lines", lambda node: [line.replace("scsi:sas", "scsi:ata") for line in local_disk_lines(node)]
+        ):
+            night.write()
+        night.cluster.wait(3 * POLL_SECONDS)
+        night.cluster.get("/v1/audit?refresh=1")
         guest = night.json("guest", "show", "102")
         assert (guest["state"], guest["healthy_on"], guest["gaps"]) == ("healthy", ["n1"], [])
 

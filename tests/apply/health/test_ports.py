@@ -21,8 +21,8 @@ from apply.host.kernel import net
 from apply.host.kernel.nvme_records import Controller, Subsystem
 from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import DaemonPath, Map
-from apply.simulated.lun_file import HostPortSpec, parse_host
-from apply.simulated.tree.ports import PortTree
+from apply.simulated.multipathd import SimulatedDaemon
+from apply.simulated.tree.host import HostTree
 from scripts.golden.host.ports import FACTS, port_files
 from store.errors import UnavailableError
 from store.health.cells import Cell
@@ -210,9 +210,16 @@ async def test_nvme_connections_from_two_addresses_have_no_known_host_port(host:
         assert with_sources(pattern, nvme_sources(facts)).paths[0].host_port == host_port
 
 
+def simulate(directory: Path, lun_file: bytes) -> Path:
+    """Write the tree of a simulated host, and return its root."""
+    (directory / "luns.toml").write_bytes(lun_file)
+    HostTree(directory / "host").update(SimulatedDaemon(directory, directory / "luns.toml", lambda: 0.0))
+    return directory / "host"
+
+
 def test_a_simulated_host_shows_its_network_ports(tmp_path: Path) -> None:
-    PortTree(tmp_path / "socket.ports").update([HostPortSpec("", "10.0.1.11", "eth1", "0000:5e:00.1", "down", "0x0")], [])
-    sysfs = port_sysfs(tmp_path / "socket.host")
+    port = b'host_port = [{address = "10.0.1.11", interface = "eth1", pci = "0000:5e:00.1", link = "down"}]'
+    sysfs = port_sysfs(simulate(tmp_path, port))
     assert list(sysfs.addresses()) == [("10.0.1.11", "eth1")]
     assert (net.read_interface(sysfs.root, "eth1").adapter, net.has_link(sysfs.root, "eth1")) == ("0000:5e:00", False)
 
@@ -264,10 +271,9 @@ async def test_a_simulated_host_shows_virtual_ports_and_local_adapters(tmp_path:
         {wwid = "b", size_bytes = 512, path = [{dev = "sdb", host_adapter = "0000:18:00.0", hcil = "8:2:0:0"}]},
     ]
     """
-    luns, _, ports = parse_host(text.replace(b"size_bytes", b'vendor = "v", product = "p", size_bytes'), tmp_path)
-    PortTree(tmp_path / "ports").update(ports, luns)
-    host = Host(tmp_path / "ports" / "sys")
-    host.addresses = [(port.address, port.interface) for port in ports]
+    root = simulate(tmp_path, text.replace(b"size_bytes", b'vendor = "v", product = "p", size_bytes'))
+    host = Host(root / "sys")
+    host.addresses = list(port_sysfs(root).addresses())
     facts = await host.poll({"b": lun(("sdb", "other:b"))}, [f"iscsi:10.0.1.{number}>iqn.x" for number in (1, 2, 3)])
     assert [(port.adapter, port.physical) for port in facts.host_ports] == [
         *(("0000:3b:00", ""), ("0000:3b:00", HOST.id), ("", AMBIGUOUS)),

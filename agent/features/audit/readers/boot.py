@@ -9,12 +9,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from agent.features.audit.readers.boot_sessions import sessions_to_restore
 from agent.features.audit.readers.shared_groups import SharedGroupReader
 from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import NO_PARTITIONS, BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
 from apply.files.allow_list_file import WwidsError
-from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import has_mounted_partition, has_users, map_obstacles, queue_seconds
@@ -61,7 +62,7 @@ class BootReader:
         """Return the current facts."""
         if self._kernel_options is None:
             self._kernel_options = await read_kernel_options(self._root, self._programs)
-        sessions = await run_in_thread(session_details, self._root / "sys")
+        sessions = await run_in_thread(sessions_to_restore, self._root)
         try:
             settings = await read_iscsi_settings(self._root, self._programs)
         except UnavailableError as error:
@@ -177,7 +178,7 @@ class BootLunReader:
         obstacles, unknown = self._obstacles(snapshot)
         seconds = queue_seconds(snapshot)
         ports = port_sysfs(None if self._host.access.is_real else self._root)
-        interfaces = SessionInterfaces(session_details(self._root / "sys"), ports, volume_platform(self._root))
+        interfaces = SessionInterfaces(sessions_to_restore(self._root), ports, volume_platform(self._root))
         luns: dict[LunGroup, list[str]] = defaultdict(list)
         for wwid, mpath in sorted(snapshot.maps.items()):
             disks = [path.dev for _, path in mpath.paths()]

@@ -10,12 +10,12 @@ from socket import ntohl
 
 from msgspec.structs import replace
 
+from agent.features.audit.readers.boot_sessions import sessions_to_restore
 from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Start
 from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.host.kernel.files import read_or_empty
-from apply.host.kernel.iscsi import session_details
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.ifupdown import Interfaces, Stanza, read_interfaces
 from apply.volumes.boot.iscsi_settings import initramfs_may_log_in, read_kernel_options
@@ -47,9 +47,8 @@ class BootNetworkReader:
     def _sessions_by_address(self) -> Counter[str]:
         """Count the sessions that need an interface. Those that are not connected have an empty address."""
         firmware, counts = firmware_portals(self._root), Counter[str]()
-        for session in session_details(self._root / "sys", with_disks=False):
-            is_simulated = not session.driver and not self._is_real
-            if not is_simulated and not is_from_firmware(session, firmware):
+        for session in sessions_to_restore(self._root, with_disks=False):
+            if not is_from_firmware(session, firmware):
                 counts[session.connection.source if session.connection is not None else ""] += 1
         return counts
 

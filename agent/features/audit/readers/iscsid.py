@@ -19,7 +19,6 @@ class IscsidReader:
 
     def __init__(self, host: AuditHost) -> None:
         self._root = root_of(host)
-        self._is_real = host.access.is_real
         self._daemon = DaemonProcess("iscsid", self._root)
         self._was_stopped = False
 
@@ -33,8 +32,7 @@ class IscsidReader:
         return facts
 
     def _facts(self) -> IscsidFacts:
-        # The sessions of a simulated host have no driver.
-        sessions = [session for session in session_details(self._root / "sys", with_disks=False) if session.driver or self._is_real]
+        sessions = session_details(self._root / "sys", with_disks=False)
         dependent = [session for session in sessions if session.driver != FIRMWARE_DRIVER]
         if not dependent or self._daemon.is_running():
             return IscsidFacts(len(dependent))

@@ -4,15 +4,12 @@ import os
 import shlex
 import subprocess
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from agent.cluster.view.cluster_view import ClusterView
 from apply.cells.direct_disks import DirectDisk, DirectDiskReport
-from apply.simulated.lun_file import parse_luns
-from apply.simulated.tree.path_devices import path_device_entries
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import configure
 from store.codes.hints import commands_in
@@ -22,7 +19,7 @@ pytestmark = pytest.mark.slow
 
 
 class Site:
-    """Two nodes with two LUNs. The kernel of n1 shows its path devices, which a simulated host otherwise omits."""
+    """Two nodes with two LUNs."""
 
     def __init__(self, cluster: VirtualNodes, setup: str) -> None:
         self.cluster, self.n1 = cluster, cluster.nodes[0]
@@ -30,17 +27,6 @@ class Site:
         self.links = self.san.links("n1")
         self.san.write()
         self.root = cluster.directory / "n1" / "multipathd.sock.host"
-        for lun in parse_luns(self.n1.luns.read_bytes(), self.n1.luns):
-            states = {f"sys/block/{path.dev}/device/state": "running\n" for path in lun.paths}
-            states |= {f"run/udev/data/b{path.dev_t}": f"E:ID_SERIAL={lun.wwid}\nE:DM_MULTIPATH_DEVICE_PATH=1\n" for path in lun.paths}
-            for name, content in (path_device_entries(lun) | states).items():
-                (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-                if isinstance(content, Path):
-                    (self.root / name).symlink_to(content)
-                else:
-                    (self.root / name).write_text(content)
-        self.root.with_suffix(".sys").symlink_to(self.root / "sys")
-        self.root.with_name("run").symlink_to(self.root / "run")
 
     def leave_out(self, luns: range, links: slice) -> list[str]:
         devices = [self.san.device(lun, link) for lun in luns for link in self.links[links]]

@@ -15,6 +15,7 @@ from agent.host.tasks.loop import TaskLoop
 from apply.health.path_history import FLAP_FAILURES
 from apply.health.reasons.examiner import Examiner
 from apply.health.reasons.history import DeviceHistory
+from apply.simulated.lun_file import TRANSPORT_FAULTS
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
 from tests.agent.cluster.san.setups.hosts import Hosts, User
@@ -33,6 +34,8 @@ class FaultyHosts(Hosts):
 
     def lun_file(self, node):
         text = re.sub(r'fault = "\S+"', f'fault = "{self.fault}"', super().lun_file(node))
+        if self.fault not in TRANSPORT_FAULTS:  # the remote port or session stays up
+            text = text.replace('phase = "failed"', 'state = "failed"')
         if self.fault == "small-requests":  # the limit also applies while the path is up
             text = text.replace('state = "ready"', 'state = "ready"\nfault = "small-requests"')
         for dev in (dev for name, dev in self.offline if name == node):
@@ -52,7 +55,8 @@ def running(settings=None, **options):
 
 
 def only_problem(night, on="n1"):
-    [problem] = night.cluster.get("/v1/status", on=on)["problems"]
+    """Return the problem of the paths. A stopped iscsid is also a problem of its own, because it concerns the other sessions."""
+    [problem] = [item for item in night.cluster.get("/v1/status", on=on)["problems"] if item["code"] != "sessions-without-iscsid"]
     return night.cluster.get(f"/v1/problems/{problem['id']}", on=on)
 
 

@@ -43,7 +43,7 @@ class Host:
         (self.directory / "luns.toml").write_text("".join(lun.format(*item) for item in users_by_wwid.items()))
         (self.directory / "wwids").write_text("".join(f"/{wwid}/\n" for wwid in users_by_wwid))
         daemon = SimulatedDaemon(self.directory, self.directory / "luns.toml", lambda: 0.0)
-        self.tree.update(daemon.maps.values(), daemon.users)
+        self.tree.update(daemon)
 
     async def poll(self, *, counted: bool = True) -> Any:
         rows = map(str.split, (self.root / "run/open-counts").read_text().splitlines())
@@ -66,9 +66,9 @@ def host(tmp_path: Path) -> Host:
     return Host(tmp_path)
 
 
-async def test_a_host_without_users_shows_nothing(host: Host) -> None:
+async def test_a_host_without_users_shows_no_open_counts(host: Host) -> None:
     host.describe(a="")
-    assert not host.root.exists()
+    assert not (host.root / "run/open-counts").exists()
 
 
 async def test_guests_on_volumes_thin_pools_and_raw_luns(host: Host) -> None:

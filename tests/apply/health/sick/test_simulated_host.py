@@ -10,7 +10,8 @@ from apply.host.io_counters import DiskStats, KernelIoCounters
 from apply.simulated.commands import execute_command
 from apply.simulated.lun_file import parse_luns
 from apply.simulated.multipathd import SimulatedDaemon
-from apply.simulated.tree.io_counters import IoTree
+from apply.simulated.tree.host import HostTree
+from apply.simulated.tree.io_counters import IoCounters
 from scripts.memory_records import MemoryRecords
 from store.errors import UsageError
 from store.health.cells import Cell
@@ -39,13 +40,13 @@ class Host:
         (base / "etc/multipath.conf").write_text("defaults {\npath_grouping_policy multibus\n}\n")
         (base / "etc/wwids").write_text(f"/{W}/\n")
         self.file.write_text(lun_file(""))
-        self.daemon, self.tree = SimulatedDaemon(base / "etc", self.file, lambda: self.now), IoTree(base / "io")
+        self.daemon, self.tree = SimulatedDaemon(base / "etc", self.file, lambda: self.now), HostTree(base / "io")
         context, counters = PollContext("n1", model()), KernelIoCounters(base / "io")
         self.collector = HealthCollector(self, MemoryRecords(), lambda: context, io_counters=counters, monotonic=lambda: self.now)
 
     async def ask(self, command: str) -> str:
         reply = execute_command(self.daemon, command, root=True)
-        self.tree.update(self.daemon.ports()[1], self.now)
+        self.tree.update(self.daemon)
         return reply
 
     async def polls(self, count: int, sdb: str = "") -> list[Cell]:
@@ -77,9 +78,9 @@ async def test_an_erring_path_is_named(tmp_path: Path, fields: str) -> None:
 
 
 def test_counters_stand_still_on_a_failed_path_and_restart_with_a_new_device(tmp_path: Path) -> None:
-    tree, counters, seen = IoTree(tmp_path / "io"), KernelIoCounters(tmp_path / "io"), []
+    tree, counters, seen = IoCounters(tmp_path / "io"), KernelIoCounters(tmp_path / "io"), []
     for step, fields in enumerate(["", 'state = "faulty"', "", None, ""]):
-        tree.update(parse_luns(lun_file(fields).encode(), tmp_path), 10.0 * step)
+        tree.update(parse_luns(lun_file(fields).encode(), tmp_path), {}, 10.0 * step)
         table = counters.disk_stats()
         seen.append(table and table.get("sdb"))
     assert seen == [DiskStats(0, 0, 0, 0), DiskStats(500, 500, 0, 0, 4000), DiskStats(500, 500, 0, 0, 4000), None, DiskStats(0, 0, 0, 0)]

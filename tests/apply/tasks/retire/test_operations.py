@@ -70,7 +70,7 @@ async def test_an_unused_lun_loses_its_entry_its_map_and_all_devices_together(no
     OwnershipFile(node.paths.ownership_file, node.paths.machine_id).write(OwnershipRecord(lines={WWID: "old"}))
     outcome = await node.run()
     assert (outcome.state, list(outcome.progress.notes), await node.state()) == (StepState.DONE, [], RETIRED)
-    assert not node.tree.exists()
+    assert not (node.tree / "run/open-counts").exists()
     assert (await node.run()).state is StepState.DONE
     assert node.changes == ['del map "old"', "delete sda sdb"]
 

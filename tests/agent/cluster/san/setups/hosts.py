@@ -93,7 +93,7 @@ class Hosts(SimulatedSan):
     def write(self) -> None:
         super().write()
         for node in self.node_names:
-            for file in list((self.directory / node).glob("multipathd.sock.sys/**/*")):
+            for file in list((self.directory / node).glob("multipathd.sock.host/sys/devices/virtual/nvme-subsystem/**/*")):
                 if re.fullmatch(self._fact(node).files, str(file)):
                     file.unlink()
                     file.symlink_to(file.name)
