@@ -98,11 +98,6 @@ class Cause(NamedTuple):
     """If the first part is a host port: the sentences for the case that the port has a link, and its array ports have left the fabric."""
 
     @property
-    def subject(self) -> Part:
-        """The part that the sentences name. The cause must have parts."""
-        return self.link or self.parts[0]
-
-    @property
     def current_message(self) -> str:
         """The message with the `unconfirmed` part, which is of no interest in a record of the past."""
         return self.with_unconfirmed(self.message)
@@ -369,11 +364,13 @@ class _PartCauses:
         return tuple(sorted(parts, key=lambda part: part.kind in _BETWEEN_PARTS))
 
     def _undecided_link(self, parts: Sequence[Part]) -> Part | None:
-        """Return the only down link of a suspected host port, unless the port itself reports that it has no link."""
+        """Return the link whose two ends are both suspects, unless its host port reports that it has no link."""
         first = parts[0]
         if first.kind is not PartKind.HOST_PORT or (first.node, first.port) in self._unplugged:
             return None
-        return next((part for part in parts if part.kind is PartKind.LINK and part.array_ports), None)
+        if all(part.kind is not PartKind.ARRAY_PORT for part in parts):
+            return None
+        return next((part for part in parts if part.kind is PartKind.LINK), None)
 
     def _to_array_ports(self, node: str, links: Iterable[Link]) -> str:
         names = sorted({self._san.port_name(link.array_port) or "?" for link in links})

@@ -139,7 +139,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
     harmed, paths_left = cause.own or (cause.affected, cause.paths_left)
     return Outage(
         cause.id,
-        cause.subject.title if cause.parts else "",
+        (cause.link or cause.parts[0]).title if cause.parts else "",
         cause.current_message,
         tuple(part.id for part in cause.parts),
         cause.paths,
@@ -155,7 +155,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         harmed={node: _resources(san, node, luns) for node, luns in harmed.items()},
         own_paths_left=paths_left,
         touches_maintenance=not links.isdisjoint(blames.in_maintenance),
-        unconfirmed=cause.unconfirmed.title if cause.unconfirmed and cause.subject.kind in NAMED_KINDS else "",
+        unconfirmed=cause.unconfirmed.title if cause.unconfirmed and cause.parts[0].kind in NAMED_KINDS else "",
         array_side_message=cause.with_unconfirmed(cause.array_side_message),
         array_side_summary=cause.array_side_summary,
         direct=frozenset((path.link.node, lun) for path in cause.direct for lun in path.luns),

@@ -17,6 +17,12 @@ pytestmark = pytest.mark.slow
 OF_IP = re.compile(r"MTU|iSCSI|network|route|VLAN|packet|portal|firewall")
 
 
+def outage(night):
+    """Return the problem that has a cause. The zoning, which leaves each array port to one node, has warnings of its own."""
+    [problem] = [problem for problem in night.cluster.get("/v1/status")["problems"] if problem["cause"]]
+    return problem
+
+
 def test_the_headline_follows_the_evidence_and_the_id_stays():
     sent = []
 
@@ -25,28 +31,28 @@ def test_the_headline_follows_the_evidence_and_the_id_stays():
 
     with (
         patch.object(alerts, "configured_destinations", lambda *_: [Destination("test", "test", send)]),
-        running({"alerts": {"program": "/bin/true", "gather_seconds": 1}}, unzoned=["CT1"]) as night,
+        running({"alerts": {"program": "/bin/true", "gather_seconds": 1}}, unzoned=["n2+CT1", "n1+CT0"]) as night,
     ):
         host_port, array_port = night.hosts.host_ports("n2")[0].address, night.hosts.array_ports[0].address
         both_ends = f"host port {host_port} of n2 to array port {array_port}"
         with patch("agent.cluster.problems.collector.current_reasons", return_value=NO_REASONS):
             night.fail("n2+CT0.FC0", seconds=10 * POLL_SECONDS)
-            unexplained = only_problem(night)
+            unexplained = outage(night)
         assert f"paths from {both_ends} are down" in unexplained["message"]
-        explained = only_problem(night)
+        explained = outage(night)
         assert (explained["id"], explained["reason"]) == (unexplained["id"], "left-fabric")
         assert f"from n2 to array port {array_port} are down" in explained["message"] and "host port" not in explained["message"]
-        [incident] = night.incidents()
+        [incident] = [item for item in night.incidents() if item["code"] == "common-cause"]
         assert incident["what"] == f"{both_ends} down"
         night.restore(seconds=10 * POLL_SECONDS)
 
         night.fail("n2-hba1")
-        unplugged = only_problem(night)
-        assert "through host port" in unplugged["message"] and "array port" not in unplugged["message"] + unplugged["hint"]
+        unplugged = outage(night)
+        assert unplugged["message"].startswith("All 3 paths through host port") and unplugged["reason"] == "no-link"
         night.restore(seconds=10 * POLL_SECONDS)
 
         sent.clear()
-        night.fail("n1+CT0.FC0", seconds=10 * POLL_SECONDS)
+        night.fail("n2+CT0.FC0", seconds=10 * POLL_SECONDS)
         assert array_port in sent[0]["subject"] and "host port" not in sent[0]["subject"] + sent[0]["causes"][0]["message"]
 
 
