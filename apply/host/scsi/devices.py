@@ -75,7 +75,7 @@ class ScsiDevices(Protocol):
         """Make the kernel read the sizes again. A dead path also succeeds, so callers must read the sizes back."""
 
     async def scan_hosts(self) -> Sequence[str]:
-        """Scan all SCSI hosts and iSCSI sessions for new LUNs. Return a message for each host, session or port that was not scanned."""
+        """Scan all SCSI hosts and iSCSI sessions for new LUNs. Return a message for each host or session that was not scanned."""
 
     async def take_offline(self, devices: Sequence[ScsiDevice]) -> None:
         """Make the devices reject all I/O. Unlike a deletion, this does not make multipathd load a new table."""

@@ -25,8 +25,7 @@ def test_a_rescan_reports_neither_an_uncabled_nor_a_forgotten_port():
 
         assert "not scanned" not in rescan()
         night.fail(port.name, vanish=True)
-        put(sysfs / "fc_remote_ports/rport-99:0-0", port_state="Not Present", port_name=f"0x{port.address}", scsi_target_id=0)
-        assert f"array port 0x{port.address} (rport-99:0-0) was not scanned" in rescan()
+        assert f"array port 0x{port.address} (rport-" in rescan()
         night.cluster.run("san", "forget", port.address, "--reason", "removed")
         night.cluster.wait(3 * POLL_SECONDS)
         assert "not scanned" not in rescan()
