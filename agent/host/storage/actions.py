@@ -22,6 +22,7 @@ from apply.cells.tasks import DiskUsers
 from apply.config.expected_nodes import storage_nodes
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
+from apply.options.wwid import device_path
 from apply.tasks.writes.users import check_users
 from apply.volumes.checks import base_wwid, check_device, resolve_logical_volumes, resolve_volumes, usable_storage
 from apply.volumes.lv_activate_checks import check_activation
@@ -34,6 +35,7 @@ from store.codes.maps import IO_HANGS, MERGED_LUNS, WRONG_DISK
 from store.codes.storages import (
     DEVICE_MISSING,
     LV_ON_PATH,
+    LVM_IGNORES_MAP,
     MAP_UNKNOWN,
     NO_USABLE_PATH,
     NOT_CAUGHT_UP,
@@ -183,7 +185,8 @@ class StorageActions:
             unseen = {node.name: DiskUsers(unknown=[node.describe()]) for node in agentless.certain}
             self._check_other_nodes(set(ignored) - unseen.keys())
             device = await run_in_thread(check_device, wwid, self._root)
-            shared = bool(self._other_nodes(model, storage))
+            others = self._other_nodes(model, storage)
+            shared = bool(others)
             autoactivate = not shared or not await lvm.supports_autoactivation_flag()
             guard = self._write_guard(wwid, ignored)
             write = await guard.create_group(lvm, group, device, autoactivate=autoactivate, overwrite_unknown_data=overwrite_unknown_data)
@@ -204,6 +207,8 @@ class StorageActions:
                     self._loop.wake(force=True)
                 log.info("volume group created", storage=storage_id, group=group, device=device)
         warnings = [_autoactivation_warning(group)] if shared and autoactivate else []
+        if lacking := sorted(others.intersection(write.lacking_lvm_entry)):
+            warnings.append(_devices_file_warning(group, wwid, lacking))
         warnings += [
             {"code": "not-fully-checked", "severity": "warning", "message": text, "hint": ""}
             for text in (*write.warnings, *agentless.unknown)
@@ -370,6 +375,13 @@ def _autoactivation_warning(group: str) -> NoticeJson:
     entry = CODE_TABLE[SHARED_AUTOACTIVATION]
     hint = hint_for(SHARED_AUTOACTIVATION, VG=group)
     return {"code": SHARED_AUTOACTIVATION, "severity": entry.severity, "message": f"{group}: {entry.description}", "hint": hint}
+
+
+def _devices_file_warning(group: str, wwid: str, nodes: Sequence[str]) -> NoticeJson:
+    """Return the warning for the other nodes whose devices file lacks the LUN. `vgcreate` changes only that of its own host."""
+    message = f"LVM will not find {group} on {abbreviate_list(nodes, _MAX_LISTED)}, because the devices file there does not list the LUN"
+    hint = f"On each of these nodes, run `{shell_command('lvmdevices', '--adddev', device_path(wwid))}`"
+    return {"code": LVM_IGNORES_MAP, "severity": CODE_TABLE[LVM_IGNORES_MAP].severity, "message": message, "hint": hint}
 
 
 def _vg_name(storage: Storage) -> str:

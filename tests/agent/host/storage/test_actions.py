@@ -175,6 +175,12 @@ async def test_a_group_of_this_node_alone_is_activated_at_boot(rig: Rig) -> None
     ]
 
 
+async def test_the_nodes_whose_devices_file_lacks_the_lun_get_their_command(rig: Rig) -> None:
+    rig.host.answers["n2"] = replace(UNUSED, lacks_lvm_entry=True)
+    [warning] = (await rig.actions.create_group("vm", dry_run=False))["warnings"]
+    assert warning["code"] == "lvm-ignores-map" and " on n2," in warning["message"] and f"lvmdevices --adddev {DEVICE}" in warning["hint"]
+
+
 async def test_an_lvm_that_cannot_disable_autoactivation_is_reported(rig: Rig) -> None:
     rig.version = "2.03.11"
     rig.reports({"pv_minor": "0"}, {"pv_minor": "1"})
