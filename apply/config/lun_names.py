@@ -45,6 +45,7 @@ class LunNames:
         get_host_names: Callable[[], DeviceNamesByNode],
         local_node: str,
         maps_named: MapsByName = lambda _: (),
+        is_retired: Callable[[str], bool] = lambda _: False,
     ) -> None:
         """`aliases` maps the effective aliases to WWIDs, `get_visible()` returns the WWIDs that nodes see, and `local_node` is asked."""
         self._stored = {key.removeprefix(WWID_PREFIX): options for key, options in document.items() if key.startswith(WWID_PREFIX)}
@@ -52,6 +53,7 @@ class LunNames:
         self._get_visible, self._get_host_names = get_visible, get_host_names
         self._local_node = local_node
         self._maps_named = maps_named
+        self._is_retired = is_retired
 
     @cached_property
     def visible(self) -> Collection[str]:
@@ -126,12 +128,17 @@ class LunNames:
     def not_found_error(self, text: str) -> UsageError:
         """Return the `not-found` error for a text that names no LUN that can be shown, with a suggestion."""
         if (wwid := self.find(text)) is not None and wwid not in self._stored:
-            command = shell_command("pathmesh", "lun", "add", wwid)
-            hint = f"Run `pathmesh lun scan` to list the nodes that see the LUN, and `{command}` to add it"
+            hint = f"Run `pathmesh lun scan` to list the nodes that see the LUN. {self.unconfigured_hint(wwid)}"
             return UsageError(f"LUN {wwid} is visible, but it is not configured and no node has a map for it", code="not-found", hint=hint)
         if not strip_decoration(text):
             return UsageError("the LUN name is empty", code="not-found", hint="Run `pathmesh lun ls` to list the LUNs")
         return UsageError(f"LUN {text[:140]} is not configured and is not visible on any node", code="not-found", hint=self.hint(text))
+
+    def unconfigured_hint(self, wwid: str) -> str:
+        """Return the next step for a LUN that is visible, but not configured."""
+        if self._is_retired(wwid):
+            return f"It was retired and is back, so run `{shell_command('pathmesh', 'lun', 'retire', wwid)}` again"
+        return f"To add it, run `{shell_command('pathmesh', 'lun', 'add', wwid)}`"
 
     def hint(self, text: str) -> str:
         """Return a hint that suggests which LUN was intended by an unknown name."""

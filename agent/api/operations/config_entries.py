@@ -44,7 +44,6 @@ from store.codes.finding import finding_at
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, is_config_key
 from store.errors import UsageError
 from store.limits import limit
-from store.shell import shell_command
 
 
 class PatchBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -165,8 +164,7 @@ def _lun_key(node: Node, text: str, *, writing: bool = True) -> str:
     wwid = names.resolve_existing(text, writing=writing)
     if WWID_PREFIX + wwid in node.view.config.document:
         return WWID_PREFIX + wwid
-    command = shell_command("pathmesh", "lun", "add", wwid)
-    hint = f"The LUN is visible. To add it, run `{command}`" if wwid in names.visible else names.hint(text)
+    hint = f"The LUN is visible. {names.unconfigured_hint(wwid)}" if wwid in names.visible else names.hint(text)
     raise _not_allow_listed(wwid, hint)
 
 

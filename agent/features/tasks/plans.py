@@ -7,6 +7,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
 from agent.cluster.view.queries.remote_usage import complete_answers
+from agent.cluster.view.queries.retired_luns import has_map
 from agent.features.tasks.report import TaskState, shown_name, task_report
 from agent.features.tasks.resize_risks import (
     activation_warnings,
@@ -22,12 +23,11 @@ from apply.cells.tasks import Answers, LunInspection, StepState
 from apply.tasks.task import Operation, Task
 from apply.tasks.writes.users import disk_users, is_guest_disk
 from store.errors import ConflictError, UsageError, abbreviate_list, list_nodes, quote_for_message
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS
+from store.health.cells import NODE_FACTS
 from store.shell import shell_command
 
 MAX_NAMED = 8
 _MAX_NAME_CHARS = 128
-_STATES_WITHOUT_MAP = frozenset({"missing", "absent"})
 _ACTIVE_STEPS = frozenset({StepState.PENDING, StepState.RUNNING, StepState.WAITING})
 _MONITOR_ACTION = "Report the commands that you must run by hand, because the node is in monitor mode."
 
@@ -145,12 +145,6 @@ def _unreachable_warnings(view: ClusterView, task: Task) -> list[str]:
 def actions_on(view: ClusterView, node: str, steps: Sequence[str]) -> Sequence[str]:
     """Return the steps, unless the node may not change its host."""
     return [_MONITOR_ACTION] if view.node_facts(node).monitor_only else steps
-
-
-def has_map(view: ClusterView, node: str, wwid: str) -> bool:
-    """Return whether the node's last report may describe an existing map of the LUN."""
-    cell = view.cell(node, MULTIPATH_MAP, wwid)
-    return cell is not None and cell.state not in _STATES_WITHOUT_MAP
 
 
 def lun_name(view: ClusterView, wwid: str) -> str:

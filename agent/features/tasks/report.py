@@ -9,15 +9,16 @@ import msgspec
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.retired_luns import has_current_maps, has_map, retired_luns_on
 from agent.cluster.view.time_format import format_timestamp
-from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE, Summary, found_again, repeat_command, summarize
+from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE, Summary, found_again, paths_are_back, repeat_command, summarize
 from agent.host.tasks.history import DONE_BEFORE_RESTORE, reports_lun_added
 from agent.host.tasks.rules import is_expired, known_age
 from agent.responses.tasks import FoundLunJson, TaskJson, TaskNodeJson
 from apply.cells.tasks import TASK_PROGRESS, FoundLun, StepState, TaskProgress
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
-from store.codes.retire import RETIRE_DEVICES_KEPT
+from store.codes.retire import RETIRE_DEVICES_KEPT, RETIRE_UNKNOWN, RETIRED_MAP_BACK
 from store.codes.table import hint_for
 from store.codes.tasks import TASK_AGE_UNKNOWN, TASK_DONE_BEFORE_RESTORE
 from store.errors import UsageError, abbreviate_list, quote_for_message
@@ -82,10 +83,32 @@ def task_report(view: ClusterView, task_id: str) -> TaskJson:
         reports[name] = NodeReport(freshness is Freshness.FRESH, state, progress, has_left=freshness is Freshness.LEFT)
     entry = view.config.tasks[task_id]
     found_on = _found_by_later_scans(view, entry)
-    merged = _with_remembered_results(reports, view.own_name)
+    merged = _with_returned_maps(view, entry, _with_remembered_results(reports, view.own_name))
     report = build_report(entry, merged, view.config.model.enabled_wwids, found_on, is_repeat=_was_retired_before(view, entry))
     report["name"] = (entry.task and shown_name(view, entry.task)) or None
+    if entry.task is not None and report["message"] in (RETIRED_EVERYWHERE, RETIRED_AGAIN):
+        wwid = entry.task.wwid
+        if with_paths := [name for name in reports if wwid in retired_luns_on(view, name) and has_current_maps(view, name)]:
+            report["message"] += f" {paths_are_back(entry.task, with_paths, len(reports))}"
     return report
+
+
+def _with_returned_maps(view: ClusterView, entry: TaskEntry, reports: Mapping[str, NodeReport]) -> Mapping[str, NodeReport]:
+    """Withdraw the `done` of each node that has a map of the retired LUN, for as long as it has one. The LUN must not be unmapped."""
+    if entry.task is None or entry.task.operation is not Operation.RETIRE:
+        return reports
+    if entry.lun_added_again or any(reports_lun_added(report.progress) for report in reports.values()):
+        return reports  # the summary warns against unmapping anyway
+    merged = dict(reports)
+    for name, report in reports.items():
+        if report.state != StepState.DONE or not has_map(view, name, entry.task.wwid):
+            continue
+        if has_current_maps(view, name):
+            state, code, message = StepState.FAILED, RETIRED_MAP_BACK, "the LUN was retired, but it has a map again"
+        else:  # the reported map may be the one that the task has removed
+            state, code, message = StepState.WAITING, RETIRE_UNKNOWN, "multipathd does not confirm that the LUN's map is gone"
+        merged[name] = report._replace(state=state, progress=TaskProgress(code=code, message=message, notes=report.progress.notes))
+    return merged
 
 
 def _with_remembered_results(reports: Mapping[str, NodeReport], own_name: str) -> Mapping[str, NodeReport]:

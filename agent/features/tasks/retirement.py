@@ -8,17 +8,18 @@ import msgspec
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
+from agent.cluster.view.queries.retired_luns import has_map
 from agent.edits.trial_writes import check_may_retire
 from agent.edits.writer import EditRejected
 from agent.features.tasks.dependents import dependents
-from agent.features.tasks.plans import MAX_NAMED, Plan, actions_on, check_no_active_task, check_node_names, has_map, lun_name
+from agent.features.tasks.plans import MAX_NAMED, Plan, actions_on, check_no_active_task, check_node_names, lun_name
 from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import Answers, LunInspection
 from apply.options.wwid_notations import resembles_wwid
 from apply.tasks.retire.refusals import may_be_dead, refusals, rescan_advice, with_dead_hint
 from apply.tasks.task import CONTENT_PREFIX, Operation, Task
 from store.codes.finding import Finding, finding_at
-from store.codes.retire import RETIRE_HAS_VOLUMES, RETIRE_MAYBE_OUTAGE, RETIRE_UNKNOWN
+from store.codes.retire import RETIRE_HAS_VOLUMES, RETIRE_MAP_RESTORED, RETIRE_MAYBE_OUTAGE, RETIRE_UNKNOWN
 from store.errors import UsageError, abbreviate_list, amount, list_nodes, quote_for_message
 from store.health.cells import MULTIPATH_MAP
 from store.limits import limit
@@ -77,14 +78,16 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
     check_no_active_task(view, request.wwid, dead=request.operation is Operation.RETIRE_DEAD)
     silence = {name: "it did not answer" if name in view.config.members else "it has left the cluster" for name in view.node_names()}
     inspections = {name: _inspection(view, name, request.wwid, answers.get(name, reason)) for name, reason in silence.items()}
-    inspections = _with_unprobed_contents(inspections)
+    inspections = _with_guests_on_their_nodes(_with_unprobed_contents(inspections))
     found = {name: refusals(request, inspection) for name, inspection in inspections.items()}
     unknown = [name for name, problems in found.items() if any(problem.code == RETIRE_UNKNOWN for problem in problems)]
     task = replace(request, nodes=tuple(inspections), ignored_nodes=tuple(name for name in unknown if name in request.ignored_nodes))
     _check_is_san_lun(view, task, inspections.values())
     dead, outdated = task.operation is Operation.RETIRE_DEAD, set(task.ignored_nodes).difference(view.fresh_nodes())
     needed_by = dependents(view, task.wwid, inspections.values(), outdated)
-    problems = list(_node_problems(task, found, _CONFIRMABLE if dry_run else ()))
+    # Without a plan, the admin would not learn of the contents before following the steps of `retire-map-restored`.
+    is_restored = any(problem.code == RETIRE_MAP_RESTORED for problems in found.values() for problem in problems)
+    problems = list(_node_problems(task, found, _CONFIRMABLE if dry_run and not is_restored else ()))
     for title, removal in () if dead else needed_by:
         problems.append(finding_at("storage-depends", "", f"{title} depends on {task.name or task.wwid}", hint=f"First {removal}"))
     if len(task.ignored_nodes) == len(task.nodes):
@@ -92,6 +95,8 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
         problems.append(finding_at(RETIRE_UNKNOWN, "", "all nodes are ignored, so nothing is known about the LUN", hint=hint))
     if not dead and any(map(may_be_dead, inspections.values())) and not any(item.usable_paths for item in inspections.values()):
         problems = [with_dead_hint(task, item) if item.code in (RETIRE_UNKNOWN, "storage-depends") else item for item in problems]
+    if is_restored:
+        problems = _with_steps_last(problems)
     if problems:
         raise RetirementRefused(sorted(problems, key=lambda problem: problem.code in _CONFIRMABLE), unknown)
     unconfirmed = replace(task, lose_queued_writes=False)
@@ -124,6 +129,24 @@ def _with_unprobed_contents(inspections: dict[str, LunInspection]) -> dict[str, 
         return inspections
     unprobed = {name: msgspec.structs.replace(item, contents=_UNPROBED, inactive_volumes=list(_UNPROBED)) for name, item in readers.items()}
     return inspections | unprobed
+
+
+def _with_guests_on_their_nodes(inspections: dict[str, LunInspection]) -> dict[str, LunInspection]:
+    """Move each entry of a guest's configuration to the node that has the guest. Every node of Proxmox VE reads all of them."""
+    entries: dict[str, list[str]] = {name: [] for name in inspections}
+    for name, inspection in inspections.items():
+        for entry in inspection.listed_in:
+            owner = inspection.guest_nodes.get(entry, name)
+            entries[owner if owner in entries else name].append(entry)
+    return {name: msgspec.structs.replace(item, listed_in=list(dict.fromkeys(entries[name]))) for name, item in inspections.items()}
+
+
+def _with_steps_last(problems: Sequence[Finding]) -> list[Finding]:
+    """Withhold `retire-map-restored` until it is the last obstacle, because its steps unmap the LUN without any further check."""
+    if any(problem.code not in (RETIRE_MAP_RESTORED, RETIRE_HAS_VOLUMES) for problem in problems):
+        return [problem for problem in problems if problem.code != RETIRE_MAP_RESTORED]
+    hint = "Move the data that you need before you unmap the LUN"
+    return [problem._replace(hint=hint) if problem.code == RETIRE_HAS_VOLUMES else problem for problem in problems]
 
 
 def _map_detail(view: ClusterView, node: str, wwid: str) -> MapDetail:
@@ -213,7 +236,7 @@ def _dead_warnings(view: ClusterView, inspections: Mapping[str, LunInspection]) 
         yield f"recheck_wwid is not in effect on {nodes}, so nothing protects the silent paths: {advice}"
     nodes_by_entry: dict[str, list[str]] = {}
     for name, inspection in inspections.items():
-        for entry in _bounded(inspection.listed_in):
+        for entry in _bounded(inspection.located_entries):
             nodes_by_entry.setdefault(entry, []).append(name)
     for entry, names in nodes_by_entry.items():
         yield f"on {list_nodes(names, node_count, MAX_NAMED)}, the LUN stays listed in {entry}"

@@ -56,6 +56,12 @@ def found_again(task: Task, nodes: Sequence[str], node_count: int) -> Summary:
     return Summary(message, f"Run `{shell_command('pathmesh', 'lun', 'retire', task.wwid)}` again before you unmap the LUN")
 
 
+def paths_are_back(task: Task, nodes: Sequence[str], node_count: int) -> str:
+    """Return the sentence that follows the advice to unmap if these nodes have paths again. Without a map, they do not prevent it."""
+    names = list_nodes(nodes, node_count, _MAX_NAMED)
+    return f"Its paths are back on {names}, without a map, so run `{repeat_command(task)}` once more afterwards."
+
+
 def _progress(task: Task, done: _Nodes, node_count: int) -> list[str]:
     """Return the sentences about the nodes that are done."""
     forgotten = [node for node in done if task.operation is Operation.RESIZE and node["code"] == TASK_DONE_BEFORE_RESTORE]

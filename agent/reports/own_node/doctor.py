@@ -32,6 +32,7 @@ from store.codes.host import CLOCK_SKEW, EARLIER_FILES, FEW_ALERT_SENDERS, SETTI
 from store.codes.maps import FLAPPING
 from store.codes.multipath_options import RECHECK_WWID_OFF
 from store.codes.node_lifecycle import DIRECTORY_BLOCKED, FILE_LIMIT
+from store.codes.retire import RETIRED_PATHS_BACK
 from store.codes.table import RISKS_DATA, hint_for
 from store.errors import PathmeshError, UsageError
 from store.health.cells import ALERT_DESTINATION, GOSSIP_REACH, MULTIPATH_MAP, NODE_FACTS, STORAGE
@@ -53,7 +54,7 @@ def doctor_findings(node: Node) -> list[Finding]:
     name = node.identity.name
     local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.view.matrix.rows(kind).values() if name in row.nodes}
     evidence = node.problems.snapshot(including=name)
-    cluster_findings = diagnose_cluster(evidence).findings
+    cluster_findings = [item for item in diagnose_cluster(evidence).findings if item.code != RETIRED_PATHS_BACK]  # see `recommendations`
     relevant = [item for item in cluster_findings if name in item.nodes or not item.nodes or _affects_local_resource(item, local_ids)]
     outages = node.view.outages()
     of_luns = [cause_finding(outage, relevant) for outage in outages.lun_causes if name in outage.nodes]
@@ -68,7 +69,20 @@ def doctor_findings(node: Node) -> list[Finding]:
 
 def recommendations(node: Node) -> list[Finding]:
     """Return advice for this node. It is separate from the findings, because any finding makes `pathmesh doctor` exit with status 1."""
-    return [*settings_findings(node.settings), *_multipath_recommendations(node), *_check_settings_file(node), *_check_alert_senders(node)]
+    advice = [
+        *settings_findings(node.settings),
+        *_multipath_recommendations(node),
+        *_check_settings_file(node),
+        *_check_alert_senders(node),
+    ]
+    return [*_retired_paths(node), *advice]
+
+
+def _retired_paths(node: Node) -> list[Finding]:
+    """Return the findings about the returned paths of retired LUNs, which are harmless."""
+    name = node.identity.name
+    findings = diagnose_cluster(node.problems.snapshot(including=name)).findings
+    return [item for item in findings if item.code == RETIRED_PATHS_BACK and name in item.nodes]
 
 
 def _check_settings_file(node: Node) -> Iterator[Finding]:

@@ -5,6 +5,7 @@ from functools import partial
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
+from agent.cluster.view.queries.retired_luns import is_retired
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.multipath_map import MapMeasures
 from apply.cells.situations import MapCell
@@ -23,7 +24,13 @@ def lun_names(view: ClusterView, document: Document | None = None) -> LunNames:
     aliases = {lun.alias: wwid for wwid, lun in config.monitored.luns.items() if lun.alias} if document is None else {}
     document = config.document if document is None else document
     return LunNames(
-        document, aliases, lambda: visible_wwids(view), lambda: _device_names_by_node(view), view.own_name, partial(_maps_named, view)
+        document,
+        aliases,
+        lambda: visible_wwids(view),
+        lambda: _device_names_by_node(view),
+        view.own_name,
+        partial(_maps_named, view),
+        partial(is_retired, view),
     )
 
 

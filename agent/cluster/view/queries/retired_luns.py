@@ -27,3 +27,8 @@ def is_wanted_again(view: ClusterView, wwid: str) -> bool:
     """Return whether an admin has put a LUN back into the configuration of Pathmesh or of Proxmox VE, which ends its retirement."""
     # An `iscsi` storage only offers the LUNs of its target.
     return wwid in view.config.monitored.luns or any(user.type != "iscsi" for user in view.proxmox.users.get(wwid, ()))
+
+
+def is_retired(view: ClusterView, wwid: str) -> bool:
+    """Return whether a LUN that some node sees is retired."""
+    return any(wwid in retired_luns_on(view, node) for node in view.node_names()) and not is_wanted_again(view, wwid)

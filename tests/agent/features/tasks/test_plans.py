@@ -12,7 +12,7 @@ from agent.features.tasks.plans import Plan, plan_rescan, plan_resize
 from agent.features.tasks.report import task_report
 from agent.features.tasks.retirement import draft_retirement, plan_retirement
 from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE
-from apply.cells.tasks import TASK_PROGRESS, LunInspection
+from apply.cells.tasks import TASK_PROGRESS, DiskUsers, LunInspection
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_LUNS, PROXMOX_STORAGES, STORAGE_GROUPS, Cell
 from store.replica.feature_level import LEVEL_KEY, TASKS_LEVEL, level_value
@@ -301,3 +301,43 @@ async def test_a_retirement_says_when_a_problem_is_on_all_nodes(site: Site, monk
     assert "on all 2 nodes, the LUN stays listed in /etc/fstab" in site.retire(listed, first=listed, dead=True).warnings
     used = free(users=["mount:/srv"], usable_paths=["sdb"])
     assert "on all 2 nodes: " in site.refusal(used, first=used)[0]
+
+
+def node_facts(daemon: str, *visible: dict[str, Any]) -> Cell:
+    return Cell(NODE_FACTS, "node", "healthy", (), {"daemon": daemon, "visible": list(visible)})
+
+
+@pytest.mark.parametrize(("daemon", "state"), [("running", "failed"), ("busy", "waiting")])
+async def test_a_finished_retirement_never_advises_unmapping_while_a_node_has_the_map(site: Site, daemon: str, state: str) -> None:
+    await create_task(site.view, site.writer, site.retire(free()).task)
+    await site.report("n1", Cell(TASK_PROGRESS, ID, "done"))
+    await site.report("n2", Cell(TASK_PROGRESS, ID, "done"), node_facts(daemon), map_of(A))
+    report = task_report(site.view, ID)
+    assert (
+        report["state"] == state and "Do not unmap" in report["message"] and [node["state"] for node in report["nodes"]] == ["done", state]
+    )
+
+
+async def test_returned_paths_are_reported_but_do_not_undo_a_retirement(site: Site) -> None:
+    await create_task(site.view, site.writer, site.retire(free()).task)
+    await site.report("n1", Cell(TASK_PROGRESS, ID, "done"))
+    await site.report("n2", Cell(TASK_PROGRESS, ID, "done"), node_facts("running", {"wwid": A, "paths": 2, "retired": True}))
+    report = task_report(site.view, ID)
+    assert (report["state"], report["hint"]) == ("done", "") and "paths are back on n2" in report["message"]
+
+
+async def test_the_steps_for_a_restored_map_come_after_all_other_obstacles_and_with_the_contents(site: Site) -> None:
+    restored = free(usable_paths=["sdb"], map_restored_by=["san"], map_name="mpathb", inactive_volumes=["vg/disk"])
+    steps, contents = site.refusal(restored, dry_run=True)
+    assert steps.startswith("retire-map-restored: on n2") and "disablequeueing map mpathb" in steps and "--dead" in steps
+    assert "vg/disk" in contents and "--with-volumes" not in contents
+    assert "--dead" not in str(site.refusal(restored, first=free(usable_paths=["sdb"], users=["VM 100"])))
+
+
+@pytest.mark.parametrize(
+    ("owner", "expected"), [("n2", "on n2: pool is listed in VM 1."), ("pve3", "on n1: pool is listed in VM 1 on pve3.")]
+)
+async def test_a_guests_configuration_is_reported_for_the_node_that_has_the_guest(site: Site, owner: str, expected: str) -> None:
+    reader = free(usable_paths=["sdb"], listed_in=["VM 1"], disk_users=DiskUsers(guest_nodes={"VM 1": owner}))
+    [refusal] = site.refusal(free(usable_paths=["sdb"], listed_in=["VM 1"] * (owner == "n2")), first=reader)
+    assert expected in refusal

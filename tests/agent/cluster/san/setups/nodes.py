@@ -10,6 +10,7 @@ from unittest.mock import patch
 
 from agent.cli.client import AgentClient, ApiError
 from agent.cli.commands.san.stop_wait import StopInquiry
+from agent.cli.commands.tasks.follow import follow
 from apply.multipathd.client import MultipathdClient
 from scripts.cluster import nodes as real
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, VirtualCluster
@@ -69,7 +70,11 @@ class VirtualNodes(VirtualCluster):
     @contextlib.contextmanager
     def sleeping_virtually(self) -> Iterator[None]:
         """Run the agents whenever the caller sleeps. Otherwise a loop that polls them would never end."""
-        with patch("time.sleep", self._sleep), patch.object(StopInquiry.wait, "__defaults__", (self._sleep,)):
+        with (
+            patch("time.sleep", self._sleep),
+            patch.object(StopInquiry.wait, "__defaults__", (self._sleep,)),
+            patch.object(follow, "__defaults__", (self._loop.time, self._sleep)),
+        ):
             yield
 
     def _sleep(self, seconds: float) -> None:
