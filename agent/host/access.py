@@ -17,9 +17,9 @@ from pathlib import Path
 
 from agent.base.settings.schema import STANDALONE_FILE, Settings
 from agent.host.hba_ports import host_ports
-from agent.host.storage.proxmox_members import host_names
 from apply.files.host_paths import HostPaths
 from apply.host.io_counters import KernelIoCounters
+from apply.host.names import host_names
 from apply.host.run_command import HostProgramRunner
 from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev

@@ -13,13 +13,14 @@ from agent.host.readers.runner import Job
 from agent.host.storage.poll import StorageLoop
 from agent.host.storage.proxmox_absent import LoginGrace, absent_luns
 from agent.host.storage.proxmox_luns import RequestedOnHost
-from agent.host.storage.proxmox_members import host_names, members_cell, shared_storages
+from agent.host.storage.proxmox_members import members_cell, shared_storages
 from agent.host.storage.proxmox_polling import PROXMOX_POLL_SECONDS, ProxmoxRecord, StorageCfgWatcher
 from apply.cells.direct_disks import PathlessStorage
 from apply.cells.node_facts import NodeFacts
 from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages
 from apply.config.model import Lun, Model
 from apply.files.other_managers import proxmox_manager_notes
+from apply.host.names import host_names
 from apply.host.zfs_pools import imported_pools, pools_on
 from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.volumes.proxmox import (

@@ -1,6 +1,5 @@
 """The cell in which a node reports its name in Proxmox VE, the other nodes there, and the storages that they share."""
 
-import socket
 import time
 from collections.abc import Collection, Mapping, Sequence
 
@@ -16,11 +15,6 @@ from store.limits import limit
 
 _RESERVED_BYTES = 1024
 """The bytes reserved in the cell for everything except the facts."""
-
-
-def host_names(node: str) -> frozenset[str]:
-    """Return the names by which Proxmox VE may know this host. It uses the host name, which may differ from the node's name."""
-    return frozenset({node, socket.gethostname().partition(".")[0]})
 
 
 def shared_storages(

@@ -1,7 +1,6 @@
 """The readers for the checks that storage returns after a reboot and survives one failure."""
 
 import os
-import socket
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
@@ -16,6 +15,7 @@ from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import NO_PARTITIONS, BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
 from apply.files.allow_list_file import WwidsError
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
+from apply.host.names import host_names
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import has_mounted_partition, has_users, map_obstacles, queue_seconds
@@ -81,7 +81,7 @@ class BootReader:
         if is_proxmox_host and not facts.storage_cfg:
             unreadable = "Proxmox VE's storage.cfg cannot be read"
             return _HypervisorUsers(BootUsers(), unreadable, unreadable)
-        names = (self._host.node, socket.gethostname().partition(".")[0])
+        names = host_names(self._host.node)
         storages = (await run_in_thread(read_storage_cfg, facts.storage_cfg)).storages
         targets = {storage.target.lower() for storage in storages if storage.type == "iscsi" and storage.is_enabled_on(names)}
         proxmox_dir, guests_unknown = self._host.settings.proxmox_dir, facts.unknown

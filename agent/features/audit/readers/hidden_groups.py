@@ -4,7 +4,6 @@ It asks LVM which groups pass the filters and the devices file. Other groups are
 """
 
 import os
-import socket
 from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
@@ -18,6 +17,7 @@ from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import BaseVolumeGroupDetail
 from apply.health.identify_paths import identify_path
 from apply.host.kernel.files import kernel_name
+from apply.host.names import host_names
 from apply.multipathd.topology import sanitize
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.storage_lock import storage_lock_in
@@ -75,7 +75,7 @@ class NeededGroupReader:
         host = self._host
         names = {cell.read(BaseVolumeGroupDetail).vg for cell in host.cells.cells_of(host.node, STORAGE).values()}
         if host.access.is_proxmox_host:
-            own_names = (host.node, socket.gethostname().partition(".")[0])
+            own_names = host_names(host.node)
             cfg = await run_in_thread(read_storage_cfg, await storage_cfg_text(host, self._programs))
             names.update(storage.vgname for storage in cfg.storages if storage.is_enabled_on(own_names))
         return names

@@ -5,13 +5,13 @@ each new volume, so the group's flag alone is no fault.
 """
 
 import re
-import socket
 from collections.abc import Collection, Sequence
 
 from agent.cluster.view.matrix.cell_json import blocks_io, map_problem_codes
 from agent.host.readers.source import AuditHost
 from apply.cells.audit.boot import SharedGroup, SharedGroupFacts
 from apply.cells.multipath_map import MapDetail
+from apply.host.names import host_names
 from apply.host.run_command import ProgramRunner
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.storage_lock import read_storage_cfg_text, storage_lock_in
@@ -48,7 +48,7 @@ class SharedGroupReader:
         lvm = Lvm(self._programs)
         visible = {row["vg_name"] for row in await lvm.rows("vgs", ("vg_name",), "--readonly", only=())}
         automatic = await lvm.autoactivated()
-        names = (self._host.node, socket.gethostname().partition(".")[0])
+        names = host_names(self._host.node)
         expected = {storage.vgname for storage in shared if storage.is_enabled_on(names)}
         groups = [SharedGroup(name, unknown=f"LVM does not find volume group {name}") for name in sorted(expected - visible)]
         groups += await run_in_thread(_autoactivated_groups, text, {storage.vgname for storage in shared}, automatic)
