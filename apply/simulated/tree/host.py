@@ -15,7 +15,7 @@ from apply.simulated.scsi_disks import ScsiDisks
 from apply.simulated.tree.endpoints import endpoint_entries
 from apply.simulated.tree.io_counters import IoCounters
 from apply.simulated.tree.maps import OPEN_COUNTS, MapLayout
-from apply.simulated.tree.path_devices import device_fault, path_device_entries
+from apply.simulated.tree.path_devices import device_fault, identification_pages, path_device_entries
 from apply.simulated.tree.places import HostPlaces, host_port_places
 from apply.simulated.tree.ports import port_entries
 from apply.simulated.tree.writer import Entries, TreeWriter
@@ -68,7 +68,7 @@ class HostTree:
     def _update_disks(self, scsi: ScsiDisks) -> None:
         entries: Entries = {}
         for lun in scsi.luns:
-            entries |= path_device_entries(lun, self._places)
+            entries |= identification_pages(lun, self._places) | path_device_entries(lun, self._places)
         before, self._instances = self._instances, {path.dev: scsi.instance(path.dev) for lun in scsi.luns for path in lun.paths}
         for dev, instance in self._instances.items():
             if before.get(dev, instance) != instance:  # readers recognize a new device with an old name by the inode of this link

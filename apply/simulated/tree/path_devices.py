@@ -15,7 +15,7 @@ _PORT_GROUP_DESIGNATOR = bytes([0x01, 0x15, 0, 4, 0, 0])
 
 
 def path_device_entries(lun: LunSpec, ports: HostPlaces = MappingProxyType({})) -> Entries:
-    """Return the files and links of all paths, in the order in which the kernel makes them visible."""
+    """Return the text files and links of all paths, in the order in which the kernel makes them visible."""
     entries: Entries = {}
     wwid = _WWID_KINDS[lun.wwid[0]] + lun.wwid[1:] if lun.wwid[0] in _WWID_KINDS else f"t10.{lun.wwid}"
     for path in lun.paths:
@@ -24,8 +24,6 @@ def path_device_entries(lun: LunSpec, ports: HostPlaces = MappingProxyType({})) 
         sectors = (lun.size_bytes if path.size_bytes is None else path.size_bytes) // SECTOR_BYTES
         entries |= attributes(device, {"wwid": wwid, "vendor": lun.vendor, "model": lun.product, "state": _state(path, fault)})
         entries |= attributes(block, {"dev": path.dev_t, "size": sectors})
-        if path.port_group is not None:
-            entries[f"{device}/vpd_pg83"] = _vpd_page(path.port_group)
         if path.target_wwnn != UNDEFINED and bus_of(path) is Bus.SAS:
             entries[f"{device}/sas_address"] = f"{path.target_wwnn}\n"
         if fault:
@@ -36,6 +34,11 @@ def path_device_entries(lun: LunSpec, ports: HostPlaces = MappingProxyType({})) 
         entries[f"dev/{path.dev}"] = ""
         entries[f"sys/block/{path.dev}"] = Path(f"../{block.removeprefix('sys/')}" if block.startswith("sys/") else f"../../{block}")
     return entries
+
+
+def identification_pages(lun: LunSpec, ports: HostPlaces) -> Entries:
+    """Return the binary VPD pages 0x83 of the paths that have a port group."""
+    return {f"{device_place(path, ports)}/vpd_pg83": _vpd_page(path.port_group) for path in lun.paths if path.port_group is not None}
 
 
 def device_fault(lun: LunSpec, path: PathSpec) -> str:
