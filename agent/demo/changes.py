@@ -31,13 +31,17 @@ def change_san(directory: Path, action: str, parts: Sequence[str]) -> list[str]:
             san = SimulatedSan.load(directory)
             parts = [_spelled_as_known(san, part) for part in parts]
             result = _change(san, action, parts)
-            if action in ("fail", "remove"):
-                _pause_moving_ports(san, parts)
+            moving = _moving_ports(san, parts) if action in ("fail", "remove") else []
+            _pass_phases(replace(SimulatedSan.load(directory), ports_move=not moving), san)
+            if moving:
+                print(f"moving {', '.join(moving)}", file=sys.stderr, flush=True)
+                replace(san, ports_move=False).write()
+                time.sleep(TAKEOVER_SECONDS)
             san.write()
-        # n1 is asked twice, because an improvement is reported only after two polls.
-        for name in (*san.node_names, "n1"):
-            client = AgentClient(str(directory / name / "run/pathmesh.sock"), 2 * REFRESH_SECONDS)
-            wait_for(f"{name} sees the change", partial(_refresh, client), START_SECONDS)
+        for name in san.node_names:
+            _wait_for_polls(directory, name)
+        if moving or action not in ("fail", "remove"):  # an improvement is reported only after two polls
+            _wait_for_polls(directory, "n1")
     except ValueError as error:
         raise UsageError(str(error)) from None
     except (NotReached, OSError) as error:
@@ -51,6 +55,25 @@ def _spelled_as_known(san: SimulatedSan, part: str) -> str:
     return "+".join(names.get(name.lower(), name) for name in part.split("+"))
 
 
+def _pass_phases(san: SimulatedSan, goal: SimulatedSan) -> None:
+    """Let the hosts see each phase on the way from the faults of `san` to those of `goal` for one poll. This changes `san`."""
+    if not san.has_phases:
+        return
+    leaving = [part for part in goal.faults if part not in san.faults and part not in san.wwids]
+    returning = [part for part, is_removed in san.faults.items() if is_removed and part not in goal.faults]
+    steps = {"blocked": leaving, "failed": [part for part in leaving if goal.faults[part]], "scanned": returning, "handled": returning}
+    for phase, parts in steps.items():
+        if parts:
+            san.hold(phase, *parts)
+            san.write()
+            _wait_for_polls(san.directory, "n1")
+
+
+def _wait_for_polls(directory: Path, node: str) -> None:
+    client = AgentClient(str(directory / node / "run/pathmesh.sock"), 2 * REFRESH_SECONDS)
+    wait_for(f"{node} sees the change", partial(_refresh, client), START_SECONDS)
+
+
 def _refresh(client: AgentClient) -> bool:
     """Have an agent fetch a new poll from all nodes. Return True if it has done so, or if it is not running."""
     began = time.monotonic()
@@ -59,16 +82,13 @@ def _refresh(client: AgentClient) -> bool:
     return time.monotonic() - began < REFRESH_SECONDS
 
 
-def _pause_moving_ports(san: SimulatedSan, failed: Sequence[str]) -> None:
-    """Let the hosts see a short outage of the ports that move because these parts have failed."""
+def _moving_ports(san: SimulatedSan, failed: Sequence[str]) -> list[str]:
+    """Return the descriptions of the ports that move because these parts have failed."""
     moving = []
     for port in san.array_ports:
         if port.moves_to and port.owner in failed and san.wiring.port(port.moves_to).owner not in san.faults:
             moving.append(f"{port.name} to {port.moves_to}")
-    if moving:
-        print(f"moving {', '.join(moving)}", file=sys.stderr, flush=True)
-        replace(san, ports_move=False).write()
-        time.sleep(TAKEOVER_SECONDS)
+    return moving
 
 
 def _change(san: SimulatedSan, action: str, parts: Sequence[str]) -> str:

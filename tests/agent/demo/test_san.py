@@ -96,6 +96,25 @@ def test_moving_ports_fail_and_then_return(tmp_path, monkeypatch):
     assert (during_takeover, working_paths(tmp_path)) == ([2], 4)
 
 
+def test_the_agents_poll_in_each_phase_of_a_failure_and_a_return(tmp_path, monkeypatch):
+    def poll(client):
+        file = tmp_path / "n1/luns.toml"
+        polled.append(parse_luns(file.read_bytes(), file)[0].paths[0].phase.value)
+        return True
+
+    written(tmp_path, "pure-fc")
+    monkeypatch.setattr(changes, "_refresh", poll)
+    for action, phases in (
+        ("fail", "blocked failed"),
+        ("restore", "mapped mapped"),
+        ("remove", "blocked failed removed"),
+        ("restore", "scanned handled mapped mapped"),
+    ):
+        polled = []
+        changes.change_san(tmp_path, action, ["CT0"])
+        assert polled == phases.split()
+
+
 def test_restore_undoes_every_fault_of_a_part_or_of_all(tmp_path):
     healthy = written(tmp_path, "pure-fc").lun_file("n1")
     for action, part in (("fail", "CT0"), ("slow", "CT0"), ("slow", "A"), ("unmap", "vm-01"), ("unmap", "vm-01"), ("unmap", "vm-02")):
