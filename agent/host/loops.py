@@ -64,6 +64,7 @@ from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
 from apply.health.observation import PathKey
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo
+from apply.host.kernel.system import shows_devices
 from apply.host.run_command import HostProgramRunner
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.reply_cache import ReplyCache
@@ -267,7 +268,7 @@ class Host:
     async def _scan_direct_disks(self, root: Path, scanner: DirectDiskScanner, full: bool) -> DirectDiskReport | None:
         """Return the disks in use without a map, or None for a simulated host that does not show its devices."""
         report = None
-        if (root / "sys" / "block").is_dir():
+        if shows_devices(root):
             own_pids = await self._access.programs.wait_for_readers(0.0)
             report = await run_in_thread(lambda: scanner.scan(self._poll_loop.collector.mapped_paths(), own_pids, full=full))
         # A simulated host may show its disks although its LUN file describes no user.

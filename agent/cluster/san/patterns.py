@@ -11,6 +11,7 @@ from apply.cells.multipath_map import ListedPath, MapDetail
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
 from apply.cells.ports import ArrayPort, PortFacts
 from apply.cells.situations import split_cell
+from apply.host.kernel.nvme_records import controller_works
 from store.codes.maps import DETACHING, FLAPPING, NOT_VISIBLE, PATH_LEFT_OUT, PATH_REASSIGNED, PATHS_NOT_LEARNED, PATHS_SETTLING, TRUNCATED
 from store.health.cells import CellView
 from store.limits import limit
@@ -163,7 +164,7 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
 def _controller_state(controller: ListedController) -> PathState:
     """Return the state of a connection. One that is reconnecting keeps its class for a while, but carries no I/O."""
     state = _STATES.get(controller.cls, PathState.CHECKING)
-    return PathState.CHECKING if state in UP_STATES and controller.state != "live" else state
+    return PathState.CHECKING if state in UP_STATES and not controller_works(controller.state) else state
 
 
 def _namespace_paths(namespace: ListedNamespace, controllers: Sequence[ListedController]) -> Iterator[SanPath]:

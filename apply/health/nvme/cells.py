@@ -192,7 +192,7 @@ def _subsystem_cell(
     def settled(controller: Controller, ana: str, nsid: int) -> tuple[PathClass, MaybeCode]:
         raw, reason = (PathClass.FAILED, CONTROLLER_LOST) if controller.name in awaited else classify_nvme_path(controller.state, ana)
         key = (subsystem.nqn, ids[controller.name], nsid)
-        seconds = TRANSIENT_SECONDS if controller.state == "live" else BLOCKED_SECONDS
+        seconds = TRANSIENT_SECONDS if controller_works(controller.state) else BLOCKED_SECONDS
         cls, memory[key] = debounce_class(raw, before.get(key), now, seconds)
         if not reason and cls in (PathClass.SUSPECT, PathClass.FAILED):
             return cls, ANA_INACCESSIBLE if controller_works(controller.state) else CONTROLLER_LOST
@@ -286,7 +286,7 @@ def _detail(
 
 
 def _listed_controller(identity: str, cls: PathClass, controller: Controller) -> ListedController:
-    is_blocked = cls in USABLE and controller.state != "live"
+    is_blocked = cls in USABLE and not controller_works(controller.state)
     return ListedController(identity, cls.value, 0, sanitize(controller.state), BLOCKED if is_blocked else msgspec.UNSET)
 
 

@@ -101,7 +101,7 @@ class Examiner:
             )
         self.is_sampling |= state == "running"
         access_state = sanitize(disks.access_state(sysfs, suspect.dev))
-        if not access_state and disks.port_group(self._host.ports.root, suspect.dev) is not None:
+        if not access_state and disks.port_group(self._sysfs, suspect.dev) is not None:
             access_state = "unknown"
         errors, timeouts = disks.failed_commands(sysfs, suspect.dev)
         history = self._devices[suspect.key]
@@ -182,7 +182,7 @@ class _TransportReading:
     def _interface(self, name: str) -> TransportEvidence:
         if not name:
             return TransportEvidence()
-        sysfs = self._host.ports.root
+        sysfs = self._sysfs
         name = net.down_uplink(sysfs, name) or name
         return TransportEvidence(has_link=net.has_link(sysfs, name), interface=name, is_disabled=net.is_disabled(sysfs, name))
 
@@ -202,7 +202,7 @@ class _TransportReading:
                 return None, None
             if str(source) not in self._addresses:
                 return NetworkEvidence(has_address=False, has_other_address=self._has_other_address(port.interface, peer)), None
-            connection = Connection(str(peer), int(service), str(source), 0, device or net.vrf_of(self._host.ports.root, port.interface))
+            connection = Connection(str(peer), int(service), str(source), 0, device or net.vrf_of(self._sysfs, port.interface))
             route = self._network_state.route(connection)
         except (OSError, ValueError):
             return None, None
@@ -243,7 +243,7 @@ class _TransportReading:
 
     @cached_property
     def _fc_hosts(self) -> dict[str, fc.Port]:
-        return {host.wwpn: host for host in fc.host_ports(self._host.ports.root) if host.wwpn}
+        return {host.wwpn: host for host in fc.host_ports(self._sysfs) if host.wwpn}
 
     @cached_property
     def _remote_states(self) -> dict[tuple[str, str], str]:

@@ -120,6 +120,10 @@ class Inventory:
         fields = self._files.text(f"{device.directory}/stat").split()
         return (int(fields[4]), int(fields[0])) if len(fields) > 4 and (fields[0] + fields[4]).isdecimal() else (0, 0)
 
+    def writes_and_reads_of_disk(self, kernel: str) -> tuple[int, int]:
+        """Like `writes_and_reads`, but for a name in /sys/block, and without reading the device's other facts."""
+        return self.writes_and_reads(BlockDevice(kernel, "", f"sys/block/{kernel}"))
+
     def _facts_of(self, kernel: str) -> DeviceFacts:
         """Return a device's entry in the cache. Get it before reading a fact, so that an event in between discards the fact."""
         cached = self._cached_facts

@@ -22,7 +22,6 @@ from msgspec import msgpack
 
 from apply.cells.audit.usable import READS, WRITES
 from apply.host.io_counters import KernelIoCounters
-from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import Inventory
 
 MIN_FAILURES = 3
@@ -222,7 +221,7 @@ class FailingIoMonitor:
 
 
 def _read_requests(inventory: Inventory, kernel: str) -> _Requests:
-    return _Requests(*inventory.writes_and_reads(BlockDevice(kernel, "", f"sys/block/{kernel}")))
+    return _Requests(*inventory.writes_and_reads_of_disk(kernel))
 
 
 def _window(start: _PathSample, end: _PathSample) -> _PathWindow:

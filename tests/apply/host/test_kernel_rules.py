@@ -21,10 +21,6 @@ UNRELATED = {
     "apply/multipathd/facts.py": "proc/cmdline",
     "apply/tasks/inspection/boot_files.py": "proc/cmdline",
     "apply/volumes/boot/iscsi_settings.py": "proc/cmdline",
-    # Not converted yet:
-    "agent/host/loops.py": "sys/block",
-    "agent/features/audit/readers/boot_network.py": "",
-    "apply/volumes/usable/failing_io.py": "{kernel}",
 }
 """The reads that do not concern storage devices: each module with the end of the one path that it may build."""
 

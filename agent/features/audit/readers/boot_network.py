@@ -1,12 +1,10 @@
 """The reader of whether the interfaces of this host's iSCSI sessions come up at boot."""
 
-import os
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
-from ipaddress import IPv4Address, IPv4Network, ip_address
+from ipaddress import ip_address
 from pathlib import Path
-from socket import ntohl
 
 from msgspec.structs import replace
 
@@ -15,7 +13,7 @@ from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Start
 from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
-from apply.host.kernel.files import read_or_empty
+from apply.host.kernel import net, system
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.ifupdown import Interfaces, Stanza, read_interfaces
 from apply.volumes.boot.iscsi_settings import initramfs_may_log_in, read_kernel_options
@@ -107,10 +105,10 @@ class _NextBoot:
             if holder and stanza.name.partition(":")[0] != holder:
                 return f"{defines}, but {holder} has it now"
             lower = self._interfaces.started_by({stanza.name}) - {stanza.name, "none"}
-            if absent := sorted(name for name in lower if not (self._root / "sys/class/net" / name).exists()):
+            if absent := sorted(name for name in lower if not net.exists(self._root / "sys", name)):
                 return f"{defines}, which needs {absent[0]}, but there is no such interface now"
             network = self._interfaces.network_of(address, stanza)
-            current = [subnet for subnet in _direct_subnets(self._root, holder) if ip_address(address) in subnet]
+            current = [subnet for subnet in system.direct_subnets(self._root, holder) if ip_address(address) in subnet]
             if network is not None and current and network not in current:
                 return f"{defines} in the subnet {network}, but it is in {current[0]} now"
         return ""
@@ -123,7 +121,7 @@ class _NextBoot:
     def _started(self) -> set[str]:
         classes = self._interfaces.classes
         # udev announces only hardware at boot. Nothing creates a bond or a VLAN of this class.
-        hardware = {name for name in classes["hotplug"] if os.path.lexists(self._root / "sys/class/net" / name / "device")}
+        hardware = {name for name in classes["hotplug"] if net.has_hardware(self._root / "sys", name)}
         return self._interfaces.started_by(classes["auto"] | hardware)
 
     def _other_starter(self, name: str) -> str:
@@ -143,15 +141,6 @@ class _NextBoot:
         if ":" in name and name.partition(":")[0] in self._started and self._has_ifupdown2:
             return f"ifupdown2 may bring up {name} together with its interface"
         return ""
-
-
-def _direct_subnets(root: Path, interface: str) -> Iterator[IPv4Network]:
-    """Yield the IPv4 subnets that an interface reaches without a gateway."""
-    for line in read_or_empty(root / "proc/net/route").splitlines()[1:]:
-        name, destination, gateway, *_, mask, _, _, _ = line.split()
-        subnet, netmask = (str(IPv4Address(ntohl(int(number, 16)))) for number in (destination, mask))
-        if name == interface and not int(gateway, 16) and int(mask, 16):
-            yield IPv4Network(f"{subnet}/{netmask}")
 
 
 SOURCES: tuple[Source, ...] = (Source(BootNetworkFacts, BootNetworkReader),)

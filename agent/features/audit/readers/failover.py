@@ -8,13 +8,11 @@ from msgspec.structs import replace
 
 from agent.features.audit.readers.path_timeouts import TimeoutReader
 from agent.features.audit.readers.setting_origins import SettingOrigins
-from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts, FailoverGroup
 from apply.files.host_paths import HostPaths
 from apply.host.kernel import disks
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
-from apply.host.port_sysfs import PortSysfs
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from store.errors import PathmeshError
@@ -37,12 +35,11 @@ class FailoverReader:
             daemon = await self._host.snapshot()
         except PathmeshError as error:
             unknown = sanitize(error.message)
-        ports = port_sysfs(None if access.is_real else root)
-        facts = await run_in_thread(failover_facts, root / "sys", ports, access.paths, daemon)
+        facts = await run_in_thread(failover_facts, root / "sys", access.paths, daemon)
         return replace(facts, maps_unknown=unknown, simulated=not access.is_real)
 
 
-def failover_facts(sysfs: Path, ports: PortSysfs, paths: HostPaths, daemon: DaemonSnapshot | None) -> FailoverFacts:
+def failover_facts(sysfs: Path, paths: HostPaths, daemon: DaemonSnapshot | None) -> FailoverFacts:
     """Read the facts. This call blocks, because the attributes of a request queue take its lock."""
     timeouts = TimeoutReader(sysfs)
     luns: dict[FailoverGroup, list[str]] = defaultdict(list)
@@ -60,7 +57,7 @@ def failover_facts(sysfs: Path, ports: PortSysfs, paths: HostPaths, daemon: Daem
                 has_failover=len(devices) > 1,
                 map_request_kb=disks.request_kb(sysfs, mpath.sysfs),
                 path_request_kb=min(disks.request_kb(sysfs, dev) for dev in devices),
-                alua=_alua(sysfs, ports, devices),
+                alua=_alua(sysfs, devices),
                 array=origins.of(mpath),
             )
             luns[group].append(sanitize(wwid))
@@ -76,9 +73,9 @@ def failover_facts(sysfs: Path, ports: PortSysfs, paths: HostPaths, daemon: Daem
     )
 
 
-def _alua(sysfs: Path, ports: PortSysfs, devices: Sequence[str]) -> str:
+def _alua(sysfs: Path, devices: Sequence[str]) -> str:
     """Return the value of `FailoverGroup.alua`."""
-    if len({disks.port_group(ports.root, dev) for dev in devices} - {None}) < 2:
+    if len({disks.port_group(sysfs, dev) for dev in devices} - {None}) < 2:
         return ""
     # Some arrays name their port groups even for a host type without ALUA.
     if any(disks.denies_alua(sysfs, dev) for dev in devices):

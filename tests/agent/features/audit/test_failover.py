@@ -15,7 +15,6 @@ from agent.features.audit.table import CHECKS
 from apply.cells.audit.boot import BootLunFacts, LunGroup
 from apply.cells.audit.facts import read_facts
 from apply.files.host_paths import HostPaths
-from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.reconcile.maps.persistence import queue_seconds
 from apply.syntax.reader import read_conf
@@ -82,7 +81,7 @@ class Host(IscsiTree):
         daemon = DaemonSnapshot(1, read_conf(self.loaded), Topology((replace(self.map, path_groups=(group,)),) if self.map else ()), {})
         sysfs, files = self.root / "sys", HostPaths(self.root / "etc/multipath", self.root)
         queueing = BootLunFacts([LunGroup(seconds, luns=[wwid]) for wwid, seconds in queue_seconds(daemon).items()])
-        return [self.cell, sees(paths=0), queueing, peer_facts(daemon), failover_facts(sysfs, PortSysfs(sysfs, list), files, daemon)]
+        return [self.cell, sees(paths=0), queueing, peer_facts(daemon), failover_facts(sysfs, files, daemon)]
 
     def results(self, code, kind):
         return [result for result in BY_CODE[code].run(evidence_of(n1=self.reports())) if isinstance(result, kind)]
