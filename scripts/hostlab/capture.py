@@ -105,6 +105,9 @@ def _settled(condition: str) -> str:
 
 
 def _create_maps(recorder: Recorder, wwids: list[str], paths: int) -> None:
+    # The rules come long before the return, because udev's running workers keep the old ones.
+    recorder.guest.write("/run/udev/rules.d/00-pause.rules", PAUSE_RULES)
+    recorder.run("udevadm control --reload")
     recorder.guest.write("/etc/multipath.conf", MULTIPATH_CONF)
     recorder.run(" && ".join([*(f"multipath -a {wwid}" for wwid in wwids), "multipathd reconfigure"]))
     recorder.record("working", _settled(_paths("active ready", paths)))
@@ -119,12 +122,11 @@ def _record_failure(recorder: Recorder, paths: int) -> None:
 def _record_return(recorder: Recorder, paths: int, restore: Callable[[], object]) -> None:
     """Record the absence of one path of each LUN, and each step of its return after `restore`."""
     recorder.record("removed", _settled(f"{_count('ls /sys/block', '^sd', paths - LUNS)} && {_paths('.', paths - LUNS)}"))
-    recorder.guest.write("/run/udev/rules.d/00-pause.rules", PAUSE_RULES)
     locks = {
         step: recorder.guest.start(["flock", "--no-fork", f"/run/pause-{step}", "sleep", "infinity"], "/dev/null")
         for step in ("rules", "programs")
     }
-    recorder.run("udevadm control --reload --stop-exec-queue")
+    recorder.run("udevadm control --stop-exec-queue")
     restore()
     recorder.record("scanned", _disks("running", paths))
     recorder.release_udev()
