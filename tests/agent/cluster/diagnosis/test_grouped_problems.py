@@ -117,6 +117,19 @@ def test_a_stopped_multipathd_is_one_problem():
     assert codes(problems) == [(DAEMON_DOWN, {DAEMON_DOWN, MAP_UNKNOWN})]
 
 
+def test_a_stopped_multipathd_does_not_explain_a_storage_that_has_lost_its_lun():
+    problems = grouped(of_storage(PROXMOX_LUN_LOST), notes={"n1": [DAEMON_DOWN]})
+    assert dict(codes(problems)) == {DAEMON_DOWN: {DAEMON_DOWN}, PROXMOX_LUN_LOST: {PROXMOX_LUN_LOST}}
+
+
+@pytest.mark.parametrize(("parts", "notable"), [(("fc:1",), {ALL_PATHS_FAILED}), ((), {ALL_PATHS_FAILED, PATH_LOST})])
+def test_a_failed_part_replaces_the_codes_of_its_warnings_but_not_those_of_errors(parts, notable):
+    cause = Outage("cause", "port", "It is down.", parts, 2, 0, ("a",), ("n1",), frozenset(), harmed={"n1": frozenset("a")})
+    outages = Outages([cause]) if parts else Outages(lun_causes=[cause])
+    [problem] = grouped(of_lun(ALL_PATHS_FAILED), of_lun(PATH_LOST), outages=outages)
+    assert (problem.outage, set(problem.notable_codes)) == (cause, notable)
+
+
 def test_problems_that_differ_only_in_their_words_have_different_ids():
     first, second = grouped(*(finding(DAEMON_DOWN, message, nodes=["n1"]) for message in ("one", "two")))
     assert first.id != second.id

@@ -1,6 +1,7 @@
 """What the report says about its own extent: the verdict, the examined objects, the gaps and --strict."""
 
 import asyncio
+import dataclasses
 import json
 import re
 from dataclasses import replace
@@ -135,6 +136,12 @@ def test_no_check_passes_for_a_lun_without_a_working_path(code, state, reason):
 def test_there_is_nothing_to_check_only_if_that_is_known(cells, verdict):
     report = report_of(evidence_of(n1=cells), check(SESSION_NOT_PERSISTENT))
     assert (report["verdict"], report["summary"]["passed"]) == (verdict, verdict == "passed")
+
+
+@pytest.mark.parametrize(("nodes", "skipped"), [({"n1": host()}, {"n2": "unreachable"}), ({}, {})], ids=["skipped node", "no node"])
+def test_a_node_that_was_not_examined_may_have_something_to_check(nodes, skipped):
+    evidence = dataclasses.replace(evidence_of(**nodes), skipped=skipped)
+    assert report_of(evidence, check(SESSION_NOT_PERSISTENT))["verdict"] == "not-checked"
 
 
 def test_the_worst_finding_is_first_and_is_titled_as_the_fault():
