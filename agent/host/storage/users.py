@@ -11,7 +11,7 @@ Tools probe a device after its events, so a scan after events reads no counts.
 """
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 from agent.host.storage.guests.names import GuestNames
@@ -24,11 +24,12 @@ from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.open_files import OpenFileScanner
 from apply.volumes.usage import OPEN_COUNTS_COMMAND, HostUsage, parse_open_counts, scan_usage
 from store.errors import UnavailableError
-from store.threads import run_in_thread
+from store.threads import WorkerThread, run_in_thread
 
 FULL_SCAN_POLLS = 30
 """The time between two readings of all devices, in poll intervals. They find the changes whose events were lost."""
 OPEN_COUNT_TIMEOUT_SECONDS = 10.0
+"""How long a scan waits for the kernel or for dmsetup. After that, the open counts are unknown."""
 OWN_READERS_WAIT_SECONDS = 2.0
 """How long a poll waits for the agent's own programs to close devices before it reads the open counts."""
 
@@ -51,6 +52,9 @@ class UserScanner:
         self._programs = programs
         self._counts_file = root / "run" / "open-counts"
         self._counts: Mapping[str, int] = {}
+        self._count_thread = WorkerThread("open-counts", may_hang=True)
+        self._count_query: asyncio.Future[dict[str, int] | None] | None = None
+        """The last query of the kernel's open counts. It may outlast its scan."""
         self._lock = asyncio.Lock()
         self._openers = OpenerTracker(self.open_files)
         self._guest_tracker = GuestTracker(root, names)
@@ -112,10 +116,15 @@ class UserScanner:
         if not usage.devices:
             return {}
         numbers = {device.number for device in usage.all_devices if device.kernel.startswith("dm-")}
-        try:
-            return await run_in_thread(read_open_counts, numbers, self._root)
-        except OSError:
-            pass  # dmsetup creates a missing control device, and knows the ioctl numbers of every architecture
+        if self._count_query is not None and not self._count_query.done():
+            return {}  # a thread that hangs in the kernel cannot be stopped, and further queries would pile up behind it
+        query = self._count_query = self._count_thread.run(_ask_kernel, numbers, self._root)
+        await asyncio.wait([query], timeout=OPEN_COUNT_TIMEOUT_SECONDS)
+        if not query.done():
+            return {}  # dmsetup would hang in the same ioctl
+        if (counts := query.result()) is not None:
+            return counts
+        # dmsetup creates a missing control device, and knows the ioctl numbers of every architecture.
         try:
             output = await self._programs.run(*OPEN_COUNTS_COMMAND, seconds=OPEN_COUNT_TIMEOUT_SECONDS)
         except UnavailableError:
@@ -130,3 +139,11 @@ class UserScanner:
             if usage.unread or device.number not in self._openers.counted:
                 uncertain.add(device.wwid)
         self.usage, self.uses, self.uncertain = usage, uses, uncertain
+
+
+def _ask_kernel(numbers: Collection[str], root: Path) -> dict[str, int] | None:
+    """Return the open counts, or None if the control device is missing or refuses the query. This call blocks."""
+    try:
+        return read_open_counts(numbers, root)
+    except OSError:
+        return None
