@@ -6,11 +6,13 @@ from typing import Any
 
 import pytest
 
+from agent.cluster.problems.sources import Scope
 from agent.edits.writer import EditRejected, ExpectedDigests
 from agent.features.tasks.edits import create_task
 from agent.features.tasks.plans import Plan, plan_rescan, plan_resize
 from agent.features.tasks.report import task_report
 from agent.features.tasks.retirement import draft_retirement, plan_retirement
+from agent.features.tasks.returned import ReturnedLuns
 from agent.features.tasks.summary import RETIRED_AGAIN, RETIRED_EVERYWHERE
 from apply.cells.tasks import TASK_PROGRESS, DiskUsers, LunInspection
 from store.errors import PathmeshError
@@ -341,3 +343,21 @@ async def test_a_guests_configuration_is_reported_for_the_node_that_has_the_gues
     reader = free(usable_paths=["sdb"], listed_in=["VM 1"], disk_users=DiskUsers(guest_nodes={"VM 1": owner}))
     [refusal] = site.refusal(free(usable_paths=["sdb"], listed_in=["VM 1"] * (owner == "n2")), first=reader)
     assert expected in refusal
+
+
+@pytest.mark.parametrize(
+    ("daemon", "cell", "codes"),
+    [
+        ("running", map_of(B), ["retired-paths-back"]),
+        ("running", map_of(A), ["retired-map-back"]),
+        ("busy", map_of(A), []),
+        ("running", Cell(MULTIPATH_MAP, A, "failed"), []),
+        ("running", Cell(TASK_PROGRESS, ID, "done", (), {"code": "retire-devices-kept"}), []),
+        ("running", Cell(PROXMOX_LUNS, "0", "healthy", (), {"luns": {A: {}}}), []),
+        ("running", Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {"pve:vm": {"type": "lvm", "luns": [A]}}}), []),
+    ],
+)
+async def test_a_retired_lun_is_a_problem_only_if_it_is_back_and_unwanted(site: Site, daemon: str, cell: Cell, codes: list[str]) -> None:
+    await create_task(site.view, site.writer, site.retire(free()).task)
+    await site.report("n2", node_facts(daemon, {"wwid": A, "paths": 2, "retired": True}), cell)
+    assert [problem.code for problem in ReturnedLuns()(Scope(site.view, ["n2"], {}, {})).findings] == codes
