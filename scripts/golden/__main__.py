@@ -68,7 +68,7 @@ from scripts.golden.host.audit_failover import failover_fact_files
 from scripts.golden.host.audit_mounts import mount_fact_files
 from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
-from scripts.golden.host.direct_disks import direct_disk_files
+from scripts.golden.host.direct_disks import blocked_disk_files, direct_disk_files
 from scripts.golden.host.disks import disk_files
 from scripts.golden.host.link_ages import acceptance_files, link_age_files, restart_files, return_time_files, trial_request_files
 from scripts.golden.host.map_settings import map_settings_files
@@ -169,7 +169,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["usable"] | ["usable", _]:
             create_files(directory, {"usable-1": usable_files, "idle-1": idle_files, "iocauses-1": io_cause_files})
         case ["direct"] | ["direct", _]:
-            create_files(directory, {"direct-1": direct_disk_files})
+            create_files(directory, {"direct-1": direct_disk_files, "blocked-1": blocked_disk_files})
         case ["ports"] | ["ports", _]:
             create_files(directory, {"ports-1": port_files, "audit_boot-1": boot_fact_files, "audit_paths-1": path_fact_files})
             create_files(directory, {"audit_names-1": name_fact_files, "audit_mounts-1": mount_fact_files})

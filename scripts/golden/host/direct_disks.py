@@ -16,3 +16,8 @@ def direct_disk_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     yield "disks.cell", msgspec.msgpack.encode(direct_disk_cells([DISK], 0.0)[0])
     yield "users.cell", msgspec.msgpack.encode(direct_disk_cells(REPORT.disks, 0.0, pathless=REPORT.pathless, unread=REPORT.unread)[0])
+
+
+def blocked_disk_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the cell of a disk whose port carries no I/O."""
+    yield "disks.cell", msgspec.msgpack.encode(direct_disk_cells([msgspec.structs.replace(DISK, blocked=True)], 0.0)[0])

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from agent.cluster.san.patterns import direct_pattern
 from apply.cells.direct_disks import (
     DISKS_PER_CELL,
     GUESTS_PER_DISK,
@@ -267,6 +268,20 @@ def test_the_largest_report_fits_its_cells_and_counts_the_omitted_disks() -> Non
     assert list(read_direct_disks({cell.id: cell for cell in cells}.get).pathless) == pathless
     assert len(cells) * DISKS_PER_CELL == MAX_DIRECT_DISKS and cells[0].read(DirectDisks).omitted == 3
     assert len(canonical_body(cells[0])) < limit("cell_bytes")
+
+
+@pytest.mark.parametrize(("port_state", "path_state"), [("Online", "working"), ("Marginal", "working"), ("Blocked", "blocked")])
+def test_a_disk_behind_a_blocked_port_is_no_working_path(host: Host, port_state: str, path_state: str) -> None:
+    host.disks("sdb")
+    host.mount("8:17")
+    host.write("sys/class/fc_remote_ports/rport-1:0-0/port_state", port_state)
+    [disk] = host.scanner.scan({}).disks
+    assert [path.state for path in direct_pattern(disk).paths] == [path_state]
+
+
+def test_the_released_cell_of_a_blocked_disk_is_readable() -> None:
+    cell = msgspec.msgpack.decode((Path(__file__).parents[2] / "data/golden/blocked-1/disks.cell").read_bytes(), type=Cell)
+    assert [disk.blocked for disk in cell.read(DirectDisks).disks] == [True]
 
 
 def test_the_released_cell_is_readable() -> None:

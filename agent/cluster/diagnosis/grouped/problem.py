@@ -257,7 +257,10 @@ class Problem:
 
     def _paths_sentence(self) -> str:
         """Return the number of paths that are left. A recovering cell has its former problems, but its current paths."""
-        cells = [cell for cell in self._cells(self._about_paths) if RECOVERING not in cell.reasons]
+        affected = list(self._cells(self._about_paths))
+        cells = [cell for cell in affected if RECOVERING not in cell.reasons]
+        if affected and not cells:
+            return "Paths have just returned, and the next poll has yet to confirm that."
         if not cells or self.code in NO_ACCESS:
             return ""
         counts = {(paths["usable"], max(paths["expected"] or 0, paths["visible"])) for paths in map(path_counts, cells)}

@@ -83,8 +83,12 @@ async def test_a_group_that_lvm_cannot_read_is_not_called_hidden(host, cells):
     assert await result(host) == "NotChecked" and not host.ran_lvm
 
 
-async def test_lvm_does_not_run_while_another_map_blocks(host):
-    host.cells["n1"].append(Cell(MULTIPATH_MAP, OTHER, "failed", (IO_HANGS,), {}))
+@pytest.mark.parametrize(
+    ("state", "reasons", "detail"),
+    [("failed", (IO_HANGS,), {}), ("healthy", (), {"path_list": [{"id": "fc:1>a", "class": "active", "dev_state": "blocked"}]})],
+)
+async def test_lvm_does_not_run_while_another_map_blocks(host, state, reasons, detail):
+    host.cells["n1"].append(Cell(MULTIPATH_MAP, OTHER, state, reasons, detail))
     with pytest.raises(UnavailableError):
         await result(host)
     assert not host.ran_lvm

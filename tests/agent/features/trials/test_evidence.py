@@ -10,13 +10,13 @@ from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 
 
-def obstacles(lone, *, apply_state="in-sync", applied=None, map_state="healthy"):
+def obstacles(lone, *, apply_state="in-sync", applied=None, map_state="healthy", paths=()):
     """Return the obstacles of a canary with this report. By default, it has applied the current configuration."""
     digest = lone.call(lambda: lone.node.view.config.apply_digest)
     lone.observe(
         Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"}, {}, 0.0),
         Cell(MULTIPATH_APPLY, APPLY_ID, "healthy", (), {"state": apply_state, "desired": digest, "applied": applied or digest}, {}, 0.0),
-        Cell(MULTIPATH_MAP, WWID, map_state, (), {}, {}, 0.0),
+        Cell(MULTIPATH_MAP, WWID, map_state, (), {"path_list": list(paths)}, {}, 0.0),
     )
     return lone.call(lambda: observe(lone.node.problems, Coverage(lone.node.view, ["n1"], {}, {}), UNKNOWN_HEALTH).obstacles)
 
@@ -36,6 +36,10 @@ def test_an_equal_digest_counts_only_after_a_finished_apply(lone, state):
 def test_a_canary_must_know_the_state_of_its_maps(lone, state):
     [obstacle] = obstacles(lone, map_state=state)
     assert obstacle.startswith("n1 does not know the state of")
+
+
+def test_a_canary_with_a_blocked_path_does_not_pass(lone):
+    assert len(obstacles(lone, paths=[{"id": "fc:1>a", "class": "active", "dev_state": "blocked"}])) == 1
 
 
 @pytest.mark.parametrize(

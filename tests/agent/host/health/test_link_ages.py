@@ -36,6 +36,12 @@ def test_a_failure_and_a_return_restart_the_age_of_their_link(down: str | None) 
     assert ages([lun()], [lun(second=down)], [lun()], [lun()]) == (30, {"fc:b": 10})
 
 
+def test_a_block_restarts_the_age_of_its_link() -> None:
+    blocked = lun()
+    blocked.detail["path_list"][1]["dev_state"] = "blocked"
+    assert ages([lun()], [blocked], [blocked]) == (20, {"fc:b": 10})
+
+
 def test_a_failover_and_a_new_lun_on_known_links_are_no_change() -> None:
     assert ages([lun()], [lun(second="standby")], [lun(), lun("new")], [lun("new")]) == (30, {})
 

@@ -520,6 +520,10 @@ async def test_an_lvm_failure_is_reported(rig: Rig) -> None:
         (Cell(MULTIPATH_MAP, B, "unknown", ("x",), {"last": {"state": "degraded", "reasons": ["suspended"]}}), "io-hangs"),
         (Cell(MULTIPATH_MAP, B, "unknown", ("daemon-down",), {"alias": None}), "map-unknown"),
         (Cell(MULTIPATH_MAP, B, "unknown", ("daemon-down",), {"last": {}}), "map-unknown"),
+        (
+            Cell(MULTIPATH_MAP, B, "healthy", (), {"path_list": [{"id": "fc:1>a", "class": "active", "dev_state": "blocked"}]}),
+            "map-unknown",
+        ),
     ],
 )
 async def test_lvm_is_not_run_while_io_may_hang(rig: Rig, cell: Cell, code: str) -> None:

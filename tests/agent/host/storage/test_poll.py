@@ -414,6 +414,20 @@ async def test_a_failing_lvm_hides_nothing_that_is_known(rig: Rig) -> None:
     assert rig.cells()["vm"].reasons == ("lvm-failed",) and rig.used_by() == ["pv:vg"]
 
 
+async def test_a_new_block_postpones_lvm_and_is_no_problem_of_the_group(rig: Rig) -> None:
+    rig.configure(VM)
+    rig.reports({})
+    rig.dm(0, f"mpath-{A}", "pool")
+    await rig.until("LVM was asked", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy")
+    rig.loop.cells([Cell(MULTIPATH_MAP, B, "healthy", (), {"path_list": [{"id": "fc:1>a", "class": "active", "dev_state": "blocked"}]})])
+    await rig.wait_for_scans(2)  # a query may have been under way
+    asked = len(rig.calls("lvm"))
+    await rig.wait_for_scans(3 * LVM_REFRESH_POLLS)
+    assert (len(rig.calls("lvm")), rig.loop._cells[0].state) == (asked, "healthy")
+    rig.loop.cells([Cell(MULTIPATH_MAP, B, "healthy", (), {})])
+    await rig.until("it is asked again", lambda: len(rig.calls("lvm")) > asked)
+
+
 async def test_lvm_is_left_alone_while_io_hangs(rig: Rig) -> None:
     rig.configure(VM)
     rig.reports({})

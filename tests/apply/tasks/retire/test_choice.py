@@ -129,6 +129,8 @@ def choose(recorded: ScsiDevice, now: ScsiDevice, identity: Identity, wwid: str 
         (disk("sda", "2:0:0:1", "A", WWID, instance=9), False),
         (disk("sda", "1:0:0:1", "B", WWID), False),
         (disk("sda", "1:0:0:1", "A"), False),
+        (disk("sda", "1:0:0:1", "A", WWID)._replace(state="transport-offline"), True),
+        (disk("sda", "1:0:0:1", "A", WWID)._replace(state="blocked"), False),
         (disk("sda", "1:0:0:1", "A", WWID, holders=("md0",)), False),
     ],
 )

@@ -1,0 +1,149 @@
+"""A port or controller that leaves and returns in the kernel's phases, as complete agents report it in virtual time."""
+
+import contextlib
+import json
+from unittest.mock import patch
+
+import pytest
+
+from agent.features.alerts.destinations import Destination
+from scripts.cluster.san import SimulatedSan
+from scripts.cluster.san_sample import configure
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
+
+pytestmark = pytest.mark.slow
+TRANSPORTS = pytest.mark.parametrize("iscsi", [False, True], ids=["fc", "iscsi"])
+
+
+class Site:
+    """Two nodes with three LUNs and their guests. `alerts` has each message that was sent."""
+
+    def __init__(self, cluster, iscsi):
+        self.cluster, self.n1, self.alerts = cluster, cluster.nodes[0], []
+        self.san = SimulatedSan(cluster.directory, 2, 3, guests=True, iscsi=iscsi)
+        self.san.write()
+
+    async def deliver(self, message, *_):
+        self.alerts.append(message)
+
+    def enter(self, phase, *parts, seconds):
+        """Put the parts into a phase, or into their maps, and return the IDs of the problems that appear in these seconds."""
+        if phase == "mapped":
+            self.san.restore(*parts)
+        else:
+            self.san.hold(phase, *parts)
+        self.san.write()
+        ids = set()
+        step = 5 if seconds <= 40 else 25
+        for _ in range(0, seconds, step):
+            self.cluster.wait(step)
+            ids.update(problem["id"] for problem in self.problems())
+        return ids
+
+    def problems(self):
+        return [problem for problem in self.n1.get("/v1/status")["problems"] if problem["severity"] != "info"]
+
+    def incidents(self):
+        return self.n1.get("/v1/incidents")["incidents"]
+
+    def json(self, *words):
+        return json.loads(self.n1.run(*words, "-o", "json", check=False).stdout)
+
+    def may_stop(self, part, *options):
+        return self.json("san", "ok-to-stop", part, *options)["answer"]
+
+
+@contextlib.contextmanager
+def running(iscsi=False):
+    with virtual_nodes(2, {"multipath": {"poll_interval_ms": 5000}, "alerts": {"program": "/bin/true"}}) as cluster:
+        site = Site(cluster, iscsi)
+        inbox = patch("agent.features.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", site.deliver)])
+        with inbox, cluster.running():
+            configure(cluster.run, site.san)
+            cluster.wait(70)
+            for port in site.san.array_ports if iscsi else ():
+                cluster.run("san", "label", port.address, "--controller", port.owner)
+            assert (site.problems(), site.alerts) == ([], [])
+            yield site
+
+
+@TRANSPORTS
+def test_a_short_block_is_no_problem_but_no_yes_relies_on_it(iscsi):
+    with running(iscsi) as site:
+        assert site.may_stop("CT1") == "yes"
+        assert [target["answer"] for target in site.json("guest", "show", "101")["targets"]] == ["yes"]
+        assert not site.enter("blocked", "CT0", seconds=10)
+        assert site.may_stop("CT1") == site.may_stop("CT1", "--settle", "0") == "unknown"
+        assert [target["answer"] for target in site.json("guest", "show", "101")["targets"]] == ["unknown"]
+        gaps = [gap["reason"] for check in site.json("audit")["checks"] for gap in check["not_checked"]]
+        assert "the kernel has just blocked a path" in gaps
+        assert "blocked path on n2" in site.n1.run("lun", "show", "vm-01").stdout
+        assert " blocked " in site.n1.run("node", "maps", "n2").stdout
+        assert not site.enter("mapped", seconds=20)
+        assert site.may_stop("CT1") == "unknown", "the links have not settled"
+        assert not site.enter("mapped", seconds=60)
+        assert (site.may_stop("CT1"), site.alerts, site.incidents()) == ("yes", [], [])
+
+
+@pytest.mark.parametrize(("iscsi", "blocked_seconds"), [(False, 10), (False, 150), (True, 150)])
+def test_an_outage_through_all_phases_is_one_problem_one_alert_and_one_incident(iscsi, blocked_seconds):
+    with running(iscsi) as site:
+        ids = site.enter("blocked", "CT0", seconds=blocked_seconds)
+        assert len(ids) == len(site.alerts) == (blocked_seconds > 20)
+        ids |= site.enter("failed", "CT0", seconds=150)
+        assert len(site.alerts) == 1
+        site.enter("removed", "CT0", seconds=150)
+        sent = len(site.alerts)
+        for phase, seconds in (("scanned", 150), ("handled", 20)):
+            ids |= site.enter(phase, "CT0", seconds=seconds)
+            assert site.may_stop("CT1", "--settle", "0") == "no"
+        assert len(site.alerts) == sent
+        site.enter("mapped", seconds=5)
+        assert all("have just returned" in problem["message"] for problem in site.problems())
+        ids |= site.enter("mapped", seconds=150)
+        assert (len(ids), site.problems(), len(site.incidents())) == (1, [], 1)
+        assert [alert["kind"] for alert in site.alerts[sent:]] == ["resolved"]
+
+
+@TRANSPORTS
+def test_a_planned_restart_sends_no_alert_even_with_a_lip_on_the_partner(iscsi):
+    with running(iscsi) as site:
+        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h", "--reason", "firmware")
+        ids = site.enter("blocked", "CT1", seconds=10) | site.enter("mapped", seconds=5)
+        for phase, seconds in (("blocked", 40), ("failed", 30), ("removed", 30), ("scanned", 100), ("handled", 20), ("mapped", 60)):
+            ids |= site.enter(phase, "CT0", seconds=seconds)
+        assert (ids, site.alerts, len(site.incidents())) == (set(), [], 1)
+
+
+def test_a_device_that_never_joins_its_map_is_reported_despite_the_maintenance():
+    with running() as site:
+        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h", "--reason", "firmware")
+        site.enter("removed", "CT0", seconds=30)
+        assert not site.enter("handled", "CT0", seconds=25)
+        site.cluster.wait(15)
+        assert {problem["code"] for problem in site.problems()} == {"path-left-out"}
+
+
+def test_a_lun_with_only_blocked_paths_is_not_dead():
+    with running() as site:
+        site.enter("blocked", "CT0", "CT1", seconds=35)
+        status = site.n1.get("/v1/status")
+        assert {"io-hangs", "all-paths-failed"} <= {item["code"] for item in status["findings"]}
+        assert "--dead" not in json.dumps(status) and "disablequeueing" not in json.dumps(status)
+        for command in ("lun retire vm-03 --dead --lose-queued-writes --yes", "lun accept vm-03"):
+            refused = site.n1.run(*command.split(), check=False)
+            assert refused.returncode == 1 and "blocked" in refused.stderr + refused.stdout, command
+        assert site.n1.get("/v1/tasks")["tasks"] == []
+
+
+def test_a_total_outage_keeps_its_problem_while_the_devices_arrive():
+    with running() as site:
+        site.enter("failed", "CT0", "CT1", seconds=30)
+        ids = site.enter("removed", "CT0", "CT1", seconds=150)
+        sent = len(site.alerts)
+        for phase, seconds in (("scanned", 150), ("handled", 20)):
+            assert site.enter(phase, "CT0", "CT1", seconds=seconds) == ids
+            assert site.n1.run("check", check=False).returncode == 2
+        site.enter("mapped", seconds=150)
+        assert [alert["kind"] for alert in site.alerts[sent:]] == ["resolved"]
+        assert len(site.incidents()) == 1
