@@ -6,6 +6,7 @@ import pytest
 
 from apply.host.path_facts import IscsiPortal, NvmeAddress
 from apply.host.sysfs import Sysfs
+from tests.apply.host.captures import write_capture
 
 
 def write(root: Path, name: str, text: str) -> None:
@@ -26,9 +27,6 @@ def root(tmp_path: Path) -> Path:
     write(tmp_path, "block/dm-1/dm/uuid", "LVM-abc")
     link(tmp_path, "block/sda/device", "devices/platform/host2/session1/target2:0:0/2:0:0:1")
     write(tmp_path, "devices/platform/host2/session1/target2:0:0/2:0:0:1/wwid", "naa.600140500000001")
-    write(tmp_path, "class/iscsi_session/session1/tpgt", "2")
-    write(tmp_path, "class/iscsi_connection/connection1:0/persistent_address", "10.0.2.10")
-    write(tmp_path, "class/iscsi_connection/connection1:0/persistent_port", "3260")
     link(tmp_path, "block/sdb/device", "devices/pci0000:00/0000:00:04.0/virtio1/host7/target7:0:0/7:0:0:1")
     write(tmp_path, "devices/pci0000:00/0000:00:04.0/virtio1/host7/target7:0:0/7:0:0:1/wwid", "t10.ATA thing")
     write(tmp_path, "block/nvme0n1/device/transport", "tcp")
@@ -79,10 +77,11 @@ def test_a_path_is_gone_when_the_kernel_has_the_map_and_not_the_path(root: Path)
     assert not sysfs.is_removed("sdx", "undef", "361")
 
 
-def test_the_portal_of_an_iscsi_path(root: Path) -> None:
-    assert Sysfs(root).iscsi_portal("sda") == IscsiPortal("10.0.2.10", 3260, 2)
-    assert Sysfs(root).iscsi_portal("sdb") is None
-    assert Sysfs(root).iscsi_portal("sdz") is None
+def test_the_portal_of_an_iscsi_path_is_known_without_a_connection(tmp_path: Path) -> None:
+    sysfs = Sysfs(write_capture(tmp_path, "iscsi", "failed") / "sys")
+    portals = {sysfs.iscsi_portal(dev) for dev in sysfs.attached_disks()}
+    assert portals == {IscsiPortal("10.91.1.2", 3260, 1), IscsiPortal("10.91.2.2", 3260, 1)}
+    assert sysfs.iscsi_portal("vda") is None and sysfs.iscsi_portal("sdz") is None
 
 
 def test_the_address_of_an_nvme_path(root: Path) -> None:

@@ -6,6 +6,7 @@ from apply.cells.audit.paths import CounterGrowth
 from apply.health.links.counters import Counter, GrowthTracker, Sample, read_counters
 from apply.health.links.sessions import routed_sessions
 from apply.host.network.tcp_info import TcpInfo
+from tests.apply.host.captures import write_capture
 from tests.apply.host.iscsi_tree import IscsiTree
 
 
@@ -30,19 +31,28 @@ def test_only_recent_growth_counts(kind, samples, serious):
     assert tracker.update(reading, now + 3600) == []
 
 
-def test_counters_come_from_the_members_of_a_bond_and_from_fabric_notifications(tmp_path):
+def test_counters_come_from_the_members_of_a_bond(tmp_path):
     tree, sysfs = IscsiTree(tmp_path), tmp_path / "sys"
     tree.session(1)
     tree.write("sys/class/net/bond0", mtu="9000", lower_eth0="", carrier_changes="1")
     tree.write("sys/class/net/eth0", device="", carrier_changes="4")
     tree.write("sys/class/net/eth0/statistics", rx_crc_errors="17")
-    tree.write("sys/class/fc_host/host3", port_name="0x10000000c9000001")
-    tree.write("sys/class/fc_remote_ports/rport-3:0-0", roles="Directory Server")
-    tree.write("sys/class/fc_remote_ports/rport-3:0-1", roles="FCP Target", port_name="0x5000000000000001")
-    tree.write("sys/class/fc_remote_ports/rport-3:0-1/statistics", fpin_li="0x10", fpin_dn="0x0", fpin_cn="0x5", fpin_cn_clear="0x2")
     sessions = routed_sessions(sysfs, lambda _: "bond0", lambda _: TcpInfo(9000, 8, 100))
     samples, missing = read_counters(sysfs, sessions)
     values = {counter.kind: sample.errors for counter, sample in samples.items()}
-    assert values == {"crc": 17, "carrier": 4, "retransmissions": 8, "fpin-li": 16, "fpin-dn": 0, "fpin-cn": 3}
-    assert missing == {"the kernel lacks counters for host port 10000000c9000001"}
+    assert values == {"crc": 17, "carrier": 4, "retransmissions": 8}
+    assert not missing
     assert sessions[0].mtu == 9000
+
+
+def test_fabric_notifications_are_counted_for_host_ports_and_array_ports(tmp_path):
+    tree, sysfs = IscsiTree(write_capture(tmp_path, "fc", "working")), tmp_path / "sys"
+    samples, missing = read_counters(sysfs, [])
+    assert (len(samples), set(samples.values()), missing) == (3 * 6, {Sample(0)}, set())
+    [host, _], [port, *_] = sorted(sysfs.glob("class/fc_host/*")), sorted(sysfs.glob("class/fc_remote_ports/*"))
+    tree.write(f"{port}/statistics", fpin_li="0x10", fpin_cn="0x5", fpin_cn_clear="0x2")
+    tree.write("sys/class/fc_remote_ports/rport-9:0-0", roles="Directory Server")
+    (host / "statistics/fpin_dn").unlink()
+    samples, missing = read_counters(sysfs, [])
+    assert {counter.kind: sample.errors for counter, sample in samples.items() if sample.errors} == {"fpin-li": 16, "fpin-cn": 3}
+    assert missing == {f"the kernel lacks counters for host port {(host / 'port_name').read_text().strip()[2:]}"}

@@ -1,4 +1,7 @@
-"""How a disk is attached, and what each caller concludes from that. Identities and array ports are stored, so their spelling is fixed."""
+"""How a disk is attached, and what each caller concludes from that. Identities and array ports are stored, so their spelling is fixed.
+
+Plain Fibre Channel and software iSCSI are in `test_captured_trees.py`.
+"""
 
 from pathlib import Path
 from typing import NamedTuple
@@ -32,9 +35,7 @@ class Case(NamedTuple):
 
 
 SCSI_CASES = {
-    "fc": Case(f"{CARD}/host3/rport-3:0-1", Bus.FC, "rport-3:0-1", FC),
     "npiv": Case(f"{CARD}/host1/vport-1:0-0/host3/rport-3:0-1", Bus.FC, "rport-3:0-1", FC),
-    "iscsi": Case("platform/host3/session2", Bus.ISCSI, "session2", ISCSI),
     "iscsi-offload": Case(f"{CARD}/host3/session2", Bus.ISCSI, "session2", ISCSI),
     "sas": Case(f"{CARD}/host3/port-3:0/end_device-3:0", Bus.SAS, identity="sas:0000:3b:00.0>0x5001", internal=False),
     "sata": Case(f"{CARD}/ata1/host3", Bus.LOCAL, internal=True),
