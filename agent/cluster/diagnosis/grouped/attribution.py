@@ -14,8 +14,9 @@ a warning against a step is never a symptom. Equal problems of several LUNs or n
 
 import hashlib
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouping import group_findings
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
@@ -82,13 +83,32 @@ def on_nodes(item: Finding, nodes: Sequence[str]) -> Finding:
     return item if len(nodes) == len(item.nodes) else item._replace(nodes=tuple(nodes))
 
 
-@dataclass
+@dataclass(eq=False)
 class _Bundle:
     """A lead with its symptoms, before equal leads are merged."""
 
     lead: Finding
     symptoms: list[Finding] = field(default_factory=list)
     planned: bool = False
+
+
+_Owner = Group | _Bundle
+"""The problem that a symptom is added to: a cause, or another finding."""
+
+
+class _PlacedLun(NamedTuple):
+    """The worst finding about the paths of a LUN, and the problem in which rules 2 to 5 have placed it."""
+
+    worst: Finding
+    owner: _Owner
+
+
+class _AlikeNodes(NamedTuple):
+    """The nodes that have the same findings about the paths of a LUN, the worst first, and the same problems to add them to."""
+
+    findings: list[Finding]
+    owners: Sequence[_Owner]
+    nodes: list[str]
 
 
 class _Attribution:
@@ -99,13 +119,12 @@ class _Attribution:
         self._storages_on = storages_on
         self._of_cause = {outage.id: Group(outage=outage, planned=outage.planned) for outage in outages.all_causes}
         self._bundles: list[_Bundle] = []
-        self._owners: list[tuple[Finding, Group | _Bundle]] = []
-        """The worst finding of each LUN whose paths rules 2 to 5 have placed, with its problem."""
+        self._placed_luns: list[_PlacedLun] = []
 
     def groups(self, findings: Iterable[Finding]) -> list[Group]:
-        """Apply the rules."""
+        """Apply the rules. Hosts come before LUNs, and LUNs before storages, because each can explain the findings of the next."""
         of_hosts, by_resource, of_storages = [], defaultdict(list), []
-        for item in (rest for whole in findings for rest in self._without_explained(whole)):
+        for item in self._without_explained(findings):
             if not item.nodes:  # the other rules work node by node
                 self._bundles.append(_Bundle(item))
             elif not item.ids:
@@ -116,38 +135,49 @@ class _Attribution:
                 by_resource[item.ids].append(item)
         self._bundles += of_hosts
         for items in by_resource.values():
-            self._place_resource([rest for item in items for rest in _without_repeats(item, of_hosts)])
-        users = self._owners_by_storage() if of_storages else {}
-        for item in (rest for whole in of_storages for rest in _without_repeats(whole, of_hosts)):
-            self._place_storage(item, users)
+            self._place_resource(_without_repeats(items, of_hosts))
+        if of_storages:
+            luns = self._luns_by_storage()
+            for item in _without_repeats(of_storages, of_hosts):
+                self._place_storage(item, luns)
         troubled = {name for ids in by_resource for name in ids}
-        return [*(group for group in self._of_cause.values() if _is_listed(group, troubled)), *_merged(self._bundles)]
+        causes = [group for group in self._of_cause.values() if _is_listed(group, troubled)]
+        return [*causes, *_merged(self._bundles)]
 
-    def _without_explained(self, item: Finding) -> Iterator[Finding]:
-        """Apply rule 1, and yield the finding for the nodes on which it does not apply."""
+    # -- rule 1 -------------------------------------------------------------------------------------------------------
+
+    def _without_explained(self, findings: Iterable[Finding]) -> Iterator[Finding]:
+        """Apply rule 1, and yield each finding for the nodes on which it does not apply."""
         outages = self._outages
-        if item.cause and len(outages.causes) == 1 and not outages.maintenance:  # a large outage need not visit each LUN on each node
-            self._of_cause[item.cause].symptoms.append(item)
-            return
-        if not (item.ids and item.nodes and outages.explained):
-            yield item
-            return
-        by_cause, planned, others = defaultdict(list), [], []
+        has_only_one_explanation = len(outages.causes) == 1 and not outages.maintenance
+        for item in findings:
+            if item.cause and has_only_one_explanation:  # a large outage need not visit each LUN on each node
+                self._of_cause[item.cause].symptoms.append(item)
+            elif not (item.ids and item.nodes and outages.explained):
+                yield item
+            elif unexplained := self._explain_by_node(item):
+                yield on_nodes(item, unexplained)
+
+    def _explain_by_node(self, item: Finding) -> list[str]:
+        """Add a finding to the causes or the maintenance that explain it on each node. Return the other nodes."""
+        by_cause, in_maintenance, unexplained = defaultdict(list), [], []
         for node in item.nodes:
-            why = outages.explanation(item, node)
-            causes = set(why.causes.values()) if why else set()
+            why = self._outages.explanation(item, node)
             if why is None:
-                others.append(node)
-            elif not causes:
-                planned.append(node)
-            for cause in {cause for cause in causes if not self._of_cause[cause].planned} or causes:
+                unexplained.append(node)
+                continue
+            causes = set(why.causes.values())
+            if not causes:
+                in_maintenance.append(node)
+            # A planned cause needs no action, so it gets the finding only if no real failure shares the blame.
+            unplanned = {cause for cause in causes if not self._of_cause[cause].planned}
+            for cause in unplanned or causes:
                 by_cause[cause].append(node)
         for cause, nodes in by_cause.items():
             self._of_cause[cause].symptoms.append(on_nodes(item, nodes))
-        if planned:
-            self._add_planned(on_nodes(item, planned))
-        if others:
-            yield on_nodes(item, others)
+        if in_maintenance:
+            self._add_planned(on_nodes(item, in_maintenance))
+        return unexplained
 
     def _add_planned(self, item: Finding) -> None:
         last = self._bundles[-1] if self._bundles else None  # the findings of a row arrive together
@@ -156,77 +186,122 @@ class _Attribution:
         else:
             self._bundles.append(_Bundle(item, planned=True))
 
-    def _place_resource(self, items: Sequence[Finding]) -> None:
-        about_paths = sorted((item for item in items if item.code in _ABOUT_PATHS and item.code not in OVERRULES_PATHS), key=lead_order)
-        own = [_Bundle(item) for item in sorted(items, key=lead_order) if item not in about_paths]
-        self._bundles += own
-        overruling = [bundle for bundle in own if bundle.lead.code in OVERRULES_PATHS]
-        alike: dict[tuple[object, ...], tuple[list[Finding], list[Group | _Bundle], list[str]]] = {}
+    # -- rules 2 to 5 -------------------------------------------------------------------------------------------------
+
+    def _place_resource(self, items: Iterable[Finding]) -> None:
+        """Place the findings of one LUN or subsystem. Each one that is not about its paths is a problem of its own."""
+        about_paths, overruling = [], []
+        for item in sorted(items, key=lead_order):
+            if item.code in OVERRULES_PATHS:
+                overruling.append(_Bundle(item))
+                self._bundles.append(overruling[-1])
+            elif item.code in _ABOUT_PATHS:
+                about_paths.append(item)
+            else:
+                self._bundles.append(_Bundle(item))
+        for alike in self._alike_nodes(about_paths, overruling):
+            self._place_paths(alike)
+
+    def _alike_nodes(self, about_paths: Sequence[Finding], overruling: Sequence[_Bundle]) -> Iterable[_AlikeNodes]:
+        """Choose the owners on each node, and join the nodes that are alike, so that a finding is split no further than necessary."""
+        alike: dict[tuple[object, ...], _AlikeNodes] = {}
         for node in dict.fromkeys(node for item in about_paths for node in item.nodes):
             here = [item for item in about_paths if node in item.nodes]
-            owners: list[Group | _Bundle] = [*[bundle for bundle in overruling if node in bundle.lead.nodes][:1]]
-            owners = owners or [*self._causes_of(here, node)]
-            alike.setdefault((*map(id, here), *map(id, owners)), (here, owners, []))[2].append(node)
-        for here, owners, nodes in alike.values():
-            worst, *others = (on_nodes(item, nodes) for item in here)
-            for owner in owners:
-                owner.symptoms += [worst, *others]
-            if not owners:
-                owners = [bundle := _Bundle(worst, others)]
-                self._bundles.append(bundle)
-            self._owners += [(worst, owner) for owner in owners]
+            owners = self._owners_of_paths(here, node, overruling)
+            key = (*map(id, here), *owners)
+            if key not in alike:
+                alike[key] = _AlikeNodes(here, owners, [])
+            alike[key].nodes.append(node)
+        return alike.values()
 
-    def _causes_of(self, findings: Sequence[Finding], node: str) -> list[Group]:
-        """Apply rules 3 and 4 to the findings about the paths of a LUN, the worst first."""
-        worst = findings[0]
-        outages, ids = self._outages, set(worst.ids)
+    def _owners_of_paths(self, findings: Sequence[Finding], node: str, overruling: Sequence[_Bundle]) -> Sequence[_Owner]:
+        """Apply rules 2 to 4. Return no owner if none of them applies."""
+        for bundle in overruling:
+            if node in bundle.lead.nodes:
+                return [bundle]
+        return [self._of_cause[outage.id] for outage in _causes_of(findings, node, self._outages)]
 
-        def harming(candidates: Iterable[Outage]) -> list[Outage]:
-            return [outage for outage in candidates if not ids.isdisjoint(outage.harmed.get(node, ()))]
+    def _place_paths(self, alike: _AlikeNodes) -> None:
+        """Add the findings to their owners. Without an owner, apply rule 5."""
+        worst, *others = (on_nodes(item, alike.nodes) for item in alike.findings)
+        for owner in alike.owners:
+            owner.symptoms += [worst, *others]
+            self._placed_luns.append(_PlacedLun(worst, owner))
+        if not alike.owners:
+            bundle = _Bundle(worst, others)
+            self._bundles.append(bundle)
+            self._placed_luns.append(_PlacedLun(worst, bundle))
 
-        # The nodes notice a dead LUN one after the other, and a node with a failed port may be unable to tell.
-        dead_elsewhere = [outage for outage in outages.lun_causes if not all(map(ids.isdisjoint, outage.harmed.values()))]
-        if worst.code == DIRECT_PATH_DOWN:
-            found = [outage for outage in outages.causes if any((node, name) in outage.direct for name in ids)]
-        elif worst.code == FLAPPING or worst.code in FOLLOWS_SICK_PATH:  # rule 1 applies to these only if no other path is down
-            found = harming(outage for outage in outages.causes if outage.sick and outage.flapping == (worst.code == FLAPPING))
-        elif worst.code == NAMESPACE_LOST and all(item.code != CONTROLLER_LOST for item in findings):
-            found = harming(outages.lun_causes)  # the array has removed the namespaces, and every port works
-        elif worst.code in NO_ACCESS:
-            found = harming(outages.lun_causes) or harming(outage for outage in outages.causes if not outage.sick) or dead_elsewhere
-        else:
-            found = dead_elsewhere if _has_down_path(worst) else []
-        return [self._of_cause[outage.id] for outage in found]
+    # -- storages -----------------------------------------------------------------------------------------------------
 
-    def _owners_by_storage(self) -> dict[tuple[str, str], list[tuple[Finding, Group | _Bundle]]]:
-        users = defaultdict(list)
-        for item, owner in self._owners:
-            for node in item.nodes:
-                for storage in self._storages_on(item.ids[0], node):
-                    users[storage, node].append((item, owner))
-        return users
+    def _luns_by_storage(self) -> dict[tuple[str, str], list[_PlacedLun]]:
+        """Return the placed LUNs by the storage that uses them and the node."""
+        luns = defaultdict(list)
+        for lun in self._placed_luns:
+            for node in lun.worst.nodes:
+                for storage in self._storages_on(lun.worst.ids[0], node):
+                    luns[storage, node].append(lun)
+        return luns
 
-    def _place_storage(self, item: Finding, users: dict[tuple[str, str], list[tuple[Finding, Group | _Bundle]]]) -> None:
-        """Add a storage's finding to the problems of its LUNs. Only a LUN without access explains an error, and only a cause a login."""
-        alone: list[str] = []
-        joined: dict[int, tuple[Group | _Bundle, list[str]]] = {}
+    def _place_storage(self, item: Finding, luns: Mapping[tuple[str, str], Sequence[_PlacedLun]]) -> None:
+        """Add a storage's finding to the problems of its LUNs. On the nodes where they do not explain it, it is a problem of its own."""
+        unexplained: list[str] = []
+        nodes_by_owner: dict[_Owner, list[str]] = defaultdict(list)
         for node in item.nodes:
-            found = users.get((item.ids[0], node), [])
-            lost = [owner for lun, owner in found if lun.code in NO_ACCESS]
-            if item.code in FOLLOWS_LUN:
-                owners = lost or [owner for _, owner in found if item.severity is not Severity.ERROR]
-            elif item.code in FOLLOWS_PATH_LOSS:
-                owners = [owner for owner in lost if isinstance(owner, Group) and owner.outage and owner.outage.parts]
-            else:
-                owners = []
+            owners = _owners_of_storage(item, luns.get((item.ids[0], node), ()))
             if not owners:
-                alone.append(node)
-            for key, owner in {id(owner): owner for owner in owners}.items():
-                joined.setdefault(key, (owner, []))[1].append(node)
-        for owner, nodes in joined.values():
+                unexplained.append(node)
+            for owner in dict.fromkeys(owners):  # several LUNs can be in one problem
+                nodes_by_owner[owner].append(node)
+        for owner, nodes in nodes_by_owner.items():
             owner.symptoms.append(on_nodes(item, nodes))
-        if alone:
-            self._bundles.append(_Bundle(on_nodes(item, alone)))
+        if unexplained:
+            self._bundles.append(_Bundle(on_nodes(item, unexplained)))
+
+
+def _causes_of(findings: Sequence[Finding], node: str, outages: Outages) -> list[Outage]:
+    """Apply rules 3 and 4 to the findings about the paths of a LUN on one node, the worst first."""
+    worst = findings[0]
+    ids = set(worst.ids)
+
+    def harming(candidates: Iterable[Outage]) -> list[Outage]:
+        return [outage for outage in candidates if not ids.isdisjoint(outage.harmed.get(node, ()))]
+
+    def dead_on_any_node() -> list[Outage]:
+        # The nodes notice a dead LUN one after the other, and a node with a failed port may be unable to tell.
+        return [outage for outage in outages.lun_causes if not all(map(ids.isdisjoint, outage.harmed.values()))]
+
+    if worst.code == DIRECT_PATH_DOWN:
+        return [outage for outage in outages.causes if any((node, name) in outage.direct for name in ids)]
+    is_flapping = worst.code == FLAPPING
+    if is_flapping or worst.code in FOLLOWS_SICK_PATH:  # rule 1 applies to these only if no other path is down
+        return harming(outage for outage in outages.causes if outage.sick and outage.flapping == is_flapping)
+    if worst.code == NAMESPACE_LOST and all(item.code != CONTROLLER_LOST for item in findings):
+        return harming(outages.lun_causes)  # the array has removed the namespaces, and every port works
+    if worst.code in NO_ACCESS:
+        failed_parts = (outage for outage in outages.causes if not outage.sick)
+        return harming(outages.lun_causes) or harming(failed_parts) or dead_on_any_node()
+    if _has_down_path(worst):
+        return dead_on_any_node()
+    return []
+
+
+def _owners_of_storage(item: Finding, luns: Sequence[_PlacedLun]) -> list[_Owner]:
+    """Return the problems that explain a storage's finding, from those of the storage's LUNs on one node."""
+    without_access = [lun.owner for lun in luns if lun.worst.code in NO_ACCESS]
+    if item.code in FOLLOWS_LUN:
+        # A LUN that still works cannot explain an error.
+        if without_access or item.severity is Severity.ERROR:
+            return without_access
+        return [lun.owner for lun in luns]
+    if item.code in FOLLOWS_PATH_LOSS:
+        # A missing login is not caused by a LUN, but a failed part can cause both.
+        return [owner for owner in without_access if _is_failed_part(owner)]
+    return []
+
+
+def _is_failed_part(owner: _Owner) -> bool:
+    return isinstance(owner, Group) and owner.outage is not None and bool(owner.outage.parts)
 
 
 def _has_down_path(worst: Finding) -> bool:
@@ -237,25 +312,40 @@ def _has_down_path(worst: Finding) -> bool:
     return worst.code == IO_HANGS or (worst.code in NAMES_PATH_FAULT and worst.code not in (SUSPENDED, PATH_LEFT_OUT))
 
 
-def _without_repeats(item: Finding, of_hosts: Sequence[_Bundle]) -> Iterator[Finding]:
-    """Add a resource's finding to a host's problem that it repeats, such as a multipathd that is down. Yield it for the other nodes."""
-    nodes = list(item.nodes)
-    for host in of_hosts:
-        follows_unknown_map = host.lead.code in HIDES_STATE and item.code in FOLLOWS_LUN and item.severity is not Severity.ERROR
-        if (host.lead.code == item.code or follows_unknown_map) and (common := [node for node in nodes if node in host.lead.nodes]):
-            host.symptoms.append(on_nodes(item, common))
-            nodes = [node for node in nodes if node not in common]
-    if nodes:
-        yield on_nodes(item, nodes)
+def _without_repeats(findings: Iterable[Finding], of_hosts: Sequence[_Bundle]) -> Iterator[Finding]:
+    """Add each finding to the hosts' problems that it repeats, such as a multipathd that is down. Yield it for the other nodes."""
+    for item in findings:
+        nodes = list(item.nodes)
+        for host in of_hosts:
+            if not _repeats(item, host.lead):
+                continue
+            if common := [node for node in nodes if node in host.lead.nodes]:
+                host.symptoms.append(on_nodes(item, common))
+                nodes = [node for node in nodes if node not in common]
+        if nodes:
+            yield on_nodes(item, nodes)
+
+
+def _repeats(item: Finding, of_host: Finding) -> bool:
+    """Return whether a resource's finding adds nothing to a finding about its host."""
+    if item.code == of_host.code:
+        return True
+    # A host that cannot query multipathd explains a storage's warning. An error must stay visible as a problem of its own.
+    return of_host.code in HIDES_STATE and item.code in FOLLOWS_LUN and item.severity is not Severity.ERROR
 
 
 def _is_listed(group: Group, troubled: set[str]) -> bool:
     """Return whether a cause is a problem. One that names LUNs is not, if another problem has taken their findings."""
     outage = group.outage
-    return outage is not None and bool(outage.parts or group.symptoms or troubled.isdisjoint((*outage.luns, *outage.subsystems)))
+    if outage is None:
+        return False
+    if outage.parts or group.symptoms:
+        return True
+    return troubled.isdisjoint((*outage.luns, *outage.subsystems))
 
 
 def _merged(bundles: Iterable[_Bundle]) -> Iterator[Group]:
+    """Yield one group for the bundles with equal leads, or several if `group_findings` keeps their LUNs and nodes apart."""
     alike: dict[tuple[object, ...], list[_Bundle]] = defaultdict(list)
     for bundle in bundles:
         lead = bundle.lead
@@ -274,12 +364,19 @@ def _part_of(bundles: Sequence[_Bundle], extent: Finding) -> Group:
     group, ids, nodes = Group(planned=bundles[0].planned), set(extent.ids), set(extent.nodes)
     for bundle in bundles:
         lead = bundle.lead
-        if (lead.ids and ids.isdisjoint(lead.ids)) or nodes.isdisjoint(lead.nodes):
+        is_about_other_luns = bool(lead.ids) and ids.isdisjoint(lead.ids)
+        if is_about_other_luns or nodes.isdisjoint(lead.nodes):
             continue
         lead = lead._replace(ids=tuple(name for name in lead.ids if name in ids))
-        for target, items in ((group.leads, [lead]), (group.symptoms, bundle.symptoms)):
-            target += [on_nodes(item, common) for item in items if (common := [node for node in item.nodes if node in nodes])]
+        group.leads += _restricted_to(nodes, [lead])
+        group.symptoms += _restricted_to(nodes, bundle.symptoms)
     return group
+
+
+def _restricted_to(nodes: set[str], findings: Iterable[Finding]) -> Iterator[Finding]:
+    for item in findings:
+        if common := [node for node in item.nodes if node in nodes]:
+            yield on_nodes(item, common)
 
 
 def _general_groups(findings: Iterable[Finding]) -> list[Group]:
@@ -287,7 +384,8 @@ def _general_groups(findings: Iterable[Finding]) -> list[Group]:
     groups: dict[object, Group] = {}
     for index, item in enumerate(findings):
         is_mergeable = bool(item.key) and item.severity is not Severity.ERROR
-        groups.setdefault((item.code, item.severity, item.option) if is_mergeable else index, Group(general=True)).leads.append(item)
+        key = (item.code, item.severity, item.option) if is_mergeable else index
+        groups.setdefault(key, Group(general=True)).leads.append(item)
     return list(groups.values())
 
 
@@ -296,7 +394,9 @@ def _set_ids(groups: Sequence[Group]) -> None:
     subjects = [_subject(group) for group in groups]
     counts = Counter(subjects)
     for group, subject in zip(groups, subjects, strict=True):
-        words = subject if counts[subject] == 1 else (*subject, group.leads[0].message, group.leads[0].hint)
+        words = subject
+        if counts[subject] > 1:  # only their texts tell these problems apart
+            words = (*subject, group.leads[0].message, group.leads[0].hint)
         group.id = hashlib.sha256("\n".join(("problem", *words)).encode(errors="replace")).hexdigest()[:ID_CHARS]
 
 
