@@ -8,6 +8,7 @@ LUNs share their diagnosis. A new rule that reads the inventory, counts nodes, o
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from operator import attrgetter
+from typing import NamedTuple
 
 from msgspec import UNSET
 
@@ -93,6 +94,15 @@ class _ReportedDisk(DiskDetail, frozen=True):
     last: _LastDisk | None = None
 
 
+class _SizeMismatch(NamedTuple):
+    """The nodes that see a smaller LUN than others."""
+
+    behind: Mapping[str, int]
+    """Their sizes in bytes."""
+    compared: Mapping[str, MapDetail]
+    may_be_different_disks: bool = False
+
+
 def has_data_risk(situation: Situation) -> bool:
     """Return whether the node has found a risk to the LUN's data, now or when it last saw the map."""
     last = situation.detail.last or LastMap()
@@ -106,57 +116,116 @@ def names_paths(situation: Situation) -> bool:
 
 def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
     """Diagnose one LUN. Return its effective cells, its findings, and a lower bound for the severity of the row's state."""
-    details = {
-        node: cell.cell.read(MapDetail) for node, cell in reported.items() if cell.cell is not None and cell.state in _VISIBLE_STATES
-    }
-    min_state = RollUp.HEALTHY if any(map(_is_used, details.values())) else _state_if_use_unknown(reported, excluded)
-    fewer = fewer_paths_than_peers(reported, expectation, excluded)
-    cells = {node: _adjust_for_use(cell, details[node]) if node in details else cell for node, cell in reported.items()}
+    # Compare the nodes. An excluded node has a cell, but it is no reference for the others.
+    details = _visible_details(reported)
     counted = {node: detail for node, detail in details.items() if node not in excluded}
     reports = disk_reports(reported)
     disks = compare_reports(reports, excluded)
     at_risk = {MERGED_LUNS: disks.merging | disks.apart, LUN_SHRUNK: disks.shrunk, WRONG_DISK: disks.wrong}
     unsafe = any(node not in excluded for nodes in at_risk.values() for node in nodes)
-    behind = {} if unsafe else _undersized_nodes(counted, reported)
-    sized = _nodes_of_grown_disk(counted, reported) if behind and is_generic_wwid(wwid) else counted
-    if behind and (sized or not expectation.nodes):  # different disks are a problem only if the nodes are meant to share the LUN
-        behind = _undersized_nodes(sized, reported)
+    # The hint for different sizes is to resize the map, which must not be done while the data is at risk.
+    sizes = None if unsafe else _size_mismatch(wwid, counted, reported, expectation)
+
+    # Put the results into the cells. Each step puts its reason before those of the earlier steps.
+    cells = dict(reported)
+    for node, detail in details.items():
+        cells[node] = _adjust_for_use(cells[node], detail)
+    flags = _add_risks(cells, details, at_risk)
+    _degrade(cells, disks.renamed, PRODUCT_DIFFERS)
+    if sizes is not None:
+        _degrade(cells, sizes.behind, SIZES_DIFFER)
+    _degrade(cells, fewer_paths_than_peers(reported, expectation, excluded), FEWER_THAN_PEERS)
+    _degrade(cells, _read_only_nodes(counted, cells), MAP_READ_ONLY)
+    # Older versions report a flapping map as healthy while its paths are up.
+    _degrade(cells, [node for node, cell in cells.items() if _is_up_but_flapping(cell)], FLAPPING)
+
+    # Derive the findings from the cells, and fit their texts to this LUN.
+    findings = cell_findings(Subject.LUN, wwid, cells, expectation, excluded, flags)
+    _name_different_disks(findings, reports, disks.apart, disks.renamed)
+    if LUN_SHRUNK in findings:
+        can_accept_size = not expectation.stray and not _is_disabled([reported[node] for node in details])
+        findings[LUN_SHRUNK] = _with_shrink_advice(findings[LUN_SHRUNK], reports, can_accept_size=can_accept_size)
+    if sizes is not None:
+        findings[SIZES_DIFFER] = _with_sizes(findings[SIZES_DIFFER], sizes)
+    _advise_on_unwanted_lun(findings, expectation)
+    _drop_implied_path_failure(findings)
+    problems = _with_advice_by_node(findings.values(), cells, details, reports)
+    return RowDiagnosis(cells, problems, RollUp.FAILED if unsafe else _min_state(details, reported, excluded))
+
+
+def _visible_details(reported: Mapping[str, EffectiveCell]) -> dict[str, MapDetail]:
+    """Return the details of the nodes that see the map now."""
+    details = {}
+    for node, effective in reported.items():
+        if effective.cell is not None and effective.state in _VISIBLE_STATES:
+            details[node] = effective.cell.read(MapDetail)
+    return details
+
+
+def _add_risks(
+    cells: dict[str, EffectiveCell], details: Mapping[str, MapDetail], at_risk: Mapping[Code, Iterable[str]]
+) -> dict[str, list[Code]]:
+    """Add the risks to the cells of their nodes. Return each node's flags, with these risks."""
     flags = {node: list(detail.flags) for node, detail in details.items()}
     for code, nodes in at_risk.items():
         for node in nodes:
             flags.setdefault(node, []).append(code)
             cells[node] = _with_risk(cells[node], code, current=node in details)
-    cells.update({node: _escalate(cells[node], CellState.DEGRADED, PRODUCT_DIFFERS) for node in disks.renamed})
-    cells.update({node: _escalate(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in behind})
-    cells.update({node: _escalate(cells[node], CellState.DEGRADED, FEWER_THAN_PEERS) for node in fewer})
-    cells.update({node: _escalate(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in _read_only_nodes(counted, cells)})
-    # Older versions report a flapping map as healthy while its paths are up.
-    cells.update({node: _escalate(cell, CellState.DEGRADED, FLAPPING) for node, cell in cells.items() if _is_up_but_flapping(cell)})
-    findings = cell_findings(Subject.LUN, wwid, cells, expectation, excluded, flags)
-    if disks.apart:
-        message = f"data at risk: nodes see different disks with the same WWID: {describe_disks(reports, disks.apart)}"
+    return flags
+
+
+def _degrade(cells: dict[str, EffectiveCell], nodes: Iterable[str], reason: Code) -> None:
+    for node in nodes:
+        cells[node] = _escalate(cells[node], CellState.DEGRADED, reason)
+
+
+def _name_different_disks(
+    findings: dict[Code, Finding], reports: Mapping[str, DiskReport], apart: Collection[str], renamed: Collection[str]
+) -> None:
+    """Put the disks that the nodes see into the findings that compare them."""
+    if apart:
+        message = f"data at risk: nodes see different disks with the same WWID: {describe_disks(reports, apart)}"
         findings[MERGED_LUNS] = findings[MERGED_LUNS]._replace(message=message)
-    if disks.renamed:
-        message = f"nodes see different product names: {describe_disks(reports, disks.renamed)}"
+    if renamed:
+        message = f"nodes see different product names: {describe_disks(reports, renamed)}"
         findings[PRODUCT_DIFFERS] = findings[PRODUCT_DIFFERS]._replace(message=message)
-    if LUN_SHRUNK in findings and all(reports[node].disk.accepted_size for node in findings[LUN_SHRUNK].nodes):
-        findings[LUN_SHRUNK] = _not_resized(findings[LUN_SHRUNK], reports)
-    elif LUN_SHRUNK in findings and (expectation.stray or _is_disabled([reported[node] for node in details])):
-        findings[LUN_SHRUNK] = findings[LUN_SHRUNK]._replace(hint=_SHRUNK_AND_NOT_ENABLED)
-    for code in findings.keys() & {SINGLE_PATH, BELOW_MIN_PATHS} if expectation.stray else ():
-        findings[code] = findings[code]._replace(hint=_FEW_PATHS_AND_NOT_CONFIGURED)
-    if behind:
-        findings[SIZES_DIFFER] = _with_sizes(findings[SIZES_DIFFER], sized or counted, behind)
-    if behind and not sized:
-        findings[SIZES_DIFFER] = findings[SIZES_DIFFER]._replace(hint=_MAY_BE_DIFFERENT_DISKS)
+
+
+def _with_shrink_advice(finding: Finding, reports: Mapping[str, DiskReport], *, can_accept_size: bool) -> Finding:
+    """Return the finding of a shrunk LUN. Its usual hint offers to accept the new size, which may be done already or impossible."""
+    if all(reports[node].disk.accepted_size for node in finding.nodes):
+        return _not_resized(finding, reports)
+    return finding if can_accept_size else finding._replace(hint=_SHRUNK_AND_NOT_ENABLED)
+
+
+def _advise_on_unwanted_lun(findings: dict[Code, Finding], expectation: Expectation) -> None:
+    """Replace the hints that assume that the LUN is configured, or that some node needs it."""
+    if expectation.stray:
+        for code in findings.keys() & {SINGLE_PATH, BELOW_MIN_PATHS}:
+            findings[code] = findings[code]._replace(hint=_FEW_PATHS_AND_NOT_CONFIGURED)
     if IO_HANGS in findings and not expectation.nodes:
         findings[IO_HANGS] = findings[IO_HANGS]._replace(hint=_HANGS_AND_NOT_WANTED)
+
+
+def _drop_implied_path_failure(findings: dict[Code, Finding]) -> None:
+    """Remove the finding that a path has failed, if all paths have failed on each of its nodes."""
+    if PATH_FAILED not in findings:
+        return
     without_paths = findings[ALL_PATHS_FAILED].nodes if ALL_PATHS_FAILED in findings else ()
-    if PATH_FAILED in findings and set(findings[PATH_FAILED].nodes) <= set(without_paths):
-        del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
-    problems = list(_with_path_names(with_monitor_hints(_without_futile_acceptance(findings.values(), cells), cells), details))
-    problems = list(with_left_out_steps(list(_without_giving_up(problems, details)), details))
-    return RowDiagnosis(cells, tuple(with_wrong_disk_advice(problems, reports)), RollUp.FAILED if unsafe else min_state)
+    if set(findings[PATH_FAILED].nodes) <= set(without_paths):
+        del findings[PATH_FAILED]
+
+
+def _with_advice_by_node(
+    findings: Iterable[Finding], cells: Mapping[str, EffectiveCell], details: Mapping[str, MapDetail], reports: Mapping[str, DiskReport]
+) -> tuple[Finding, ...]:
+    """Return the findings, split where their nodes need different texts. A later step can replace the hint of an earlier one."""
+    acceptable = _without_futile_acceptance(findings, cells)
+    for_mode = with_monitor_hints(acceptable, cells)
+    named = _with_path_names(for_mode, details)
+    cautious = list(_without_giving_up(named, details))
+    with_steps = list(with_left_out_steps(cautious, details))
+    return tuple(with_wrong_disk_advice(with_steps, reports))
 
 
 def disk_reports(cells: Mapping[str, EffectiveCell]) -> dict[str, DiskReport]:
@@ -255,10 +324,17 @@ def _is_used(detail: MapDetail) -> bool:
     return detail.used_by is not UNSET and bool(detail.used_by)
 
 
-def _state_if_use_unknown(cells: Mapping[str, EffectiveCell], excluded: Collection[str]) -> RollUp:
-    """Return the minimum state of a LUN with no known user: unknown if it was last in use on a node that cannot be checked now."""
-    last_cells = (cell.cell for node, cell in cells.items() if cell.state is CellState.UNKNOWN and node not in excluded)
-    return RollUp.UNKNOWN if any(cell is not None and _is_used(cell.read(MapDetail)) for cell in last_cells) else RollUp.UNUSED
+def _min_state(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell], excluded: Collection[str]) -> RollUp:
+    """Return the best state that the row can have, which depends on whether the LUN is in use."""
+    if any(map(_is_used, details.values())):
+        return RollUp.HEALTHY
+    for node, effective in cells.items():
+        if effective.state is not CellState.UNKNOWN or node in excluded:
+            continue
+        # The node cannot be checked now, so its last user may still be there.
+        if effective.cell is not None and _is_used(effective.cell.read(MapDetail)):
+            return RollUp.UNKNOWN
+    return RollUp.UNUSED
 
 
 def _adjust_for_use(cell: EffectiveCell, detail: MapDetail) -> EffectiveCell:
@@ -289,6 +365,23 @@ def _read_only_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, Effec
     return [node for node in read_only if cells[node].state is not CellState.UNEXPECTED or _is_used(details[node])]
 
 
+def _size_mismatch(
+    wwid: str, details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell], expectation: Expectation
+) -> _SizeMismatch | None:
+    """Return the nodes that have not adopted the LUN's size, or None if there are none."""
+    behind = _undersized_nodes(details, cells)
+    if not behind:
+        return None
+    if not is_generic_wwid(wwid):
+        return _SizeMismatch(behind, details)
+    # Unrelated disks can have this WWID, so only the nodes that use one target are known to see the same disk.
+    if same_disk := _nodes_of_grown_disk(details, cells):
+        return _SizeMismatch(_undersized_nodes(same_disk, cells), same_disk)
+    if not expectation.nodes:
+        return None  # different disks are a problem only if the nodes are meant to share the LUN
+    return _SizeMismatch(behind, details, may_be_different_disks=True)
+
+
 def _undersized_nodes(details: Mapping[str, MapDetail], cells: Mapping[str, EffectiveCell]) -> dict[str, int]:
     """Return the nodes that see a smaller size than other nodes, with that size. Nodes that report a size problem themselves are
     omitted. A size that the other nodes are just adopting in a task is not compared.
@@ -308,10 +401,9 @@ def _nodes_of_grown_disk(details: Mapping[str, MapDetail], cells: Mapping[str, E
     return {}
 
 
-def _with_sizes(finding: Finding, details: Mapping[str, MapDetail], behind: Mapping[str, int]) -> Finding:
-    largest = max(detail.size_bytes or 0 for detail in details.values())
-    ahead = sorted(node for node, detail in details.items() if detail.size_bytes == largest)
-    smaller = [f"{format_precise_size(size)} on {node}" for node, size in sorted(behind.items())][:4]
-    return finding._replace(
-        message=f"nodes see different sizes: {', '.join(smaller)}; {format_precise_size(largest)} on {', '.join(ahead[:4])}"
-    )
+def _with_sizes(finding: Finding, sizes: _SizeMismatch) -> Finding:
+    largest = max(detail.size_bytes or 0 for detail in sizes.compared.values())
+    ahead = sorted(node for node, detail in sizes.compared.items() if detail.size_bytes == largest)
+    smaller = [f"{format_precise_size(size)} on {node}" for node, size in sorted(sizes.behind.items())][:4]
+    message = f"nodes see different sizes: {', '.join(smaller)}; {format_precise_size(largest)} on {', '.join(ahead[:4])}"
+    return finding._replace(message=message, hint=_MAY_BE_DIFFERENT_DISKS if sizes.may_be_different_disks else finding.hint)
