@@ -4,7 +4,7 @@ A map is `unknown` if the daemon was unreachable or the map was lost from a dama
 under `last`. An expected map that is absent from a complete reply is `missing`.
 
 An existing map keeps its cell until its `MapInputs` or its remembered state change, or one of its timers is due. The paths of the other
-maps are derived per group (`apply.health.maps.groups`). This module reads no clock, and all state is passed in and returned.
+maps share their results (`apply.health.maps.path_health`). This module reads no clock, and all state is passed in and returned.
 """
 
 from collections.abc import Mapping
@@ -23,10 +23,10 @@ from apply.health.classify import PathMemory, is_daemon_idle
 from apply.health.holddown import HoldDownState, next_holddown, with_holddown
 from apply.health.maps.attachments import Watch, track_attachments
 from apply.health.maps.expectation import path_expectation
-from apply.health.maps.groups import PathGroups, advance_holddown
 from apply.health.maps.inputs import HostRules, MapInputs, PollInputs, may_carry
 from apply.health.maps.lun_fields import DerivedDisk, derive_disk, lun_cell
 from apply.health.maps.missing_map import MAP_PENDING_SECONDS, missing_map_cell, unknown_map_cell, vanished_map_cell
+from apply.health.maps.path_health import PathHealthCache, advance_holddown
 from apply.health.maps.path_inputs import PathInputsBuilder
 from apply.health.maps.same_disk import DiskFaults, ObservedDisk
 from apply.health.observation import NOT_OBSERVED, MapObservations, PathKey, observe_maps
@@ -125,7 +125,7 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
     reported = observed.maps if len(observed.maps) <= MAX_MAPS else dict(sorted(observed.maps.items())[:MAX_MAPS])
     busy = busy_since is not None and view.now - busy_since < MAP_PENDING_SECONDS
     tracked = track_attachments(view, reported, learned, memory.watches, daemon_busy=busy)
-    cache, builder, groups = {}, PathInputsBuilder(rules), PathGroups(view.now, view.wall)
+    cache, builder, path_health = {}, PathInputsBuilder(rules), PathHealthCache(view.now, view.wall)
     for wwid in sorted(reported):
         inputs = view.map_inputs(wwid, rules, reported[wwid], detaching=wwid in tracked.detaching)
         before = MapMemory(learned.get(wwid), memory.disks.get(wwid), memory.holds.get(wwid))
@@ -133,7 +133,7 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
         if cached is not None and inputs == cached.inputs and before == cached.memory and not cached.is_due(view.now, view.wall):
             cache[wwid] = replace(cached, inputs=inputs)  # the newest objects compare fastest in the next poll
             continue
-        cache[wwid] = _derive_map(inputs, before, cached, builder, groups)
+        cache[wwid] = _derive_map(inputs, before, cached, builder, path_health)
         if wwid in view.rescanning and cached is not None and _is_between_sizes(cached, cache[wwid]):
             cache[wwid] = cached
         if baseline := cache[wwid].memory.baseline:
@@ -164,12 +164,12 @@ def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str
 
 
 def _derive_map(
-    inputs: MapInputs, before: MapMemory, cached: CachedCell | None, builder: PathInputsBuilder, groups: PathGroups
+    inputs: MapInputs, before: MapMemory, cached: CachedCell | None, builder: PathInputsBuilder, path_health: PathHealthCache
 ) -> CachedCell:
     """Derive the cell and the new state of one existing map. `cached` is the previous result, which only saves work."""
     known = before.baseline or _NOTHING_LEARNED
     disk = derive_disk(inputs, inputs.disk_record(known), before.disk, cached.disk if cached else None)
-    paths = groups.derive(builder.build(inputs, disk.faults, known, before.holddown), known, before.holddown)
+    paths = path_health.derive(builder.build(inputs, disk.faults, known, before.holddown), known, before.holddown)
     baseline, record = known, disk.record if inputs.enabled_lun else known.disk
     if paths.baseline is not None or record != known.disk:
         baseline = replace(paths.baseline or known, disk=record, attachment=known.attachment)

@@ -9,8 +9,8 @@ from apply.cells.multipath_map import LeftOutObstacle, MapMeasures, listed_paths
 from apply.health.baseline import DiskRecord
 from apply.health.maps.disk_risks import DiskAcceptance, disk_faults, pending_size, update_record
 from apply.health.maps.existing_map import MAX_PATHS_LISTED
-from apply.health.maps.groups import PathHealth
 from apply.health.maps.inputs import MapInputs
+from apply.health.maps.path_health import PathHealth
 from apply.health.maps.path_inputs import left_out_devices
 from apply.health.maps.same_disk import DiskFaults, ObservedDisk, array_name, observe_disk, with_disk
 from apply.health.observation import MapView
@@ -63,7 +63,7 @@ def derive_disk(inputs: MapInputs, record: DiskRecord, before: ObservedDisk | No
 
 
 def lun_cell(inputs: MapInputs, paths: PathHealth, disk: DerivedDisk) -> Cell:
-    """Return the cell of a map: that of its group, with the fields of the LUN. Nested values remain shared with the group."""
+    """Return the cell of a map: that of its paths, with the fields of the LUN. Nested values remain shared with other maps."""
     shared = paths.cell
     detail = {**shared.detail, **disk.fields}
     if inputs.resizing:

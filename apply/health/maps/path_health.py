@@ -1,14 +1,15 @@
-"""The derivation of the health of paths, once for each group of maps with equal `PathInputs` and equal history.
+"""The health of a map's paths, which is derived only once for all maps with equal `PathInputs` and equal history.
 
-A failed port changes most maps of a host in the same way. The key of a group is the JSON encoding of all arguments of `derive_paths`,
+A failed port changes most maps of a host in the same way. The key of the cache is the JSON encoding of all arguments of `derive_paths`,
 so the derivation cannot read a fact that is not compared.
 
 Some arrays have one iSCSI target for each LUN, and the target's name is part of every path identity. If the arguments contain only one
-such name, the key omits it, and each member of the group receives the result with its own name substituted.
+such name, the key omits it, and each map receives the result with its own name substituted.
 """
 
 import re
 from math import inf, isfinite
+from typing import NamedTuple
 
 import msgspec
 from msgspec import UNSET, Struct
@@ -31,7 +32,7 @@ _ANY_ATTACHMENT = Attachment()
 
 
 class PathHealth(Struct, frozen=True, gc=False):
-    """The result for a group of maps.
+    """The result for all maps with equal inputs.
 
     `cell` lacks the WWID and the fields of the LUN. `raw_reasons` are its reasons before hold-down. `baseline` is None if it has not
     changed. `settled` means that another poll with the same inputs changes nothing until a timer is due.
@@ -57,31 +58,44 @@ _key_encoder = msgspec.json.Encoder(order="deterministic")
 _decoder = msgspec.json.Decoder(PathHealth)
 
 
-class PathGroups:
-    """The groups of one poll. `now` is in monotonic seconds and `wall` in unix seconds."""
+class _Derived(NamedTuple):
+    """The result for the first map with some key, and the name of that map's only target, if the key omits it."""
+
+    health: PathHealth
+    target: bytes
+
+
+class PathHealthCache:
+    """The results of `derive_paths` during one poll. `now` is in monotonic seconds and `wall` in unix seconds."""
 
     def __init__(self, now: float, wall: float) -> None:
         self._now = now
         self._wall = wall
-        self._results: dict[bytes, tuple[bytes, PathHealth]] = {}
-        """The target and the result of each group's first member."""
-        self._encoded: dict[bytes, list[bytes]] = {}
+        self._results: dict[bytes, _Derived] = {}
+        self._templates: dict[bytes, list[bytes]] = {}
         """The JSON of a result, split at the name of the target."""
 
     def derive(self, inputs: PathInputs, baseline: Baseline, holddown: HoldDownState | None) -> PathHealth:
         """Return the health of a map's paths. The caller must restore the `disk` and the `attachment` of a changed baseline."""
+        # These two fields differ from LUN to LUN, so no two maps would have the same key.
         baseline = replace(baseline, disk=_ANY_DISK, attachment=_ANY_ATTACHMENT if baseline.attachment else UNSET)
         key, target = _key_encoder.encode((inputs, baseline, holddown)), b""
-        if baseline.accepted is None or isfinite(baseline.accepted.expires):  # otherwise the result cannot be decoded
+        # Another target is substituted in the result's JSON, which cannot represent an infinite expiry.
+        survives_json = baseline.accepted is None or isfinite(baseline.accepted.expires)
+        if survives_json:
             key, target = _without_target(key)
-        if key not in self._results:
-            self._results[key] = (target, derive_paths(inputs, baseline, holddown, self._now, self._wall))
-        first_target, first = self._results[key]
-        if target == first_target:
-            return first
-        if key not in self._encoded:
-            self._encoded[key] = msgspec.json.encode(first).split(first_target)
-        return _decoder.decode(target.join(self._encoded[key]))
+        first = self._results.get(key)
+        if first is None:
+            first = self._results[key] = _Derived(derive_paths(inputs, baseline, holddown, self._now, self._wall), target)
+        if target == first.target:
+            return first.health
+        return self._with_target(key, first, target)
+
+    def _with_target(self, key: bytes, first: _Derived, target: bytes) -> PathHealth:
+        """Return the first map's result with another target's name in all of its path identities."""
+        if key not in self._templates:
+            self._templates[key] = msgspec.json.encode(first.health).split(first.target)
+        return _decoder.decode(target.join(self._templates[key]))
 
 
 def derive_paths(inputs: PathInputs, known: Baseline, before: HoldDownState | None, now: float, wall: float) -> PathHealth:
@@ -90,7 +104,8 @@ def derive_paths(inputs: PathInputs, known: Baseline, before: HoldDownState | No
     raw = paths_cell(inputs, baseline, wall)
     holddown = advance_holddown(inputs, before, raw, now)
     # The hours of absent paths must still be counted, and a new baseline can change the inputs.
-    settled = baseline == known and not baseline.absent and advance_holddown(inputs, holddown, raw, now) == holddown
+    baseline_is_settled = baseline == known and not baseline.absent
+    settled = baseline_is_settled and advance_holddown(inputs, holddown, raw, now) == holddown
     expiry = holddown.history.next_expiry
     return PathHealth(
         cell=with_holddown(raw, holddown, wall),

@@ -1,4 +1,4 @@
-"""The derivation per group, which must give each map the result that it would have as the only map of its host."""
+"""The shared derivation, which must give each map the result that it would have as the only map of its host."""
 
 import dataclasses
 import math
@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Storage
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance
-from apply.health.maps import groups
+from apply.health.maps import path_health
 from apply.health.maps.derive import PollState, derive_map_cells
 from apply.health.maps.inputs import PollInputs, SickPaths
 from apply.host.path_facts import IscsiPortal, NoFacts
@@ -151,7 +151,7 @@ def step(first: str, *traits: str, unchanged: Sequence[int] = ()) -> Step:
 @example("a target per LUN", 0, [step("up", "accepted for ever")])
 @example("a target per LUN", 0, [step("failed", unchanged=[1]), step("up"), step("disconnected"), step("gone", "session", "storage")])
 @example("fc", 0, [step("gone", trait, unchanged=[0]) for trait in TRAITS])
-def test_grouped_and_separate_derivation_agree(targets: str, window: int, steps: list[Step]) -> None:
+def test_shared_and_separate_derivation_agree(targets: str, window: int, steps: list[Step]) -> None:
     volumes, now = [Volume(*entry) for entry in enumerate(TARGETS[targets])], 0.0
     together, apart = Host(window), [Host(window) for _ in volumes]
     for unchanged, states, traits, seconds in [step("up"), *steps]:
@@ -166,13 +166,13 @@ def test_grouped_and_separate_derivation_agree(targets: str, window: int, steps:
 @pytest.mark.parametrize("targets", ["fc", "one target", "a target per LUN"])
 @pytest.mark.parametrize("traits", [(), ("unconfigured",), ("storage", "session", "planned")])
 def test_a_failure_of_all_luns_is_derived_once(targets: str, traits: tuple[str, ...], monkeypatch: pytest.MonkeyPatch) -> None:
-    host, calls, derive_paths = Host(), [], groups.derive_paths
+    host, calls, derive_paths = Host(), [], path_health.derive_paths
 
-    def counting(*arguments: Any) -> groups.PathHealth:
+    def counting(*arguments: Any) -> path_health.PathHealth:
         calls.append(arguments)
         return derive_paths(*arguments)
 
-    monkeypatch.setattr(groups, "derive_paths", counting)
+    monkeypatch.setattr(path_health, "derive_paths", counting)
     for polls, state in enumerate(("up", "failed", "up", "disconnected", "gone"), 1):
         volumes = [Volume(*entry, (state, "up"), frozenset(traits)) for entry in enumerate(TARGETS[targets])]
         host.poll(volumes, volumes, float(polls))
