@@ -4,47 +4,37 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Callable, Mapping, Sequence
-from functools import cache
-from typing import Any, Protocol
 
 import msgspec
 import structlog
-from msgspec import UNSET
 
-from agent import __version__
 from agent.base.clock_corrections import ClockCorrections
 from agent.base.debounce import wait_for_event
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.connectivity import Connectivity, ConnectivityFilter, connectivity_cell, observe_connectivity
-from agent.cluster.view.expiry.timers import boot_id
+from agent.host.health.agent_facts import AgentFacts, FactsCellCache
 from agent.host.health.arrival_grace import ArrivalGrace
 from agent.host.health.baseline_recovery import BaselineRecovery, BaselineResponder, offered_baselines
 from agent.host.health.boot_grace import BootGrace
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from agent.host.health.link_ages import LinkAgeTracker
 from agent.host.health.map_format import MapFormat
-from agent.host.health.needed_luns import needed_luns
 from agent.host.health.path_questions import PathQuestions
-from agent.host.health.peer_path_counts import PeerPathCounts
+from agent.host.health.poll_context import PollContextBuilder, UsageSource
 from agent.host.health.uevents import UeventWatcher
 from agent.host.shared_state import HostState
 from agent.host.storage.proxmox_luns import Monitored
 from apply.cells.apply_outcome import ApplyState, apply_cell
 from apply.cells.multipath_map import MapDetail, no_paths
-from apply.cells.node_facts import NodeFacts
 from apply.cells.path_reasons import PATH_REASONS_CELL
-from apply.config.model import Model
-from apply.health.baseline import Acceptance
 from apply.health.classify import PathClass
-from apply.health.collect import HealthCollector, parse_acceptance
+from apply.health.collect import HealthCollector
 from apply.health.holddown import GOOD_POLLS
-from apply.health.maps.disk_risks import read_disk_acceptances
-from apply.health.maps.inputs import MapUsage, PollContext, same_for_health
+from apply.health.maps.inputs import PollContext, same_for_health
 from apply.health.ports import PortCollector
 from apply.health.wrong_disks import WrongDiskTracker
 from apply.host.cached_identity import CachedIdentities
-from apply.host.distribution import host_distribution
 from apply.host.io_counters import IoCounters
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.scsi.devices import ScsiDevices
@@ -63,8 +53,6 @@ from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, Cell, changed_by_identity, mark_unknown
 from store.kv import Records
 from store.replica import feature_level
-from store.replica.audit_user import audit_user_of
-from store.replica.clocks import parse_dot
 
 BOOT_GRACE_SECONDS = 120.0
 """The grace period after boot, while paths come up one by one. No baseline is learned, and nothing that has yet to appear is missing.
@@ -81,22 +69,6 @@ FOLLOW_UP_POLL_SECONDS = 1.0
 """The pause between polls while multipathd checks a path for the first time. No kernel event announces that the check has succeeded."""
 
 log = structlog.get_logger("host")
-
-
-class UsageSource(Protocol):
-    """The source of the maps' users. `StorageLoop` implements it."""
-
-    @property
-    def uses(self) -> Mapping[str, tuple[str, ...]]: ...
-
-    @property
-    def map_usage(self) -> MapUsage: ...
-
-    def request_scan(self) -> None: ...
-
-    def on_device(self, kernel: str | None) -> None: ...
-
-    def on_listening(self, is_listening: bool) -> None: ...
 
 
 class PollLoop:
@@ -154,7 +126,7 @@ class PollLoop:
         view.device_names = self.collector.device_names
         self._state = state
         self._view = view
-        self._monitored = monitored or (lambda: Monitored(view.host_config.model, view.host_config.expected))
+        self._contexts = PollContextBuilder(state, view, runner.engine, usage, monitored)
         self._engine = runner.engine
         self._add_storage_cells = storages
         self._usage = usage
@@ -165,15 +137,11 @@ class PollLoop:
         """The configuration that the last poll used and the cells that it published. None during a poll."""
         self._connectivity_filter = ConnectivityFilter()
         self._cached_connectivity_cell = connectivity_cell(self._connectivity_filter.connectivity, time.time())
-        self._facts_cache: tuple[object, dict[str, Any]] = (None, {})
-        """The inputs and the resulting detail of the facts cell. Reusing the same object lets later steps skip it."""
+        self._facts_cache = FactsCellCache()
         self._clock_corrections = ClockCorrections()
-        self._peer_path_counts = PeerPathCounts()
         self._format = MapFormat(self._engine, view)
         self._responder = BaselineResponder()
         self._recovery = BaselineRecovery(records, self.collector.adopt, time.monotonic)
-        self._allowed_since: dict[str, float] = {}
-        self._allowed_model: Model | None = None
         self._uptime = uptime
         self._boot_grace = BootGrace()
         self._arrival_grace = ArrivalGrace()
@@ -308,30 +276,19 @@ class PollLoop:
         started, wall, config = time.perf_counter(), time.time(), self._view.host_config
         if not self._recovery.done:
             await self._recover_baselines()
-        requests, observed = self.link_ages.open_requests(self._state.name), False
+        requests = self.link_ages.open_requests(self._state.name)
         if requests != self._last_requests:  # a confirmed answer must not depend on an outdated route or WWID
             self._last_requests = requests
             self.collector.expire_port_facts()
             self._wrong_disks.expire()
         task_cells = self._state.tasks.cells
-        try:
-            self._cells = await self.collector.poll()
-            await self._probe_daemon(requests)
-            observed = self.collector.facts.state == "running" or self._needs_no_daemon()
-        except Exception as error:  # the loop must survive whatever the host's files and replies contain
-            log.error("failed to collect path health", why=str(error), exc_info=not isinstance(error, PathmeshError))
-            self._cells = [
-                mark_unknown(cell, NOT_COLLECTED) if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) else cell for cell in self._cells
-            ]
-        is_checking = observed and any(map(_awaits_first_check, self._cells))
-        self._follow_up_polls = GOOD_POLLS if is_checking else max(0, self._follow_up_polls - 1)
+        observed = await self._collect(requests)
+        self._plan_follow_up_polls(observed=observed)
         if self.collector.awaits_usage and self._usage is not None:
             self._usage.request_scan()
         if not self._cells:
             return  # no poll has succeeded yet, and a report without maps would mean that the host has none
-        cells = self._arrival_grace.mask(self._cells, self.collector.arriving)
-        cells = self._boot_grace.mask(self._add_storage_cells(cells), booting=self.is_booting(self._view.host_config))
-        self._arrival_grace.record(cells)
+        cells = self._cells_after_grace()
         report = [self._with_agent_facts(cell, wall, corrected_by) if cell.kind == NODE_FACTS else cell for cell in cells]
         now = boottime_ms() / 1000
         self.link_ages.record_poll(self._cells if observed else None, now)
@@ -340,6 +297,32 @@ class PollLoop:
         self._runner.observe(self._format.encode(self._stamp_changed(report, wall)))
         self._last_report = (config, report) if config is self._view.host_config else None
         self._last_duration = time.perf_counter() - started
+
+    async def _collect(self, requests: Mapping[str, int]) -> bool:
+        """Replace the cells with those of a new poll. Return whether the paths were observed."""
+        try:
+            self._cells = await self.collector.poll()
+            await self._probe_daemon(requests)
+            return self.collector.facts.state == "running" or self._needs_no_daemon()
+        except Exception as error:  # the loop must survive whatever the host's files and replies contain
+            log.error("failed to collect path health", why=str(error), exc_info=not isinstance(error, PathmeshError))
+            self._cells = [
+                mark_unknown(cell, NOT_COLLECTED) if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) else cell for cell in self._cells
+            ]
+            return False
+
+    def _plan_follow_up_polls(self, *, observed: bool) -> None:
+        if observed and any(map(_awaits_first_check, self._cells)):
+            self._follow_up_polls = GOOD_POLLS
+        elif self._follow_up_polls:
+            self._follow_up_polls -= 1
+
+    def _cells_after_grace(self) -> list[Cell]:
+        """Return the polled cells and those of the storages. Paths that are still arriving, or late after a boot, are not reported lost."""
+        cells = self._arrival_grace.mask(self._cells, self.collector.arriving)
+        cells = self._boot_grace.mask(self._add_storage_cells(cells), booting=self.is_booting(self._view.host_config))
+        self._arrival_grace.record(cells)
+        return cells
 
     def _needs_no_daemon(self) -> bool:
         """Return whether this host neither has nor needs multipathd. It may still have native NVMe paths."""
@@ -394,94 +377,26 @@ class PollLoop:
         return msgspec.structs.replace(self._cached_connectivity_cell, observed_at=time.time())
 
     def _context(self) -> PollContext:
-        config, tasks = self._view.host_config, self._state.tasks
-        model, expected = self._monitored()
-        self._track_allow_list(model)
-        direct = self._view.direct_disks(self._state.name).disks if self.collector.has_outside_paths else ()
-        return PollContext(
-            node=self._state.name,
-            model=model,
-            expected=expected,
-            outcome=self._state.outcome,
-            acceptances=self._acceptances(config) if config.acks else {},
-            allowed_since=self._allowed_since,
-            peer_sizes=self._peer_path_counts.update({name: self._view.maps(name) for name in self._peers()}, config.expected),
-            peer_priorities=self._peer_path_counts.priorities,
-            learning=self._may_learn(config),
-            flap_failures=self._state.settings.flap_failures,
-            disk_acceptances=read_disk_acceptances(config.acks),
-            monitor=self._state.settings.monitor_only,
-            usage=self._usage.map_usage if self._usage is not None else MapUsage(),
-            needed=needed_luns(self._state.name, config.model, self._view.proxmox.users, self._usage.uses if self._usage else {}),
-            boot=boot_id(),
-            planned_paths=self._view.san_outages.planned_paths(self._state.name, self._cells),
-            retiring=tasks.retiring,
-            retired=tasks.retired,
-            rescanning=tasks.rescanning,
-            resizing=tasks.resizing,
-            used_directly=frozenset(disk.dev for disk in direct),
-        )
+        learning = self._may_learn(self._view.host_config)
+        return self._contexts.build(self._cells, learning=learning, has_outside_paths=self.collector.has_outside_paths)
 
-    def _peers(self) -> frozenset[str]:
-        """Return the peers to compare path counts with: those that have fresh reports and are not in maintenance."""
-        return frozenset(self._view.fresh_nodes()).difference(self._view.maintenance(), [self._state.name])
+    def _notes(self) -> list[str]:
+        uevent_notes = [self._uevents.note] if self._uevents is not None and self._uevents.note else []
+        return [*self._check_notes(), *uevent_notes, *self._state.extra_notes]
 
     def _with_agent_facts(self, facts: Cell, wall: float, clock_corrected_by: int) -> Cell:
-        """Return the facts cell extended with the agent's own data: notes, feature level, version, initiators and baseline request."""
-        uevent_notes = [self._uevents.note] if self._uevents is not None and self._uevents.note else []
-        notes = [*self._check_notes(), *uevent_notes, *self._state.extra_notes]
-        initiators = self._initiators.names if self._initiators is not None else ()
-        backports = self.backports.keywords
-        inputs = (
-            facts.detail,
-            notes,
-            initiators,
-            backports,
-            self._check_interval.seconds,
-            self._recovery.asking,
-            self._state.keeps_find_multipaths,
-            feature_level.MAX_LEVEL,
-            clock_corrected_by,
+        agent = AgentFacts(
+            notes=self._notes(),
+            level=feature_level.MAX_LEVEL,
+            monitor_only=self._state.settings.monitor_only,
+            asks_for_paths=self._recovery.asking,
+            initiators=self._initiators.names if self._initiators is not None else (),
+            keeps_find_multipaths=self._state.keeps_find_multipaths,
+            backports=self.backports.keywords,
+            check_interval=self._check_interval.seconds,
+            clock_corrected_by=clock_corrected_by,
         )
-        if inputs != self._facts_cache[0]:
-            node_facts = facts.read(NodeFacts)
-            detail = msgspec.structs.replace(
-                node_facts,
-                notes=[*node_facts.notes, *notes],
-                level=feature_level.MAX_LEVEL,
-                version=__version__,
-                asks_for_paths=self._recovery.asking or UNSET,
-                initiators=initiators or UNSET,
-                keeps_find_multipaths=self._state.keeps_find_multipaths or UNSET,
-                mode="monitor" if self._state.settings.monitor_only else UNSET,
-                distribution=host_distribution().value,
-                backports=UNSET if backports is None else sorted(backports),
-                check_interval=self._check_interval.seconds or UNSET,
-                clock_corrected_by=clock_corrected_by or UNSET,
-            )
-            self._facts_cache = (inputs, detail.to_plain())
-        return msgspec.structs.replace(facts, detail=self._facts_cache[1], observed_at=wall)
-
-    def _track_allow_list(self, model: Model) -> None:
-        """Track when each LUN entered the allow-list. LUNs that were listed at startup count as listed long ago."""
-        if model is self._allowed_model:
-            return
-        allowed, self._allowed_model = model.enabled_wwids, model
-        if self._allowed_since.keys() != allowed:
-            now = time.time() if self._state.polled.is_set() else 0.0
-            self._allowed_since = {wwid: self._allowed_since.get(wwid, now) for wwid in allowed}
-
-    def _acceptances(self, config: ConfigView) -> dict[str, Acceptance]:
-        """Return this node's acceptances with local expiry times. One without `since` has no duration, and expires as written."""
-        prefix, acceptances = f"ack/{self._state.name}/", {}
-        person = cache(lambda dot: audit_user_of(self._engine.replica.signed(parse_dot(dot))))  # one edit may accept a thousand LUNs
-        for key, (dot, options) in config.acks.items():
-            if key.startswith(prefix):
-                acceptance = msgspec.structs.replace(parse_acceptance(options, dot), person=person(dot) or msgspec.UNSET)
-                if (period := self._view.expiry_timers.local_period(key, options)) is not None:
-                    acceptance = msgspec.structs.replace(acceptance, expires=period.expires)
-                acceptances[key.removeprefix(prefix)] = acceptance
-        return acceptances
+        return self._facts_cache.extend(facts, agent, wall)
 
 
 def _poll_delay(interval_ms: int, wall: float) -> float:

@@ -272,7 +272,7 @@ def test_the_peers_show_the_missing_lun_as_one_problem(monkeypatch):
     update = ProblemTracker.update
     monkeypatch.setattr(ProblemTracker, "update", lambda *args, **options: snapshots.append(update(*args, **options)) or snapshots[-1])
     monkeypatch.setattr(needed, "read_clocks", lambda: ClockReading(boot[0], uptime[0], 0.0))
-    monkeypatch.setattr("agent.host.health.poll.boot_id", lambda: boot[0])
+    monkeypatch.setattr("agent.host.health.poll_context.boot_id", lambda: boot[0])
     monkeypatch.setattr("agent.features.alerts.loop.configured_destinations", lambda *_: [])
     with virtual_nodes(len(NODES), {"alerts": {"program": "/bin/true"}}) as cluster:
         for name in NODES:
