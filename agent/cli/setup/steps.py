@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from agent.base.settings import file
@@ -47,14 +48,7 @@ def set_up_node(
         if needs_address:
             added = choose_address(settings.gossip, address, terminal)
         path = settings.source or file.DEFAULT_PATH
-        restore_settings, message = save_mode(path, choice.mode) if new_mode else None, ""
-        try:
-            with adding_settings(path, "gossip", added):
-                message = create(replace(settings, gossip=replace(settings.gossip, **added)))
-        except PathmeshError:
-            if restore_settings is not None and not message:
-                restore_settings()
-            raise
+        message = _create_with_settings(create, settings, path, added, new_mode=new_mode)
         console.info(message if start else f"{message}. Start the agent with `{service.ENABLE_COMMAND}`.")
         if not start and (hint := service.missing_unit_hint()):
             console.info(f"{hint}.")
@@ -72,3 +66,20 @@ def set_up_node(
     if start:
         service.start_unit()
         console.info("The agent is running and starts at boot. Run `pathmesh status` to check the cluster.")
+
+
+def _create_with_settings(
+    create: Callable[[Settings], str], settings: Settings, path: Path, gossip: dict[str, Any], *, new_mode: bool
+) -> str:
+    """Save the mode and the added `gossip` settings in `path`, and create the node. Return the message of `create`."""
+    restore_settings = save_mode(path, settings.multipath.mode) if new_mode else None
+    message = ""
+    try:
+        with adding_settings(path, "gossip", gossip):
+            message = create(replace(settings, gossip=replace(settings.gossip, **gossip)))
+    except PathmeshError:
+        # A node that has been created must keep its mode, even if the other settings could not be saved.
+        if restore_settings is not None and not message:
+            restore_settings()
+        raise
+    return message
