@@ -139,11 +139,7 @@ def _search_luns(
     if not query.word:
         return []
     aliases = {key.removeprefix(WWID_PREFIX): options.get("alias") for key, options in document.items() if key.startswith(WWID_PREFIX)}
-    wwids = {*aliases, *former}
-    for node in members:
-        wwids.update(
-            cells.cells_of(node, MULTIPATH_MAP), cells.cells_of(node, NVME_SUBSYSTEM), (lun.wwid for lun in cells.visible_luns(node))
-        )
+    wwids = {*aliases, *former, *_reported_luns(cells, members)}
     hits: dict[str, Hit] = {}
 
     def hit(wwid: str, by: MatchField, matched: str) -> Hit:
@@ -151,26 +147,49 @@ def _search_luns(
 
     names: list[tuple[str, MatchField, str]] = [(wwid, "name", alias) for wwid, alias in aliases.items() if alias]
     names += [(wwid, "former", name) for wwid, earlier in former.items() for name in sorted(earlier, key=len)]
-    for wwid, by, name in names:
-        if query.word in name.lower():
-            hit(wwid, by, name)
+    for wwid, by, name in _name_matches(query, names):
+        hit(wwid, by, name)
     is_name = bool(hits) and not query.devices
-    for wwid in wwids:
-        if wwid in query.wwids or query.matches(wwid):
-            hit(wwid, "wwid", wwid)
+    for wwid in _wwid_matches(query, wwids):
+        hit(wwid, "wwid", wwid)
     for node in () if is_name else nodes or members:
         for wwid, by, matched in _node_matches(query, cells, node):
-            if (result := hit(wwid, by, matched)).text == matched and result.by == by:
+            result = hit(wwid, by, matched)
+            if (result.by, result.text) == (by, matched):
                 result.nodes.append(node)
     for luns, by, matched in indirect:
         for wwid in wwids.intersection(luns):
             hit(wwid, by, matched)
     if not hits and not indirect:
         candidates = {wwid: wwid for wwid in wwids} | {name: wwid for wwid, _, name in reversed(names)}
-        misread = next((wwid for wwid in query.misread if wwid in wwids), None)
-        if near := misread or WwidDigits(wwids).contained_in(query.word) or closest_name(query.word, candidates):
+        if near := _nearest(query, wwids, candidates):
             hit(candidates[near], "near", near)
     return sorted(hits.values(), key=lambda item: (item.text.lower() != query.word, item.alias or item.text, item.wwid))
+
+
+def _reported_luns(cells: ReportedCells, nodes: Sequence[str]) -> set[str]:
+    """Return the LUNs and subsystems that any of these nodes sees, with or without a map."""
+    wwids: set[str] = set()
+    for node in nodes:
+        wwids.update(cells.cells_of(node, MULTIPATH_MAP), cells.cells_of(node, NVME_SUBSYSTEM))
+        wwids.update(lun.wwid for lun in cells.visible_luns(node))
+    return wwids
+
+
+def _name_matches(query: _Query, names: Sequence[tuple[str, MatchField, str]]) -> list[tuple[str, MatchField, str]]:
+    return [(wwid, by, name) for wwid, by, name in names if query.word in name.lower()]
+
+
+def _wwid_matches(query: _Query, wwids: Collection[str]) -> list[str]:
+    return [wwid for wwid in wwids if wwid in query.wwids or query.matches(wwid)]
+
+
+def _nearest(query: _Query, wwids: set[str], candidates: Mapping[str, str]) -> str | None:
+    """Return the WWID or the name that the user most likely meant, if any is close."""
+    for wwid in query.misread:
+        if wwid in wwids:
+            return wwid
+    return WwidDigits(wwids).contained_in(query.word) or closest_name(query.word, candidates)
 
 
 def _node_matches(query: _Query, cells: ReportedCells, node: str) -> Iterator[tuple[str, MatchField, str]]:
