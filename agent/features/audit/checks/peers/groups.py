@@ -1,7 +1,7 @@
 """The checks of path groups and priorities. They never compare which paths a node prefers, because that differs between sites."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import (
@@ -31,19 +31,8 @@ _CONSTANT = frozenset({1})
 def ignored_alua(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the maps with a constant priority, where another node, the hardware handler or the device shows that the array has ALUA."""
     yield from _unknown_priorities(evidence)
-    ignoring: dict[str, set[str]] = defaultdict(set)
     columns = values_by_node(evidence, _priorities)
-    for priorities, luns in shared_luns(columns):
-        if any(values & (OPTIMIZED | NON_OPTIMIZED) for values in priorities.values()):
-            for node, values in priorities.items():
-                if values == _CONSTANT:
-                    ignoring[node].update(luns)
-    for node, facts in evidence.facts(PeerFacts).items():
-        if not any(entry.ignores_alua for entry in facts.settings):
-            continue
-        for wwid, position in settings_positions(facts, evidence.cells.maps(node)).items():
-            if position is not None and facts.settings[position].ignores_alua and columns[node].get(wwid) == _CONSTANT:
-                ignoring[node].add(wwid)
+    ignoring = _constant_despite_alua(evidence, columns)
     for node, column in columns.items():
         constant = {wwid for wwid, values in column.items() if values == _CONSTANT}
         failover = evidence.reading(node, FailoverFacts)
@@ -58,6 +47,23 @@ def ignored_alua(evidence: AuditEvidence) -> Iterator[Result]:
             yield NotChecked(node, failover.error or "the node has not read yet whether the LUN reports ALUA", sorted(unknown))
         checked = {wwid for situation, luns in evidence.cells.maps(node).groups.items() if _has_priorities(situation) for wwid in luns}
         yield from count_examined(evidence, {node: checked.intersection(column) - unknown})
+
+
+def _constant_despite_alua(evidence: AuditEvidence, columns: Mapping[str, Mapping[str, frozenset[int]]]) -> dict[str, set[str]]:
+    """Return by node the LUNs with a constant priority, although another node or the hardware handler shows that they have ALUA."""
+    ignoring: dict[str, set[str]] = defaultdict(set)
+    for priorities, luns in shared_luns(columns):
+        if any(values & (OPTIMIZED | NON_OPTIMIZED) for values in priorities.values()):
+            for node, values in priorities.items():
+                if values == _CONSTANT:
+                    ignoring[node].update(luns)
+    for node, facts in evidence.facts(PeerFacts).items():
+        if not any(entry.ignores_alua for entry in facts.settings):
+            continue
+        for wwid, position in settings_positions(facts, evidence.cells.maps(node)).items():
+            if position is not None and facts.settings[position].ignores_alua and columns[node].get(wwid) == _CONSTANT:
+                ignoring[node].add(wwid)
+    return ignoring
 
 
 def mixed_groups(evidence: AuditEvidence) -> Iterator[Result]:
