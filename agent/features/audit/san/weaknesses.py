@@ -277,12 +277,22 @@ def identify(subject: str, details: Iterable[str]) -> str:
 
 
 def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[str]:
+    """Yield a phrase for each place where a single point of failure could be hidden."""
+    yield from _unknown_controllers(san, uses)
+    yield from _unknown_parts_of_paths(san, uses)
+    yield from _incomplete_reports(san)
+
+
+def _unknown_controllers(san: San, uses: Sequence[_Use]) -> Iterator[str]:
     audited = {link for use in uses for link in use.links}
     for part in san.parts:
         if part.kind is PartKind.ARRAY and not part.links.isdisjoint(audited):
             ports = sorted({link.array_port for link in part.links if not san.controller_of(link.array_port)[0]})
             if names := [san.by_id[port].name for port in ports]:
                 yield f"the controllers of {part.title}: the controller is unknown for {abbreviate_list(names, 4)}"
+
+
+def _unknown_parts_of_paths(san: San, uses: Sequence[_Use]) -> Iterator[str]:
     without: dict[str, set[str]] = defaultdict(set)
     for use in uses:
         if use.group.pattern.truncated:
@@ -298,6 +308,9 @@ def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[str]:
             if link.may_have_fabric and not san.parts_of(link, PartKind.FABRIC):
                 without["fabrics that are unknown on"].add(link.node)
     yield from (f"{what} {abbreviate_list(sorted(names), 6)}" for what, names in sorted(without.items()))
+
+
+def _incomplete_reports(san: San) -> Iterator[str]:
     for node in san.nodes.values():
         if not node.fresh and not node.left:
             yield f"the current paths of {node.name}, which is unreachable"
