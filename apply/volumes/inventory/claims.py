@@ -14,6 +14,12 @@ _NVME_TARGET = "sys/kernel/config/nvmet/subsystems"
 
 def kernel_claims(files: KernelFiles, block_names: Sequence[str], mounts: Sequence[Mount]) -> Iterator[tuple[str, Use]]:
     """Yield each use with the number or the kernel name of its device. Both are empty if it uses a regular file."""
+    yield from _loop_devices(files, block_names, mounts)
+    yield from _external_journals(files, mounts)
+    yield from _exports(files)
+
+
+def _loop_devices(files: KernelFiles, block_names: Sequence[str], mounts: Sequence[Mount]) -> Iterator[tuple[str, Use]]:
     remote = tuple(f"{mount.where}/" for mount in mounts if mount.kind.startswith(_REMOTE_FILE_SYSTEMS))
     backing_files = {}
     for name in block_names:
@@ -23,12 +29,19 @@ def kernel_claims(files: KernelFiles, block_names: Sequence[str], mounts: Sequen
     numbers = backing_numbers(files, backing_files)
     for name, backing in backing_files.items():
         yield numbers.get(name) or kernel_name(backing, files.root), Use(UseKind.LOOP, name)
+
+
+def _external_journals(files: KernelFiles, mounts: Sequence[Mount]) -> Iterator[tuple[str, Use]]:
     for name in files.names("proc/fs/jbd2"):  # the name of an internal journal ends with its inode, and matches no device
         yield name, Use(UseKind.JOURNAL)
     for options in {mount.options for mount in mounts if mount.kind == "xfs"}:
         for option in options.split(","):
             if option.startswith(("logdev=", "rtdev=")):
                 yield kernel_name(option.partition("=")[2], files.root), Use(UseKind.JOURNAL)
+
+
+def _exports(files: KernelFiles) -> Iterator[tuple[str, Use]]:
+    """Yield the devices that this host exports as a SCSI or NVMe target."""
     for adapter in files.names(_LIO):
         for name in files.names(f"{_LIO}/{adapter}"):
             if "udev_path" in files.names(f"{_LIO}/{adapter}/{name}"):
