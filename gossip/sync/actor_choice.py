@@ -122,6 +122,11 @@ class EditAuthor:
 
     def refusal(self, event: LocalEdit, continuity: Continuity, preceding: int = 0) -> tuple[str, str] | None:
         """Return the error code and message that reject this edit if `preceding` other edits come first, or None."""
+        # A node that may not write at all says so first, because waiting for room would not help.
+        return self._identity_refusal(event, continuity) or self._log_refusal(event, preceding)
+
+    def _identity_refusal(self, event: LocalEdit, continuity: Continuity) -> tuple[str, str] | None:
+        """Return why this node may not be the author of an edit, or None."""
         state = self._state
         registry, name = state.replica.registry, state.identity.name
         member = registry.by_name.get(name)
@@ -139,6 +144,11 @@ class EditAuthor:
             return LEFT, "this node is read-only because it has left the cluster"
         if continuity is Continuity.CLONED:
             return CLONED, "this agent is read-only because the cluster is connected to another process with this node's keys"
+        return None
+
+    def _log_refusal(self, event: LocalEdit, preceding: int) -> tuple[str, str] | None:
+        """Return why the log cannot accept this edit now, or None."""
+        state = self._state
         if state.is_replacing_log:
             return "busy", "this node is storing the state that it has received from another node (try again shortly)"
         if self._holdback.own_count + preceding >= limit("pending_local_edits"):
@@ -146,6 +156,7 @@ class EditAuthor:
         if state.replica.unknown_kinds and event.kind != RESOLVE and any(in_document(key) for key in event.changes):
             # The edit's context would cover the unknown edits, so it would overwrite them without reporting a conflict.
             return CONFIG_BEHIND, "this node cannot read changes from a newer version of Pathmesh (upgrade it, or use an upgraded node)"
+        member = state.replica.registry.by_name.get(state.identity.name)
         allowed = log_quota(member.role if member is not None else Role.ADMIN, event.kind, event.changes)
         if clock_is_full(state.replica, allowed) and self.actor not in state.replica.registers.clock:
             return "too-many-actors", f"the cluster has reached its limit of {len(state.replica.registers.clock):,} author IDs"
