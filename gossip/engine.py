@@ -261,7 +261,7 @@ class Engine:
         self._on_members_changed(now_ms)
         return self._drain()
 
-    def handle(self, event: EngineEvent, now_ms: int) -> list[EngineEffect]:
+    def handle(self, event: EngineEvent, now_ms: int) -> list[EngineEffect]:  # noqa: C901 (a flat dispatch on the kind of event)
         """Process one event and return the effects to perform, in order."""
         if now_ms - self._event_ms > PROCESS_PAUSE_MS:
             # The process was paused. Any message may have been queued during the pause, so all are treated as old.

@@ -226,7 +226,7 @@ class Runner:
         """Report this node's complete health."""
         self.dispatch(events.LocalSnapshot(tuple(cells)))
 
-    def _perform(self, effects: list[EngineEffect]) -> None:
+    def _perform(self, effects: list[EngineEffect]) -> None:  # noqa: C901 (a flat dispatch on the kind of effect)
         self.writing_checkpoint = self.writing_checkpoint or events.InstallCheckpoint in map(type, effects)
         pending = deque(effects)
         blocked: set[str] = set()
