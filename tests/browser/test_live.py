@@ -389,7 +389,8 @@ def test_a_dialog_cannot_be_closed_while_its_action_is_running(cluster: Any, vis
     page = visit(cluster.nodes[0]).page
     page.evaluate(
         """async () => {
-          const { dialog, h } = await import("/static/dom.js");
+          const { h } = await import("/static/dom.js");
+          const { dialog } = await import("/static/widgets/dialog.js");
           let times = 0;
           const confirm = () => new Promise((done, failed) => {
             window.release = () => (times++ ? done() : failed(new Error("not yet")));

@@ -1,7 +1,7 @@
 // The application shell: routes the URL fragment to a panel, owns the event stream, and warns when the displayed data is stale.
 
 import { logOut, Problem, UNREACHABLE } from "./api.js";
-import { attr, button, dialog, escapeInvisible, fill, h, text } from "./dom.js";
+import { attr, button, escapeInvisible, fill, h, text } from "./dom.js";
 import { keepFocus } from "./focus.js";
 import { Headlines } from "./headlines.js";
 import { LiveConnection, LiveResource } from "./live.js";
@@ -12,7 +12,8 @@ import { ProblemLine } from "./problems/line.js";
 import { verdictOf } from "./problems/verdict.js";
 import { formatTime, localize, t } from "./strings.js";
 import { setTabTitle, startTabCounter } from "./tab_counter.js";
-import { commandText } from "./widgets/command.js";
+import { commandText, messageView } from "./widgets/command.js";
+import { dialog } from "./widgets/dialog.js";
 import { dismissErrors, formatError, notice } from "./widgets/notices.js";
 
 /** The panel that displays each API resource, by the first path segment after `/v1/`. */
@@ -68,7 +69,7 @@ const app = {
   /** Show an API error. Bugs in the page go to the console instead, and the banner already reports a missing session. */
   showError(error) {
     if (!(error instanceof Problem)) reportError(error);
-    else if (error.status !== 401) notice(formatError(error), { error });
+    else if (error.status !== 401) notice(formatError(error), { error, view: messageView(formatError(error)) });
   },
 };
 app.problemLine = new ProblemLine(app, document.getElementById("problem-line"));

@@ -1,5 +1,6 @@
 """The static files of the web page: completeness, no external or inline content, and matching translations."""
 
+import graphlib
 import json
 import posixpath
 import re
@@ -25,6 +26,11 @@ def test_every_file_is_served() -> None:
     assert all(file.etag.startswith('"') and file.media_type in MEDIA_TYPES.values() for file in FILES.values())
 
 
+def imports_of(module: str) -> list[str]:
+    targets = re.findall(r'^(?:import|export) .*from "([^"]+)";', TEXT[module], re.MULTILINE)
+    return [posixpath.normpath(posixpath.join(posixpath.dirname(module), target)) for target in targets]
+
+
 def with_imports(module: str) -> set[str]:
     """Return a module and all modules that it imports statically."""
     needed, todo = set(), [module]
@@ -32,9 +38,13 @@ def with_imports(module: str) -> set[str]:
         name = todo.pop()
         if name not in needed:
             needed.add(name)
-            targets = re.findall(r'^(?:import|export) .*from "([^"]+)";', FILES[name].data.decode(), re.MULTILINE)
-            todo += [posixpath.normpath(posixpath.join(posixpath.dirname(name), target)) for target in targets]
+            todo += imports_of(name)
     return needed
+
+
+def test_the_scripts_have_no_import_cycle() -> None:
+    graph = {name: imports_of(name) for name in SCRIPTS}
+    assert set(graphlib.TopologicalSorter(graph).static_order()) == set(SCRIPTS)
 
 
 @pytest.mark.parametrize("panel", ["overview", "multipath"])

@@ -1,8 +1,9 @@
 // Three-way merge dialogs that show the base version, the changes by others, and the user's changes. No input is discarded without asking.
 
-import { dialog, h, uniqueId } from "../dom.js";
+import { h, uniqueId } from "../dom.js";
 import { keyName } from "../history/labels.js";
 import { t } from "../strings.js";
+import { dialog } from "../widgets/dialog.js";
 import { TextEditor } from "../widgets/text_editor.js";
 import { mergeText, rebaseChanges, threeWay } from "./merge.js";
 import { textValue, valueCell } from "./values.js";

@@ -1,10 +1,11 @@
 // The write requests of a save. They are captured when the user clicks Save, so later input cannot change what the user confirms.
 
 import { read, write } from "../api.js";
-import { dialog, h } from "../dom.js";
+import { h } from "../dom.js";
 import { keyName } from "../history/labels.js";
 import { t } from "../strings.js";
 import { CanaryChoice } from "../trials/choice.js";
+import { dialog } from "../widgets/dialog.js";
 import { parseDocument } from "./draft.js";
 import { dryRunView, dryRunWrites } from "./tabs/preview.js";
 

@@ -3,10 +3,11 @@
 import { read, segment, write } from "../api.js";
 import { findingsView } from "../configuration/findings.js";
 import { dryRunWrites } from "../configuration/tabs/preview.js";
-import { dialog, fill, h } from "../dom.js";
+import { fill, h } from "../dom.js";
 import { t } from "../strings.js";
 import { trialCards } from "../trials/cards.js";
 import { CanaryChoice } from "../trials/choice.js";
+import { dialog } from "../widgets/dialog.js";
 import { diffView, unifiedLines } from "./diff.js";
 import { affectsHosts, shortEditId } from "./labels.js";
 

@@ -4,8 +4,9 @@
 // confirms.
 
 import { segment, write } from "../api.js";
-import { dialog, fill, h, isolated, stateIcon } from "../dom.js";
+import { fill, h, isolated, stateIcon } from "../dom.js";
 import { t } from "../strings.js";
+import { dialog } from "../widgets/dialog.js";
 import { isCurrent, pathName } from "./paths.js";
 
 const HOUR = 3600;

@@ -1,9 +1,10 @@
 // The switch for a node's maintenance mode. Turning it on asks for a reason and a duration.
 
 import { segment, write } from "../api.js";
-import { attr, dialog, h, text, uniqueId } from "../dom.js";
+import { attr, h, text, uniqueId } from "../dom.js";
 import { authorLabel } from "../history/labels.js";
 import { formatTime, t } from "../strings.js";
+import { dialog } from "../widgets/dialog.js";
 
 const HOUR = 3600;
 /** The available durations, in seconds. The first is the default. */

@@ -11,7 +11,7 @@ import { OverridesTab } from "../configuration/tabs/overrides.js";
 import { dryRunWrites, PreviewTab } from "../configuration/tabs/preview.js";
 import { StoragesTab } from "../configuration/tabs/storages.js";
 import { buildWrites, confirmTrial, confirmWrites, needsConfirmation } from "../configuration/writes.js";
-import { attr, dialog, h, text } from "../dom.js";
+import { attr, h, text } from "../dom.js";
 import { focusIsLost, isShown } from "../focus.js";
 import { authorLabel, keyName } from "../history/labels.js";
 import { createLoader } from "../loaders.js";
@@ -19,6 +19,7 @@ import { lunNames } from "../lun_names.js";
 import { Matrix } from "../multipath/matrix.js";
 import { formatNumber, t } from "../strings.js";
 import { trialCards } from "../trials/cards.js";
+import { dialog } from "../widgets/dialog.js";
 
 const PARTS = ["luns", "defaults", "storages", "overrides", "preview"];
 const OVERRIDES = "overrides";

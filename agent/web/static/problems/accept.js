@@ -1,9 +1,10 @@
 // The dialog that accepts a problem as intended, as `pathmesh accept` does. It first shows what will be silenced and what will remain.
 
 import { write } from "../api.js";
-import { dialog, fill, h, isolated } from "../dom.js";
+import { fill, h, isolated } from "../dom.js";
 import { t } from "../strings.js";
 import { withCommands } from "../widgets/command.js";
+import { dialog } from "../widgets/dialog.js";
 
 const PATH = "/v1/acceptances";
 const HOUR = 3600;

@@ -1,8 +1,9 @@
 // The dialog that edits the labels of a port, or renames a controller, a fabric or an array by labelling all its ports.
 
 import { write } from "../api.js";
-import { dialog, h, uniqueId } from "../dom.js";
+import { h, uniqueId } from "../dom.js";
 import { t } from "../strings.js";
+import { dialog } from "../widgets/dialog.js";
 import { isPort, isUnnamed, partTitle, shortName } from "./model.js";
 
 const FIELDS = { "host-port": ["name", "fabric"], "array-port": ["name", "controller", "fabric"], controller: ["controller"], fabric: ["fabric"], array: ["array"] };

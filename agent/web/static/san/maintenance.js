@@ -1,10 +1,11 @@
 // The requests that start and end the maintenance of a part.
 
 import { get, write } from "../api.js";
-import { dialog, fill, h } from "../dom.js";
+import { fill, h } from "../dom.js";
 import { maintenanceFields } from "../nodes/maintenance.js";
 import { t } from "../strings.js";
 import { messageView } from "../widgets/command.js";
+import { dialog } from "../widgets/dialog.js";
 import { formatError } from "../widgets/notices.js";
 import { partTitle } from "./model.js";
 import { answerView } from "./stop_answer.js";

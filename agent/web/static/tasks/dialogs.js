@@ -1,8 +1,9 @@
 // The dialogs that start a rescan or a resize, and the one that cancels a task.
 
 import { segment, write } from "../api.js";
-import { dialog, h } from "../dom.js";
+import { h } from "../dom.js";
 import { compare, t } from "../strings.js";
+import { dialog } from "../widgets/dialog.js";
 import { retires } from "./access.js";
 import { taskTitle } from "./labels.js";
 import { checkbox, INSPECTION_MS, PlanPreview } from "./plan.js";

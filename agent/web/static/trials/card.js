@@ -8,11 +8,12 @@
 
 import { get, Problem, segment, write } from "../api.js";
 import { paintGroupedFindings } from "../configuration/findings.js";
-import { attr, button, dialog, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
+import { attr, button, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
 import { shortEditId } from "../history/labels.js";
 import { Rollout } from "../history/rollout.js";
 import { formatTime, t } from "../strings.js";
 import { commandText } from "../widgets/command.js";
+import { dialog } from "../widgets/dialog.js";
 import { formatError } from "../widgets/notices.js";
 import { nodesText, notesView } from "./choice.js";
 

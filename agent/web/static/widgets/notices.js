@@ -2,7 +2,6 @@
 
 import { button, h, text } from "../dom.js";
 import { t } from "../strings.js";
-import { messageView } from "./command.js";
 
 const NOTICE_MS = 8000;
 const MAX_ERRORS = 5;
@@ -17,9 +16,9 @@ export const formatError = ({ message, hint }) => [message, hint].filter(Boolean
  * Show a notice.
  *
  * With `error`, the notice stays, and repetitions only increase its counter. With `action` (`{label, onClick}`), it has a button and also
- * stays.
+ * stays. `view` is an element to show instead of the plain message.
  */
-export function notice(message, { error = null, action = null } = {}) {
+export function notice(message, { error = null, action = null, view = h("bdi", {}, message) } = {}) {
   const existing = activeNotices.get(message);
   if (existing && error) {
     existing.times += 1;
@@ -29,7 +28,7 @@ export function notice(message, { error = null, action = null } = {}) {
   }
   dismiss(message);
   const count = h("span", { class: "muted", hidden: true });
-  const element = h("p", { class: error ? "notice fault" : "notice" }, error ? messageView(message) : h("bdi", {}, message), count,
+  const element = h("p", { class: error ? "notice fault" : "notice" }, view, count,
     action && button(action.label, action.onClick, { class: "small" }), button("×", () => dismiss(message), { class: "quiet", "aria-label": t("shell.close") }));
   const timer = error || action ? 0 : setTimeout(() => dismiss(message), NOTICE_MS);
   activeNotices.set(message, { element, count, timer, error, times: 1 });
