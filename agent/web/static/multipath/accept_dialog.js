@@ -6,13 +6,9 @@
 import { segment, write } from "../api.js";
 import { fill, h, isolated, stateIcon } from "../dom.js";
 import { t } from "../strings.js";
+import { DEFAULT_DURATION, durationSelect, reasonInput, selectedSeconds, sendAcceptance } from "../widgets/accept_form.js";
 import { dialog } from "../widgets/dialog.js";
 import { isCurrent, pathName } from "./paths.js";
-
-const HOUR = 3600;
-/** The available durations, in seconds. */
-const DURATIONS = [["1h", HOUR], ["1d", 24 * HOUR], ["7d", 7 * 24 * HOUR], ["open", null]];
-const DEFAULT_DURATION = "1d";
 
 /** Return whether a node has lost paths whose loss can be accepted. If paths exist but none is usable, accepting would hide a failure. */
 export function canAcceptPaths(cell) {
@@ -37,9 +33,8 @@ export async function acceptPaths({ id, name }, nodes) {
   }
 
   await loadPreview();
-  const reason = h("input", { type: "text", maxlength: 4096, name: "reason", autocomplete: "off" });
-  const duration = h("select", { name: "length" }, DURATIONS.map(([choice]) => h("option", { value: choice }, t(`multipath.accept-for.${choice}`))));
-  duration.value = DEFAULT_DURATION;
+  const reason = reasonInput({ required: false });
+  const duration = durationSelect(DEFAULT_DURATION);
   const confirmed = await dialog({
     title: t("multipath.accept-title", { name }),
     content: [
@@ -50,16 +45,8 @@ export async function acceptPaths({ id, name }, nodes) {
     ],
     action: t("multipath.accept-do"),
     cancel: t("shell.cancel"),
-    collect: () => ({ nodes, shown, reason: reason.value, expires_seconds: DURATIONS.find(([choice]) => choice === duration.value)[1] }),
-    confirm: async (body) => {
-      try {
-        await write("POST", path, { body });
-      } catch (error) {
-        if (error.code !== "accept-changed") throw error;
-        await loadPreview();
-        throw new Error(t("multipath.accept-stale"));
-      }
-    },
+    collect: () => ({ nodes, shown, reason: reason.value, expires_seconds: selectedSeconds(duration) }),
+    confirm: (body) => sendAcceptance(path, body, loadPreview, t("multipath.accept-stale")),
   });
   return confirmed !== null;
 }
