@@ -35,7 +35,7 @@ class Answer(StrEnum):
     UNKNOWN = "unknown"
 
 
-class Verdict(NamedTuple):
+class StopVerdict(NamedTuple):
     """The answer with its explanation. `lost` has the groups of LUNs that would lose their last path, by node."""
 
     answer: Answer
@@ -71,7 +71,7 @@ class _Statements:
         return texts
 
 
-def check_stop(san: San, question: Question, name_of: Callable[[str], str] = str) -> Verdict:
+def check_stop(san: San, question: Question, name_of: Callable[[str], str] = str) -> StopVerdict:
     """Answer the question. `name_of` returns the name of a LUN for messages."""
     return _Check(san, question).run(name_of)
 
@@ -89,7 +89,7 @@ class _Check:
         self._assumes_fabrics = False
         self._needed_level = question.level
 
-    def run(self, name_of: Callable[[str], str]) -> Verdict:
+    def run(self, name_of: Callable[[str], str]) -> StopVerdict:
         question = self._question
         left_out = [node for node in self._san.nodes.values() if question.leaves_out(node)]
         agentless = check_agentless(self._san, question)
@@ -114,7 +114,7 @@ class _Check:
             luns = "every LUN that was checked" if question.ignored_luns else "every LUN"
             answer, message = Answer.YES, f"{luns} keeps at least {amount(question.min_paths, 'working path')} without {subject}"
         left_out_names = tuple(dict.fromkeys([*(node.name for node in left_out), *agentless.left_out]))
-        return Verdict(
+        return StopVerdict(
             answer,
             message,
             (*objections, *doubts),

@@ -10,7 +10,7 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from agent.cluster.san.checks.dependence import Doubt
-from agent.cluster.san.checks.ok_to_stop import Verdict, check_stop
+from agent.cluster.san.checks.ok_to_stop import StopVerdict, check_stop
 from agent.cluster.san.checks.question import NodeAges, Question
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import San
@@ -29,7 +29,7 @@ C0, C1 = ("a0", "b0"), ("a1", "b1")
 DOWN = pytest.mark.parametrize("down", [PathState.FAILED, PathState.LOST])
 
 
-def ask(site: Scenario | San, *parts: str, maintenance: Sequence[str] = (), ages: Any = None, **conditions: Any) -> Verdict:
+def ask(site: Scenario | San, *parts: str, maintenance: Sequence[str] = (), ages: Any = None, **conditions: Any) -> StopVerdict:
     san = site if isinstance(site, San) else site.san()
     all_ages = {name: value for name, value in (dict.fromkeys(san.nodes, LONG_AGO) | (ages or {})).items() if value is not None}
     return check_stop(san, Question([*map(san.resolve, parts)], all_ages, maintenance=[*map(san.resolve, maintenance)], **conditions))
@@ -39,7 +39,7 @@ def answers(site: Scenario, *parts: str) -> list[str]:
     return [ask(site, part).answer for part in parts]
 
 
-def losers(verdict: Verdict) -> dict[str, int]:
+def losers(verdict: StopVerdict) -> dict[str, int]:
     return {node: sum(len(group.luns) for group in groups) for node, groups in verdict.lost.items()}
 
 
@@ -47,7 +47,7 @@ def link(site: Scenario, node: str, host: str, target: str) -> Link:
     return Link(node, site.host_id(node, host), site.target_id(target))
 
 
-def assert_unknown(verdict: Verdict, words: str) -> None:
+def assert_unknown(verdict: StopVerdict, words: str) -> None:
     assert (verdict.answer, verdict.lost) == ("unknown", {}) and any(words in reason for reason in verdict.reasons), verdict
 
 
@@ -179,7 +179,7 @@ def test_fabrics_without_labels() -> None:
 
 @pytest.mark.parametrize("labelled", [False, True])
 def test_two_fabrics_on_one_network_interface_are_not_independent(labelled: bool) -> None:
-    def with_nics(second: str) -> Verdict:
+    def with_nics(second: str) -> StopVerdict:
         site = scenario(transport="iscsi", fabrics=labelled).report("n1", "h1", nics=["eno1"]).report("n1", "h2", nics=[second])
         return ask(site, "fabric@a0")
 
@@ -188,7 +188,7 @@ def test_two_fabrics_on_one_network_interface_are_not_independent(labelled: bool
 
 
 def test_labels_do_not_split_a_fabric_that_the_hosts_report_as_one() -> None:
-    def with_names(second: str) -> Verdict:
+    def with_names(second: str) -> StopVerdict:
         return ask(scenario().report("n1", "h1", fabric_name="f1").report("n1", "h2", fabric_name=second), "A")
 
     assert with_names("f2").answer == "yes"
@@ -236,7 +236,7 @@ def test_a_lun_that_has_only_standby_paths_already_prevents_a_yes() -> None:
 
 
 def test_adapters() -> None:
-    def with_adapters(second: str) -> Verdict:
+    def with_adapters(second: str) -> StopVerdict:
         return ask(scenario().report("n1", "h1", adapter="0000:03:00").report("n1", "h2", adapter=second), "n1/0000:03:00")
 
     assert [with_adapters(second).answer for second in ("0000:04:00", "0000:03:00")] == ["yes", "no"]
@@ -287,7 +287,7 @@ def test_a_path_must_have_settled() -> None:
 def test_a_port_that_another_node_has_just_lost_is_distrusted() -> None:
     site = scenario().remove(node="n2", target=("a1", "b0")).set(PathState.FAILED, node="n1", target="b1")
 
-    def after(seconds: float, detection: float = 30) -> Verdict:
+    def after(seconds: float, detection: float = 30) -> StopVerdict:
         return ask(
             site, "C0", ages={"n1": NodeAges(3600, {link(site, "n1", "h2", "b1"): seconds}, 30), "n2": NodeAges(3600, {}, detection)}
         )
