@@ -239,7 +239,7 @@ def keeping_removed_entries(patch: Patch) -> None:
 
 
 def forgetting_a_refusal(patch: Patch) -> None:
-    patch.setattr(rules, "_never", lambda code, message: rules.Eligibility(rules.Verdict.NOT_YET, code, message))
+    patch.setattr(rules, "_never", lambda code, message: rules.Eligibility(rules.Clearance.NOT_YET, code, message))
 
 
 def counting_from_receipt(patch: Patch) -> None:

@@ -9,7 +9,7 @@ from agent.host.removal_gate import RemovalGate
 from agent.host.shared_state import HostState
 from agent.host.tasks.journal import TaskRecord, TaskStore
 from agent.host.tasks.peers import PeerReports
-from agent.host.tasks.rules import Eligibility, NodeStanding, PeerContact, Verdict, eligibility
+from agent.host.tasks.rules import Clearance, Eligibility, NodeStanding, PeerContact, eligibility
 from apply.tasks.entry import TaskEntry
 from apply.tasks.task import Operation, Task
 from gossip.engine import Engine
@@ -85,7 +85,7 @@ class TaskGate:
             lun_added_again=self._store.tasks[task_id].lun_added_again,
         )
         decision = eligibility(entry, standing)
-        if decision.verdict is Verdict.RUN and entry is not None and entry.task is not None:
+        if decision.verdict is Clearance.RUN and entry is not None and entry.task is not None:
             return self._objection(entry.task) or decision
         return decision
 
@@ -100,9 +100,9 @@ class TaskGate:
         """Return why a task that the rules permit must not run: its entry was replaced, or a storage has come to need its LUN."""
         record = self._store.tasks[task.id]
         if (record.operation, record.wwid) != (task.operation, task.wwid):
-            return Eligibility(Verdict.NEVER, TASK_INVALID, "the task was replaced by a different one with the same ID")
+            return Eligibility(Clearance.NEVER, TASK_INVALID, "the task was replaced by a different one with the same ID")
         if task.operation is Operation.RETIRE and (reason := self._needed_luns().get(task.wwid)):
-            return Eligibility(Verdict.NEVER, TASK_LUN_NEEDED, f"the LUN is not retired, because {reason}")
+            return Eligibility(Clearance.NEVER, TASK_LUN_NEEDED, f"the LUN is not retired, because {reason}")
         return None
 
     def _needed_luns(self) -> dict[str, str]:

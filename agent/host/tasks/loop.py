@@ -31,7 +31,7 @@ from agent.host.tasks.peer_sizes import nodes_without_size
 from agent.host.tasks.peers import PeerReports
 from agent.host.tasks.recency import answered_age, is_recent
 from agent.host.tasks.report import TaskReport, open_retirements
-from agent.host.tasks.rules import AGE_STEP_SECONDS, Verdict, known_age
+from agent.host.tasks.rules import AGE_STEP_SECONDS, Clearance, known_age
 from apply.cells.tasks import TASK_PROGRESS, Answers, LunInspection, StepState, TaskProgress
 from apply.tasks.context import Outcome, TaskContext, TaskHost
 from apply.tasks.entry import TaskEntry, task_id_of
@@ -272,10 +272,10 @@ class TaskLoop:
     async def _seconds_until_due(self, entry: TaskEntry) -> float:
         """Return 0 if a pass of an unfinished task is due, and otherwise when to check again. A task that must never run is ended."""
         decision = self._gate.check(entry.id)
-        if decision.verdict is Verdict.NEVER:
+        if decision.verdict is Clearance.NEVER:
             await self._store_outcome(entry.id, skipped(entry.task, self._store.tasks[entry.id], decision))
             return IDLE_SECONDS
-        if decision.verdict is Verdict.NOT_YET:
+        if decision.verdict is Clearance.NOT_YET:
             progress = TaskProgress(code=decision.code, message=decision.message, hint=hint_for(decision.code))
             self._report.shown[entry.id] = Outcome(StepState.PENDING, progress)
             return PENDING_SECONDS
@@ -312,7 +312,7 @@ class TaskLoop:
             self._wake.set()
 
     async def _may_run(self, task: Task) -> bool:
-        return self._gate.check(task.id).verdict is Verdict.RUN
+        return self._gate.check(task.id).verdict is Clearance.RUN
 
     async def _call_operation(self, task: Task, exclusive: Exclusive) -> Outcome:
         context = TaskContext(

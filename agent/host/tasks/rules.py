@@ -27,7 +27,7 @@ RECONNECT_SECONDS = 5.0
 _MAX_REPORTED_SECONDS = 365 * DAY_SECONDS
 
 
-class Verdict(Enum):
+class Clearance(Enum):
     """Whether a node may work on a task."""
 
     RUN = "run"
@@ -38,7 +38,7 @@ class Verdict(Enum):
 class Eligibility(NamedTuple):
     """A verdict, with the reason unless it is `RUN`."""
 
-    verdict: Verdict
+    verdict: Clearance
     code: MaybeCode = ""
     message: str = ""
 
@@ -95,16 +95,16 @@ def eligibility(entry: TaskEntry | None, standing: NodeStanding) -> Eligibility:
     if (final := withdrawal(entry, standing.level) or _exclusion(entry, standing)) is not None:
         return final
     if standing.hold is not None:
-        return Eligibility(Verdict.NOT_YET, standing.hold.code, standing.hold.message)
+        return Eligibility(Clearance.NOT_YET, standing.hold.code, standing.hold.message)
     if not standing.caught_up:
-        return Eligibility(Verdict.NOT_YET, codes.TASK_CATCHING_UP, "this node has not caught up with the other nodes yet")
+        return Eligibility(Clearance.NOT_YET, codes.TASK_CATCHING_UP, "this node has not caught up with the other nodes yet")
     assert entry is not None and entry.task is not None
     if entry.task.operation.retires and set(standing.cut_off_from).difference(entry.task.ignored_nodes):
         message = "this node has lost contact with all other nodes, so it cannot know whether the task was cancelled"
-        return Eligibility(Verdict.NOT_YET, codes.TASK_CUT_OFF, message)
+        return Eligibility(Clearance.NOT_YET, codes.TASK_CUT_OFF, message)
     if standing.age_seconds is None:
-        return Eligibility(Verdict.NOT_YET, codes.TASK_AGE_UNKNOWN, "the task's age is unknown, because no reachable node reports it")
-    return Eligibility(Verdict.RUN)
+        return Eligibility(Clearance.NOT_YET, codes.TASK_AGE_UNKNOWN, "the task's age is unknown, because no reachable node reports it")
+    return Eligibility(Clearance.RUN)
 
 
 def withdrawal(entry: TaskEntry | None, level: int) -> Eligibility | None:
@@ -140,7 +140,7 @@ def _exclusion(entry: TaskEntry | None, standing: NodeStanding) -> Eligibility |
 
 
 def _never(code: MaybeCode, message: str) -> Eligibility:
-    return Eligibility(Verdict.NEVER, code, message)
+    return Eligibility(Clearance.NEVER, code, message)
 
 
 def is_expired(age_seconds: float | None) -> bool:

@@ -114,8 +114,8 @@ class TaskLoops:
         )
         decision = rules.eligibility(entry, standing)
         self.world.coverage[decision.code or "task pass"] += 1
-        if decision.verdict is not rules.Verdict.RUN:
-            return replace(record, result=StepState.SKIPPED.value) if decision.verdict is rules.Verdict.NEVER else record
+        if decision.verdict is not rules.Clearance.RUN:
+            return replace(record, result=StepState.SKIPPED.value) if decision.verdict is rules.Clearance.NEVER else record
         assert entry is not None
         completes = self._finishing or self._random.random() < COMPLETION_CHANCE
         self.checker.on_pass(machine, entry.key, self.now, completes=completes)

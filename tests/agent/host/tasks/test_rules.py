@@ -11,9 +11,9 @@ from agent.host.tasks.rules import (
     AGE_STEP_SECONDS,
     DAY_SECONDS,
     RECONNECT_SECONDS,
+    Clearance,
     NodeStanding,
     PeerContact,
-    Verdict,
     eligibility,
     known_age,
     reported_age,
@@ -32,18 +32,18 @@ READY = NodeStanding(node="n1", level=6, caught_up=True, age_seconds=0.0)
 @pytest.mark.parametrize(
     ("facts", "verdict", "code"),
     [
-        ({"age_seconds": 6.7 * DAY_SECONDS}, Verdict.RUN, ""),
-        ({"age_seconds": 7 * DAY_SECONDS}, Verdict.NEVER, "task-expired"),
-        ({"age_seconds": None}, Verdict.NOT_YET, "task-age-unknown"),
-        ({"caught_up": False}, Verdict.NOT_YET, "task-catching-up"),
-        ({"hold": Finding(FROZEN, "frozen")}, Verdict.NOT_YET, "frozen"),
-        ({"level": 5}, Verdict.NEVER, "task-invalid"),
-        ({"node": "n2"}, Verdict.NEVER, "task-other-nodes"),
-        ({"inherited": True, "caught_up": False}, Verdict.NEVER, "task-restored"),
-        ({"finished_according_to": ["n2"]}, Verdict.NEVER, "task-restored"),
+        ({"age_seconds": 6.7 * DAY_SECONDS}, Clearance.RUN, ""),
+        ({"age_seconds": 7 * DAY_SECONDS}, Clearance.NEVER, "task-expired"),
+        ({"age_seconds": None}, Clearance.NOT_YET, "task-age-unknown"),
+        ({"caught_up": False}, Clearance.NOT_YET, "task-catching-up"),
+        ({"hold": Finding(FROZEN, "frozen")}, Clearance.NOT_YET, "frozen"),
+        ({"level": 5}, Clearance.NEVER, "task-invalid"),
+        ({"node": "n2"}, Clearance.NEVER, "task-other-nodes"),
+        ({"inherited": True, "caught_up": False}, Clearance.NEVER, "task-restored"),
+        ({"finished_according_to": ["n2"]}, Clearance.NEVER, "task-restored"),
     ],
 )
-def test_the_standing_of_the_node_decides(facts: dict[str, Any], verdict: Verdict, code: str) -> None:
+def test_the_standing_of_the_node_decides(facts: dict[str, Any], verdict: Clearance, code: str) -> None:
     assert eligibility(ENTRY, replace(READY, **facts))[:2] == (verdict, code)
 
 
