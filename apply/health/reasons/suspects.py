@@ -7,7 +7,7 @@ from typing import NamedTuple
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from apply.cells.path_reasons import MAX_ENTRIES, MAX_LISTED_LUNS, DownPaths, ListedDevice, PathReasons
 from apply.health.classify import USABLE, PathClass
-from apply.health.reasons.table import Verdict
+from apply.health.reasons.table import FoundReason
 from store.codes.maps import PATHS_UNVERIFIED
 from store.codes.table import OVERRULES_PATHS, RISKS_DATA
 from store.health.cells import Cell
@@ -48,7 +48,7 @@ class Suspect(NamedTuple):
 class Examined(NamedTuple):
     """The verdict on one path. `address` is the SCSI address of its device, if the verdict concerns the device."""
 
-    verdict: Verdict
+    verdict: FoundReason
     address: str = ""
 
 
@@ -72,7 +72,7 @@ def suspects_of(cell: Cell) -> Iterator[Suspect]:
 
 def path_reasons(findings: Iterable[tuple[Suspect, Examined | None]], ends: Callable[[str], tuple[str, str]]) -> PathReasons:
     """Return one entry for each link and verdict. `ends` returns the two ports of a path."""
-    links: dict[tuple[str, str], dict[Verdict | None, list[ListedDevice]]] = defaultdict(lambda: defaultdict(list))
+    links: dict[tuple[str, str], dict[FoundReason | None, list[ListedDevice]]] = defaultdict(lambda: defaultdict(list))
     for suspect, found in findings:
         device = ListedDevice(suspect.map.id, suspect.dev, found.address) if found and found.address else ListedDevice(suspect.map.id)
         links[ends(suspect.path)][found.verdict if found else None].append(device)
@@ -83,7 +83,7 @@ def path_reasons(findings: Iterable[tuple[Suspect, Examined | None]], ends: Call
     return PathReasons(entries)
 
 
-def _entries(link: tuple[str, str], groups: Mapping[Verdict | None, list[ListedDevice]]) -> Iterator[DownPaths]:
+def _entries(link: tuple[str, str], groups: Mapping[FoundReason | None, list[ListedDevice]]) -> Iterator[DownPaths]:
     """Yield the entries of one link. The largest group covers the rest only if all other paths are listed."""
     largest = max(groups, key=lambda verdict: len(groups[verdict]))
     others_are_listed = all(len(devices) <= MAX_LISTED_LUNS for verdict, devices in groups.items() if verdict != largest)

@@ -76,7 +76,7 @@ class DeviceEvidence(NamedTuple):
     """Whether the map has a working path, and no failed path that a new table would activate."""
 
 
-class Verdict(NamedTuple):
+class FoundReason(NamedTuple):
     """A reason or its candidates. The fields are those of `apply.cells.path_reasons.DownPaths`."""
 
     reason: str = ""
@@ -89,7 +89,7 @@ class Verdict(NamedTuple):
     detour: str = ""
 
 
-def find_reason(transport: TransportEvidence, device: DeviceEvidence | None = None) -> Verdict | None:
+def find_reason(transport: TransportEvidence, device: DeviceEvidence | None = None) -> FoundReason | None:
     """Return the verdict of the first row that matches, or None. `device` is needed only if the transport gives no verdict."""
     if not transport.is_up and (verdict := _transport_verdict(transport)) is not None:
         return verdict._replace(lasting=transport.lasting, interface=transport.interface)
@@ -98,14 +98,14 @@ def find_reason(transport: TransportEvidence, device: DeviceEvidence | None = No
     return _device_verdict(transport, device)
 
 
-def _transport_verdict(transport: TransportEvidence) -> Verdict | None:
+def _transport_verdict(transport: TransportEvidence) -> FoundReason | None:
     known = _transport_state(transport)
     if transport.is_up is False and transport.iscsid_runs is False:
-        return Verdict(Reason.ISCSID_STOPPED, evidence=(*known, "no iscsid process exists"))
+        return FoundReason(Reason.ISCSID_STOPPED, evidence=(*known, "no iscsid process exists"))
     if transport.is_disabled:
-        return Verdict(Reason.INTERFACE_DISABLED, evidence=(*known, f"{transport.interface} is administratively down"))
+        return FoundReason(Reason.INTERFACE_DISABLED, evidence=(*known, f"{transport.interface} is administratively down"))
     if transport.has_link is False:
-        return Verdict(Reason.NO_LINK, evidence=(*known, f"{transport.interface or 'the host port'} has no link"))
+        return FoundReason(Reason.NO_LINK, evidence=(*known, f"{transport.interface or 'the host port'} has no link"))
     if transport.is_up is None:
         return None
     if transport.has_link:
@@ -116,33 +116,33 @@ def _transport_verdict(transport: TransportEvidence) -> Verdict | None:
     if transport.state not in _PORT_IS_GONE:
         return None
     if transport.has_link:
-        return Verdict(Reason.LEFT_FABRIC, evidence=known)
-    return Verdict(candidates=(Reason.NO_LINK, Reason.LEFT_FABRIC), evidence=known)
+        return FoundReason(Reason.LEFT_FABRIC, evidence=known)
+    return FoundReason(candidates=(Reason.NO_LINK, Reason.LEFT_FABRIC), evidence=known)
 
 
-def _network_verdict(transport: TransportEvidence) -> Verdict:
+def _network_verdict(transport: TransportEvidence) -> FoundReason:
     network = transport.network
     unchecked: tuple[Reason, ...] = () if transport.iscsid_runs else (Reason.ISCSID_STOPPED,)
     unchecked += () if transport.has_link else (Reason.NO_LINK,)
 
-    def one_of(reasons: tuple[Reason, ...], *evidence: str) -> Verdict:
-        return Verdict(candidates=unchecked + reasons, evidence=evidence)
+    def one_of(reasons: tuple[Reason, ...], *evidence: str) -> FoundReason:
+        return FoundReason(candidates=unchecked + reasons, evidence=evidence)
 
     if network is None:
         return one_of((Reason.NO_ROUTE, *_BEYOND_THE_HOST))
     if network.has_other_address:
         return one_of((Reason.NO_ROUTE, *_BEYOND_THE_HOST), "the host no longer has the path's address, but has another one")
     if not network.has_address:
-        return Verdict(Reason.NO_ROUTE, evidence=("the host no longer has the path's address",))
+        return FoundReason(Reason.NO_ROUTE, evidence=("the host no longer has the path's address",))
     if not network.has_route:
-        return Verdict(Reason.NO_ROUTE, evidence=("the kernel has no route to the portal",))
+        return FoundReason(Reason.NO_ROUTE, evidence=("the kernel has no route to the portal",))
     if network.detour:
         verdict = one_of((Reason.NO_ROUTE, *_BEYOND_THE_HOST), f"the route to the portal now uses {network.detour}")
         return verdict._replace(detour=network.detour)
     next_hop = f"the router {network.router}" if network.router else "the portal's address"
     if network.next_hop_answers is False:
         reason = Reason.ROUTER_SILENT if network.router else Reason.PORTAL_SILENT
-        return Verdict(reason, evidence=(f"{next_hop} does not answer ARP or neighbour discovery",))
+        return FoundReason(reason, evidence=(f"{next_hop} does not answer ARP or neighbour discovery",))
     if network.next_hop_answers is None:
         return one_of((Reason.ROUTER_SILENT, *_BEYOND_THE_HOST) if network.router else _BEYOND_THE_HOST, "a route exists")
     answers = f"{next_hop} answers ARP or neighbour discovery"
@@ -154,35 +154,35 @@ def _network_verdict(transport: TransportEvidence) -> Verdict:
         return one_of((Reason.PORTAL_SILENT, reason), answers, attempts)
     if not hangs and not transport.iscsid_runs:  # it may be that nothing tries to connect
         return one_of((reason,), answers, attempts)
-    return Verdict(reason, evidence=(answers, attempts))
+    return FoundReason(reason, evidence=(answers, attempts))
 
 
-def _device_verdict(transport: TransportEvidence, device: DeviceEvidence) -> Verdict | None:
+def _device_verdict(transport: TransportEvidence, device: DeviceEvidence) -> FoundReason | None:
     known = (*_transport_state(transport), f"the device is {device.state}")
     if device.state == "offline":
-        return Verdict(Reason.DEVICE_OFFLINE, evidence=known, remedy=_offline_remedy(device))
+        return FoundReason(Reason.DEVICE_OFFLINE, evidence=known, remedy=_offline_remedy(device))
     if device.state != "running":
         return None
     is_too_small = 0 < device.request_kb < device.map_request_kb
     sizes = f"the map sends up to {device.map_request_kb} KiB, and the device accepts {device.request_kb} KiB"
     alua = f"its ALUA state is {device.access_state}"
     if device.access_state in _ALUA_WITHOUT_ACCESS and not device.is_up:
-        return Verdict(Reason.ALUA_STATE, evidence=(*known, alua))
+        return FoundReason(Reason.ALUA_STATE, evidence=(*known, alua))
     if is_too_small and device.is_refused is False:
         remedy = Remedy.RAISE_LIMIT if device.hardware_kb >= device.map_request_kb else ""
-        return Verdict(Reason.REQUESTS_TOO_LARGE, evidence=(*known, sizes), remedy=remedy, request_kb=device.map_request_kb)
+        return FoundReason(Reason.REQUESTS_TOO_LARGE, evidence=(*known, sizes), remedy=remedy, request_kb=device.map_request_kb)
     if not transport.is_up:  # the errors of an unknown transport may come from its cable
         return None
     if is_too_small and not device.is_refused and not device.has_failed_below:
-        return Verdict(candidates=(Reason.LUN_REFUSED, Reason.REQUESTS_TOO_LARGE), evidence=(*known, sizes))
+        return FoundReason(candidates=(Reason.LUN_REFUSED, Reason.REQUESTS_TOO_LARGE), evidence=(*known, sizes))
     if device.is_up:
         return None
     if device.is_refused:
         known += ("its commands keep returning errors",)
         if device.access_state in ("standby", "unknown"):
-            return Verdict(candidates=(Reason.ALUA_STATE, Reason.LUN_REFUSED), evidence=(*known, alua))
-        return Verdict(Reason.LUN_REFUSED, evidence=known)
-    return Verdict(evidence=known)
+            return FoundReason(candidates=(Reason.ALUA_STATE, Reason.LUN_REFUSED), evidence=(*known, alua))
+        return FoundReason(Reason.LUN_REFUSED, evidence=known)
+    return FoundReason(evidence=known)
 
 
 def _offline_remedy(device: DeviceEvidence) -> str:

@@ -3,7 +3,7 @@
 import pytest
 
 from apply.health.reasons.history import Attempt, ConnectionHistory, DeviceHistory
-from apply.health.reasons.table import Connects, DeviceEvidence, NetworkEvidence, TransportEvidence, Verdict, find_reason
+from apply.health.reasons.table import Connects, DeviceEvidence, FoundReason, NetworkEvidence, TransportEvidence, find_reason
 
 UP = TransportEvidence(True, "LOGGED_IN", uses_tcp=True, is_iscsi=True, has_link=True)
 DOWN = UP._replace(is_up=False, state="FAILED", network=NetworkEvidence())
@@ -63,7 +63,7 @@ def test_each_row_gives_its_reason_or_its_candidates(transport, device, expected
 
 @pytest.mark.parametrize("device", [RUNNING, RUNNING._replace(access_state="standby"), SMALL._replace(has_failed_below=True)])
 def test_a_failed_path_that_is_logged_in_has_only_its_evidence(device):
-    assert find_reason(UP, device) == Verdict(evidence=("the iSCSI session is logged in", "the device is running"))
+    assert find_reason(UP, device) == FoundReason(evidence=("the iSCSI session is logged in", "the device is running"))
 
 
 @pytest.mark.parametrize(

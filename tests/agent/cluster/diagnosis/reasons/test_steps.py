@@ -19,7 +19,7 @@ from agent.cluster.san.ports import path_ends
 from agent.web.static_files import STATIC
 from apply.cells.path_reasons import MAX_ENTRIES, PATH_REASONS_CELL, DownPaths, ListedDevice, PathReasons, Reason
 from apply.health.reasons.suspects import Examined, Suspect, SuspectMap, path_reasons, suspects_of
-from apply.health.reasons.table import NetworkEvidence, TransportEvidence, Verdict, find_reason
+from apply.health.reasons.table import FoundReason, NetworkEvidence, TransportEvidence, find_reason
 from scripts.golden.host.path_reasons import REASONS
 from store.codes.finding import Subject, finding
 from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, NOT_VISIBLE, PATH_FAILED, PATH_LOST, PATH_REASSIGNED, WRONG_DISK
@@ -28,7 +28,7 @@ from store.health.matrix import RollUp, Row
 
 PATH = "iscsi:10.0.1.11>10.0.1.200:3260,1,iqn.2001-05.com.example:array"
 ENDS = path_ends(PATH)
-SILENT, REFUSED = Examined(Verdict("portal-silent")), Examined(Verdict("lun-refused"), "3:0:0:1")
+SILENT, REFUSED = Examined(FoundReason("portal-silent")), Examined(FoundReason("lun-refused"), "3:0:0:1")
 DEVICE = ListedDevice("a", "sdb", "3:0:0:1")
 
 
