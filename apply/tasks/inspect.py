@@ -36,7 +36,7 @@ from apply.tasks.inspection.boot_files import (
 )
 from apply.tasks.inspection.contents import PHYSICAL_VOLUME, Content, probe_contents
 from apply.tasks.inspection.hypervisors import HypervisorFacts
-from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, STALE, USABLE_CHECKER_STATES, Verdict, is_listed_as_path, verdict
+from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, STALE, USABLE_CHECKER_STATES, PathVerdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import LunStack, StackUsers, find_users, read_stack
 from apply.tasks.inspection.volumes import LunVolumes, has_lvm_label, read_volumes, volumes_without_lvm
 from apply.volumes.devices_file import devices_file_lacks
@@ -110,7 +110,7 @@ class LunInspector:
         verdicts = await self._ask_paths(wwid, disks)
         live = await read_if_installed(self._daemon)
         mpath = live.maps.get(wwid) if live is not None else None
-        devices = sorted(name for name, result in verdicts.items() if result is not Verdict.OTHER_DISK)
+        devices = sorted(name for name, result in verdicts.items() if result is not PathVerdict.OTHER_DISK)
         usable, unknown = _usable_paths(mpath, verdicts), list[str]()
         if others := [path.dev for _, path in (mpath.paths() if mpath else ()) if path.dev.startswith(NON_SCSI_PREFIXES)]:
             unknown.append(f"only SCSI devices can be deleted, but the map has the path {others[0]}")
@@ -146,10 +146,10 @@ class LunInspector:
             other_disks=_texts(volumes.other_disks),
             inactive_volumes=(*volumes.inactive, *described),
             usable_paths=_texts(sorted({*usable, *blocked})),
-            unmapped=Verdict.UNMAPPED in verdicts.values() and {*verdicts.values()} <= STALE,
+            unmapped=PathVerdict.UNMAPPED in verdicts.values() and {*verdicts.values()} <= STALE,
             foreign_allow_list_entry=foreign_entry,
             contents=described,
-            silent_paths=_texts(name for name in devices if verdicts[name] is Verdict.SILENT),
+            silent_paths=_texts(name for name in devices if verdicts[name] is PathVerdict.SILENT),
             rechecks_wwid=bool(live and mpath and array_setting(live.config, mpath.device, recheck_wwid.KEYWORD) == "yes"),
             rescanned_by=_texts(storage for target, storage in hypervisors.scanned_targets.items() if target in targets),
             disk_users=self._disk_users(stack, users, guest_entries, listed, hypervisors),
@@ -172,7 +172,7 @@ class LunInspector:
         nodes = _guest_nodes(listed, hypervisors)
         return DiskUsers(known=not unknown, unknown=_texts(unknown), guests=guests, others=_texts(users.direct), guest_nodes=nodes)
 
-    async def _ask_paths(self, wwid: str, devices: Sequence[ScsiDevice]) -> dict[str, Verdict]:
+    async def _ask_paths(self, wwid: str, devices: Sequence[ScsiDevice]) -> dict[str, PathVerdict]:
         """Return where each device that the kernel takes for a path of the LUN leads now, by name."""
         answers = await self._devices.identify(devices) if devices else ()
         return {device.name: verdict(wwid, device, answer) for device, answer in zip(devices, answers, strict=True)}
@@ -205,7 +205,7 @@ class LunInspector:
         return parse_open_counts(text)
 
     async def _read_lun(
-        self, stack: LunStack, mpath: Map | None, verdicts: Mapping[str, Verdict], *, inside_volumes: bool
+        self, stack: LunStack, mpath: Map | None, verdicts: Mapping[str, PathVerdict], *, inside_volumes: bool
     ) -> tuple[Sequence[Content], LunVolumes]:
         """Return the LUN's contents and the facts of LVM. If the LUN cannot be read, the latter have the reason."""
         answering = sorted(name for name, result in verdicts.items() if result in ANSWERING)
@@ -291,7 +291,7 @@ def _describe_contents(contents: Sequence[Content], volumes: LunVolumes) -> dict
     return described
 
 
-def _usable_paths(mpath: Map | None, verdicts: Mapping[str, Verdict]) -> list[str]:
+def _usable_paths(mpath: Map | None, verdicts: Mapping[str, PathVerdict]) -> list[str]:
     """Return the paths that answer as this LUN, and those that multipathd finds usable unless their own answer says otherwise."""
     checked = {path.dev for _, path in (mpath.paths() if mpath else ()) if path.chk_st in USABLE_CHECKER_STATES}
     refuted = {name for name, result in verdicts.items() if result in STALE}
@@ -304,9 +304,9 @@ def _serves_io(mpath: Map, name: str) -> bool:
     return any(path.dev == name and path.chk_st == "ready" and path.dm_st == "active" for _, path in mpath.paths())
 
 
-def _is_gone(stack: LunStack, verdicts: Mapping[str, Verdict]) -> bool:
+def _is_gone(stack: LunStack, verdicts: Mapping[str, PathVerdict]) -> bool:
     """Return whether a LUN without an answering path is known to be absent from this host, so that it has no volumes here."""
-    return Verdict.SILENT not in verdicts.values() and (bool(verdicts) or stack.map is None)
+    return PathVerdict.SILENT not in verdicts.values() and (bool(verdicts) or stack.map is None)
 
 
 def _guest_nodes(entries: Sequence[Reference], hypervisors: HypervisorFacts) -> dict[str, str]:

@@ -10,7 +10,7 @@ from apply.multipathd.client import MalformedReply, NotInstalled
 from apply.multipathd.map_states import MAP_STATES_COMMAND, parse_map_states
 from apply.multipathd.topology import Map, parse_topology
 from apply.tasks.context import TaskHost
-from apply.tasks.inspection.paths import ANSWERING, Verdict, verdict_before_change
+from apply.tasks.inspection.paths import ANSWERING, PathVerdict, verdict_before_change
 from store.codes.entry import Code
 from store.codes.maps import LUN_SHRUNK
 from store.codes.resize import LUN_UNMAPPED, RESIZE_MAP_FAILED, RESIZE_OTHER_DISK, RESIZE_PATH_DOWN, RESIZE_SIZES_DIFFER
@@ -113,11 +113,11 @@ async def _confirmed_devices(host: TaskHost, wwid: str, devices: Sequence[ScsiDe
         device.name: verdict_before_change(wwid, device, identity)
         for device, identity in zip(devices, await host.devices.identify(devices), strict=True)
     }
-    if other := [name for name in in_map if verdicts.get(name) is Verdict.OTHER_DISK]:
+    if other := [name for name in in_map if verdicts.get(name) is PathVerdict.OTHER_DISK]:
         host.report_other_disk(wwid)
         message = f"another disk answers on {device_list(other)}, so the map was not resized"
         raise CannotContinue(StepState.FAILED, RESIZE_OTHER_DISK, message)
-    if unmapped := [name for name in in_map if verdicts.get(name) is Verdict.UNMAPPED]:
+    if unmapped := [name for name in in_map if verdicts.get(name) is PathVerdict.UNMAPPED]:
         raise CannotContinue(StepState.WAITING, LUN_UNMAPPED, f"the array does not present the LUN on {device_list(unmapped)}")
     return [device for device in devices if verdicts[device.name] in ANSWERING]
 

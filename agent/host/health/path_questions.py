@@ -7,12 +7,12 @@ import structlog
 
 from apply.health.wrong_disks import Check, PathAnswer, TrackedPath, WrongDiskTracker
 from apply.host.scsi.devices import ScsiDevices
-from apply.tasks.inspection.paths import Verdict, verdict
+from apply.tasks.inspection.paths import PathVerdict, verdict
 from store.errors import PathmeshError
 
 QUESTIONS_AT_ONCE = 32
 """How many devices share one time limit. These use only half of the query threads, so that a task can still ask its devices."""
-_CHECKS = {Verdict.THIS_LUN: Check.NONE, Verdict.OTHER_DISK: Check.OTHER_DISK, Verdict.UNVERIFIABLE: Check.INCONCLUSIVE}
+_CHECKS = {PathVerdict.THIS_LUN: Check.NONE, PathVerdict.OTHER_DISK: Check.OTHER_DISK, PathVerdict.UNVERIFIABLE: Check.INCONCLUSIVE}
 
 log = structlog.get_logger("host")
 

@@ -11,7 +11,7 @@ _FORM_CHARS = 4
 """The beginning of a WWID that has the designator's type and the start of the vendor's name, as in `1IET`."""
 
 
-class Verdict(Enum):
+class PathVerdict(Enum):
     """Where a device that was a path of a LUN leads now."""
 
     THIS_LUN = auto()
@@ -22,27 +22,27 @@ class Verdict(Enum):
     """The device answers as it did before, but the LUN's WWID is not derived from that answer, for example because udev assigned it."""
 
 
-STALE = frozenset({Verdict.UNMAPPED, Verdict.OTHER_DISK})
+STALE = frozenset({PathVerdict.UNMAPPED, PathVerdict.OTHER_DISK})
 """The verdicts of a device that no longer leads to its LUN."""
-ANSWERING = frozenset({Verdict.THIS_LUN, Verdict.UNVERIFIABLE})
+ANSWERING = frozenset({PathVerdict.THIS_LUN, PathVerdict.UNVERIFIABLE})
 """The verdicts of a device that leads to its LUN, as far as that can be known."""
 NON_SCSI_PREFIXES = ("nvme", "dasd")
 """The beginnings of the names of path devices that cannot be asked."""
 USABLE_CHECKER_STATES = frozenset({"ready", "ghost"})
 
 
-def verdict(wwid: str, device: ScsiDevice, identity: Identity) -> Verdict:
+def verdict(wwid: str, device: ScsiDevice, identity: Identity) -> PathVerdict:
     """Return where a device leads, given its answer."""
     if identity.answer is not Answer.IDENTIFIED:
-        return Verdict.UNMAPPED if identity.answer is Answer.UNMAPPED else Verdict.SILENT
+        return PathVerdict.UNMAPPED if identity.answer is Answer.UNMAPPED else PathVerdict.SILENT
     if wwid in identity.wwids:
-        return Verdict.THIS_LUN
+        return PathVerdict.THIS_LUN
     if not identity.wwids or (identity.wwids <= device.wwids and not _DESIGNATOR_WWID.fullmatch(wwid)):
-        return Verdict.UNVERIFIABLE
-    return Verdict.OTHER_DISK
+        return PathVerdict.UNVERIFIABLE
+    return PathVerdict.OTHER_DISK
 
 
-def verdict_before_change(wwid: str, device: ScsiDevice, identity: Identity) -> Verdict:
+def verdict_before_change(wwid: str, device: ScsiDevice, identity: Identity) -> PathVerdict:
     """Return where a device leads, for a caller that would damage another disk. Only a WWID that udev has assigned is unverifiable.
 
     After a rescan, the kernel has cached the other disk's answer, so an unchanged answer proves nothing.
@@ -50,7 +50,7 @@ def verdict_before_change(wwid: str, device: ScsiDevice, identity: Identity) -> 
     result = verdict(wwid, device, identity)
     has_same_form = any(other[:_FORM_CHARS] == wwid[:_FORM_CHARS] for other in identity.wwids)
     is_derived_from_answer = has_same_form or _DESIGNATOR_WWID.fullmatch(wwid)
-    return Verdict.OTHER_DISK if result is Verdict.UNVERIFIABLE and is_derived_from_answer else result
+    return PathVerdict.OTHER_DISK if result is PathVerdict.UNVERIFIABLE and is_derived_from_answer else result
 
 
 def map_uuid(wwid: str) -> str:

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from apply.host.scsi.devices import ScsiDevice
-from apply.tasks.inspection.paths import Verdict, is_listed_as_path
+from apply.tasks.inspection.paths import PathVerdict, is_listed_as_path
 from apply.tasks.retire.record import RecordedPath, RetireRecord
 
 
@@ -33,7 +33,7 @@ def devices_to_ask(wwid: str, record: RetireRecord, disks: Iterable[ScsiDevice])
     return [disk for disk in disks if is_listed_as_path(wwid, disk) or any(path.is_device(disk) for path in record.paths)]
 
 
-def choose_devices(wwid: str, record: RetireRecord, answers: Iterable[tuple[ScsiDevice, Verdict]]) -> Choice:
+def choose_devices(wwid: str, record: RetireRecord, answers: Iterable[tuple[ScsiDevice, PathVerdict]]) -> Choice:
     """Decide about the `devices_to_ask`, given where each of them leads."""
     own, other_disks, obstacles = [], [], []
     for device, verdict in answers:
@@ -46,23 +46,23 @@ def choose_devices(wwid: str, record: RetireRecord, answers: Iterable[tuple[Scsi
     return Choice(() if obstacles else own, other_disks, obstacles)
 
 
-def _is_other_disk(wwid: str, record: RetireRecord, device: ScsiDevice, verdict: Verdict) -> bool:
-    if verdict in (Verdict.SILENT, Verdict.UNMAPPED) and device.wwids and wwid not in device.wwids:
+def _is_other_disk(wwid: str, record: RetireRecord, device: ScsiDevice, verdict: PathVerdict) -> bool:
+    if verdict in (PathVerdict.SILENT, PathVerdict.UNMAPPED) and device.wwids and wwid not in device.wwids:
         return True
-    if verdict is Verdict.SILENT:
+    if verdict is PathVerdict.SILENT:
         return RecordedPath.of(device) in record.reused
-    return verdict is Verdict.OTHER_DISK
+    return verdict is PathVerdict.OTHER_DISK
 
 
-def _obstacle(wwid: str, record: RetireRecord, device: ScsiDevice, verdict: Verdict) -> str:
+def _obstacle(wwid: str, record: RetireRecord, device: ScsiDevice, verdict: PathVerdict) -> str:
     if device.holders:
         return f"is held by {', '.join(device.holders)}"
     if device.is_blocked:
         return "is blocked, and its port or session may still return"
-    if verdict is Verdict.UNVERIFIABLE:
+    if verdict is PathVerdict.UNVERIFIABLE:
         return "does not report the LUN's WWID, so it cannot be told from another disk"
     if device.wwids and wwid not in device.wwids:
         return "leads to the LUN, but the kernel lists it as another disk"
-    if verdict is Verdict.SILENT and not (wwid in device.wwids and any(path.is_route_of(device) for path in record.paths)):
+    if verdict is PathVerdict.SILENT and not (wwid in device.wwids and any(path.is_route_of(device) for path in record.paths)):
         return "does not respond, and its address, target port or cached WWID differs from the recorded paths"
     return ""

@@ -16,7 +16,7 @@ from apply.cells.tasks import LunInspection, StepState, TaskProgress
 from apply.host.scsi.devices import ScsiDevice
 from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.inspect import read_if_installed
-from apply.tasks.inspection.paths import Verdict, map_uuid
+from apply.tasks.inspection.paths import PathVerdict, map_uuid
 from apply.tasks.retire.choice import Choice, choose_devices
 from apply.tasks.retire.manual import end_queueing_command, removal_commands, stale_deletion_commands
 from apply.tasks.retire.refusals import listing, problem, refusals, rescan_advice
@@ -197,7 +197,7 @@ class _Retirement:
         """Delete the devices whose LUN number is free or reused. Return the users of those that must stay. The lock is held."""
         self._begin("delete devices")
         answers = await self._steps.ask_devices()  # an apply may have held the lock for a long time
-        if any(result is Verdict.THIS_LUN for _, result in answers):
+        if any(result is PathVerdict.THIS_LUN for _, result in answers):
             raise self._stop(StepState.WAITING, RETIRE_UNKNOWN, f"a path of {self._name} has just returned")
         await self._end_queueing()
         stale, kept = await deletable_devices(self._host, self._task.wwid, answers)
@@ -347,7 +347,7 @@ class _Retirement:
 
 def _rescan_would_undo(inspection: LunInspection, answers: Answers) -> bool:
     """Return whether Proxmox VE would bring deleted devices back, because it rescans a target that still presents the LUN."""
-    return bool(inspection.rescanned_by) and any(result is Verdict.THIS_LUN for _, result in answers)
+    return bool(inspection.rescanned_by) and any(result is PathVerdict.THIS_LUN for _, result in answers)
 
 
 def _without_holder(device: ScsiDevice, holder: str) -> ScsiDevice:

@@ -12,7 +12,7 @@ from apply.host.scsi.devices import ScsiDevice
 from apply.multipathd.topology import Map
 from apply.reconcile.verify import MAX_APPLY_ERRORS
 from apply.tasks.context import TaskHost
-from apply.tasks.inspection.paths import STALE, USABLE_CHECKER_STATES, Verdict, is_listed_as_path, map_uuid, verdict
+from apply.tasks.inspection.paths import STALE, USABLE_CHECKER_STATES, PathVerdict, is_listed_as_path, map_uuid, verdict
 from apply.tasks.inspection.stack import find_users, read_stack
 from apply.tasks.retire.manual import stale_deletion_commands
 from apply.tasks.retire.refusals import listing
@@ -29,7 +29,7 @@ from store.threads import run_in_thread
 _QUERY_BATCH = 256
 """The number of devices that share the time limit of one query."""
 
-Answers = Sequence[tuple[ScsiDevice, Verdict]]
+Answers = Sequence[tuple[ScsiDevice, PathVerdict]]
 
 
 async def stale_path_errors(host: TaskHost, in_use: UsageCheck, wwids: Collection[str], dead: Collection[str]) -> dict[str, Finding]:
@@ -56,8 +56,8 @@ async def stale_path_errors(host: TaskHost, in_use: UsageCheck, wwids: Collectio
     for wwid, of_map in answers.items():
         results, mpath = {result for _, result in of_map}, maps.get(wwid)
         # A path to another disk would stay active, so it also endangers the later users of an unused map.
-        at_risk = Verdict.OTHER_DISK in results
-        if not at_risk and Verdict.UNMAPPED in results and mpath is not None:
+        at_risk = PathVerdict.OTHER_DISK in results
+        if not at_risk and PathVerdict.UNMAPPED in results and mpath is not None:
             # An unmapped array port affects every LUN. The apply waits anyway, and each check of the use runs a program.
             at_risk = len(errors) > MAX_APPLY_ERRORS or bool(await in_use.reason(wwid, mpath.name))
         if at_risk:
@@ -73,7 +73,7 @@ async def check_before_scan(host: TaskHost, aliases: Mapping[str, str]) -> None:
     disks, prefix = await host.devices.disks(), map_uuid("")
     mapped = {holder.removeprefix(prefix) for disk in disks for holder in disk.holders if holder.startswith(prefix)}
     for wwid, answers in (await _ask(host, mapped.union(aliases), disks)).items():
-        if names := [device.name for device, result in answers if result is Verdict.OTHER_DISK]:
+        if names := [device.name for device, result in answers if result is PathVerdict.OTHER_DISK]:
             host.report_other_disk(wwid)
             message = (
                 f"nothing was scanned, because writes to {aliases.get(wwid) or wwid} could reach another disk through {listing(names)}"
@@ -88,7 +88,7 @@ async def deletable_devices(host: TaskHost, wwid: str, answers: Answers) -> tupl
     for device, result in answers:
         if result not in STALE or not is_listed_as_path(wwid, device):
             continue
-        users = await _other_users(host, wwid, device) if result is Verdict.OTHER_DISK else []
+        users = await _other_users(host, wwid, device) if result is PathVerdict.OTHER_DISK else []
         if users:
             kept[device.name] = listing(users, "; ")
         else:
@@ -116,7 +116,7 @@ async def _ask(host: TaskHost, wwids: Set[str], disks: Sequence[ScsiDevice]) -> 
         if device.state == "running":  # a blocked or offline device is silent
             owners = {by_holder[holder] for holder in device.holders if holder in by_holder} | (wwids & device.wwids)
             asked += [(wwid, device) for wwid in sorted(owners)]
-    answers: dict[str, list[tuple[ScsiDevice, Verdict]]] = {}
+    answers: dict[str, list[tuple[ScsiDevice, PathVerdict]]] = {}
     for start in range(0, len(asked), _QUERY_BATCH):
         batch = asked[start : start + _QUERY_BATCH]
         identities = await host.devices.identify([device for _, device in batch])
@@ -131,13 +131,13 @@ def _working_paths(mpath: Map) -> set[str]:
 
 async def _error(host: TaskHost, wwid: str, mpath: Map | None, answers: Answers) -> Finding:
     facts = []
-    for wanted, text in ((Verdict.UNMAPPED, 'the array answers "LUN not supported"'), (Verdict.OTHER_DISK, "another disk answers")):
+    for wanted, text in ((PathVerdict.UNMAPPED, 'the array answers "LUN not supported"'), (PathVerdict.OTHER_DISK, "another disk answers")):
         if names := [device.name for device, result in answers if result is wanted]:
             facts.append(f"{text} on {listing(names)}")
     subject = f"map {mpath.name}" if mpath is not None else f"LUN {wwid}"
     message = f"the apply is waiting for {subject}: {', and '.join(facts)}. Applying could send its writes to another disk"
     stale = {device.name for device, result in answers if result in STALE}
-    if mpath is None or _working_paths(mpath) - stale or any(result is Verdict.THIS_LUN for _, result in answers):
+    if mpath is None or _working_paths(mpath) - stale or any(result is PathVerdict.THIS_LUN for _, result in answers):
         hint = await _deletion_hint(host, wwid, answers)
     else:
         retire = shell_command("pathmesh", "lun", "retire", wwid, "--dead")

@@ -13,7 +13,7 @@ from apply.multipathd.client import CommandFailed
 from apply.multipathd.topology import Map
 from apply.tasks.context import TaskContext
 from apply.tasks.inspect import read_if_installed
-from apply.tasks.inspection.paths import Verdict, is_listed_as_path, verdict
+from apply.tasks.inspection.paths import PathVerdict, is_listed_as_path, verdict
 from apply.tasks.inspection.stack import find_users, read_stack
 from apply.tasks.retire.choice import devices_to_ask
 from apply.tasks.retire.record import RecordedPath, RetireRecord, decode_record, encode_record
@@ -64,13 +64,13 @@ class RetireSteps:
         stack = await run_in_thread(read_stack, self._wwid, devices, self._host.root)
         return (await run_in_thread(find_users, stack, {}, own_pids)).obstacles
 
-    async def ask_devices(self) -> list[tuple[ScsiDevice, Verdict]]:
+    async def ask_devices(self) -> list[tuple[ScsiDevice, PathVerdict]]:
         """Ask each device that may be a path where it leads, and return the devices as they are after their answers.
 
         A question can take seconds, in which a device may get a holder. A device that has appeared meanwhile is asked in turn. If that
         happens again, it counts as unverifiable.
         """
-        verdicts: dict[tuple[str, str, int], Verdict] = {}
+        verdicts: dict[tuple[str, str, int], PathVerdict] = {}
         devices = devices_to_ask(self._wwid, self.record, await self._host.devices.disks())
         for _ in range(2):
             if unasked := [device for device in devices if _key(device) not in verdicts]:
@@ -79,9 +79,9 @@ class RetireSteps:
                 devices = devices_to_ask(self._wwid, self.record, await self._host.devices.disks())
         for device in devices:
             if device.state == "offline" and any(path.is_device(device) for path in self.record.offline):
-                verdicts[_key(device)] = Verdict.UNMAPPED
-        results = [(device, verdicts.get(_key(device), Verdict.UNVERIFIABLE)) for device in devices]
-        await self._save(self.record.with_reused(device for device, result in results if result is Verdict.OTHER_DISK))
+                verdicts[_key(device)] = PathVerdict.UNMAPPED
+        results = [(device, verdicts.get(_key(device), PathVerdict.UNVERIFIABLE)) for device in devices]
+        await self._save(self.record.with_reused(device for device, result in results if result is PathVerdict.OTHER_DISK))
         return results
 
     # -- the journal --------------------------------------------------------------------------------------------------

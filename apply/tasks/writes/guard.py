@@ -13,7 +13,7 @@ from typing import NamedTuple
 from apply.cells.tasks import Answers, DiskUsers, LunInspection
 from apply.tasks.context import TaskHost
 from apply.tasks.inspection.contents import probe_contents
-from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, Verdict, map_uuid, verdict_before_change
+from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, PathVerdict, map_uuid, verdict_before_change
 from apply.tasks.lun_sizes import device_list, read_map
 from apply.tasks.writes.new_group import check_blank, check_new_group
 from apply.tasks.writes.users import all_users, check_users, disk_users, unchecked_users
@@ -121,7 +121,7 @@ class WriteGuard:
             raise UnavailableError(f"LUN {self.name} has no usable path", code=NO_USABLE_PATH, hint=f"Run `{show}` to check its paths")
 
         # multipathd can reinstate a failed path at any moment. It is asked first, because waiting for it would age the other answers.
-        verdicts: dict[str, Verdict] = {}
+        verdicts: dict[str, PathVerdict] = {}
         for names in (failed, working):
             asked = [disk for disk in disks if disk.name in names]
             identities = await self.host.devices.identify(asked) if asked else ()
@@ -129,7 +129,7 @@ class WriteGuard:
                 disk.name: verdict_before_change(self.wwid, disk, identity) for disk, identity in zip(asked, identities, strict=True)
             }
 
-        if other_disk := [name for name, result in verdicts.items() if result is Verdict.OTHER_DISK]:
+        if other_disk := [name for name, result in verdicts.items() if result is PathVerdict.OTHER_DISK]:
             self.host.report_other_disk(self.wwid)
             message = f"another disk than LUN {self.name} answers on {device_list(other_disk)}"
             hint = "Do not use the map. Check on the array which disk has the LUN's number now, and restore the former mapping"
@@ -141,6 +141,6 @@ class WriteGuard:
         warnings = []
         if not_scsi:
             warnings.append(f"the disk behind {device_list(not_scsi)} was not verified, because only SCSI devices can be asked")
-        if unverifiable := [name for name in working if verdicts.get(name) is Verdict.UNVERIFIABLE]:
+        if unverifiable := [name for name in working if verdicts.get(name) is PathVerdict.UNVERIFIABLE]:
             warnings.append(f"the disk behind {device_list(unverifiable)} was not verified, because udev assigns its WWID")
         return warnings

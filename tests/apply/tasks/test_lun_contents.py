@@ -11,7 +11,7 @@ from apply.tasks import inspect
 from apply.tasks.entry import creation_changes
 from apply.tasks.inspection.contents import probe_contents
 from apply.tasks.inspection.hypervisors import Hypervisors
-from apply.tasks.inspection.paths import Verdict
+from apply.tasks.inspection.paths import PathVerdict
 from apply.tasks.retire.refusals import refusals
 from apply.tasks.retire.release import release_commands
 from apply.tasks.retire.stale_paths import deletable_devices
@@ -297,7 +297,7 @@ async def test_a_device_of_another_disk_stays_while_any_program_but_multipathd_h
     for pid, (program, target) in enumerate([("multipathd", "sda"), ("dd", "dm-0"), ("dd", "/srv/file"), ("lvm", "sdb")], 10):
         host.process(pid, program, target)
     sda, sdb = await host.disks()
-    answers = [(sda, Verdict.OTHER_DISK), (sdb, Verdict.OTHER_DISK)]
+    answers = [(sda, PathVerdict.OTHER_DISK), (sdb, PathVerdict.OTHER_DISK)]
     assert await deletable_devices(SimpleNamespace(root=host.root), WWID, answers) == ([sda], {"sdb": "sdb is open by lvm"})
 
 

@@ -13,7 +13,7 @@ from apply.health.identify_paths import identify_path
 from apply.host.kernel.files import KernelFiles
 from apply.host.run_command import ProgramOutput
 from apply.host.scsi.devices import ScsiDevice
-from apply.tasks.inspection.paths import Verdict
+from apply.tasks.inspection.paths import PathVerdict
 from apply.tasks.inspection.stack import find_users, read_stack
 from apply.tasks.retire.release import release_commands
 from apply.tasks.retire.stale_paths import deletable_devices
@@ -91,7 +91,7 @@ async def retirement(host: LunHost) -> object:
 async def stale_deletion(host: LunHost) -> object:
     device = ScsiDevice("sdb", "1:0:0:1", "", frozenset({WWID}), 1, "running", ())
     task_host: Any = SimpleNamespace(root=host.root)
-    deletable, _ = await deletable_devices(task_host, WWID, [(device, Verdict.OTHER_DISK)])
+    deletable, _ = await deletable_devices(task_host, WWID, [(device, PathVerdict.OTHER_DISK)])
     return not deletable
 
 

@@ -10,7 +10,7 @@ import structlog
 
 from apply.cells.audit.usable import OTHER_DISK, UNKNOWN_CAUSE, UNMAPPED
 from apply.host.scsi.devices import Identity, ScsiDevice, ScsiDevices
-from apply.tasks.inspection.paths import ANSWERING, Verdict, map_uuid, verdict
+from apply.tasks.inspection.paths import ANSWERING, PathVerdict, map_uuid, verdict
 from store.errors import PathmeshError
 
 ASK_SECONDS = 5.0
@@ -75,8 +75,8 @@ def _running_path(wwid: str, paths: Sequence[str], disks: Mapping[str, ScsiDevic
 
 def _cause(wwid: str, disk: ScsiDevice, identity: Identity) -> str:
     result = verdict(wwid, disk, identity)
-    if result is Verdict.UNMAPPED or (identity.is_stand_in and result is not Verdict.THIS_LUN):
+    if result is PathVerdict.UNMAPPED or (identity.is_stand_in and result is not PathVerdict.THIS_LUN):
         return UNMAPPED
-    if result is Verdict.OTHER_DISK:
+    if result is PathVerdict.OTHER_DISK:
         return OTHER_DISK
     return _SAME_DISK if result in ANSWERING else UNKNOWN_CAUSE

@@ -9,7 +9,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
-from apply.tasks.inspection.paths import Verdict, is_listed_as_path, verdict
+from apply.tasks.inspection.paths import PathVerdict, is_listed_as_path, verdict
 from apply.tasks.retire.choice import Choice, choose_devices, devices_to_ask
 from apply.tasks.retire.record import RecordedPath, RetireRecord, decode_record, encode_record
 
@@ -100,7 +100,7 @@ def test_no_device_of_another_lun_is_ever_deleted(neighbour: str, events: list[t
             recorded_boot, routes = kernel.boots, {(d.address, d.target_port) for d in places if WWID in d.wwids}
         record = decode_record(journal).with_paths(str(kernel.boots), (d for d in places if is_listed_as_path(WWID, d)), has_map=False)
         answers = [(d, verdict(WWID, d, kernel.answer(places[d]))) for d in devices_to_ask(WWID, record, places)]
-        record = record.with_reused(device for device, result in answers if result is Verdict.OTHER_DISK)
+        record = record.with_reused(device for device, result in answers if result is PathVerdict.OTHER_DISK)
         journal, choice = encode_record(record), choose_devices(WWID, record, answers)
         answered_otherwise |= {(kernel.boots, d.instance) for d, _ in answers if kernel.answer(places[d]).wwids - {WWID}}
         for device in choice.delete:

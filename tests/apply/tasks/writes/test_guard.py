@@ -9,7 +9,7 @@ import pytest
 
 from apply.cells.tasks import DiskUsers, LunInspection, StepState
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
-from apply.tasks.inspection.paths import Verdict, verdict_before_change
+from apply.tasks.inspection.paths import PathVerdict, verdict_before_change
 from apply.tasks.task import Operation
 from apply.tasks.writes import guard as guard_module
 from apply.tasks.writes.guard import WriteGuard
@@ -198,10 +198,10 @@ async def test_nvme_paths_pass_with_a_warning(host):
 @pytest.mark.parametrize(
     ("wwid", "answer", "expected"),
     [
-        ("SQEMU_disk_7", {"0QEMU_drive"}, Verdict.UNVERIFIABLE),
-        ("SQEMU_disk_7", set(), Verdict.UNVERIFIABLE),
-        ("1IET_00010001", {"1IET_00010002"}, Verdict.OTHER_DISK),
-        ("3" + "6" * 32, set(), Verdict.OTHER_DISK),
+        ("SQEMU_disk_7", {"0QEMU_drive"}, PathVerdict.UNVERIFIABLE),
+        ("SQEMU_disk_7", set(), PathVerdict.UNVERIFIABLE),
+        ("1IET_00010001", {"1IET_00010002"}, PathVerdict.OTHER_DISK),
+        ("3" + "6" * 32, set(), PathVerdict.OTHER_DISK),
     ],
 )
 def test_an_answer_that_equals_the_kernels_cache_can_still_be_another_disk(wwid, answer, expected):
