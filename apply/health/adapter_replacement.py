@@ -9,10 +9,11 @@ from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import Baseline, most_common_count
 from apply.health.classify import USABLE
 from apply.host.identity.path_identity import ANY_ENDPOINT, parse_path_identity
-from store.codes.maps import BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED, SINGLE_PATH
+from store.codes.maps import BELOW_EXPECTED, FEWER_THAN_PEERS, NO_OPTIMIZED
+from store.codes.table import TOO_FEW_PATHS, worst_first
 
-_SUPPRESSED_REASONS = (SINGLE_PATH, BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED)
-"""The reasons that any acceptance may suppress in addition to the loss of paths."""
+_SUPPRESSED_REASONS = (*sorted(TOO_FEW_PATHS - {BELOW_EXPECTED}, key=worst_first), NO_OPTIMIZED)
+"""The reasons that any acceptance may suppress in addition to the loss of paths, which includes `below-expected`."""
 
 
 class Replacement(NamedTuple):

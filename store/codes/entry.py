@@ -58,6 +58,8 @@ class CodeEntry(NamedTuple):
     """The loss of some paths produces this warning. A failed part of the SAN explains it, and that part's maintenance silences it."""
     names_path_fault: bool = False
     """The code says what is wrong with a path or its map. It names the problem, and the codes that count paths are its symptoms."""
+    too_few_paths: bool = False
+    """The LUN has working paths, but fewer than a minimum, an expected count or its peers. The code does not say which paths it lacks."""
     overrules_paths: bool = False
     """The usual advice about the LUN's paths would do harm. The code is a problem of its own, and the lost paths are its symptoms."""
     follows_sick_path: bool = False

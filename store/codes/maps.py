@@ -135,6 +135,7 @@ SINGLE_PATH = MAP_CODES.warning(
     "nur ein Pfad ist nutzbar",
     "Restore the other paths. If a LUN has one path by design, run `pathmesh lun set LUN min-paths=1`",
     follows_path_loss=True,
+    too_few_paths=True,
 )
 BELOW_MIN_PATHS = MAP_CODES.warning(
     "below-min-paths",
@@ -142,6 +143,7 @@ BELOW_MIN_PATHS = MAP_CODES.warning(
     "weniger nutzbare Pfade als das Minimum",
     "Restore the failed or lost paths, or lower the option `min-paths`",
     follows_path_loss=True,
+    too_few_paths=True,
 )
 BELOW_EXPECTED = MAP_CODES.warning(
     "below-expected",
@@ -149,12 +151,14 @@ BELOW_EXPECTED = MAP_CODES.warning(
     "weniger Pfade als erwartet",
     "Check the zoning and the LUN masking of this host",
     follows_path_loss=True,
+    too_few_paths=True,
 )
 FEWER_THAN_PEERS = MAP_CODES.warning(
     "fewer-than-peers",
     "fewer paths than on most other nodes",
     "weniger Pfade als auf den meisten anderen Knoten",
     "Check the zoning and the LUN masking of this node. If they are correct, run `pathmesh accept ID --reason TEXT`",
+    too_few_paths=True,
 )
 PATHS_NOT_LEARNED = MAP_CODES.info(
     "paths-not-learned",

@@ -32,22 +32,18 @@ from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, Pro
 from agent.features.alerts.spreading import SPREAD_SECONDS, is_same_outage
 from store.codes.entry import Severity
 from store.codes.maps import (
-    BELOW_EXPECTED,
-    BELOW_MIN_PATHS,
     CONTROLLER_LOST,
     FLAPPING,
     NO_OPTIMIZED,
     PATH_FAILED,
     PATH_LOST,
     PATH_SUSPECT,
-    SINGLE_PATH,
     STANDBY_ONLY,
 )
+from store.codes.table import FOLLOWS_PATH_LOSS, TOO_FEW_PATHS
 from store.limits import limit
 
-_PARTIAL_LOSS = frozenset(
-    {BELOW_EXPECTED, BELOW_MIN_PATHS, CONTROLLER_LOST, NO_OPTIMIZED, PATH_FAILED, PATH_LOST, PATH_SUSPECT, SINGLE_PATH, STANDBY_ONLY}
-)
+_PARTIAL_LOSS = (TOO_FEW_PATHS & FOLLOWS_PATH_LOSS) | {CONTROLLER_LOST, NO_OPTIMIZED, PATH_FAILED, PATH_LOST, PATH_SUSPECT, STANDBY_ONLY}
 """The codes that a LUN passes through while its paths return one by one."""
 
 

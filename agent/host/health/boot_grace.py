@@ -12,10 +12,7 @@ from apply.health.nvme.cells import ANA_LOST
 from store.codes.maps import (
     ALL_PATHS_FAILED,
     ANA_INACCESSIBLE,
-    BELOW_EXPECTED,
-    BELOW_MIN_PATHS,
     CONTROLLER_LOST,
-    FEWER_THAN_PEERS,
     HOST_STARTING,
     IO_HANGS,
     MAP_VANISHED,
@@ -24,27 +21,21 @@ from store.codes.maps import (
     NO_PATHS,
     PATH_LEFT_OUT,
     PATH_LOST,
-    SINGLE_PATH,
 )
 from store.codes.storages import PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, SESSION_MISSING
+from store.codes.table import TOO_FEW_PATHS
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.health.matrix import CellState
 
-_FEWER_PATHS = frozenset(
-    {
-        ALL_PATHS_FAILED,
-        BELOW_EXPECTED,
-        BELOW_MIN_PATHS,
-        CONTROLLER_LOST,
-        FEWER_THAN_PEERS,
-        NAMESPACE_LOST,
-        NO_OPTIMIZED,
-        NO_PATHS,
-        PATH_LEFT_OUT,  # multipathd may still be starting.
-        PATH_LOST,
-        SINGLE_PATH,
-    }
-)
+_FEWER_PATHS = TOO_FEW_PATHS | {
+    ALL_PATHS_FAILED,
+    CONTROLLER_LOST,
+    NAMESPACE_LOST,
+    NO_OPTIMIZED,
+    NO_PATHS,
+    PATH_LEFT_OUT,  # multipathd may still be starting.
+    PATH_LOST,
+}
 """The reasons of a map or subsystem that does not have all its paths yet."""
 _STORAGE_NOT_UP = frozenset({SESSION_MISSING, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST})
 """The reasons of a storage whose sessions or LUNs have not all come up yet."""

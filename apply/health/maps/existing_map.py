@@ -24,10 +24,7 @@ from apply.multipathd.topology import sanitize
 from store.codes.entry import Code
 from store.codes.maps import (
     ALL_PATHS_FAILED,
-    BELOW_EXPECTED,
-    BELOW_MIN_PATHS,
     DETACHING,
-    FEWER_THAN_PEERS,
     IO_HANGS,
     MAP_DIFFERS,
     MERGED_LUNS,
@@ -42,17 +39,17 @@ from store.codes.maps import (
     PATHS_NOT_LEARNED,
     SESSION_WITHOUT_PATH,
     SINGLE_FAILURE_DOMAIN,
-    SINGLE_PATH,
     UNLIKE_PEER,
     UNMANAGEABLE_WWID,
 )
+from store.codes.table import TOO_FEW_PATHS
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.limits import limit
 
 MAX_PATHS_LISTED = limit("paths_per_lun")
 """The maximum number of paths that a cell lists individually. The counts include all paths."""
 _PEER_FLAGS = {PeerComparison.MORE: MORE_THAN_PEERS, PeerComparison.UNLIKE: UNLIKE_PEER}
-_TOO_FEW_PATHS = frozenset({PATH_LOST, NO_PATHS, ALL_PATHS_FAILED, SINGLE_PATH, BELOW_MIN_PATHS, BELOW_EXPECTED, FEWER_THAN_PEERS})
+_LACKS_PATHS = TOO_FEW_PATHS | {PATH_LOST, NO_PATHS, ALL_PATHS_FAILED}
 _READ_ONLY = {"ro": True, "rw": False}
 
 
@@ -83,7 +80,7 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
     )
     flags = _flags(inputs, missing.difference(inputs.left_out_paths), diagnosis, baseline)
     reasons = diagnosis.reasons or ((PATHS_NOT_LEARNED,) if _is_learning(inputs, expected) else ())
-    if inputs.has_reassigned and not _TOO_FEW_PATHS.isdisjoint(reasons):
+    if inputs.has_reassigned and not _LACKS_PATHS.isdisjoint(reasons):
         reasons = (*reasons, PATH_REASSIGNED)
     if not inputs.manageable and not inputs.monitor:
         reasons = (UNMANAGEABLE_WWID, *reasons)

@@ -12,19 +12,17 @@ from agent.cluster.san.paths import UP_STATES, Attachment, Pattern
 from agent.features.audit.san.weaknesses import Weakness, identify
 from store.codes.entry import Code
 from store.codes.maps import (
-    BELOW_MIN_PATHS,
-    FEWER_THAN_PEERS,
+    BELOW_EXPECTED,
     MORE_THAN_PEERS,
     PATH_USED_DIRECTLY,
     SINGLE_FAILURE_DOMAIN,
-    SINGLE_PATH,
     UNLIKE_PEER,
 )
-from store.codes.table import CODE_TABLE
+from store.codes.table import CODE_TABLE, TOO_FEW_PATHS
 from store.errors import amount
 
-PATH_COUNT_CODES = frozenset({SINGLE_PATH, BELOW_MIN_PATHS, FEWER_THAN_PEERS, MORE_THAN_PEERS, UNLIKE_PEER})
-"""The warnings that a node ends itself when its current paths are accepted as the expected ones."""
+PATH_COUNT_CODES = (TOO_FEW_PATHS - {BELOW_EXPECTED}) | {MORE_THAN_PEERS, UNLIKE_PEER}
+"""The warnings that a node ends itself when its current paths are accepted as the expected ones. `below-expected` is a loss."""
 
 Warned = Mapping[tuple[Code, str], Set[str]]
 """The LUNs and subsystems that have a warning, by its code and node."""
