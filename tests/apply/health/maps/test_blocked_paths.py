@@ -37,7 +37,8 @@ def test_each_block_has_its_own_20_seconds_and_short_ones_are_no_flapping():
 
 
 def test_a_block_that_the_agent_finds_at_its_start_is_a_problem_immediately():
-    assert course((0, "sda"))[0].reasons == ("path-failed", "single-path")
+    [found] = course((0, "sda"))
+    assert (found.reasons, found.read(MapDetail).path_ids("suspect")) == (("path-failed", "single-path"), [A])
 
 
 def test_a_failed_path_does_not_count_again_while_its_port_is_gone():
