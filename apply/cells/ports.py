@@ -4,10 +4,11 @@ An empty value means that the node does not know the fact. The cell also covers 
 """
 
 from collections.abc import Sequence
+from typing import Annotated
 
 from msgspec import UNSET, UnsetType
 
-from store.health.detail import Detail
+from store.health.detail import ALL_OR_NOTHING, Detail
 from store.limits import limit
 
 MAX_HOST_PORTS = limit("host_ports")
@@ -61,14 +62,29 @@ class LocalLun(Detail, frozen=True, omit_defaults=True):
     """Whether the disk cannot belong to a SAS array either, such as a SATA disk or a volume of a RAID adapter."""
 
 
+class Cabling(Detail, frozen=True, omit_defaults=True):
+    """The physical interfaces that an IP host port depends on now. A virtual function counts as its physical function."""
+
+    port: str = ""
+    sole: Annotated[Sequence[str], ALL_OR_NOTHING] | None = None
+    """The interfaces each of which may be the only way for the port's traffic. A bond with two working links has none."""
+    outgoing: str = ""
+    """The one of these through which all of the port's sessions leave, if there is one."""
+    down: Sequence[str] = ()
+    """The members of the port's bonds that have no link."""
+
+
 class PortFacts(Detail, frozen=True):
     """The ports of one node, sorted by ID."""
 
     host_ports: Sequence[HostPort] = ()
     array_ports: Sequence[ArrayPort] = ()
     local_luns: Sequence[LocalLun] | UnsetType = UNSET
+    cabling: Sequence[Cabling] | UnsetType = UNSET
+    """An entry for each IP host port whose hardware the kernel shows. Older versions report none."""
 
     def bounded(self) -> "PortFacts":
         """Return these facts without the ports that exceed the limits."""
         local_luns = self.local_luns[:MAX_LOCAL_LUNS] if self.local_luns else UNSET
-        return PortFacts(self.host_ports[:MAX_HOST_PORTS], self.array_ports[:MAX_ARRAY_PORTS], local_luns)
+        cabling = self.cabling[:MAX_HOST_PORTS] if self.cabling else UNSET
+        return PortFacts(self.host_ports[:MAX_HOST_PORTS], self.array_ports[:MAX_ARRAY_PORTS], local_luns, cabling)

@@ -9,7 +9,7 @@ A poll in which no path came or went reads only the link state of each host port
 import contextlib
 import dataclasses
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from ipaddress import ip_address
 from math import inf
 from typing import NamedTuple, TypeVar
@@ -18,7 +18,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from apply.cells.ports import AMBIGUOUS, ArrayPort, HostPort, LocalLun, PortFacts
+from apply.cells.ports import AMBIGUOUS, ArrayPort, Cabling, HostPort, LocalLun, PortFacts
 from apply.health.baseline import Baseline
 from apply.health.observation import MapView
 from apply.host.identity.path_identity import UNKNOWN_ENDPOINT, PathIdentity, PathKind, nvme_identity, parse_path_identity
@@ -69,7 +69,8 @@ class PortCollector:
         self._records = records
         self._stored: PortFacts | None = None
         self._facts = PortFacts()
-        """The facts without link states and local LUNs, which are never remembered."""
+        """The facts without link states, local LUNs and cabling, which are never remembered."""
+        self._cabling: list[Cabling] = []
         self._local_luns: list[LocalLun] = []
         self._maps: Mapping[str, MapView] = {}
         self._sightings: dict[str, frozenset[_Sighting]] = {}
@@ -108,11 +109,11 @@ class PortCollector:
             with contextlib.suppress(PathmeshError):
                 await self._records.change(PORTS, {"node": encode_ports(facts)})
                 self._stored = facts
-        inputs = (facts, self._links, self._local_luns)
+        inputs = (facts, self._links, self._local_luns, self._cabling)
         if inputs != self._cell[0]:
             links = self._links if len(self._links) == len(facts.host_ports) else [""] * len(facts.host_ports)
             hosts = tuple(replace(port, link=link) for port, link in zip(facts.host_ports, links, strict=True))
-            reported = PortFacts(hosts, facts.array_ports, self._local_luns or UNSET).bounded()
+            reported = PortFacts(hosts, facts.array_ports, self._local_luns or UNSET, self._cabling or UNSET).bounded()
             self._cell = (inputs, [ports_cell(reported, wall)] if reported != PortFacts() else [])
         return self._cell[1]
 
@@ -181,15 +182,31 @@ class PortCollector:
         interfaces: dict[str, set[str]] = defaultdict(set)
         for address, name in self._sysfs.addresses() if addresses else ():
             interfaces[_canonical_address(address)].add(name)
-        routed = self._sysfs.routed_interfaces()
-        for port, address in addresses.items():
+        routed, cabling = self._sysfs.routed_interfaces(), []
+        for port, address in sorted(addresses.items()):
             if len(interfaces[address]) == 1:
                 carriers = {*routed.get(address, ()), *self._sysfs.answering_interfaces(address)}
                 interface = net.read_interface(self._root, next(iter(interfaces[address])), carriers)
                 nics = tuple(map(sanitize, interface.nics[:MAX_NICS]))
                 physical = "" if interface.carrier is None else sanitize(interface.carrier) or AMBIGUOUS
                 ports[port] = HostPort(port, interface.adapter, interface=sanitize(interface.name), nics=nics, physical=physical)
+                cabling.append(self._read_cabling(port, {interface.name, *carriers}, routed.get(address) or {interface.name}))
+        self._cabling = [entry for entry in cabling if entry is not None]
         return ports
+
+    def _read_cabling(self, port: str, interfaces: Collection[str], outgoing: Collection[str]) -> Cabling | None:
+        """Return the cabling of a port whose traffic may pass through any of the `interfaces`, or None if some hardware is hidden."""
+        sole, down, exits = set[str](), set[str](), set[str]()
+        for name in interfaces:
+            working, without_link = net.physical_links(self._root, name)
+            if not working:
+                return None
+            down |= without_link
+            if len(working) == 1:
+                sole |= working
+            if name in outgoing:
+                exits |= working
+        return Cabling(port, _nic_names(sole), sanitize(_only(exits)), _nic_names(down))
 
     def _fc_port(self, port: str, host: str) -> HostPort:
         physical = ""
@@ -264,6 +281,10 @@ def _local_luns(sightings: Mapping[str, frozenset[_Sighting]], baselines: Mappin
         internal = all(disk.internal for disk in local.values())
         luns.append(LocalLun(sanitize(wwid), _only({disk.card for disk in local.values()}), internal))
     return sorted(luns, key=lambda lun: lun.wwid)
+
+
+def _nic_names(names: Iterable[str]) -> tuple[str, ...]:
+    return tuple(map(sanitize, sorted(names)[:MAX_NICS]))
 
 
 def _only(values: set[str]) -> str:

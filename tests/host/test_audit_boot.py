@@ -37,11 +37,11 @@ def open_checks(report):
     return {code: checks[code] for code in CODES if checks[code]["status"] != "passed"}
 
 
-def expect(node, *codes):
-    """Wait until exactly these checks do not pass, and return their warnings."""
+def expect(node, *codes, ignored=()):
+    """Wait until exactly these checks do not pass, apart from the `ignored` ones, and return their warnings."""
 
     def warnings():
-        checks = open_checks(node.get("/v1/audit?refresh=1"))
+        checks = {code: check for code, check in open_checks(node.get("/v1/audit?refresh=1")).items() if code not in ignored}
         if {code: check["status"] for code, check in checks.items()} != dict.fromkeys(codes, "warning"):
             raise KeyError(checks)
         return [[warning for check in checks.values() for warning in check["warnings"]]]
@@ -49,8 +49,8 @@ def expect(node, *codes):
     return wait_for(f"warnings of {codes}", warnings, 150, 3)[0]
 
 
-def cure(node, code, choice=slice(None), also=()):
-    for warning in expect(node, code, *also):
+def cure(node, code, choice=slice(None), ignored=()):
+    for warning in expect(node, code, ignored=ignored):
         for words in commands_in(warning["cure"])[choice]:
             node.guest.run(shlex.join(words).replace("systemctl", SYSTEMCTL, 1))
     expect(node)
@@ -60,7 +60,8 @@ def check_logins(node, portal):
     run = node.guest.run
     cure(node, "session-not-persistent")
     run(f"iscsiadm -m node -p {portal} --logout")
-    cure(node, "record-without-session", slice(1), also=["single-interface"])
+    # A LUN that still expects the path of that session has a lost path, and any other has a single interface.
+    cure(node, "record-without-session", slice(1), ignored=["single-interface"])
     run(f"rm -rf /etc/iscsi/nodes/*/{portal},* /var/lib/iscsi/nodes/*/{portal},*")
     cure(node, "session-not-persistent")
     run(f"iscsiadm -m node -p {portal} --logout && iscsiadm -m node --loginall=automatic", check=False)  # as at boot

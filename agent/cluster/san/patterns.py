@@ -7,7 +7,7 @@ import msgspec
 from agent.cluster.san.paths import DOWN_STATES, UP_STATES, Attachment, InUse, PathState, Pattern, SanPath
 from agent.cluster.san.ports import path_ends
 from apply.cells.direct_disks import DirectDisk
-from apply.cells.multipath_map import ListedPath, MapDetail
+from apply.cells.multipath_map import ListedPath, MapDetail, PathCounts
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail
 from apply.cells.ports import ArrayPort, PortFacts
 from apply.cells.situations import split_cell
@@ -73,7 +73,12 @@ def map_pattern(cell: CellView) -> Pattern:
     truncated = TRUNCATED in reasons or max(counts["visible"], len(detail.path_list), len(missing)) > _MAX_PATHS
     queues = situation.fields.detail.get("queueing") not in ("off", "none")
     detaching, lacks_dropped = DETACHING in reasons, (PATH_REASSIGNED in reasons or PATH_LEFT_OUT in reasons) and not missing
-    return Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=detaching, queues=queues, lacks_dropped=lacks_dropped)
+    pattern = Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=detaching, queues=queues, lacks_dropped=lacks_dropped)
+    return pattern._replace(has_one_by_design=_expects_one(counts), lacks_expected=len(paths) == 1 < (counts["expected"] or 0))
+
+
+def _expects_one(counts: PathCounts) -> bool:
+    return counts["expected"] == 1 and counts["expected_source"] in _EXACT_SOURCES
 
 
 def _mark_down_again(path: SanPath, flapping: Set[tuple[str, str]]) -> SanPath:
@@ -125,7 +130,7 @@ def direct_pattern(disk: DirectDisk) -> Pattern:
     """Return the pattern of a disk that is in use without a map."""
     in_use = InUse.YES if disk.confirmed else InUse.UNKNOWN
     state = PathState.BLOCKED if disk.blocked else PathState.WORKING
-    return Pattern((SanPath(*path_ends(disk.path), state),), in_use, 1, True, Attachment.DIRECT)
+    return Pattern((SanPath(*path_ends(disk.path), state),), in_use, 1, True, Attachment.DIRECT, lacks_expected=disk.paths > 1)
 
 
 def with_direct_ports(facts: PortFacts, disks: Sequence[DirectDisk]) -> PortFacts:
@@ -149,7 +154,7 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
     def pattern(paths: Iterator[SanPath], in_use: InUse = InUse.UNKNOWN) -> Pattern:
         marked = (path._replace(state=PathState.FLAPPING) if path[:2] in flapping and path.state in UP_STATES else path for path in paths)
         all_paths = sorted(_mark_down_again(path, flapping) for path in (*marked, *lost))
-        return Pattern(tuple(all_paths), in_use, 1, known, Attachment.NVME, truncated)
+        return Pattern(tuple(all_paths), in_use, 1, known, Attachment.NVME, truncated, has_one_by_design=_expects_one(detail.paths))
 
     controllers, listed = detail.path_list[:_MAX_PATHS], (detail.namespaces or ())[: limit("nvme_namespaces")]
     patterns = {entry.wwid or f"{cell.id}/{entry.nsid}": pattern(_namespace_paths(entry, controllers)) for entry in listed}

@@ -6,8 +6,11 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
+from agent.cluster.san.graph import San
+from agent.cluster.san.paths import SanNode
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.reported_cells import ReportedCells
+from agent.cluster.view.san.index import san_of_cells
 from apply.cells.audit.facts import FactsT, Reading, read_facts
 from store.codes.finding import Finding
 from store.codes.maps import DETACHING
@@ -36,7 +39,19 @@ class AuditEvidence:
     """The diagnosed problems of the hosts that no other check reports."""
     label_ports: Callable[[str], str] = str
     """Adds the names of ports to a text of the report. Checks do not use it, so that a new name changes no warning's ID."""
+    cluster_san: Callable[[], San] | None = None
+    """Returns the agent's snapshot of the SAN, which has the labels and need not be built again."""
     _readings: dict[tuple[str, str], Reading[Any]] = field(default_factory=dict, init=False)
+
+    @cached_property
+    def san(self) -> San:
+        """The SAN that the reports describe."""
+        return self.cluster_san() if self.cluster_san is not None else san_of_cells(self.cells)
+
+    @property
+    def san_nodes(self) -> list[SanNode]:
+        """The paths and ports of the nodes to check."""
+        return [self.san.nodes[node] for node in self.nodes if node in self.san.nodes]
 
     @cached_property
     def map_gaps(self) -> Mapping[str, str]:

@@ -47,7 +47,7 @@ def san_problems(scope: Scope) -> Contribution:
 
 
 def _find_problems(view: ClusterView, nodes: list[str], rows: Mapping[str, Row]) -> Contribution:
-    evidence = AuditEvidence(view, nodes, config=view.config, name_of=display_names(view).short)
+    evidence = AuditEvidence(view, nodes, config=view.config, name_of=display_names(view).short, cluster_san=view.san)
     acceptances = Acceptances(view.config.san)
     problems: list[Finding] = []
     accepted: dict[tuple[Code, str, str], str] = {}  # an acceptance also ends a row's own finding with the check's code

@@ -27,7 +27,11 @@ _audits: WeakKeyDictionary[San, Audit] = WeakKeyDictionary()
 
 def current_audit(view: ClusterView) -> Audit:
     """Return the audit of the current snapshot."""
-    san = view.san()
+    return audit_of(view.san())
+
+
+def audit_of(san: San) -> Audit:
+    """Return the audit of a snapshot, which is cached."""
     if san not in _audits:
         _audits[san] = audit(san)
     return _audits[san]

@@ -108,7 +108,10 @@ class BootFacts(Facts, frozen=True):
 
 
 class Uplink(Detail, frozen=True):
-    """The only working physical interface of a LUN's sessions, and the members of its bond that have no link."""
+    """The only working physical interface of a LUN's sessions, and the members of its bond that have no link.
+
+    Only older versions determine it. This version sends just a reason in `unknown`, so that they do not pass its LUNs.
+    """
 
     nic: str = ""
     down: Sequence[str] = ()
@@ -128,6 +131,8 @@ class LunGroup(Detail, frozen=True):
     luns: Sequence[str] = ()
     only_iscsi: bool | None = None
     """Whether all paths are iSCSI paths. An older version does not report that."""
+    spare_sources: tuple[str, ...] = ()
+    """The source addresses of the sessions to the LUN's target that provide no path to the LUN."""
 
 
 class GuestGroup(Detail, frozen=True):
@@ -148,6 +153,10 @@ class BootLunFacts(Facts, frozen=True):
     guest_groups: Sequence[GuestGroup] = ()
     obstacles_unknown: str = ""
     guests_unknown: str = ""
+    platform: str = ""
+    """The platform, such as Kubernetes, that attaches volumes to the node."""
+    defers_to_ports: bool = False
+    """Whether the facts about the node's ports take the place of each `uplink`."""
 
 
 class SharedGroup(Detail, frozen=True):

@@ -21,15 +21,18 @@ _DEVICE_NAMES = {
 _ANY_DEVICE_NAME = re.compile("|".join(_DEVICE_NAMES))
 
 
-def _owner(mpath: Map) -> tuple[str, str] | None:
-    """Return the software that owns a map's disk, and the pattern of its device names if it has one."""
-    for _, path in mpath.paths():
-        if _ANY_DEVICE_NAME.match(path.dev):
-            return next((software, pattern) for pattern, software in _DEVICE_NAMES.items() if re.match(pattern, path.dev))
-        for prefix, software in _TARGETS.items():
-            if path.target_wwnn.startswith(prefix):
-                return software, ""
+def software_of(dev: str, target: str) -> tuple[str, str] | None:
+    """Return the software that provides a path device of this iSCSI target, and the pattern of its device names if it has one."""
+    if _ANY_DEVICE_NAME.match(dev):
+        return next((software, pattern) for pattern, software in _DEVICE_NAMES.items() if re.match(pattern, dev))
+    for prefix, software in _TARGETS.items():
+        if target.startswith(prefix):
+            return software, ""
     return None
+
+
+def _owner(mpath: Map) -> tuple[str, str] | None:
+    return next(filter(None, (software_of(path.dev, path.target_wwnn) for _, path in mpath.paths())), None)
 
 
 def claimed_disks(maps: Collection[Map]) -> Iterator[FileFault]:

@@ -40,6 +40,16 @@ def read_interface(sysfs: Path, name: str, routed: Iterable[str] = ()) -> Interf
     return Interface(name, tuple(nics), cards.pop() if len(cards) == 1 else "", carriers.pop() if len(carriers) == 1 else "")
 
 
+def physical_links(sysfs: Path, name: str) -> tuple[set[str], set[str]]:
+    """Return the physical interfaces below an interface that can carry its traffic, and those that have no link.
+
+    A virtual function counts as its physical function. If none has a link, all count as working, because the paths then show the fault.
+    """
+    nics = set(_physical(sysfs, name.partition(":")[0], MAX_INTERFACE_DEPTH))
+    working = {nic for nic in nics if has_link(sysfs, nic) is not False} or nics
+    return {_nic_carrier(sysfs, nic) or nic for nic in working}, nics - working
+
+
 def has_link(sysfs: Path, name: str) -> bool | None:
     """Return whether an interface has a link, or None if its state does not show that."""
     return _HAS_LINK.get(read_attribute(f"{sysfs}/class/net/{name}/operstate"))

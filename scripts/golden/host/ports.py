@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import msgspec
 
 from agent.cluster.san.labels import CONFIRMED_PREFIX, LABEL_PREFIX, PortLabel, confirmation_id, independence_id
-from apply.cells.ports import ArrayPort, HostPort, LocalLun, PortFacts
+from apply.cells.ports import ArrayPort, Cabling, HostPort, LocalLun, PortFacts
 from apply.health.ports import encode_ports, ports_cell
 
 FACTS = PortFacts(
@@ -25,6 +25,7 @@ DEPENDENT_PORTS = PortFacts(
     ),
     local_luns=(LocalLun("36d0946606ebd5c002a000000000000aa", "0000:18:00", internal=True),),
 )
+CABLED_PORTS = PortFacts(FACTS.host_ports[1:], cabling=(Cabling("iscsi:10.0.1.11", ("ens1f0",), "ens1f0", ("ens1f1",)),))
 LABEL = PortLabel("ctrl-B/1", "ctrl-B", "blue")
 
 
@@ -32,6 +33,7 @@ def port_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     yield "ports.cell", msgspec.msgpack.encode(ports_cell(FACTS, 0.0))
     yield "dependent-ports.cell", msgspec.msgpack.encode(ports_cell(DEPENDENT_PORTS, 0.0))
+    yield "cabled-ports.cell", msgspec.msgpack.encode(ports_cell(CABLED_PORTS, 0.0))
     yield "ports.record", encode_ports(FACTS)
     yield "labels.json", msgspec.json.encode({LABEL_PREFIX + FACTS.array_ports[0].id: LABEL.options()})
     yield "arrays.json", msgspec.json.encode(_array_statements())

@@ -49,8 +49,8 @@ PROXMOX_AUTOACTIVATION = AUDIT_BOOT_CODES.warning(
 )
 SINGLE_INTERFACE = AUDIT_BOOT_CODES.warning(
     "single-interface",
-    "all iSCSI sessions of a LUN leave through one physical interface",
-    "alle iSCSI-Sitzungen einer LUN laufen über eine physische Schnittstelle",
+    "all iSCSI sessions of a LUN may use one physical interface",
+    "alle iSCSI-Sitzungen einer LUN laufen möglicherweise über eine physische Schnittstelle",
     "Route one portal through a second interface, or add a session whose open-iscsi interface record sets `iface.net_ifacename` "
     "to a second interface. Change one path at a time, and keep the other sessions logged in",
 )

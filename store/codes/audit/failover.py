@@ -4,6 +4,19 @@ from store.codes.entry import CodeGroup
 
 AUDIT_FAILOVER_CODES = CodeGroup("Audit: failover works, and in time")
 
+LUN_WITH_ONE_PATH = AUDIT_FAILOVER_CODES.warning(
+    "lun-with-one-path",
+    "a SAN LUN in use has only one path",
+    "eine verwendete SAN-LUN hat nur einen Pfad",
+    "Add a path through another host port and another array port: check the cabling, the zoning or the iSCSI logins, and the LUN masking. "
+    "Use the LUN through a multipath map. If it has one path by design, accept this warning",
+)
+SINGLE_PHYSICAL_PORT = AUDIT_FAILOVER_CODES.warning(
+    "single-physical-port",
+    "the host ports of a LUN may all use one physical link",
+    "die Host-Ports einer LUN nutzen möglicherweise alle eine physische Verbindung",
+    "Add a path through another physical port, or restore the links of the bond",
+)
 SLOW_FAILOVER = AUDIT_FAILOVER_CODES.warning(
     "slow-failover",
     "I/O stalls for more than 30 seconds when one path fails",

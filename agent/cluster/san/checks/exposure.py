@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from functools import cached_property
+from itertools import combinations
 
 from agent.cluster.san.checks.array_doubts import array_doubt
 from agent.cluster.san.checks.dependence import (
@@ -17,7 +18,7 @@ from agent.cluster.san.graph import San
 from agent.cluster.san.labels import PortLabel, same_name
 from agent.cluster.san.parts import Link, Part, PartKind, host_port_id
 from agent.cluster.san.ports import port_name
-from apply.cells.ports import AMBIGUOUS, HostPort
+from apply.cells.ports import AMBIGUOUS, Cabling, HostPort
 from apply.host.identity.transports import Medium
 
 _RECONNECT = "Reconnect the path, and add `--wait`"
@@ -61,6 +62,46 @@ class Exposures:
             return set(facts.nics)
         is_physical = link.medium is Medium.SAS or (link.medium is Medium.FC and bool(facts.id))
         return {link.host_port} if is_physical else set()
+
+    def cabling(self, link: Link) -> Cabling | None:
+        """Return what the link's node reports about the interfaces of its IP host port, if anything."""
+        return self._cabling.get((link.node, link.host_port))
+
+    def shared_links(self, links: Sequence[Link]) -> tuple[set[str], Doubt | None]:
+        """Return the physical links of a node each of which may carry all these `links`, or a doubt if that is unknown.
+
+        Two host ports that are independent of each other prove that there is none. So does a bond with two working links,
+        although `of` treats the ports on one bond as dependent: the admin may be about to stop the whole bond.
+        """
+        by_port = sorted({link.host_port: link for link in links}.values())  # an unknown port is first
+        doubts = []
+        for link, other in combinations(by_port, 2):
+            exposure = self._on(link, self._san.by_id[host_port_id(other.node, other.host_port)])
+            if exposure.dependence is Dependence.NO:
+                return set(), None
+            doubts.append(exposure.doubt)
+        sole = {link: names for link in by_port if (names := self._sole_links(link)) is not None}
+        common = set.intersection(*sole.values()) if sole else set()
+        if common and len(sole) == len(by_port):
+            return common, None
+        # Virtual functions have different names even if one hidden physical port carries them.
+        visible = [names for link, names in sole.items() if not names or self.physical_ports(link)]
+        if visible and not set.intersection(*visible):
+            return set(), None
+        port = next((link.host_port for link in by_port if link not in sole), by_port[0].host_port)
+        unknown = f"the physical link of host port {self._san.port_name(port)} is unknown" if port else "the host port is unknown"
+        return set(), next(filter(None, doubts), Doubt(unknown, ""))
+
+    def _sole_links(self, link: Link) -> set[str] | None:
+        """Return the physical links each of which may be the only way for a link's traffic, or None if they are unknown."""
+        if link.medium is not Medium.IP:
+            return set(map(port_name, self.physical_ports(link))) or None
+        cabling = self.cabling(link)
+        return None if cabling is None or cabling.sole is None else set(cabling.sole)
+
+    @cached_property
+    def _cabling(self) -> dict[tuple[str, str], Cabling]:
+        return {(node.name, entry.port): entry for node in self._san.nodes.values() for entry in node.ports.cabling or ()}
 
     def _on(self, link: Link, part: Part) -> Exposure:
         if part.kind is PartKind.FABRIC:

@@ -151,11 +151,14 @@ def _shared_luns(luns: frozenset[str]) -> frozenset[str]:
     return luns
 
 
-def san_of_host(name: str, cells: ReportedCells) -> San:
-    """Return the SAN of one host that has no agent and no configuration."""
-    index = _NodeIndex(name, cells)
-    index.update()
-    return San([index.snapshot((1, {}), Freshness.FRESH, maintenance=False, left=False)])
+def san_of_cells(cells: ReportedCells) -> San:
+    """Return the SAN of hosts that have no agent and no configuration."""
+    nodes = []
+    for name in cells.node_names():
+        index = _NodeIndex(name, cells)
+        index.update()
+        nodes.append(index.snapshot((1, {}), Freshness.FRESH, maintenance=False, left=False))
+    return San(nodes)
 
 
 class SanIndex:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks import boot_logins
 from agent.features.audit.checks.examined import examined, examined_luns
+from agent.features.audit.checks.failover.physical_links import single_interfaces
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
 from apply.volumes.vg_commands import change_advice, stop_autoactivation
@@ -108,27 +109,6 @@ def _autoactivation_warnings(node: str, group: SharedGroup, runner: str) -> Iter
         yield Warn(node, problem, cure, key=f"{group.name}/others")
 
 
-def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
-    for node, facts in evidence.facts(BootLunFacts).items():
-        of_iscsi = (group for group in facts.groups if group.only_iscsi is not False)
-        yield from examined_luns(evidence, node, _luns(group for group in of_iscsi if not (group.uplink and group.uplink.unknown)))
-    for node, group in _lun_groups(evidence):
-        uplink = group.uplink
-        if uplink is None:
-            continue
-        problem = f"all sessions leave through {uplink.nic}"
-        if uplink.unknown:
-            yield NotChecked(node, uplink.unknown, group.luns)
-        elif uplink.unused:
-            problem = f"all paths use {uplink.nic}, because the sessions through {', '.join(uplink.unused)} provide no path to the LUN"
-            yield Warn(node, problem, "Run `iscsiadm -m session --rescan`, and check the LUN masking on the array", group.luns)
-        elif uplink.down:
-            down = ", ".join(uplink.down)
-            yield Warn(node, f"{problem}, because there is no link on {down}", f"Restore the link of {down}", group.luns, uplink.nic)
-        else:
-            yield Warn(node, problem, luns=group.luns, key=uplink.nic)
-
-
 CHECKS: tuple[Check, ...] = (
     Check(
         codes.SERVICE_NOT_ENABLED,
@@ -197,7 +177,7 @@ CHECKS: tuple[Check, ...] = (
         "Every iSCSI LUN uses more than one physical interface",
         "Jede iSCSI-LUN nutzt mehr als eine physische Schnittstelle",
         "If that interface, its cable or its switch fails, the LUN loses all paths",
-        _interfaces,
+        single_interfaces,
         needs=(BootLunFacts,),
     ),
 )

@@ -10,9 +10,8 @@ from msgspec.structs import replace
 
 from agent.features.audit.readers.boot_sessions import sessions_to_restore
 from agent.features.audit.readers.shared_groups import SharedGroupReader
-from agent.host.hba_ports import port_sysfs
 from agent.host.readers.source import AuditHost, Source, root_of
-from apply.cells.audit.boot import NO_PARTITIONS, BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start
+from apply.cells.audit.boot import NO_PARTITIONS, BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start, Uplink
 from apply.files.allow_list_file import WwidsError
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
 from apply.host.names import host_names
@@ -22,7 +21,6 @@ from apply.reconcile.maps.persistence import has_mounted_partition, has_users, m
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.volumes.boot.entries import FSTAB, read_entries
 from apply.volumes.boot.guest_groups import active_groups, guest_groups
-from apply.volumes.boot.interfaces import SessionInterfaces
 from apply.volumes.boot.iscsi_settings import (
     NO_MULTIPATH_OPTIONS,
     IscsiSettings,
@@ -31,6 +29,7 @@ from apply.volumes.boot.iscsi_settings import (
     read_kernel_options,
 )
 from apply.volumes.boot.logins import BootUsers, LoginScan, volume_platform
+from apply.volumes.boot.spare_sessions import SpareSessions
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.usage import can_run_guests
@@ -39,6 +38,7 @@ from store.threads import run_in_thread
 
 GUEST_SCAN_SECONDS = 3600
 """How often all processes and guest configurations are scanned while the active volumes stay the same."""
+_UPLINK_FOR_OLDER_VERSIONS = Uplink(unknown="the node runs a newer version of Pathmesh, so run the audit there")
 
 
 class _HypervisorUsers(NamedTuple):
@@ -177,16 +177,16 @@ class BootLunReader:
     def _facts(self, snapshot: DaemonSnapshot) -> BootLunFacts:
         obstacles, unknown = self._obstacles(snapshot)
         seconds = queue_seconds(snapshot)
-        ports = port_sysfs(None if self._host.access.is_real else self._root)
-        interfaces = SessionInterfaces(sessions_to_restore(self._root), ports, volume_platform(self._root))
+        sessions = SpareSessions(sessions_to_restore(self._root))
         luns: dict[LunGroup, list[str]] = defaultdict(list)
         for wwid, mpath in sorted(snapshot.maps.items()):
             disks = [path.dev for _, path in mpath.paths()]
-            group = LunGroup(
-                seconds[wwid], obstacles.get(wwid, ""), interfaces.single_uplink(disks), only_iscsi=interfaces.are_iscsi(disks)
-            )
+            is_iscsi = sessions.are_iscsi(disks)
+            uplink = _UPLINK_FOR_OLDER_VERSIONS if is_iscsi else None
+            group = LunGroup(seconds[wwid], obstacles.get(wwid, ""), uplink, only_iscsi=is_iscsi, spare_sources=sessions.sources(disks))
             luns[group].append(sanitize(wwid))
-        return BootLunFacts([replace(group, luns=wwids) for group, wwids in luns.items()], obstacles_unknown=sanitize(unknown))
+        groups = [replace(group, luns=wwids) for group, wwids in luns.items()]
+        return BootLunFacts(groups, obstacles_unknown=sanitize(unknown), platform=volume_platform(self._root), defers_to_ports=True)
 
     def _obstacles(self, snapshot: DaemonSnapshot) -> tuple[dict[str, str], str]:
         """Return the obstacles of the maps that are in use, and the reason if there may be more."""

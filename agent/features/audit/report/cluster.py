@@ -87,7 +87,10 @@ async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] =
     skipped |= dict.fromkeys(set(view.maintenance()) - {including}, _IN_MAINTENANCE)
     if reason := stale_view_reason(status):
         skipped[view.own_name] = reason
-    evidence = AuditEvidence(CellsSnapshot(view), nodes, skipped, view.config, status.name_of, label_ports=port_labeller(view))
+    cells, snapshot = CellsSnapshot(view), view.san()  # the checks run in a thread, which must not read the view
+    evidence = AuditEvidence(
+        cells, nodes, skipped, view.config, status.name_of, label_ports=port_labeller(view), cluster_san=lambda: snapshot
+    )
     is_included = including in view.maintenance()
     audit = await run_in_thread(_run_checks, evidence, status, Acceptances(view.config.san), san)
     if is_included:  # the weaknesses of the SAN never cover a node in maintenance

@@ -12,7 +12,6 @@ from agent.cluster.diagnosis.direct_use import direct_use_findings, single_path_
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.rows import ROW_KINDS
 from agent.cluster.view.reported_cells import GivenCells
-from agent.cluster.view.san.index import san_of_host
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.evidence import AuditEvidence
@@ -26,10 +25,12 @@ from agent.host.readers.runner import READ_TIMEOUT_SECONDS, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost
 from agent.host.readers.subjects import SubjectReader
+from agent.host.storage.users import UserScanner
 from agent.responses.audit import AuditReportJson
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.cells.direct_disks import DirectDiskReport, direct_disk_cells
+from apply.cells.multipath_map import MapDetail, with_uses
 from apply.config.model import Model
 from apply.health.collect import HealthCollector
 from apply.health.identify_paths import identify_path
@@ -42,14 +43,14 @@ from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
 from store.codes.finding import Finding, Subject, decode_note, finding
 from store.codes.host import DAEMON_DOWN
 from store.codes.table import lookup_condition
-from store.errors import abbreviate_list
-from store.health.cells import NVME_SUBSYSTEM
+from store.errors import PathmeshError, abbreviate_list
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.kv import MemoryRecords
 from store.shell import shell_command
 from store.threads import run_in_thread
 
 _CONFIRM_SECONDS = 3.0
-"""How long the use of a path device must last. A shorter one may be a probe, or part of attaching a volume."""
+"""How long the use of a device must last. A shorter one may be a probe, or part of attaching a volume."""
 
 
 async def local_report_json(settings: Settings, *, strict: bool = False, inventory: bool = False) -> AuditReportJson:
@@ -67,7 +68,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
         ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
         notes=access.notes,
     )
-    polled = await collector.poll()
+    polled = await _with_users(await collector.poll(), access)
     direct = await _scan_direct_disks(access, collector)
     host = AuditHost(name, settings, access, GivenCells({name: polled}), records, SharedSnapshot(access.daemon_control), is_local=True)
     subjects = [SubjectReader(source, host, lambda: None) for source in SOURCES]
@@ -83,8 +84,28 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]
     if direct is not None and direct.unread:
         outcomes[CHECKS.index(DOCTOR_CHECK)].not_checked[f"cannot read {abbreviate_list(direct.unread, 3)}. Run the command as root"] = []
-    san, strict_node = san_of_host(name, cells), name if strict else ""
+    san, strict_node = evidence.san, name if strict else ""
     return report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
+
+
+async def _with_users(cells: list[Cell], access: HostAccess) -> list[Cell]:
+    """Add the users to the cells of the maps that have one path. The users of the other maps decide no warning on a single host."""
+    wwids = {cell.id for cell in cells if cell.kind == MULTIPATH_MAP and cell.read(MapDetail).paths["visible"] == 1}
+    if not wwids or access.polled_root is None:
+        return cells
+    scanner = UserScanner(access.polled_root, access.programs if access.has_tools else None, None, _CONFIRM_SECONDS, time.monotonic)
+    if not scanner.shows_users:
+        return cells
+    try:
+        await scanner.poll(full=True)
+        await sleep(_CONFIRM_SECONDS)
+        await scanner.poll(full=True)
+    except (OSError, PathmeshError):  # the check then reports the use as unknown
+        return cells
+    finally:
+        await scanner.stop()
+    known = {wwid: uses for wwid, uses in scanner.uses.items() if wwid in wwids and (uses or wwid not in scanner.uncertain)}
+    return [with_uses(cell, known[cell.id], scanner.guests.get(cell.id)) if cell.id in known else cell for cell in cells]
 
 
 async def _scan_direct_disks(access: HostAccess, collector: HealthCollector) -> DirectDiskReport | None:
@@ -93,7 +114,7 @@ async def _scan_direct_disks(access: HostAccess, collector: HealthCollector) -> 
         return None
     scan = partial(DirectDiskScanner(root, identify_path).scan, collector.mapped_paths(), full=True)
     first = await run_in_thread(scan)
-    if not any(disk.paths > 1 for disk in first.disks):
+    if not first.disks:
         return first
     await sleep(_CONFIRM_SECONDS)
     second = await run_in_thread(scan)

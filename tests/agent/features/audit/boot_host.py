@@ -44,7 +44,6 @@ class BootHost(IscsiTree):
     def __init__(self, root):
         super().__init__(root)
         self.programs = RecordingPrograms()
-        self.routes = {"10.0.1.10": "eth1", "10.0.2.10": "eth2"}
         self.loaded = "defaults {\npolling_interval 5\nfind_multipaths strict\n}\n"
         self.queueing, self.features, self.disks = "12 chk", "1 queue_if_no_path", ["sda", "sdb"]
         for number, disk in enumerate(self.disks, start=1):

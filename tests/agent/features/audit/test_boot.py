@@ -9,11 +9,9 @@ import pytest
 
 from agent.features.audit.check import Examined, NotChecked
 from agent.features.audit.checks.boot import CHECKS
-from agent.features.audit.readers import boot
 from apply.cells.audit.facts import read_facts
 from apply.cells.multipath_map import no_paths
 from apply.config.model import Storage
-from apply.host.port_sysfs import PortSysfs
 from scripts.golden.host.audit_boot import BOOT_SAMPLES
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from tests.agent.features.audit.boot_host import ALIAS_FILE, SECRET, UNITS, WANTS, WWID, BootHost, pool
@@ -36,10 +34,8 @@ STORAGE = f"iscsi: san\n\tportal 10.0.1.10\n\ttarget {TARGET}"
 
 
 @pytest.fixture
-def host(tmp_path, monkeypatch):
-    host = BootHost(tmp_path / "n1")
-    monkeypatch.setattr(boot, "port_sysfs", lambda root: PortSysfs(root / "sys", list, lambda connection: host.routes.get(connection.peer)))
-    return host
+def host(tmp_path):
+    return BootHost(tmp_path / "n1")
 
 
 @pytest.mark.parametrize(
@@ -125,13 +121,12 @@ async def test_pathmesh_logs_in_only_if_it_is_told_to_and_starts(host):
     assert await host.verdict(config=config("yes")) == SESSION
 
 
-@pytest.mark.parametrize(("usable", "other_paths"), [(2, []), (2, ["sdc"]), (0, [])])
-async def test_each_check_counts_what_it_has_examined(host, usable, other_paths):
-    host.disks += other_paths
+@pytest.mark.parametrize("usable", [2, 0])
+async def test_each_check_counts_what_it_has_examined(host, usable):
     lun = Cell(MULTIPATH_MAP, WWID, "healthy" if usable else "failed", (), {"paths": {**no_paths(), "usable": usable}})
     evidence = evidence_of(n1=[*await host.facts(), lun])
     results = [(check.code, result) for check in CHECKS for result in check.run(evidence)]
-    of_luns = [MAP, "guest-vg-active", *([] if other_paths else ["single-interface"])]
+    of_luns = [MAP, "guest-vg-active"]
     expected = dict.fromkeys((SERVICE, SESSION, RECORD, "initiator-name-changed"), 2) | dict.fromkeys(of_luns if usable else (), 1)
     assert {code: result.objects for code, result in results if isinstance(result, Examined)} == expected
     assert [code for code, result in results if isinstance(result, NotChecked)] == ([] if usable else of_luns)
@@ -169,15 +164,6 @@ async def test_the_network_interface_of_a_record_must_exist(host, device, files,
     assert await host.verdict() == verdict
 
 
-@pytest.mark.parametrize(("route", "target", "rescans"), [("eth2", TARGET, True), ("eth1", TARGET, False), ("eth2", "iqn.other", False)])
-async def test_a_rescan_is_the_cure_if_a_session_on_another_interface_lacks_the_lun(host, route, target, rescans):
-    host.disks.pop()
-    host.routes["10.0.2.10"] = route
-    host.write("sys/class/iscsi_session/session2", targetname=target)
-    [warning] = [result for code, result in await host.results() if code == "single-interface"]
-    assert ("--rescan" in warning.cure) == rescans
-
-
 async def test_a_record_needs_a_session_if_it_is_automatic_or_another_node_has_one(host, tmp_path):
     host.record(3, "manual", "node.conn[0].startup = automatic")
     assert await host.verdict() == RECORD
@@ -196,34 +182,6 @@ async def test_a_record_needs_a_session_if_it_is_automatic_or_another_node_has_o
     assert RECORD not in await without_sessions.verdict(n2=await other.facts())
     host.change(KUBERNETES)
     assert await host.verdict(n2=await other.facts()) == ""
-
-
-@pytest.mark.parametrize(
-    ("routes", "files", "verdict"),
-    [
-        ("eth1 eth1", {}, "single-interface"),
-        ("eth1 vlan", {"vlan/lower_eth1": ""}, "single-interface"),
-        ("bond bond", {"bond/lower_eth1": "", "bond/lower_eth2": ""}, ""),
-        ("bond bond", {"bond/lower_eth1": "", "bond/lower_eth2": "", "eth2/operstate": "down"}, "single-interface"),
-        ("eth1 eth2", {"eth2/operstate": "down"}, ""),
-        ("eth1 vf", {"vf/device/physfn/net/eth1": ""}, "single-interface"),
-        ("eth1 ovs", {}, "single-interface?"),
-        ("eth1", {}, "single-interface?"),
-    ],
-)
-async def test_the_routes_decide_about_the_interfaces(host, routes, files, verdict):
-    host.routes = dict(zip(host.routes, routes.split(), strict=False))
-    host.change({f"sys/class/net/{name}": text for name, text in files.items()})
-    assert await host.verdict() == verdict
-    host.disks.append("sdc")  # a path over another transport
-    assert await host.verdict() == ""
-
-
-async def test_a_single_session_is_no_warning_where_volumes_come_and_go(host):
-    host.disks.pop()
-    assert await host.verdict() == "single-interface"
-    host.change(KUBERNETES)
-    assert await host.verdict() == "single-interface?"
 
 
 @pytest.mark.parametrize(("volume", "verdict"), [("vm--100--disk--0", "guest-vg-active"), ("backing", "")])

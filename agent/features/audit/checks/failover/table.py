@@ -3,13 +3,38 @@
 from agent.features.audit.check import Check
 from agent.features.audit.checks.failover.arrays import array_settings, request_sizes
 from agent.features.audit.checks.failover.controllers import single_controllers
+from agent.features.audit.checks.failover.one_path import one_path_luns
+from agent.features.audit.checks.failover.physical_links import single_physical_ports
 from agent.features.audit.checks.failover.times import MAX_STALL_SECONDS, outage_tolerance, slow_failovers
 from apply.cells.audit.boot import BootLunFacts
 from apply.cells.audit.failover import FailoverFacts
 from store.codes.audit.boot import OUTAGE_TOLERANCE
-from store.codes.audit.failover import ARRAY_SETTINGS, LUN_ON_ONE_CONTROLLER, REQUESTS_TOO_LARGE, SLOW_FAILOVER
+from store.codes.audit.failover import (
+    ARRAY_SETTINGS,
+    LUN_ON_ONE_CONTROLLER,
+    LUN_WITH_ONE_PATH,
+    REQUESTS_TOO_LARGE,
+    SINGLE_PHYSICAL_PORT,
+    SLOW_FAILOVER,
+)
 
 CHECKS: tuple[Check, ...] = (
+    Check(
+        LUN_WITH_ONE_PATH,
+        "Every SAN LUN in use has more than one path",
+        "Jede verwendete SAN-LUN hat mehr als einen Pfad",
+        "No failover is possible, so the LUN's users lose it when any part of that path fails",
+        one_path_luns,
+        needs_maps=True,
+    ),
+    Check(
+        SINGLE_PHYSICAL_PORT,
+        "The Fibre Channel, SAS and NVMe host ports of a LUN use more than one physical link",
+        "Die Fibre-Channel-, SAS- und NVMe-Host-Ports einer LUN nutzen mehr als eine physische Verbindung",
+        "If that port, its cable or its switch fails, the LUN may lose all paths",
+        single_physical_ports,
+        needs_maps=True,
+    ),
     Check(
         SLOW_FAILOVER,
         f"The transport gives up a failed path within {MAX_STALL_SECONDS} seconds",

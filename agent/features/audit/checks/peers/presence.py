@@ -10,6 +10,7 @@ from agent.features.audit.checks.peers.compare import count_examined, has_map, s
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.results import NEEDS_CLUSTER
 from apply.cells.audit.failover import FailoverFacts
+from apply.cells.guests import Guests
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
@@ -154,13 +155,15 @@ def without_volumes(evidence: AuditEvidence, luns: Iterable[str]) -> set[str]:
         cells = evidence.cells.maps(node).cells
         for wwid in unexamined.intersection(wwids):
             unexamined.remove(wwid)
-            if _is_orchestrated(cells[wwid].read(MapDetail)):
+            detail = cells[wwid].read(MapDetail)
+            if is_orchestrated(detail.used_by or (), detail.guests or None):
                 remaining.remove(wwid)
     return remaining
 
 
-def _is_orchestrated(detail: MapDetail) -> bool:
-    if any("/kubelet/" in user for user in detail.used_by or ()):
+def is_orchestrated(users: Iterable[str], guests: Guests | None) -> bool:
+    """Return whether the users and guests of a LUN show that it is a volume of Kubernetes or OpenStack."""
+    if any("/kubelet/" in user for user in users):
         return True
-    running = detail.guests.running if detail.guests else ()
+    running = guests.running if guests else ()
     return any(_OPENSTACK_GUEST.fullmatch(guest.name or "") for guest in running or ())

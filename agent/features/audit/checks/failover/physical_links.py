@@ -1,0 +1,152 @@
+"""The checks that the paths of a LUN do not all use one physical link of their node.
+
+They ask `Exposures`, as `pathmesh san ok-to-stop` does. `single-interface` covers iSCSI, and `single-physical-port` all other LUNs.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from agent.cluster.san.checks.exposure import Exposures
+from agent.cluster.san.gaps import Gap
+from agent.cluster.san.parts import Link
+from agent.cluster.san.paths import Attachment, Group, SanNode
+from agent.cluster.san.ports import normalize_port
+from agent.features.audit.check import NotChecked, Result, Warn
+from agent.features.audit.checks.examined import examined_luns
+from agent.features.audit.checks.failover.one_path import Exemptions, is_own_target
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.boot import BootLunFacts, Uplink
+from apply.host.identity.transports import is_in_session
+
+_ARP_CURE = (
+    "By default, interfaces in one subnet answer ARP requests for each other. Bind each connection to its interface, and set the sysctls "
+    "arp_ignore=1 and arp_announce=2 for these interfaces, also in /etc/sysctl.d. Or give each interface its own subnet"
+)
+
+
+def single_interfaces(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the iSCSI LUNs whose sessions may all use one physical interface."""
+    exposures, exemptions = Exposures(evidence.san), Exemptions(evidence)
+    for node, facts in evidence.facts(BootLunFacts).items():
+        if not facts.defers_to_ports:
+            yield from _verdicts_of_older_agent(evidence, node, facts)
+            continue
+        if node not in evidence.san.nodes:
+            continue
+        san_node, examined = evidence.san.nodes[node], set[str]()
+        if Gap.OMITTED_MAPS in san_node.gaps and any(group.only_iscsi for group in facts.groups):
+            yield NotChecked(node, f"the node {Gap.OMITTED_MAPS}")
+        spare_sources = {lun: group.spare_sources for group in facts.groups if group.spare_sources for lun in group.luns}
+        for group, links in _cabled_groups(san_node):
+            if not _is_iscsi(links):
+                continue
+            has_one_path = len(group.pattern.paths) == 1
+            luns = exemptions.remaining(san_node, group) if has_one_path else sorted(group.luns)
+            if not luns:
+                continue
+            names, unknown = _shared_links(evidence, exposures, group, links)
+            if has_one_path and facts.platform:
+                unknown = f"the LUN has one path, and {facts.platform} may be attaching or detaching it"
+            if unknown:
+                yield NotChecked(node, unknown, luns)
+                continue
+            examined.update(luns)
+            for sources, members in _by_sources(luns, spare_sources).items() if names else ():
+                yield _interface_warning(exposures, links, names, sources)._replace(luns=members)
+        yield from examined_luns(evidence, node, examined)
+
+
+def single_physical_ports(evidence: AuditEvidence) -> Iterator[Result]:
+    """Find the other LUNs whose host ports may all use one physical link. `single-failure-domain` reports those with one host port."""
+    exposures = Exposures(evidence.san)
+    for node in evidence.san_nodes:
+        examined: set[str] = set()
+        for group, links in _cabled_groups(node):
+            if _is_iscsi(links) or len({link.host_port for link in links}) < 2:
+                continue
+            luns = sorted({node.subsystems.get(lun, lun) for lun in group.luns})
+            names, unknown = _shared_links(evidence, exposures, group, links)
+            if unknown:
+                yield NotChecked(node.name, unknown, luns)
+                continue
+            examined.update(luns)
+            if names:
+                cure = _ARP_CURE if len(names) > 1 else ""
+                yield Warn(node.name, f"all paths may use {' or '.join(names)} alone", cure, luns, " ".join(names))
+        yield from examined_luns(evidence, node.name, examined)
+
+
+def _cabled_groups(node: SanNode) -> Iterator[tuple[Group, list[Link]]]:
+    """Yield the maps and namespaces whose paths all leave the node, with their links. Failed and lost paths count."""
+    for group in node.groups:
+        paths = group.pattern.paths
+        if paths and group.pattern.attachment is not Attachment.DIRECT and not any(map(is_own_target, paths)):
+            yield group, [Link(node.name, path.host_port, path.array_port) for path in paths]
+
+
+def _is_iscsi(links: Sequence[Link]) -> bool:
+    ports = [port for link in links if (port := link.array_port or link.host_port)]
+    return bool(ports) and all(map(is_in_session, ports))
+
+
+def _shared_links(evidence: AuditEvidence, exposures: Exposures, group: Group, links: Sequence[Link]) -> tuple[list[str], str]:
+    """Return the physical links each of which may carry all paths, and the reason if that is unknown."""
+    names, doubt = exposures.shared_links(links)
+    if doubt is not None:
+        has_agent = evidence.config is not None  # the remedies are commands for an agent
+        return [], f"{doubt.why}. {doubt.remedy}" if has_agent and doubt.remedy else doubt.why
+    if names and (group.pattern.truncated or group.pattern.lacks_dropped):
+        return [], "the LUN has further paths, whose ports are unknown"
+    return sorted(names), ""
+
+
+def _by_sources(luns: Collection[str], spare_sources: Mapping[str, tuple[str, ...]]) -> dict[tuple[str, ...], list[str]]:
+    members = defaultdict(list)
+    for lun in luns:
+        members[spare_sources.get(lun, ())].append(lun)
+    return members
+
+
+def _interface_warning(exposures: Exposures, links: Sequence[Link], names: Sequence[str], spare_sources: Sequence[str]) -> Warn:
+    """Return the warning, without LUNs, for sessions that may all use each of the interfaces in `names`."""
+    node = links[0].node
+    cabling = [facts for link in links if (facts := exposures.cabling(link)) is not None]
+    outgoing = {facts.outgoing for facts in cabling}
+    nic = outgoing.pop() if len(outgoing) == 1 else ""
+    if not nic:
+        problem = f"the array may send the traffic of all sessions to {' or '.join(names)} alone"
+        has_several_ports = len({link.host_port for link in links}) > 1
+        return Warn(node, problem, _ARP_CURE if has_several_ports else "", key=" ".join(names))
+    unused: set[str] = set()
+    for source in spare_sources:
+        spare = Link(node, normalize_port(source), "")
+        if (facts := exposures.cabling(spare)) is not None and nic not in (facts.sole or ()):
+            unused |= exposures.physical_ports(spare)
+    down = {name for facts in cabling for name in facts.down}
+    return _uplink_warning(node, Uplink(nic, sorted(down), unused=sorted(unused)))
+
+
+def _uplink_warning(node: str, uplink: Uplink) -> Warn:
+    """Return the warning, without LUNs, for sessions that leave through one interface. Acceptances are stored under its key."""
+    problem = f"all sessions leave through {uplink.nic}"
+    if uplink.unused:
+        problem = f"all paths use {uplink.nic}, because the sessions through {', '.join(uplink.unused)} provide no path to the LUN"
+        return Warn(node, problem, "Run `iscsiadm -m session --rescan`, and check the LUN masking on the array")
+    if uplink.down:
+        down = ", ".join(uplink.down)
+        return Warn(node, f"{problem}, because there is no link on {down}", f"Restore the link of {down}", key=uplink.nic)
+    return Warn(node, problem, key=uplink.nic)
+
+
+def _verdicts_of_older_agent(evidence: AuditEvidence, node: str, facts: BootLunFacts) -> Iterator[Result]:
+    """Yield the results that an older agent has worked out itself, from the routes alone."""
+    examined: list[str] = []
+    for group in facts.groups:
+        if group.uplink is not None and group.uplink.unknown:
+            yield NotChecked(node, group.uplink.unknown, group.luns)
+            continue
+        if group.only_iscsi is not False:
+            examined += group.luns
+        if group.uplink is not None:
+            yield _uplink_warning(node, group.uplink)._replace(luns=group.luns)
+    yield from examined_luns(evidence, node, examined)
