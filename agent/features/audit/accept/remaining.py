@@ -19,12 +19,18 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.paths import cell_with_paths
 from agent.features.audit.accept.paths import PathChange
 from agent.features.audit.accept.targets import Targets
+from agent.features.audit.acceptances import Acceptances
+from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.results import FoldedWarning, run_check
 from agent.features.audit.san.setups import cabling_weaknesses
 from agent.features.audit.san.weaknesses import Weakness, audit
 from agent.features.audit.san_report import current_audit
+from agent.features.audit.table import CHECKS
 from agent.responses.acceptances import RemainingJson
 from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import PeerComparison, compare_path_counts
+from store.codes.audit.boot import SINGLE_INTERFACE
+from store.codes.audit.failover import SINGLE_PHYSICAL_PORT
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Severity
 from store.codes.maps import (
@@ -47,10 +53,13 @@ def remaining_warnings(view: ClusterView, evidence: Evidence, targets: Targets, 
     """Return the warnings on the accepted LUNs and nodes that will be reported afterwards."""
     remaining: list[RemainingJson] = []
     known = {weakness.id for weakness in current_audit(view).weaknesses if weakness.is_warning} | set(evidence.setups.ids.values())
-    for weakness in _weaknesses_after(view, evidence, changes) if changes else ():
+    after = _san_after(view.san(), changes) if changes else San(())
+    for weakness in _weaknesses_after(view, evidence, changes, after) if changes else ():
         is_accepted = weakness.id in targets.weaknesses or weakness.accepted_reason(view.config.san) is not None
         if weakness.is_warning and not is_accepted and not weakness.remedy:
             remaining.append({"id": weakness.id, "message": weakness.message, "hint": "", "uncovered": weakness.id not in known})
+    if changes:
+        remaining += (item for item in _shared_links_after(view, evidence, changes, after) if item["id"] not in targets.warnings)
     texts = dict.fromkeys([*_path_warnings(view, evidence, changes), *_other_problems(evidence, targets, changes)])
     return [*remaining, *(_without_id(message, hint) for message, hint in texts)]
 
@@ -59,12 +68,34 @@ def _without_id(message: str, hint: str) -> RemainingJson:
     return {"id": None, "message": message, "hint": hint, "uncovered": False}
 
 
-def _weaknesses_after(view: ClusterView, evidence: Evidence, changes: Sequence[PathChange]) -> Iterator[Weakness]:
+def _san_after(san: San, changes: Sequence[PathChange]) -> San:
+    given_up = {(change.node, change.name): change.paths.given_up for change in changes}
+    return San([_without_paths(node, given_up) for node in san.nodes.values()], san.labels, confirmed=san.confirmed)
+
+
+def _shared_links_after(view: ClusterView, evidence: Evidence, changes: Sequence[PathChange], after: San) -> Iterator[RemainingJson]:
+    """Yield the warnings about physical links that the changed LUNs will have."""
+    nodes = sorted(set(view.fresh_nodes()) & evidence.reporters.keys())
+    changed, acceptances = {(change.node, change.name) for change in changes}, Acceptances(view.config.san)
+
+    def warnings_in(san: San) -> dict[str, FoldedWarning]:
+        facts = AuditEvidence(view, nodes, config=view.config, cluster_san=lambda: san)
+        outcomes = [run_check(check, facts, acceptances) for check in CHECKS if check.code in (SINGLE_INTERFACE, SINGLE_PHYSICAL_PORT)]
+        return {item.id: item for outcome in outcomes for item in outcome.warnings if item.acceptance is None}
+
+    known = warnings_in(view.san())
+    for name, item in warnings_in(after).items():
+        places = {(node, lun) for place in item.places for node in place.nodes for lun in place.luns}
+        if not places.isdisjoint(changed):
+            message = f"{abbreviate_list(sorted({node for node, _ in places}), 6)}: {item.warning.evidence}"
+            yield {"id": name, "message": message, "hint": "", "uncovered": name not in known}
+
+
+def _weaknesses_after(view: ClusterView, evidence: Evidence, changes: Sequence[PathChange], after: San) -> Iterator[Weakness]:
     """Yield the weaknesses of the changed LUNs in the SAN as it will be."""
-    san, given_up = view.san(), {(change.node, change.name): change.paths.given_up for change in changes}
-    after = San([_without_paths(node, given_up) for node in san.nodes.values()], san.labels, confirmed=san.confirmed)
+    san, changed = view.san(), {(change.node, change.name) for change in changes}
     for weakness in audit(after).weaknesses:
-        if any((node, san.nodes[node].subsystems.get(lun, lun)) in given_up for node in weakness.nodes for lun in weakness.luns):
+        if any((node, san.nodes[node].subsystems.get(lun, lun)) in changed for node in weakness.nodes for lun in weakness.luns):
             yield weakness
     warned: dict[tuple[Code, str], set[str]] = defaultdict(set)
     for change in changes:
@@ -85,7 +116,8 @@ def _without_paths(node: SanNode, given_up: Mapping[tuple[str, str], Sequence[st
             by_lost[frozenset(link[1:] for link in lost_links if any(is_on_links([link], node.name, path) for path in paths))].add(lun)
         for lost, members in by_lost.items():
             kept = tuple(path for path in pattern.paths if path.state is not PathState.LOST or path[:2] not in lost)
-            groups.append(Group(pattern._replace(paths=kept), frozenset(members)))
+            has_one_by_design = len(kept) == 1 if lost else pattern.has_one_by_design
+            groups.append(Group(pattern._replace(paths=kept, has_one_by_design=has_one_by_design), frozenset(members)))
     return replace(node, groups=tuple(groups))
 
 
