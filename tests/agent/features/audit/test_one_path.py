@@ -154,6 +154,11 @@ def test_the_configuration_can_allow_one_path(item, settings, expected):
     assert verdict_on(item, settings=settings) == expected
 
 
+def test_an_unknown_transport_is_named_as_the_reason():
+    [result] = one_path_luns(evidence_of(n1=host(lun("srp:a>b"))))
+    assert "unknown transport" in result.reason
+
+
 def test_a_sas_lun_that_two_nodes_have_is_not_local():
     assert verdict(one_path_luns(evidence_of(n1=host(lun(SAS[0])), n2=host(disk(SAS[1]))))) == "warning"
     same_name = lun(SAS[0], wwid="0ACME_DISK")
