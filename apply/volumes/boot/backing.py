@@ -12,7 +12,7 @@ from apply.volumes.inventory.reader import Inventory
 
 CLUSTER_FILE_SYSTEMS = frozenset({"gfs", "gfs2", "ocfs2", "lustre"})
 """The file systems on block devices that several hosts mount at once. systemd treats them as network file systems."""
-_PLUGIN_MOUNT = re.compile(
+PLUGIN_MOUNT = re.compile(
     r"/(?:kubelet|kubernetes\.io|csi|docker/plugins|docker/volumes|docker-volumes|rexray|lib/nova/mnt|lib/lxc|storage-pools)/|^/(?:rhev|run)/"
 )
 """The places where platforms and volume plugins mount the volumes that they attach."""
@@ -67,7 +67,7 @@ class Backings:
 
     def own_mounts(self) -> dict[str, str]:
         """Return the first mount point of each device that the host has mounted for itself, and not as a volume of a plugin."""
-        of_plugins = {kernel for where, kernel in self.mounts.items() if _PLUGIN_MOUNT.search(where)}
+        of_plugins = {kernel for where, kernel in self.mounts.items() if PLUGIN_MOUNT.search(where)}
         places: dict[str, str] = {}
         for where, kernel in self.mounts.items():
             if kernel and kernel not in of_plugins:

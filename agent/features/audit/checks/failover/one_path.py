@@ -28,7 +28,7 @@ from apply.files.audit.claimed_disks import software_of
 from apply.health.unconfigured_luns import is_local
 from apply.host.identity.path_identity import parse_path_identity
 from apply.host.identity.transports import Medium, medium_of
-from apply.volumes.boot.backing import _PLUGIN_MOUNT
+from apply.volumes.boot.backing import PLUGIN_MOUNT
 from store.health.detail import read_detail
 
 _HIDING_GAPS = (Gap.UNKNOWN_USERS, Gap.OMITTED_NAMESPACES)
@@ -195,4 +195,4 @@ def _is_of_other_software(disk: _Disk) -> bool:
     if software_of(disk.dev, parse_path_identity(disk.path).target) is not None:
         return True
     mounts = [user.removeprefix("mount:") for user in disk.users if user.startswith("mount:")]
-    return any(map(_PLUGIN_MOUNT.search, mounts)) or is_orchestrated(disk.users, disk.guests)
+    return any(map(PLUGIN_MOUNT.search, mounts)) or is_orchestrated(disk.users, disk.guests)
