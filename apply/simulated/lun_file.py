@@ -25,6 +25,11 @@ _RACY_NS = 100_000_000
 _SD_MAJORS = (8, 65, 66, 67, 68, 69, 70, 71, 128, 129, 130, 131, 132, 133, 134, 135)  # Linux: 16 disks each, then high minors
 
 
+def if_defined(name: str) -> str | None:
+    """Return a name of a path's ends, or None if the file has left it out."""
+    return None if name == UNDEFINED else name
+
+
 class PathCondition(Enum):
     """A path condition, as the checker, sysfs and the kernel report it.
 

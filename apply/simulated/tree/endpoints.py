@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from apply.simulated.attachment import Bus, bus_of
-from apply.simulated.lun_file import TRANSPORT_FAULTS, UNDEFINED, HostPortSpec, PathSpec, Phase
+from apply.simulated.lun_file import TRANSPORT_FAULTS, HostPortSpec, PathSpec, Phase, if_defined
 from apply.simulated.tree.places import HostPlaces, endpoint_place, host_place
 from apply.simulated.tree.writer import Entries, class_device
 
@@ -66,8 +66,8 @@ def _phase(paths: Sequence[PathSpec], *, has_link: bool) -> Phase:
 def _remote_port(path: PathSpec, phase: Phase, places: HostPlaces) -> Entries:
     place, is_present = endpoint_place(path, places), phase is not Phase.REMOVED
     values = {
-        "port_name": _if_defined(path.target_wwpn),
-        "node_name": _if_defined(path.target_wwnn) if is_present else _NO_NAME,
+        "port_name": if_defined(path.target_wwpn),
+        "node_name": if_defined(path.target_wwnn) if is_present else _NO_NAME,
         "port_state": _PORT_STATES.get(phase, "Online"),
         "roles": "FCP Target" if is_present else "unknown",
         "scsi_target_id": path.hcil[2],
@@ -81,7 +81,7 @@ def _session(path: PathSpec, phase: Phase, places: HostPlaces) -> Entries:
     host, place = host_place(path, places), endpoint_place(path, places)
     host_name, name = host.rpartition("/")[2], place.rpartition("/")[2]
     # The kernel reads the addresses of a connection from its socket, which a session that is down does not have.
-    source = None if phase.is_down else _if_defined(path.host_adapter)
+    source = None if phase.is_down else if_defined(path.host_adapter)
     entries = class_device(host, "scsi_host", host_name, {"proc_name": "iscsi_tcp"})
     entries |= class_device(host, "iscsi_host", host_name, {"ipaddress": source})
     values = {"targetname": path.target_wwnn, "tpgt": 1, "state": _SESSION_STATES.get(phase, "LOGGED_IN")}
@@ -89,7 +89,7 @@ def _session(path: PathSpec, phase: Phase, places: HostPlaces) -> Entries:
     if path.portal:
         address, _, port = path.portal.partition(":")
         connection = f"{name.replace('session', 'connection')}:0"
-        values = {"persistent_address": address, "persistent_port": port}
+        values = {"persistent_address": address, "persistent_port": port, "state": "failed" if phase.is_down else "up"}
         if not phase.is_down:
             values |= {"address": address, "port": port}
         entries |= class_device(f"{place}/{connection}", "iscsi_connection", connection, values)
@@ -103,10 +103,6 @@ def _network_entries(path: PathSpec, fault: str, ports: Sequence[HostPortSpec]) 
         yield f"run/network/neighbours/{interface}/{portal}", "FAILED" if fault == "unreachable" else "REACHABLE"
         if fault == "dropped":
             yield f"run/network/syn-sent/{source}/{portal}", ""
-
-
-def _if_defined(name: str) -> str | None:
-    return None if name == UNDEFINED else name
 
 
 def _stat(pid: int, name: str) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from apply.simulated.attachment import Bus, bus_of
-from apply.simulated.lun_file import UNDEFINED, HostPortSpec, PathSpec
+from apply.simulated.lun_file import HostPortSpec, PathSpec, if_defined
 from apply.simulated.tree.places import HostPlaces, host_place
 from apply.simulated.tree.writer import Entries, class_device
 
@@ -25,8 +25,8 @@ def port_entries(ports: Sequence[HostPortSpec], paths: Iterable[PathSpec], place
 def _adapter_entries(path: PathSpec, place: str) -> Entries:
     bus, host = bus_of(path), f"host{path.hcil[0]}"
     if bus is Bus.FC:
-        wwpn = None if path.host_wwpn == UNDEFINED else path.host_wwpn
-        return class_device(place, "fc_host", host, {"port_name": wwpn, "port_state": "Unknown"})
+        values = {"port_name": if_defined(path.host_wwpn), "node_name": if_defined(path.host_wwnn), "port_state": "Unknown"}
+        return class_device(place, "scsi_host", host, {"proc_name": "fcoe"}) | class_device(place, "fc_host", host, values)
     if bus is Bus.SAS:
         card = f"devices/{path.host_adapter}"
         return class_device(place, "sas_host", host, {}) | {f"sys/bus/pci/{card}": Path("../../..", card)}
