@@ -38,9 +38,12 @@ from apply.cells.direct_disks import direct_disk_cells
 from apply.cells.guests import Guest, Guests
 from apply.cells.multipath_map import with_uses
 from apply.health.collect import HealthCollector
-from apply.host.path_facts import NoFacts
+from apply.health.identify_paths import identify_path
+from apply.host.sysfs import Sysfs
 from apply.simulated.commands import execute_command
 from apply.simulated.multipathd import SimulatedDaemon
+from apply.simulated.tree.host import HostTree
+from apply.volumes.direct.disks import HostDisks
 from gossip.engine import TICK_MS, Engine
 from gossip.events import Publish, Tick
 from gossip.join.tokens import TokenStore
@@ -48,13 +51,14 @@ from gossip.runner import Runner, boottime_ms
 from gossip.state import EngineIdentity
 from scripts.memory_records import MemoryRecords
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
+from store.document import SAN_PREFIX
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.storage_format import decode_stream, encode_stream
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.conftest import MemoryLog
 from tests.agent.problems_of import alerts_of, problems_of
 from tests.agent.sequences.tasks import SimulatedTasks
-from tests.agent.sequences.truth import FILE_SYSTEM_ERRORS, GUESTS, IO_FAILING, LUNS, NODES, PATHS, HostLun, PathState, Truth
+from tests.agent.sequences.truth import ARRIVING, FILE_SYSTEM_ERRORS, GUESTS, IO_FAILING, LUNS, NODES, PATHS, HostLun, PathState, Truth
 
 
 class Clock:
@@ -86,27 +90,31 @@ def device(wwid: str, path: int) -> str:
     return "sd" + "abcdefgh"[LUNS.index(wwid) * len(PATHS) + path]
 
 
-class SimulatedHost(NoFacts):
-    """A simulated multipathd that shows the true state. It serves as the agent's client and as its empty sysfs."""
+def array_port(path: int) -> str:
+    """Return the WWPN of the array port of a path."""
+    return f"500143802420000{path + 1}"
+
+
+class SimulatedHost:
+    """A simulated multipathd and its tree, which show the true state. It serves as the agent's client."""
 
     def __init__(self, directory: Path, name: str, truth: Truth, clock: Clock) -> None:
         self.root = directory / name
         self._name, self._truth, self._clock = name, truth, clock
         self.root.mkdir()
         (self.root / "wwids").write_text("".join(f"/{wwid}/\n" for wwid in LUNS))
-        self._write()
         self.boot()
 
     def boot(self) -> None:
-        self._daemon = SimulatedDaemon(self.root, self.root / "luns.toml", self._clock.monotonic)
-
-    def inodes(self) -> dict[str, int]:
-        return {}
+        self._write()
+        self._daemon, self._tree = SimulatedDaemon(self.root, self.root / "luns.toml", self._clock.monotonic), HostTree(self.root)
+        self._tree.update(self._daemon)
 
     def update(self) -> None:
         """Show the current true state."""
         self._write()
         self._daemon.refresh()
+        self._tree.update(self._daemon)
 
     def with_guests_and_facts(self, cells: list[Cell]) -> list[Cell]:
         """Return the cells of a poll with the results of the host's other readers."""
@@ -123,7 +131,9 @@ class SimulatedHost(NoFacts):
         return result
 
     def run(self, command: str) -> str:
-        return execute_command(self._daemon, command, root=True)
+        reply = execute_command(self._daemon, command, root=True)
+        self._tree.update(self._daemon)
+        return reply
 
     async def ask(self, command: str) -> str:
         return self.run(command)
@@ -137,11 +147,23 @@ class SimulatedHost(NoFacts):
     def _lun(self, wwid: str, lun: HostLun) -> str:
         text = f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "DISK"\nsize_bytes = {lun.size * 2**30}\nopen = true\n'
         text += f'serial = "{lun.serial}"\n'
-        for path in sorted(set(PATHS) - lun.having(PathState.GONE)):
+        for path in PATHS:
             state = "faulty" if lun.paths[path] is PathState.FAILED else "ready"
-            text += f'[[lun.path]]\ndev = "{device(wwid, path)}"\nstate = "{state}"\ntarget_wwnn = "0x5001438024200000"\n'
-            text += f'host_wwpn = "0x2100000e1e000{self._name[1]}0{path % 2}"\ntarget_wwpn = "0x500143802420000{path + 1}"\n'
+            text += f'[[lun.path]]\ndev = "{device(wwid, path)}"\nstate = "{state}"\nphase = "{self._phase(lun, path)}"\n'
+            text += f'host_wwpn = "0x2100000e1e000{self._name[1]}0{path % 2}"\ntarget_wwpn = "0x{array_port(path)}"\n'
+            text += 'target_wwnn = "0x5001438024200000"\n'
         return text
+
+    def _phase(self, lun: HostLun, path: int) -> str:
+        state = lun.paths[path]
+        if state is PathState.GONE:
+            return "removed"
+        if state in ARRIVING:
+            return state.value
+        if path in lun.blocked:
+            return "blocked"
+        port_is_down = all(self._truth.luns[self._name, wwid].paths[path] in (PathState.FAILED, PathState.GONE) for wwid in LUNS)
+        return "failed" if port_is_down else "mapped"
 
 
 class Disk:
@@ -176,7 +198,8 @@ class Agent:
         self._polling = PollLoop(
             self._state,
             client=host,
-            devices=host,
+            devices=Sysfs(host.root / "sys", host.root / "run/udev/data"),
+            identify_device=HostDisks(host.root, identify_path).running_identity,
             scsi_devices=lambda: host,
             records=disk.records,
             view=self.view,
@@ -240,12 +263,13 @@ class Cluster:
         self.on_alert: Callable[[AlertMessage, Evidence], None] = lambda *_: None
 
     async def set_up(self) -> None:
-        """Start all agents, configure the LUNs, and wait until their paths are learned."""
+        """Start all agents, configure the LUNs and the controllers, and wait until their paths are learned."""
         for name in NODES:
             await self.start(name)
         await self.round(1)
         luns = {f"wwid/{wwid}": {"alias": f"vm-{number}", "nodes": ",".join(NODES)} for number, wwid in enumerate(LUNS)}
-        await self.agents[NODES[0]].writer.change(luns, ExpectedDigests())
+        labels = {f"{SAN_PREFIX}label/fc:{array_port(path)}": {"controller": f"CT{path // 2}"} for path in PATHS}  # `ok-to-stop` needs them
+        await self.agents[NODES[0]].writer.change(luns | labels, ExpectedDigests())
         for seconds in (1, 1, 601, 1):
             await self.round(seconds)
 

@@ -25,11 +25,15 @@ from agent.features.trials.evidence import health_snapshot
 from agent.reports.check import check_document
 from agent.reports.metrics import metrics_text
 from agent.reports.own_node.doctor import doctor_findings
+from agent.reports.san.ok_to_stop import StopRequest, ok_to_stop_json
 from agent.reports.status import status_body
 from store.codes.finding import Finding
+from store.health.cells import MULTIPATH_MAP
+from tests.agent.sequences.cluster import array_port
 from tests.agent.sequences.truth import LUNS, Level
 
 Json = dict[str, Any]
+STOPPED_PATH = 3
 UNKNOWN = 3
 """The exit status of `pathmesh check` when a state is not known."""
 STATUSES = {"OK": Level.OK, "WARNING": Level.WARNING, "CRITICAL": Level.CRITICAL, "UNKNOWN": UNKNOWN}
@@ -75,6 +79,8 @@ class TheList:
     def __init__(self, evidence: Evidence, in_maintenance: Iterable[str] = ()) -> None:
         self.in_maintenance = set(in_maintenance)
         self.aliases = evidence.aliases
+        rows = evidence.rows[MULTIPATH_MAP].values()
+        self.has_recovering_lun = any("recovering" in cell.reasons for row in rows for cell in row.nodes.values())
         self.findings: dict[Entry, list[Finding]] = defaultdict(list)
         for finding in (*evidence.own, *evidence.recent, *all_findings(evidence)):
             for entry in entries([finding._asdict()]):
@@ -113,6 +119,8 @@ class Answers(NamedTuple):
     lun_ls: dict[str, str]
     guests: list[Json]
     """The details of the guests on this node."""
+    ok_to_stop: str
+    """The answer for the array port of `STOPPED_PATH`."""
     headlines: Json
     audit: Json
     alerts: list[Finding]
@@ -178,6 +186,7 @@ async def ask(agent: Any, now: float) -> Answers:
         lun_show={lun["wwid"]: await _get(get_lun, agent, wwid=lun["wwid"]) for lun in status["luns"]},
         lun_ls=await _lun_ls(agent, status),
         guests=[await _get(get_guest, agent, guest=str(guest["id"])) for guest in own_guests],
+        ok_to_stop=(await ok_to_stop_json(agent, StopRequest([array_port(STOPPED_PATH)], settle=0)))["answer"],
         headlines=await _get(get_headlines, agent),
         audit=await audit(agent),
         alerts=[item for problem in scan.problems for item in _with_alert_hints(agent, problem)],

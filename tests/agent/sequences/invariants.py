@@ -4,8 +4,8 @@ import re
 from collections.abc import Mapping, Sequence
 
 from agent.features.alerts.message import AlertMessage
-from tests.agent.sequences.interfaces import UNKNOWN, Answers, Entry, cell_level, entries, worst
-from tests.agent.sequences.truth import AUDIT_FAULTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, Level, Truth
+from tests.agent.sequences.interfaces import STOPPED_PATH, UNKNOWN, Answers, Entry, cell_level, entries, worst
+from tests.agent.sequences.truth import AUDIT_FAULTS, GUESTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, Level, PathState, Truth
 
 _OUTAGE = frozenset({"all-paths-failed", "no-paths", "io-hangs", "not-visible"})
 _RESTORES_PATHS = re.compile("rescan|add path|is online|mapped|Restore")
@@ -32,13 +32,26 @@ def no_interface_is_better_than_the_truth(truth: Truth, now: float, name: str, a
         least = truth.at_least(*place, now)
         _no_better("status", worst(answers.status, *place), least, place)
         _no_better("matrix", cell_level(answers.matrix_cells[place]), truth.map_at_least(*place, now), place)
-        assert answers.matrix_cells[place]["paths"]["usable"] == truth.luns[place].usable, f"wrong number of paths for {place}"
+        lun, shown = truth.luns[place], answers.matrix_cells[place]["paths"]["usable"]
+        assert lun.usable <= shown <= len(lun.counting(now)), f"wrong number of paths for {place}"
     for wwid in set(LUNS) - truth.retiring:
         least = truth.at_least(name, wwid, now)
         _no_better("doctor", worst(answers.doctor, name, wwid), least, (name, wwid))
         if name not in truth.maintenance:
             _no_better("check --node", answers.own_checks[wwid], least, (name, wwid))
             _no_better("metrics", answers.own_status_metrics[wwid], least, (name, wwid))
+
+
+def every_yes_relies_on_working_paths(truth: Truth, answers: Answers) -> None:
+    """A path that is blocked or arriving counts neither for `ok-to-stop` nor for the target of a migration, not even for a second."""
+    for place in truth.counted() if answers.ok_to_stop == "yes" else ():
+        lun = truth.luns[place]
+        if STOPPED_PATH in lun.having(PathState.UP):
+            assert lun.working - {STOPPED_PATH}, f"wrong yes: ok-to-stop, but {place} has no other working path"
+    for guest in answers.guests:
+        for target in guest["targets"]:
+            lun = truth.luns[target["node"], GUESTS[guest["id"]][1]]
+            assert target["answer"] != "yes" or lun.expected <= lun.working, f"wrong yes: a migration to {target['node']}, which has {lun}"
 
 
 def tasks_and_facts_are_listed(truth: Truth, answers: Answers) -> None:

@@ -4,7 +4,9 @@ import asyncio
 import contextlib
 import sys
 import tempfile
-from collections.abc import Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable
+from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +25,22 @@ from store.errors import UsageError
 from tests.agent.sequences import invariants, one_list, problem_rules
 from tests.agent.sequences.cluster import Agent, Clock, Cluster, device
 from tests.agent.sequences.interfaces import Answers, ask, audit
-from tests.agent.sequences.truth import AUDIT_FAULTS, FIRST_SIZE_GIB, FLAP_SECONDS, LUNS, NODES, PATHS, SERIALS, PathState, Truth
+from tests.agent.sequences.truth import (
+    AFTER_UDEV_SECONDS,
+    ARRIVING,
+    AUDIT_FAULTS,
+    BLOCKED_SECONDS,
+    FIRST_SIZE_GIB,
+    FLAP_SECONDS,
+    LUNS,
+    NEXT_STEP_BACK,
+    NODES,
+    PATHS,
+    SERIALS,
+    HostLun,
+    PathState,
+    Truth,
+)
 
 # Most steps hit the same LUN, because faults that follow each other in one place are the subject of this test.
 a_node = st.sampled_from((*NODES, "n2"))
@@ -39,6 +56,15 @@ RECOVERY_DELAY = (35, 125)
 """The further rounds after which an improvement is alerted, even if another message has just been sent."""
 
 
+def _end_block(state: PathState, lun: HostLun, path: int, now: float) -> None:
+    lun.unblock(path, now)
+    lun.set_path(path, state, now)
+
+
+def _step_back(lun: HostLun, path: int, now: float) -> None:
+    _end_block(NEXT_STEP_BACK.get(lun.paths[path], PathState.UP), lun, path, now)
+
+
 class Sequences(RuleBasedStateMachine):
     """A healthy cluster of three nodes and two LUNs, and everything that can happen to it."""
 
@@ -49,6 +75,8 @@ class Sequences(RuleBasedStateMachine):
         self.cluster = Cluster(scribe, Path(self._directory.name), self.truth, self.clock)
         self._step_times: list[float] = []
         self._worsened_at = self._alerted_at = 0.0
+        self._phases_end_at = 0.0
+        """Until when a block or an arrival may become a problem without a further step. The alerts' delays start then."""
         self._broken_by_alerts: list[AssertionError] = []
         self.cluster.on_alert = self._check_alert
         self._run(self.cluster.set_up())
@@ -79,12 +107,27 @@ class Sequences(RuleBasedStateMachine):
 
     @rule(nodes=some_nodes, path=st.sampled_from((0, 3)), vanish=st.booleans())
     def port_fails(self, nodes: Iterable[str], path: int, vanish: bool) -> None:
-        """These nodes lose one path of every LUN, which gives a cause in the SAN."""
-        for node in nodes:
-            for wwid in LUNS:
-                self.truth.luns[node, wwid].set_path(path, PathState.GONE if vanish else PathState.FAILED, self.clock.now + 1)
-            self.cluster.hosts[node].update()
+        """These nodes lose one path of every LUN, which gives a cause in the SAN. The kernel blocks the path first."""
+        self._change_ports(nodes, [path], HostLun.block)
+        for state in (PathState.FAILED, PathState.GONE) if vanish else (PathState.FAILED,):
+            self._rounds([1])
+            self._change_ports(nodes, [path], partial(_end_block, state))
         self._after_step()
+
+    @rule(nodes=some_nodes, paths=some_paths)
+    def ports_are_blocked(self, nodes: Iterable[str], paths: Iterable[int]) -> None:
+        """The block lasts until a later step ends it, as with `fast_io_fail_tmo off`."""
+        self._change_ports(nodes, paths, HostLun.block)
+        self._after_step()
+
+    @rule(nodes=some_nodes, paths=some_paths, steps=st.sampled_from((1, 2, 3)))
+    def ports_return(self, nodes: Iterable[str], paths: Iterable[int], steps: int) -> None:
+        """Removed paths need three steps: the scan, udev and multipathd. They stay in their phase until a later step."""
+        for _ in range(steps - 1):
+            self._change_ports(nodes, paths, _step_back)
+            self._rounds([1])
+        self._change_ports(nodes, paths, _step_back)
+        self._after_step(worse=False)
 
     @rule(node=a_node, wwid=a_lun, times=st.sampled_from((3, 2)))
     def a_path_bounces(self, node: str, wwid: str, times: int) -> None:
@@ -174,9 +217,9 @@ class Sequences(RuleBasedStateMachine):
     def agent_restarts(self, node: str, reboot: bool) -> None:
         self._stop(node)
         for wwid in LUNS:
-            self.truth.luns[node, wwid].failures.clear()
             if reboot:
                 self.truth.luns[node, wwid].reboot()
+            self.truth.luns[node, wwid].restart_agent(self.clock.now + 1)
         if reboot:
             self.cluster.hosts[node].boot()
         self.truth.stopped.remove(node)
@@ -190,7 +233,7 @@ class Sequences(RuleBasedStateMachine):
         try:
             self._run(accept_paths(agent.view, agent.writer, wwid, [node], **options))
         except UsageError:
-            assert node in self.truth.stopped or not lun.usable or wwid in self.truth.retiring
+            assert node in self.truth.stopped or not lun.usable or lun.blocked or wwid in self.truth.retiring
         else:
             lun.expected = lun.in_map
             self.truth.paths_accepted.add(wwid)
@@ -228,6 +271,8 @@ class Sequences(RuleBasedStateMachine):
 
     @rule()
     def seconds_pass(self) -> None:
+        if self.clock.now < self._phases_end_at:
+            self._rounds([BLOCKED_SECONDS, AFTER_UDEV_SECONDS - BLOCKED_SECONDS + 1])
         self._rounds(ERROR_DELAY)
         invariants.every_error_is_alerted(self.truth, self.clock.now, self.cluster.inbox)
 
@@ -279,12 +324,20 @@ class Sequences(RuleBasedStateMachine):
             self.cluster.hosts[node].update()
         self._after_step(worse=state is not PathState.UP)
 
+    def _change_ports(self, nodes: Iterable[str], paths: Iterable[int], change: Callable[[HostLun, int, float], None]) -> None:
+        for node in nodes:
+            for wwid, path in product(LUNS, paths):
+                change(self.truth.luns[node, wwid], path, self.clock.now + 1)
+            self.cluster.hosts[node].update()
+
     def _after_step(self, *, rounds: int = 1, worse: bool = True) -> None:
         """Anything worse must show after one poll. Gossip needs further rounds to notice a stopped agent or to deliver an edit."""
         self._step_times.append(self.clock.now)
         if worse:
             self._worsened_at = self.clock.now
         self._rounds([1] * rounds)
+        if any(lun.blocked or lun.having(*ARRIVING, PathState.LEFT_OUT) for lun in self.truth.luns.values()):
+            self._phases_end_at = self.clock.now + AFTER_UDEV_SECONDS
         name = sorted(self.cluster.agents)[len(self._step_times) % len(self.cluster.agents)]
         self._ask(name)
         self._run(self._compare_ids())
@@ -294,6 +347,7 @@ class Sequences(RuleBasedStateMachine):
         truth, now = self.truth, self.clock.now
         answers = self._run(ask(self.cluster.agents[name], now))
         invariants.no_interface_is_better_than_the_truth(truth, now, name, answers)
+        invariants.every_yes_relies_on_working_paths(truth, answers)
         invariants.tasks_and_facts_are_listed(truth, answers)
         one_list.every_interface_shows_the_list(truth, answers)
         problem_rules.the_problems_follow_the_rules(truth, answers)

@@ -48,7 +48,8 @@ def same_hints(interface: str, findings: Iterable[Json], listed: TheList) -> Non
     for shown in findings:
         if entries([shown]):
             hint, expected = _ACCEPTED_IDS.sub("ID ", shown["hint"]), _hints(listed, shown)
-            if listed.in_maintenance.intersection(shown["nodes"]):  # the status has no problem that could be accepted
+            # Nothing can be accepted in maintenance, nor in a problem in which the paths of any LUN have just returned.
+            if listed.has_recovering_lun or listed.in_maintenance.intersection(shown["nodes"]):
                 expected |= {with_problem_ids(text, ()) for text in expected}
             assert hint in expected, f"{interface} disagrees with the list about the hint of {shown['code']}: {hint!r}, not {expected}"
 
@@ -173,6 +174,7 @@ def _incidents(truth: Truth, answers: Answers) -> None:
     for fault in answers.faults:
         for node in fault.affected.keys() - truth.maintenance if fault.headline.kind == "lun" else ():
             listed = {entry.wwid for entry in recorded if (entry.node, entry.code) == (node, fault.headline.code)}
+            listed |= {wwid for name, wwid in answers.recovering if name == node}  # the list still has their former codes
             _holds("incidents", fault.affected[node] <= listed, fault)
 
 

@@ -35,8 +35,10 @@ def the_problems_follow_the_rules(truth: Truth, answers: Answers) -> None:
             assert leads, f"a risk is only a symptom: {entry}"
     _check_has_the_same_ids(truth, answers, symptoms)
     _unknown_has_a_reason(truth, answers)
-    documents = [answers.status_json, problems, answers.lun_show, answers.guests, answers.doctor_json, answers.headlines, answers.audit]
+    documents = [answers.status_json, problems, answers.lun_show, answers.guests, answers.doctor_json, answers.headlines]
     _hints_have_ids(json.dumps(documents), set(symptoms))
+    audit_ids = {warning["id"] for check in answers.audit["checks"] for warning in check["warnings"]}
+    _hints_have_ids(json.dumps(answers.audit), audit_ids.union(symptoms))
 
 
 def _hints_have_ids(text: str, known: set[str]) -> None:
@@ -52,8 +54,8 @@ def _lists_only_its_own_harm(truth: Truth, problem: Json, symptoms: set[Entry]) 
         node, number = path["node"], int(path["id"][-1]) - 1
         for wwid in LUNS:
             lun = truth.luns[node, wwid]
-            is_unwell = lun.paths[number] is not PathState.UP or number in lun.failures
-            is_dead_alone = not lun.usable and any(truth.luns[node, other].usable for other in LUNS)
+            is_unwell = lun.paths[number] is not PathState.UP or number in {*lun.blocked, *lun.failures, *lun.possible_failures}
+            is_dead_alone = not lun.having(PathState.UP) and any(truth.luns[node, other].usable for other in LUNS)
             if node in truth.stopped or (is_unwell and not is_dead_alone):
                 harmed.add((node, wwid))
     guests = {GUESTS[guest["id"]] for guest in problem["guests"]}

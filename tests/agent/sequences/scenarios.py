@@ -121,6 +121,31 @@ def failing_io_in_maintenance_then_shrunk_elsewhere(steps: Sequences) -> None:
     steps.size_changes(["n2"], LUN, FIRST_SIZE_GIB // 2)
 
 
+def the_other_ports_are_blocked_then_fail(steps: Sequences) -> None:
+    steps.ports_are_blocked(["n2"], (0, 1, 2))
+    steps.minutes_pass(long=False)
+    steps.port_fails(["n2"], 0, vanish=False)
+
+
+def all_ports_are_blocked_across_a_restart(steps: Sequences) -> None:
+    steps.ports_are_blocked(["n2"], PATHS)
+    steps.seconds_pass()
+    steps.agent_restarts("n2", reboot=False)
+
+
+def paths_arrive_across_a_restart_and_stay_outside(steps: Sequences) -> None:
+    steps.port_fails(["n2"], 0, vanish=True)
+    steps.ports_return(["n2"], [0], steps=1)
+    steps.agent_restarts("n2", reboot=False)
+    steps.ports_return(["n2"], [0], steps=1)
+
+
+def some_paths_of_a_dead_lun_return(steps: Sequences) -> None:
+    steps.paths_vanish(NODES, LUN, PATHS)
+    steps.ports_return(NODES, (0, 1), steps=3)
+    steps.paths_are_accepted("n2", LUN)
+
+
 # The following sequences only show that a mutation is found.
 
 
@@ -153,4 +178,8 @@ SCENARIOS: list[Scenario] = [
     failed_port_then_dead_lun_is_retired,
     resize_waits_for_a_lost_path,
     failing_io_in_maintenance_then_shrunk_elsewhere,
+    the_other_ports_are_blocked_then_fail,
+    all_ports_are_blocked_across_a_restart,
+    paths_arrive_across_a_restart_and_stay_outside,
+    some_paths_of_a_dead_lun_return,
 ]

@@ -1,5 +1,6 @@
 """Fixed bugs, put back by a patch: the sequence test must notice each by the invariant that it breaks."""
 
+import math
 from collections.abc import Callable
 from typing import Any
 
@@ -8,8 +9,11 @@ import pytest
 
 import agent.cluster.diagnosis.rows.maps
 import agent.features.alerts.pending
+import apply.health.arrivals
+import apply.health.classify
 import apply.health.holddown
 import apply.health.maps.lun_fields
+import apply.host.sysfs
 from agent.features.alerts.problem_tracker import ProblemTracker
 from agent.features.alerts.schedule import Schedule
 from store.codes.entry import Severity
@@ -74,7 +78,22 @@ def size_is_not_remembered(patch: Patch) -> None:
     patch.setattr(apply.health.maps.lun_fields, "update_record", lambda record, *_: record)
 
 
+def blocked_paths_work(patch: Patch) -> None:
+    patch.setattr(apply.host.sysfs, "is_interrupted", lambda *_: False)
+
+
+def a_block_is_never_a_problem(patch: Patch) -> None:
+    patch.setattr(apply.health.classify, "BLOCKED_SECONDS", math.inf)
+
+
+def handled_devices_keep_arriving(patch: Patch) -> None:
+    patch.setattr(apply.health.arrivals, "AFTER_UDEV_SECONDS", math.inf)
+
+
 MUTATIONS = [
+    (blocked_paths_work, scenarios.the_other_ports_are_blocked_then_fail, "wrong yes: ok-to-stop"),
+    (a_block_is_never_a_problem, scenarios.the_other_ports_are_blocked_then_fail, "better than the truth"),
+    (handled_devices_keep_arriving, scenarios.paths_arrive_across_a_restart_and_stay_outside, "better than the truth"),
     (flapping_hides_warnings, scenarios.flapping_then_last_path, "better than the truth: the last alert"),
     (flapping_reads_healthy, scenarios.flapping_then_up, "better than the truth"),
     (errors_wait_for_the_gathering_time, scenarios.warning_then_outage, "better than the truth: the last alert"),

@@ -13,6 +13,8 @@ PATHS = (0, 1, 2, 3)
 FIRST_SIZE_GIB = 64
 SERIALS = ("S1", "S2", "S3")
 FLAP_FAILURES, FLAP_SECONDS = 3, 600
+BLOCKED_SECONDS = 20
+AFTER_UDEV_SECONDS, MAX_ARRIVING_SECONDS = 30, 600
 GUESTS = {100 * (n + 1) + number: (node, wwid) for n, node in enumerate(NODES) for number, wwid in enumerate(LUNS)}
 """The node and the LUN of each guest, by its ID. It runs whenever the LUN has a map."""
 IO_FAILING, FILE_SYSTEM_ERRORS = AUDIT_FAULTS = ("io-failing", "file-system-errors")
@@ -35,7 +37,14 @@ class PathState(Enum):
     UP = "up"
     FAILED = "failed"
     GONE = "gone"
+    SCANNED = "scanned"
+    HANDLED = "handled"
     LEFT_OUT = "left out"
+
+
+ARRIVING = (PathState.SCANNED, PathState.HANDLED)
+NEXT_STEP_BACK = {PathState.GONE: PathState.SCANNED, PathState.SCANNED: PathState.HANDLED}
+"""The states through which a removed path returns. Any other path is up after one step."""
 
 
 @dataclass
@@ -55,6 +64,12 @@ class HostLun:
     """The serial number that the agent saw last."""
     failures: dict[int, list[float]] = field(default_factory=dict)
     """When the running agent saw each path fail."""
+    blocked: dict[int, float] = field(default_factory=dict)
+    """The paths whose remote port is blocked, each with the time of the first poll that could see that."""
+    possible_failures: dict[int, list[float]] = field(default_factory=dict)
+    """When a block of each path may have counted as a failure."""
+    awaited: dict[int, float] = field(default_factory=dict)
+    """Until when a path may be arriving without a problem. That requires an agent that has not seen its outage."""
     seen_at_risk: bool = False
     """Whether the agent has seen the LUN shrunk, and has not seen the end of that."""
     faults: set[str] = field(default_factory=set)
@@ -65,8 +80,24 @@ class HostLun:
         return {path for path in PATHS if self.paths[path] in states}
 
     @property
+    def working(self) -> set[int]:
+        return self.having(PathState.UP) - self.blocked.keys()
+
+    @property
     def usable(self) -> int:
-        return len(self.having(PathState.UP))
+        return len(self.working)
+
+    def counting(self, now: float) -> set[int]:
+        """Return the paths that an interface may count: those that work, and those that have been blocked only briefly."""
+        return {path for path in self.having(PathState.UP) if now - self.blocked.get(path, now) < BLOCKED_SECONDS}
+
+    def lacks_paths(self, now: float) -> bool:
+        awaited = {path for path, until in self.awaited.items() if now <= until}
+        return bool((self.in_map | self.expected) - self.counting(now) - awaited)
+
+    def may_flap(self, now: float) -> bool:
+        suspects = ([*self.failures.get(path, ()), *self.possible_failures.get(path, ())] for path in PATHS)
+        return any(len(times) >= FLAP_FAILURES and now - max(times) < FLAP_SECONDS + 60 for times in suspects)
 
     @property
     def in_map(self) -> set[int]:
@@ -85,12 +116,30 @@ class HostLun:
         before = self.paths[path]
         if (state is PathState.FAILED and path not in self.in_map) or (state is PathState.UP and before is PathState.LEFT_OUT):
             return
-        if state is PathState.UP and before is PathState.GONE:
+        if state is PathState.UP and before in (PathState.GONE, *ARRIVING):
             self.map_size = self.map_size or self.size
             state = PathState.UP if self.size == self.map_size else PathState.LEFT_OUT
         if before is PathState.UP and state is not PathState.UP:
-            self.failures.setdefault(path, []).append(now)
+            (self.possible_failures if path in self.blocked else self.failures).setdefault(path, []).append(now)
+        if path in self.awaited and state in (PathState.HANDLED, PathState.LEFT_OUT):
+            self.awaited[path] = min(self.awaited[path], now + AFTER_UDEV_SECONDS)
+        elif state not in ARRIVING:
+            self.awaited.pop(path, None)
         self.paths[path] = state
+
+    def block(self, path: int, now: float) -> None:
+        self.blocked.setdefault(path, now)
+
+    def unblock(self, path: int, now: float) -> None:
+        if now - self.blocked.pop(path, now) >= BLOCKED_SECONDS:
+            self.possible_failures.setdefault(path, []).append(now)
+
+    def restart_agent(self, now: float) -> None:
+        """Forget what the previous agent has seen. The new one polls first at `now`."""
+        self.failures.clear()
+        self.possible_failures.clear()
+        self.blocked = dict.fromkeys(self.blocked, now - BLOCKED_SECONDS)  # a restart must not hide a block again
+        self.awaited = dict.fromkeys(self.having(PathState.SCANNED), now + MAX_ARRIVING_SECONDS)
 
     def resize_map(self) -> None:
         """Run `multipathd resize map`, and then `multipathd add path` for each path that was left out."""
@@ -101,6 +150,8 @@ class HostLun:
 
     def reboot(self) -> None:
         self.faults.clear()
+        self.blocked.clear()
+        self.paths = [PathState.UP if state in ARRIVING else state for state in self.paths]
         self._add_left_out_paths()
         self.map_size = self.size if self.in_map else None
 
@@ -167,10 +218,9 @@ class Truth:
             return Level.CRITICAL
         if node in self.stopped:
             return Level.WARNING
-        if not lun.usable:
+        if not lun.counting(now):
             return Level.CRITICAL
-        lost_paths = lun.having(PathState.FAILED) or lun.expected - lun.in_map
-        return Level.WARNING if lost_paths or lun.flapping(now) or lun.size != lun.map_size else Level.OK
+        return Level.WARNING if lun.lacks_paths(now) or lun.flapping(now) or lun.size != lun.map_size else Level.OK
 
     def at_most(self, node: str, wwid: str, now: float) -> Level:
         """Return the worst level that is not a false alarm for a LUN on a node whose agent runs."""
@@ -181,9 +231,8 @@ class Truth:
             return Level.CRITICAL
         if lun.accepted_size and lun.accepted_size < lun.known_size:  # the node has not rescanned a LUN that is known to have shrunk
             return Level.CRITICAL
-        may_flap = any(len(times) >= FLAP_FAILURES and now - times[-1] < FLAP_SECONDS + 60 for times in lun.failures.values())
         sizes = {size for each in everywhere for size in (each.size, each.map_size)}
-        return Level.WARNING if lun.usable < len(PATHS) or may_flap or len(sizes) > 1 or wwid in self.paths_accepted else Level.OK
+        return Level.WARNING if lun.usable < len(PATHS) or lun.may_flap(now) or len(sizes) > 1 or wwid in self.paths_accepted else Level.OK
 
     def cluster_at_least(self, now: float) -> Level:
         """Return the best level that an interface may show for the cluster."""
