@@ -1,6 +1,5 @@
 """The input of all checks of the audit."""
 
-from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -78,14 +77,6 @@ class AuditEvidence:
                 if situation.fields.state != "missing" and DETACHING not in situation.fields.reasons:
                     mapped[node].update(wwids)
         return mapped
-
-    @cached_property
-    def nodes_with_map(self) -> Mapping[str, int]:
-        """The number of checked nodes that have a map, by WWID."""
-        counts: Counter[str] = Counter()
-        for wwids in self.mapped.values():
-            counts.update(wwids)
-        return counts
 
     def unmapped_luns(self, node: str) -> dict[str, int]:
         """Return the number of paths of each SAN LUN that a node's multipathd sees and has no map for."""
