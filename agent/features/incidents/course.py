@@ -5,8 +5,9 @@ from collections.abc import Callable, Mapping, Sequence, Set
 
 from msgspec.structs import replace
 
-from agent.features.incidents.faults import MAX_NAMED, Fault, Observation
+from agent.features.incidents.faults import Fault
 from agent.features.incidents.model import ACCESS, SILENT, Episode, Incident, Level, Step, fewest
+from agent.features.incidents.observation import MAX_NAMED, Observation
 from agent.features.incidents.reasons import KnownReason, current_reason
 from agent.features.incidents.timeline import REPORT_SECONDS, Timeline
 from store.codes.audit.usable import IO_FAILING

@@ -10,7 +10,7 @@ import msgspec
 
 from agent.cluster.events.log import LoggedEvent
 from agent.cluster.san.ports import path_ends
-from agent.features.incidents.faults import guest_disks
+from agent.features.incidents.guests import guest_disks
 from agent.features.incidents.model import GuestDisk, Incident
 from agent.features.incidents.query import Query, scan
 from agent.features.incidents.recorder import IncidentRecorder

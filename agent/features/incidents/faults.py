@@ -1,57 +1,15 @@
-"""The current causes, and the problems that they do not explain, in the form that the tracker follows over time.
+"""Faults: the causes and problems of one moment, in the form that the tracker follows over time."""
 
-This module only regroups the existing diagnosis. It handles the LUNs of a node as sets, except for their names and guests.
-"""
-
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
-from functools import cached_property
+from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
-from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
-from agent.cluster.diagnosis.impact.collect import bounded_guests
-from agent.cluster.diagnosis.outages import Outages
-from agent.cluster.diagnosis.reasons.lookup import Reasons
-from agent.cluster.problems.collector import Problems
-from agent.cluster.san.faults.causes import Cause, CauseKind
-from agent.cluster.san.faults.direct_paths import lost_direct_paths
-from agent.cluster.san.graph import San
-from agent.cluster.san.parts import NAMED_KINDS, Link, PartKind, host_port_id
-from agent.cluster.san.paths import DOWN_STATES, Attachment, PathState, Pattern
-from agent.cluster.san.ports import normalize_port, port_name
-from agent.cluster.view.cluster_view import ClusterView
-from agent.cluster.view.queries.display_names import display_names
-from agent.cluster.view.san.reasons import current_reasons
-from agent.features.incidents.model import ACCESS, ANY, SICK, SILENT, UNREACHABLE, GuestDisk, Headline, Incident, Level, fewest
-from apply.cells.situations import Situation, split_cell
-from apply.cells.storage import SessionsDetail
-from store.codes import maps
+from agent.cluster.san.parts import Link, host_port_id
+from agent.cluster.san.paths import DOWN_STATES, Pattern
+from agent.features.incidents.model import ACCESS, Headline, Level, fewest
 from store.codes.entry import Code, Severity
-from store.codes.finding import decode_note
-from store.codes.host import DAEMON_CODES
-from store.codes.table import FOLLOWS_LUN, FOLLOWS_PATH_LOSS, HANGS_IO, LACKS_DEVICE, NO_INCIDENT, STOPS_IO, lookup_condition, worst_first
-from store.errors import abbreviate_list
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
-from store.health.matrix import CellState, Freshness
+from store.codes.table import lookup_condition, worst_first
 
-MAX_NAMED = 3
-"""A step lists this many LUNs or nodes."""
-_UNUSABLE_CODES = STOPS_IO | HANGS_IO | LACKS_DEVICE
-_PATH_CODES = FOLLOWS_PATH_LOSS | {maps.PATH_PHANTOM, maps.ANA_INACCESSIBLE, maps.SESSION_WITHOUT_PATH}
-_PATH_CODES |= {maps.FEWER_THAN_PEERS, maps.UNLIKE_PEER}
-"""The problems that join the incident of a LUN's down paths. The additional ones can have other causes, so the diagnosis keeps them."""
-_PATH_STATES = {maps.PATH_SLOW: PathState.SICK, maps.PATH_ERRORS: PathState.SICK, maps.FLAPPING: PathState.FLAPPING}
-"""The problems of paths that are up, with the state that identifies these paths."""
-_SILENT_CODES = {
-    Freshness.OFFLINE: maps.REPORTER_OFFLINE,
-    Freshness.STALE: maps.REPORTER_STALE,
-    Freshness.UNHEARD: maps.REPORTER_UNHEARD,
-    Freshness.SUSPECT: maps.REPORTER_SUSPECT,
-}
-_Problems = dict[tuple[str, Code, str], set[str]]
-_NO_LINKS: frozenset[Link] = frozenset()
+NO_LINKS: frozenset[Link] = frozenset()
 
 
 class Share(NamedTuple):
@@ -70,8 +28,8 @@ class Fault(NamedTuple):
     affected: Mapping[str, Set[str]]
     """The IDs of the resources, by node."""
     message: str = ""
-    links: frozenset[Link] = _NO_LINKS
-    part_links: frozenset[Link] = _NO_LINKS
+    links: frozenset[Link] = NO_LINKS
+    part_links: frozenset[Link] = NO_LINKS
     """All links of the part, including those whose state is unknown."""
     paths_left: int | None = None
     is_error: bool = False
@@ -105,395 +63,32 @@ class Fault(NamedTuple):
         )
 
 
-class Observation:
-    """The cluster at one moment. Use it without yielding to the event loop."""
-
-    def __init__(self, source: Problems) -> None:
-        view = self._view = source.view
-        self._source = source
-        self._rows = source.rows().rows
-        self._maintenance = view.maintenance()
-        left = view.excluded_nodes().difference(self._maintenance)
-        self._freshness = {node: state for node, state in view.freshness_by_node().items() if node not in left}
-        self.node_count = len(self._freshness)
-        self._watched = {node for node, state in self._freshness.items() if state is Freshness.FRESH and node not in self._maintenance}
-        self._causes = [cause for cause in view.san_causes() if cause.links or cause.failing_links or cause.kind is CauseKind.SICK]
-        self.down_links = _NO_LINKS.union(*(cause.links | cause.failing_links for cause in self._causes))
-        """The links that belong to a cause."""
-        self.queued: dict[str, set[str]] = defaultdict(set)
-        self.failed: dict[str, set[str]] = defaultdict(set)
-        """The LUNs whose I/O is queued, and those whose I/O fails, by node."""
-        self._recovering: dict[str, set[str]] = defaultdict(set)
-        self._masked: dict[str, set[str]] = defaultdict(set)
-        """The resources whose down paths may hide their other problems."""
-        for node in self._watched:
-            self._read_situations(node)
-        problems = self._problems()
-        of_nodes = list(self._node_faults(problems))
-        self.faults = [*self._part_faults(), *of_nodes, *self._resource_faults(problems, of_nodes)]
-        for node in self._maintenance:
-            if self._freshness.get(node) is Freshness.FRESH:
-                self.faults += self._stranded_guests(node)
-
-    @property
-    def is_complete(self) -> bool:
-        """Whether all nodes outside maintenance are reporting."""
-        return self._watched.union(self._maintenance) >= self._freshness.keys()
-
-    @property
-    def is_cut_off(self) -> bool:
-        """Whether at least half of the nodes outside maintenance are unreachable."""
-        states = [state for node, state in self._freshness.items() if node not in self._maintenance or state is Freshness.FRESH]
-        unreachable = states.count(Freshness.OFFLINE) + states.count(Freshness.UNHEARD)
-        return unreachable > 0 and 2 * unreachable >= len(states)
-
-    def is_unknown(self, node: str, resources: Set[str]) -> bool:
-        """Return whether a member's reports cannot show that these resources have recovered."""
-        if node not in self._watched:
-            return node in self._freshness
-        unknown = (CellState.UNKNOWN, CellState.PENDING)
-        return any(situation.fields.state in unknown and not resources.isdisjoint(ids) for situation, ids in self._situations(node))
-
-    def why_unknown(self, nodes: Set[str]) -> str:
-        """Return the sentences that say why the state of these nodes' LUNs is unknown."""
-        by_cause = defaultdict(list)
-        for node in sorted(nodes):
-            if self._freshness.get(node) is not Freshness.FRESH:
-                by_cause["No reports arrive from {}."].append(node)
-            elif node in self._maintenance:
-                by_cause["The state is not checked during the maintenance of {}."].append(node)
-            else:
-                by_cause["The agent on {} cannot read the state of the LUNs."].append(node)
-        return " ".join(sentence.format(abbreviate_list(names, MAX_NAMED)) for sentence, names in by_cause.items())
-
-    def without_paths(self, luns: Set[str], nodes: Iterable[str]) -> set[str]:
-        """Return those LUNs and subsystems to which none of these nodes has a working path."""
-        rest = set(luns)
-        for node in (self._san.nodes[name] for name in nodes if name in self._san.nodes):
-            for pattern, members in node.groups:
-                if pattern.paths_up or pattern.truncated:
-                    rest.difference_update(members, (node.subsystems.get(lun) for lun in members))
-        return rest
-
-    def any_works(self, links: Set[tuple[str, str, str]]) -> bool:
-        """Return whether one of these links has a working path."""
-        return any(status.paths_up for link, status in self._san.links.items() if link in links)
-
-    def has_reported(self, node: str) -> bool:
-        """Return whether this agent has any report of a node, however old."""
-        return self._view.cell(node, NODE_FACTS, "node") is not None
-
-    def report_age(self, node: str) -> float:
-        """Return the seconds since a node's last report, or 0 if it has sent none."""
-        return self._view.age_seconds(node) or 0.0
-
-    def guest_terms(self, node: str) -> set[str]:
-        """Return the lower-case IDs and names of the guests that a node has last reported, with `ANY` if it may have others."""
-        luns = self._view.maps(node).cells.keys() | {disk.wwid or disk.dev for disk in self._view.direct_disks(node).disks}
-        disks, is_complete = guest_disks(self._view, node, luns)
-        has_nvme = any(node in row.nodes for row in self._rows[NVME_SUBSYSTEM].values())  # its guests are not reported
-        terms = {name.lower() for disk in disks for name in (disk.id, disk.name) if name}
-        return terms if is_complete and not has_nvme and not self._view.node_facts(node).omits_maps else terms | {ANY}
-
-    def have_paths(self, node: str, luns: Set[str]) -> bool:
-        """Return whether a node reports a usable path to each of these LUNs. It may be in maintenance."""
-        working = (ids for situation, ids in self._view.maps(node).groups.items() if situation.detail.paths["usable"])
-        return self._freshness.get(node) is Freshness.FRESH and not set(luns).difference(*working)
-
-    def is_masked(self, node: str, resources: Set[str]) -> bool:
-        """Return whether a path failure may hide other problems of these resources."""
-        return bool(resources & self._masked[node] or resources & self._recovering[node])
-
-    def describe(self, incident: Incident, node: str, luns: Set[str]) -> tuple[list[GuestDisk], bool]:
-        """Add the current names of these LUNs, and their guests on one node, to the incident. Return the result of `guest_disks`."""
-        names = display_names(self._view)
-        incident.luns.update({lun: names.short(lun) for lun in sorted(luns - incident.luns.keys())})
-        disks, is_complete = guest_disks(self._view, node, luns)
-        incident.guests.update(disks)
-        omits_maps = self._view.node_facts(node).omits_maps
-        incident.guests_complete &= is_complete and not omits_maps
-        # An incident lists either an NVMe subsystem or its namespaces, and a filter may name the other.
-        has_nvme = bool(self._rows[NVME_SUBSYSTEM]) and not luns <= self._view.matrix.rows(MULTIPATH_MAP).keys()
-        incident.luns_complete &= not omits_maps and not has_nvme
-        return disks, is_complete
-
-    def part_names(self, links: frozenset[Link]) -> Iterator[str]:
-        """Yield the IDs and names of the parts that consist of these links, or contain all of them."""
-        for part in self._san.parts:
-            if part.links <= links or links <= part.links:
-                yield part.id
-                if part.kind in NAMED_KINDS:
-                    yield from filter(None, (part.name, port_name(part.port), part.node and f"{part.node}/{part.name}"))
-
-    def link_titles(self, links: Iterable[Link]) -> list[str]:
-        """Return the sorted phrases for these links, such as "host port h1 of n2 to array port CT0.FC0"."""
-        return sorted({part.title for link in links for part in self._san.parts_of(link, PartKind.LINK)})
-
-    @cached_property
-    def reasons(self) -> Reasons:
-        """Why the paths of the watched nodes are down."""
-        return current_reasons(self._view, self._watched)
-
-    @cached_property
-    def _san(self) -> San:
-        return self._view.san()
-
-    @cached_property
-    def _outages(self) -> Outages:
-        return self._view.outages()
-
-    def _situations(self, node: str) -> Iterator[tuple[Situation, Iterable[str]]]:
-        yield from self._view.maps(node).groups.items()
-        for nqn, row in self._rows[NVME_SUBSYSTEM].items():
-            if row.findings and node in row.nodes and (cell := row.nodes[node].cell) is not None:
-                ids = [nqn]
-                for group in self._san.nodes[node].groups:  # causes list a subsystem's namespaces
-                    if not group.pattern.paths_up:
-                        ids += [wwid for wwid in group.luns if self._san.nodes[node].subsystems.get(wwid) == nqn]
-                yield split_cell(cell).situation, ids
-
-    def _read_situations(self, node: str) -> None:
-        for situation, ids in self._situations(node):
-            reasons = situation.fields.reasons
-            if maps.RECOVERING in reasons:
-                self._recovering[node].update(ids)
-            elif not (HANGS_IO.isdisjoint(situation.detail.flags) and HANGS_IO.isdisjoint(reasons)):
-                self.queued[node].update(ids)
-            elif not STOPS_IO.isdisjoint(reasons):
-                self.failed[node].update(ids)
-
-    def _stranded_guests(self, node: str) -> Iterator[Fault]:
-        """Yield the stopped I/O of the guests that still run on a node in maintenance. The diagnosis omits such a node."""
-        self._read_situations(node)
-        disks, _ = guest_disks(self._view, node, self.queued[node] | self.failed[node])
-        used = {disk.lun for disk in disks}
-        for code, stopped in ((maps.IO_HANGS, self.queued[node]), (maps.ALL_PATHS_FAILED, self.failed[node])):
-            if luns := used & stopped:
-                yield _problem(ACCESS, Level.UNUSABLE, "lun", code, node, luns)
-
-    def _part_faults(self) -> list[Fault]:
-        """Return a fault for each cause. The down ports of a controller that is only proposed have a cause each, but share a fault."""
-        faults = list(map(self._cause_fault, self._causes))
-        for proposal in self._san.proposals if faults else ():
-            # A port in maintenance is down for a reason of its own.
-            down = {fault.headline.id: fault for fault in faults if fault.headline.family == ACCESS and not fault.planned}
-            ports = sorted(down.keys() & proposal.ports)
-            if len(ports) > 1:
-                members = [down[port] for port in ports]
-                faults = [fault for fault in faults if fault not in members]
-                faults.append(_joined_ports(members, sorted(map(self._san.port_name, ports))))
-        return faults
-
-    def _cause_fault(self, cause: Cause) -> Fault:
-        part, down = cause.parts[0], cause.links | cause.failing_links
-        if part.kind is PartKind.NODE_CONTROLLER:
-            # A dead host port and one link of a dead array port also look like this, while only some nodes report the array port.
-            # Without the links of other causes, the fault fits into the array port's episode.
-            down = down.difference(*(other.links | other.failing_links for other in self._causes if other is not cause)) or down
-        links = down or cause.sick_links
-        suspects = _common_ports(links)
-        if part.kind is PartKind.NODE_CONTROLLER:
-            suspects |= {controller.id for controller in self._san.parts_of(min(links), PartKind.CONTROLLER)}
-        suspects = (self._not_working(suspects) if down else suspects).union(other.id for other in cause.parts)
-        family, condition = (ACCESS, "failing" if cause.failing_links else "down") if down else (SICK, "slow or erring")
-        name = f"all ports of {part.name}" if part.kind is PartKind.HOST else part.title
-        weight = (len(links), len(cause.links & links))
-        headline = Headline(family, Level.PART, maps.COMMON_CAUSE, condition, "part", part.id, name, weight, suspects)
-        # Only a second node can tell a part of one node from a part that the nodes share.
-        alternative = next((other.title for other in cause.parts if bool(other.node) != bool(part.node)), "")
-        if down and alternative and self._lacks_reports(set().union(*cause.affected.values())):
-            headline = replace(headline, alternative=alternative)
-        elif cause.link is not None:
-            headline = replace(headline, name=cause.link.title)
-        planned = bool(self._view.san_maintenance()) and any(item.id == cause.id and item.planned for item in self._outages.causes)
-        fault = Fault(headline, cause.affected, cause.message, links, part.links | links, cause.paths_left, not cause.paths_left, planned)
-        shares, dead = self._shares(cause)
-        return fault._replace(part_shares=shares).without(dead)
-
-    def _lacks_reports(self, luns: Set[str]) -> bool:
-        """Return whether some node is silent, or does not know the state of these LUNs."""
-        has_silent_node = any(state is not Freshness.FRESH for state in self._freshness.values())
-        return has_silent_node or any(self.is_unknown(node, luns) for node in self._watched)
-
-    def _shares(self, cause: Cause) -> tuple[list[Share], dict[str, set[str]]]:
-        """Return the harm of a cause, and by node the LUNs that have no path for a reason of their own. Those have their own fault."""
-        shares = [Share(path.link.node, path.luns, 0, True) for path in cause.direct]
-        dead: dict[str, set[str]] = defaultdict(set)
-        for node, affected in cause.affected.items():
-            for pattern, luns in self._san.nodes[node].groups:
-                common = luns if luns is affected else luns & affected
-                if not common or pattern.attachment is Attachment.DIRECT:
-                    continue
-                paths_left = max(pattern.paths_up, 1) if pattern.truncated else pattern.paths_up
-                shares.append(Share(node, common, paths_left, not paths_left))
-                if not paths_left and not _down_links(node, pattern) <= self.down_links:
-                    dead[node] |= common
-        return shares, dead
-
-    def _not_working(self, part_ids: frozenset[str]) -> frozenset[str]:
-        """Return those of the parts through which no node has a working path."""
-        parts = (self._san.by_id[part_id] for part_id in part_ids if part_id in self._san.by_id)
-        return frozenset(part.id for part in parts if not any(self._san.links[link].paths_up for link in part.links))
-
-    def _node_faults(self, problems: _Problems) -> Iterator[Fault]:
-        for node, freshness in self._freshness.items():
-            if freshness in _SILENT_CODES:
-                yield self._node_fault(node, _SILENT_CODES[freshness])
-                continue
-            findings = [item for row in self._rows[MULTIPATH_APPLY].values() for item in row.findings if node in item.nodes]
-            if self._view.maps(node).cells:  # a host without maps may not need multipath
-                findings += map(decode_note, self._view.node_facts(node).notes)
-            errors = {item.code for item in findings if item.severity is Severity.ERROR and lookup_condition(item.code)}
-            # Without multipathd, the node's other errors and those of its LUNs are consequences.
-            of_daemon = [code for code in DAEMON_CODES.entries if code in errors or ("lun", code, node) in problems]
-            for code in of_daemon or sorted(errors):
-                yield self._node_fault(node, code)._replace(is_error=True)
-
-    def _node_fault(self, node: str, code: Code) -> Fault:
-        is_silent = code in _SILENT_CODES.values()
-        is_offline = code == maps.REPORTER_OFFLINE and self.has_reported(node)  # a node that has just joined has not failed
-        hides_luns = is_silent or code in DAEMON_CODES.entries  # a reboot causes both
-        condition = UNREACHABLE if is_silent and code != maps.REPORTER_STALE else _description(code)
-        weight = (int(is_offline), *_weight(code))
-        headline = Headline(SILENT if hides_luns else code, Level.NODE, code, condition, "node", node, f"node {node}", weight)
-        luns = frozenset(self._view.maps(node).cells if hides_luns else ())
-        return Fault(headline, {node: luns}, f"{node}: {_description(code)}.", planned=node in self._maintenance, minor=not is_offline)
-
-    def _resource_faults(self, problems: _Problems, of_nodes: Iterable[Fault]) -> Iterator[Fault]:
-        reported = {(fault.headline.code, fault.headline.id) for fault in of_nodes}
-        for (kind, code, node), ids in problems.items():
-            if (code, node) in reported or (kind == "storage" and code in FOLLOWS_LUN):
-                continue
-            if code in _PATH_CODES or code in _UNUSABLE_CODES:
-                for fault in self._access_faults(kind, code, node, ids):
-                    yield fault._replace(headline=replace(fault.headline, suspects=self._not_working(fault.headline.suspects)))
-                continue
-            state, links = _PATH_STATES.get(code), set[Link]()
-            for pattern, luns in self._san.nodes[node].groups if state else ():
-                if not ids.isdisjoint(luns):
-                    links.update(Link(node, path.host_port, path.array_port) for path in pattern.paths if path.state is state)
-            yield _problem(SICK if state is PathState.SICK else code, Level.PROBLEM, kind, code, node, ids, frozenset(links))
-
-    def _problems(self) -> _Problems:
-        """Return the resources with a warning or an error, by their kind, the code and the node."""
-        problems: _Problems = defaultdict(set)
-        in_setup = self._source.storages_in_setup(self._rows)
-        for kind in RESOURCE_KINDS:
-            alike = defaultdict(list)
-            for row in self._rows[kind].values():
-                for item in () if kind == STORAGE and row.id in in_setup else row.findings:
-                    alike[item.code, item.severity, item.nodes or tuple(row.nodes)].append(row.id)
-            for (code, severity, nodes), ids in alike.items():
-                for node in self._watched.intersection(nodes) if severity is not Severity.INFO and code not in NO_INCIDENT else ():
-                    problems["storage" if kind == STORAGE else "lun", code, node].update(ids)
-        if self._view.san_index.has_down_paths():
-            for path in lost_direct_paths(self._san, {path.link for cause in self._causes for path in cause.direct}):
-                if path.link.node in self._watched:
-                    self.failed[path.link.node] |= path.luns
-                    if not any(path in cause.direct for cause in self._causes):
-                        problems["lun", maps.DIRECT_PATH_DOWN, path.link.node] |= path.luns
-        return problems
-
-    def _access_faults(self, kind: str, code: Code, node: str, ids: set[str]) -> Iterator[Fault]:
-        """Yield a problem that down paths can produce, unless all of these paths belong to a cause."""
-        rest = ids - self._recovering[node]  # for one poll, a resource still has its former problems
-        for members, links, paths_left in self._lost_sessions(node, ids) if kind == "storage" else self._lost_paths(node):
-            rest -= members
-            self._masked[node] |= members
-            if (links <= self.down_links and code != maps.SUSPENDED) or not (affected := ids & members):
-                continue
-            if paths_left == 0 or (code in _UNUSABLE_CODES and not affected <= self._recovering[node]):
-                yield _problem(ACCESS, Level.UNUSABLE, kind, code, node, affected, links)._replace(paths_left=paths_left)
-            elif code not in _UNUSABLE_CODES or not links <= self.down_links:
-                why = self._outages.explained.get(node, {}).get(min(affected))
-                remaining = maps.PATH_FAILED if code in _UNUSABLE_CODES else code  # the LUN is recovering, but not on all paths
-                fault = _problem(ACCESS, Level.PROBLEM, kind, remaining, node, affected, links - self.down_links)
-                yield fault._replace(paths_left=paths_left, planned=why is not None and why.planned)
-        if rest and code in _UNUSABLE_CODES:
-            yield _problem(ACCESS, Level.UNUSABLE, kind, code, node, rest)
-        elif rest and code != maps.SINGLE_FAILURE_DOMAIN:  # without down paths, this describes the cabling
-            yield _problem("redundancy", Level.PROBLEM, kind, code, node, rest)
-
-    def _lost_paths(self, node: str) -> Iterator[tuple[frozenset[str], frozenset[Link], int | None]]:
-        """Yield the IDs of rows that have the same down paths, the links of these paths, and the number of working paths."""
-        if not self._causes and not self._view.san_index.has_down_paths():
-            return
-        subsystems = self._san.nodes[node].subsystems
-        for pattern, luns in self._san.nodes[node].groups:
-            if links := _down_links(node, pattern):
-                ids = frozenset(subsystems.get(lun, lun) for lun in luns) if subsystems else luns
-                yield ids, links, None if pattern.truncated else pattern.paths_up
-
-    def _lost_sessions(self, node: str, ids: Iterable[str]) -> Iterator[tuple[frozenset[str], frozenset[Link], int | None]]:
-        """Yield the same for iSCSI storages. A session can fail before its paths, and return after them."""
-        for storage in ids:
-            if (cell := self._view.cell(node, STORAGE, storage)) is not None:
-                portals = set(map(normalize_port, cell.read(SessionsDetail).missing))
-                if links := frozenset(link for link in self._san.links if link.node == node and link.array_port in portals):
-                    yield frozenset({storage}), links, None
-
-
-def guest_disks(view: ClusterView, node: str, luns: Set[str]) -> tuple[list[GuestDisk], bool]:
-    """Return the guests that a node has last reported on these LUNs, and whether they are all of them."""
-    cells = view.maps(node).cells
-    reports = [(lun, cells[lun].inventory.guests) for lun in luns if lun in cells]
-    reports += [(lun, disk.guests or None) for disk in view.direct_disks(node).disks if (lun := disk.wwid or disk.dev) in luns]
-    disks, is_complete = [], len(dict(reports)) == len(luns)
-    for lun, reported in reports:
-        guests = bounded_guests(reported) if reported and reported.running else reported
-        if guests is None or guests.omitted or not guests.complete:
-            is_complete = False
-        if guests is not None and guests.running:
-            disks += [
-                GuestDisk("" if guest.id is None else str(guest.id), guest.name or "", guest.type, node, lun) for guest in guests.running
-            ]
-    return disks, is_complete
-
-
-def _down_links(node: str, pattern: Pattern) -> frozenset[Link]:
-    return frozenset(Link(node, path.host_port, path.array_port) for path in pattern.paths if path.state in DOWN_STATES)
-
-
-def _joined_ports(faults: Sequence[Fault], names: Sequence[str]) -> Fault:
-    """Return one fault for those of several array ports. It names the ports, because their controller is not certain."""
-    affected: dict[str, set[str]] = defaultdict(set)
-    for fault in faults:
-        for node, luns in fault.affected.items():
-            affected[node].update(luns)
-    headlines = [fault.headline for fault in faults]
-    subject, name = "ports:" + "+".join(headline.id for headline in headlines), f"array ports {', '.join(names)}"
-    condition = "down" if all(headline.condition == "down" for headline in headlines) else "failing"
-    weight = tuple(map(sum, zip(*(headline.weight for headline in headlines), strict=True)))
-    return Fault(
-        Headline(ACCESS, Level.PART, maps.COMMON_CAUSE, condition, "part", subject, name, weight),
-        affected,
-        f"The paths to {name} are {condition}. These ports are probably on one controller.",
-        links=_NO_LINKS.union(*(fault.links for fault in faults)),
-        part_links=_NO_LINKS.union(*(fault.part_links for fault in faults)),
-        paths_left=fewest(fault.paths_left for fault in faults),
-        is_error=any(fault.is_error for fault in faults),
-        part_shares=[share for fault in faults for share in fault.part_shares],
-    )
-
-
-def _problem(family: str, level: Level, kind: str, code: Code, node: str, ids: Set[str], links: frozenset[Link] = _NO_LINKS) -> Fault:
+def problem_fault(family: str, level: Level, kind: str, code: Code, node: str, ids: Set[str], links: frozenset[Link] = NO_LINKS) -> Fault:
+    """Return the fault for a problem of these resources on one node."""
     entry = lookup_condition(code)
     is_error = entry is not None and entry.severity is Severity.ERROR
-    headline = Headline(family, level, code, _description(code), kind, weight=_weight(code), suspects=_common_ports(links))
+    headline = Headline(family, level, code, code_description(code), kind, weight=code_weight(code), suspects=common_ports(links))
     return Fault(headline, {node: ids}, links=links, is_error=is_error, minor=not is_error and family != ACCESS)
 
 
-def _description(code: Code) -> str:
+def code_description(code: Code) -> str:
+    """Return the description of a code, or the code itself if it is from another version."""
     entry = lookup_condition(code)
     return entry.description if entry is not None else code
 
 
-def _weight(code: Code) -> tuple[int, int]:
+def code_weight(code: Code) -> tuple[int, int]:
+    """Return the weight of a headline with this code. A worse code has a greater weight."""
     severity, position, _ = worst_first(code)
     return -severity, -position
 
 
-def _common_ports(links: frozenset[Link]) -> frozenset[str]:
+def common_ports(links: frozenset[Link]) -> frozenset[str]:
     """Return the part IDs of the ports that all of these links use."""
     ends = [frozenset({host_port_id(link.node, link.host_port), link.array_port}) for link in links]
     return ends[0].intersection(*ends) - {""} if ends else frozenset()
+
+
+def links_of_down_paths(node: str, pattern: Pattern) -> frozenset[Link]:
+    """Return the links on which a pattern of this node has a down path."""
+    return frozenset(Link(node, path.host_port, path.array_port) for path in pattern.paths if path.state in DOWN_STATES)

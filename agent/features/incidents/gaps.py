@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from agent.cluster.view.clock_steps import STEP_SECONDS
-from agent.features.incidents.faults import Observation
 from agent.features.incidents.model import ANY, SILENT, Gap, GapReason, TrackerState
+from agent.features.incidents.observation import Observation
 
 DETECTION_SECONDS = 60.0
 """The longest time for which a node can be gone before it is suspected."""

@@ -24,8 +24,8 @@ from agent.cluster.view.clock_steps import ClockSteps
 from agent.cluster.view.expiry.timers import boot_id
 from agent.cluster.view.queries.display_names import display_names
 from agent.features.incidents.archive import Archive
-from agent.features.incidents.faults import Observation
 from agent.features.incidents.model import Gap, GapReason, Incident, TrackerState
+from agent.features.incidents.observation import Observation
 from agent.features.incidents.tracker import Tracker
 from gossip.runner import boottime_ms
 from store.document import WWID_PREFIX

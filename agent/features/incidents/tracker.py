@@ -23,10 +23,11 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence, Set
 
 from agent.features.incidents.course import Course
-from agent.features.incidents.faults import MAX_NAMED, Fault, Observation
+from agent.features.incidents.faults import Fault
 from agent.features.incidents.gaps import GapTracker
 from agent.features.incidents.model import ACCESS, SICK, SILENT, Episode, Incident, Level, Step, TrackerState, combined
 from agent.features.incidents.moving import anchor, follow_step
+from agent.features.incidents.observation import MAX_NAMED, Observation
 from store.codes.maps import FLAPPING, PATH_MARGINAL, SUSPENDED
 from store.errors import abbreviate_list
 from store.limits import limit

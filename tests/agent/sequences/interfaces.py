@@ -19,8 +19,9 @@ from agent.cli.commands import lun as lun_commands
 from agent.cli.screens.filters import StatusFilter
 from agent.cluster.diagnosis.cluster import Evidence, all_findings
 from agent.features.audit.report.cluster import audit_report_json
-from agent.features.incidents.faults import Fault, Observation
+from agent.features.incidents.faults import Fault
 from agent.features.incidents.model import Incident
+from agent.features.incidents.observation import Observation
 from agent.features.trials.evidence import health_snapshot
 from agent.reports.check import check_document
 from agent.reports.metrics import metrics_text

@@ -4,7 +4,7 @@ from collections import defaultdict
 from types import SimpleNamespace
 
 from agent.cluster.san.faults.causes import find_causes
-from agent.features.incidents.faults import Observation
+from agent.features.incidents.observation import Observation
 
 
 class CausesOnly(Observation):

@@ -1,0 +1,24 @@
+"""The guests on the LUNs of an incident."""
+
+from collections.abc import Set
+
+from agent.cluster.diagnosis.impact.collect import bounded_guests
+from agent.cluster.view.cluster_view import ClusterView
+from agent.features.incidents.model import GuestDisk
+
+
+def guest_disks(view: ClusterView, node: str, luns: Set[str]) -> tuple[list[GuestDisk], bool]:
+    """Return the guests that a node has last reported on these LUNs, and whether they are all of them."""
+    cells = view.maps(node).cells
+    reports = [(lun, cells[lun].inventory.guests) for lun in luns if lun in cells]
+    reports += [(lun, disk.guests or None) for disk in view.direct_disks(node).disks if (lun := disk.wwid or disk.dev) in luns]
+    disks, is_complete = [], len(dict(reports)) == len(luns)
+    for lun, reported in reports:
+        guests = bounded_guests(reported) if reported and reported.running else reported
+        if guests is None or guests.omitted or not guests.complete:
+            is_complete = False
+        if guests is not None and guests.running:
+            disks += [
+                GuestDisk("" if guest.id is None else str(guest.id), guest.name or "", guest.type, node, lun) for guest in guests.running
+            ]
+    return disks, is_complete
