@@ -9,12 +9,14 @@ import msgspec
 import structlog
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.expiry.timers import boot_id
 from agent.host.readers.runner import Job
 from agent.host.storage.poll import StorageLoop
 from agent.host.storage.proxmox_absent import LoginGrace, absent_luns
 from agent.host.storage.proxmox_luns import RequestedOnHost
 from agent.host.storage.proxmox_members import members_cell, shared_storages
 from agent.host.storage.proxmox_polling import PROXMOX_POLL_SECONDS, ProxmoxRecord, StorageCfgWatcher
+from agent.host.storage.proxmox_targets import KnownTargets
 from apply.cells.direct_disks import PathlessStorage
 from apply.cells.node_facts import NodeFacts
 from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages
@@ -35,7 +37,7 @@ from apply.volumes.proxmox import (
 )
 from store.codes.host import STORAGE_CFG_OLD
 from store.codes.storages import PROXMOX_LUN_AWAITED, STORAGES_NOT_LOOKED_AT
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, Cell, mark_unknown
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell, mark_unknown
 from store.kv import Records
 from store.limits import limit
 from store.threads import run_in_thread
@@ -80,6 +82,7 @@ class ProxmoxMonitor:
         """The same for the shared storages that `members_cell` reports, by storage ID."""
         self._omitted = 0
         self._grace = LoginGrace()
+        self._targets = KnownTargets(records, boot_id())
         self.jobs = [
             Job("storage-cfg", lambda _: cfg.poll(), PROXMOX_POLL_SECONDS, on_request=True),
             Job("proxmox-storages", lambda _: self.poll(), PROXMOX_POLL_SECONDS),
@@ -88,15 +91,17 @@ class ProxmoxMonitor:
     async def load(self) -> None:
         """Load what an earlier run of the agent saved. The first health poll needs it to notice a LUN that was lost meanwhile."""
         await self._cfg.load()
+        await self._targets.load()
         self._luns = {**await self._record.load(dict[str, tuple[str, ...]]), **self._luns}
         self._shared_luns = {name.removeprefix(PROXMOX_PREFIX): luns for name, luns in self._luns.items()}
 
     async def poll(self) -> None:
-        """Scan for ZFS pools if Proxmox VE has any, and save the storages' LUNs if they changed."""
+        """Scan for ZFS pools if Proxmox VE has any, and save the storages' LUNs and targets if they changed."""
         if self._storages.lvm_state is not None and any(storage.type == "zfspool" for storage in self._cfg.storages):
             self._pools = await run_in_thread(pools_on, self._storages.usage.wwids_by_device_number(), self._root)
             self._imported = await run_in_thread(imported_pools, self._root)
         await self._record.save(dict(self._luns))
+        await self._targets.save()
 
     def pathless(self) -> tuple[list[PathlessStorage], tuple[str, ...]]:
         """Return this node's storages without host paths, and the sources that could not be read."""
@@ -115,6 +120,7 @@ class ProxmoxMonitor:
     def cells(self, cells: list[Cell]) -> list[Cell]:
         """Return the cells of a poll, followed by the cells of Proxmox VE's storages."""
         if not self._cfg.storages and not self._cfg.luns:
+            self._targets.update((), LocalStorageView({}))
             return cells
         cells = [*cells, *self.requested.cells()]
         if notes := self._notes():
@@ -123,13 +129,15 @@ class ProxmoxMonitor:
         maps = {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP}
         local = LocalStorageView(maps, self._storages.lvm_state, self._storages.targets, self._pools, self._imported)
         with_maps = _with_unconfigured_luns(listed, maps)
+        of_targets = [storage for storage in self._cfg.storages if storage.type == "iscsi" and is_monitored(storage, listed, self._names)]
+        self._targets.update(of_targets, local)
         storage_cells, reported = [], {}
         for storage in self._cfg.storages:
             model = listed if storage.type == "iscsi" else with_maps  # the unconfigured LUNs of a target may come and go
             if not is_monitored(storage, model, self._names):
                 continue
             name = PROXMOX_PREFIX + storage.id
-            if health := self._diagnose(storage, model, local):
+            if health := self._diagnose(storage, model, local) or self._diagnose_target(storage, local):
                 storage_cells.append(mark_unknown(health.cell, STORAGES_NOT_LOOKED_AT) if self._storages.is_stale else health.cell)
                 reported[name] = DiscoveredProxmoxStorage(storage.type, sorted(health.luns), nodes_needing_luns(storage, self._names))
         self._luns = {name: tuple(entry.luns) for name, entry in reported.items()}
@@ -160,6 +168,12 @@ class ProxmoxMonitor:
         if is_waiting and health is not None and health.luns <= absent:
             return replace(health, cell=msgspec.structs.replace(health.cell, state="pending", reasons=(PROXMOX_LUN_AWAITED,)))
         return health
+
+    def _diagnose_target(self, storage: ProxmoxStorage, local: LocalStorageView) -> ProxmoxHealth | None:
+        name = PROXMOX_PREFIX + storage.id
+        of_peers = (self._view.cell(node, STORAGE, name) for node in self._view.proxmox.nodes_of(name) if node != self._name)
+        is_missed = any(cell is not None and cell.state in ("missing", "pending") for cell in of_peers)
+        return self._targets.diagnose(storage, local, is_missed_elsewhere=is_missed)
 
     def _previous_luns(self, storage: ProxmoxStorage, local: LocalStorageView) -> Collection[str]:
         """Return the LUNs that a storage was on at the last poll.

@@ -217,6 +217,43 @@ async def test_an_iscsi_storage_does_not_need_the_unconfigured_luns_of_its_targe
     assert rig.loop.cells([volume]) == [volume]
 
 
+@pytest.mark.parametrize("change", ["", "disabled", "other target", "removed"])
+async def test_an_iscsi_storage_needs_the_target_that_it_had_before_the_boot(monkeypatch, change) -> None:
+    target = "iqn.2001-05.com.example:a"
+    storage = ProxmoxStorage("iscsi", "san", target=target.upper(), shared=True)
+    rig = Rig(storage)
+    rig.view.host_config = SimpleNamespace(model=build_model({}, {}), expected={})
+
+    async def states(boot, targets):
+        monkeypatch.setattr("agent.host.storage.proxmox.boot_id", lambda: boot)
+        rig.loop, rig.host.targets = rig.new_loop(), targets
+        await rig.loop.load()
+        cells = rig.loop.cells([])
+        await rig.loop.poll()
+        return [(cell.state, *cell.reasons) for cell in cells if cell.kind == STORAGE]
+
+    assert await states("first", set()) == await states("second", set()) == [], "the node has never had the target"
+    assert await states("second", {target}) == await states("second", set()) == []
+    assert (await states("third", None))[0][0] == "unknown"
+    assert await states("third", set()) == await states("fourth", set()) == [("missing", "proxmox-no-session")]
+    changed = {
+        "disabled": [replace(storage, nodes=frozenset({"n9"}))],
+        "other target": [replace(storage, target="iqn.other")],
+        "removed": [],
+    }
+    rig.cfg.storages = changed.get(change, [storage])
+    assert await states("fourth", set() if change else {target}) == []
+    rig.cfg.storages = [storage]
+    assert bool(await states("fifth", set())) == (not change)
+
+
+@pytest.mark.parametrize(("on_peer", "expected"), [("missing", "healthy"), ("healthy", None)])
+async def test_a_node_reports_its_target_only_while_a_peer_misses_it(on_peer, expected) -> None:
+    rig = Rig(ProxmoxStorage("iscsi", "san", target="iqn.a"), reports={"n2": [Cell(STORAGE, "proxmox:san", on_peer)]})
+    rig.host.targets, rig.elsewhere = {"iqn.a"}, {"n2": []}
+    assert rig.state() == expected
+
+
 def shared_luns(rig: Rig, *cells: Cell) -> dict[str, Any]:
     rig.cfg.members, rig.cfg.members_error = Members("pve1", "lab", ("pve1", "pve9")), ""
     cell = rig.loop.members_cell(list(cells or [MAP]))
