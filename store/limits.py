@@ -357,6 +357,7 @@ LIMITS: dict[str, Limit] = {
         64, "namespaces", "namespaces listed for one subsystem on one node", "the list is truncated, but all are diagnosed"
     ),
     "inferred_groups": Limit(512, "LUNs", "volume groups without a `base` option that a node reports", "the rest are omitted"),
+    "absent_origins": Limit(1024, "volumes", "absent volumes whose original LUN a node remembers", "the oldest are forgotten"),
     "active_volumes": Limit(256, "logical volumes", "active volumes listed for one volume group on one node", "the rest are only counted"),
     "expression_states": Limit(
         4096,

@@ -166,7 +166,15 @@ class Host:
             self._direct_disks = DirectDiskReader(scan, multipath.poll_interval_ms / 1000, self._state.poll.set, names=names)
         snapshot = SharedSnapshot(partial(access.daemon_control, reply_cache))
         audit_host = AuditHost(
-            name, settings, access, view, records, snapshot, trial=lambda: canary_token(view.config, name), devices=users.devices
+            name,
+            settings,
+            access,
+            view,
+            records,
+            snapshot,
+            trial=lambda: canary_token(view.config, name),
+            devices=users.devices,
+            san_entries=lambda: view.config.san,
         )
         self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in readers]
         self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))

@@ -12,7 +12,7 @@ from msgspec import UNSET, UnsetType
 
 from apply.cells.guests import Guests
 from store.codes.entry import Code
-from store.codes.storages import COPIED_LUN
+from store.codes.storages import COPIED_LUN, VG_ON_TWO_LUNS
 from store.health.cells import Cell, LastKnown
 from store.health.detail import ALL_OR_NOTHING, Detail, read_detail
 
@@ -218,10 +218,11 @@ def listed_paths(detail: Mapping[str, Any]) -> Iterator[tuple[ListedPath, Mappin
 
 
 def with_uses(cell: Cell, uses: Sequence[str], guests: Guests | None = None) -> Cell:
-    """Return a map's cell with the map's users added. Also flag a map that contains a copy of another LUN's volume group."""
+    """Return a map's cell with the map's users added. Also flag a map whose volume group is also on another LUN."""
     detail = {**cell.detail, "used_by": list(uses)}
     if guests is not None:
         detail["guests"] = guests.to_plain()
-    if any(use.startswith("copy:") for use in uses):
-        detail["flags"] = [*detail.get("flags", ()), COPIED_LUN]
+    for prefix, code in (("copy:", COPIED_LUN), ("twin:", VG_ON_TWO_LUNS)):
+        if any(use.startswith(prefix) for use in uses):
+            detail["flags"] = [*detail.get("flags", ()), code]
     return msgspec.structs.replace(cell, detail=detail)

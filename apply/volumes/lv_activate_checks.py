@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 
 from apply.cells.storage import VolumeGroupDetail
 from apply.config.model import Model, Storage
-from apply.volumes.vg_health import LvmState, copies_of, group_cell, is_on_base, is_single_path
-from apply.volumes.vg_messages import copy_hint, describe_vg_problem
+from apply.volumes.vg_health import LvmState, group_cell, is_on_base, is_single_path
+from apply.volumes.vg_messages import describe_vg_problem
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from store.codes.storages import COPIED_LUN, DUPLICATE_PV, DUPLICATE_VG, PV_MISSING, PV_ON_PATH, VG_MISSING, VG_NOT_ON_BASE
 from store.errors import UnavailableError, abbreviate_list
@@ -41,8 +41,10 @@ def check_activation(
         command = shell_command("pathmesh", "storage", "deactivate", storage.id)
         hint += f"Active volumes keep using the single path until you run `{command}`"
         raise UnavailableError(message, code=PV_ON_PATH, hint=hint)
-    if copies := copies_of(report, model, members):
-        _refuse_copies(name, copies, model)
+    twins = report.twins()
+    if luns := {model.name_of(twin.wwid) for device in members for twin in twins.get(device.uuid, ())}:
+        message = f"volume group {name} exists on several LUNs: {abbreviate_list(sorted(luns), _MAX_LISTED)}"
+        raise UnavailableError(message, code=COPIED_LUN, hint="Run `pathmesh status` to see whether the original is known, and what to do")
     if duplicates := [device.name for device in members if device.duplicate]:
         message = f"LVM sees devices of volume group {name} more than once: {abbreviate_list(duplicates, _MAX_LISTED)}"
         raise UnavailableError(message, code=DUPLICATE_PV)
@@ -52,9 +54,3 @@ def check_activation(
         hint = f"Correct the base with `{command}`, or make the correct LUN visible to this node"
         raise UnavailableError(message, code=VG_NOT_ON_BASE, hint=hint)
     return groups[0], members
-
-
-def _refuse_copies(name: str, copies: Mapping[str, str], model: Model) -> None:
-    descriptions = [f"{model.name_of(copy)} contains a copy of {model.name_of(original)}" for copy, original in sorted(copies.items())]
-    message = f"volume group {name} exists twice: {abbreviate_list(descriptions, _MAX_LISTED)}"
-    raise UnavailableError(message, code=COPIED_LUN, hint=copy_hint(min(copies), name, {"this node": None}))

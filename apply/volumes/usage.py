@@ -4,6 +4,7 @@ A use is a short string of the form `<kind>:<name>`:
 
     pv:<volume group>       The map or a partition of it is a physical volume. The name is from an active logical volume or from LVM.
     copy:<volume group>     The map contains a copy (a snapshot) of a volume group that is on another LUN.
+    twin:<volume group>     Another LUN has the same volume group, and either may have the current data.
     dm:<name>               Another device-mapper device is stacked on it, such as an encrypted volume or an unused partition.
     mount:<where>           A file system on it is mounted. The place can be `(another namespace)`.
     zfs:<pool>              It belongs to an imported ZFS pool.
@@ -108,12 +109,14 @@ def _active_volumes(inventory: Inventory) -> tuple[dict[str, tuple[str, ...]], d
 
 
 def with_groups(
-    uses: Mapping[str, tuple[str, ...]], groups: Mapping[str, Collection[str]], copies: Mapping[str, Collection[str]] = MappingProxyType({})
+    uses: Mapping[str, tuple[str, ...]],
+    groups: Mapping[str, Collection[str]],
+    copies: Mapping[str, Collection[str]] = MappingProxyType({}),
+    twins: Mapping[str, Collection[str]] = MappingProxyType({}),
 ) -> dict[str, tuple[str, ...]]:
     """Add the volume groups and copies that LVM found to the uses, by WWID. Only LVM can detect an inactive group."""
-    lvm_uses = {
-        wwid: {*(f"pv:{group}" for group in groups.get(wwid, ())), *(f"copy:{group}" for group in copies.get(wwid, ()))} for wwid in uses
-    }
+    kinds = {"pv": groups, "copy": copies, "twin": twins}
+    lvm_uses = {wwid: {f"{kind}:{group}" for kind, by_lun in kinds.items() for group in by_lun.get(wwid, ())} for wwid in uses}
     return {wwid: bounded_uses({*other_uses, *lvm_uses[wwid]}) for wwid, other_uses in uses.items()}
 
 

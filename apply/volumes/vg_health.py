@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import MappingProxyType
+from typing import NamedTuple
 
 from msgspec import UNSET
 
@@ -26,13 +27,32 @@ from store.codes.storages import (
     VG_LUN_LOST,
     VG_MISSING,
     VG_NOT_ON_BASE,
+    VG_ON_TWO_LUNS,
 )
 from store.health.cells import STORAGE, Cell
 from store.limits import limit
 
 NO_REMOTE_LUNS: Mapping[str, Sequence[str]] = MappingProxyType({})
+_Groups = dict[str, frozenset[str]]
 _MAX_LISTED = 16
 """The maximum number of LUNs or nodes that a cell lists."""
+
+
+class VolumeHistory(NamedTuple):
+    """The past of a physical volume that is on several LUNs: the original in this node's record, and the LUNs that any node has used."""
+
+    original: str = ""
+    used: frozenset[str] = frozenset()
+
+
+class Twins(NamedTuple):
+    """The LUNs that share a physical volume with another LUN."""
+
+    copies: frozenset[str]
+    undecided: frozenset[str]
+    """The LUNs of which any may have the current data."""
+    ignored: frozenset[str]
+    """The copies, and the undecided LUNs that LVM does not use."""
 
 
 @dataclass(frozen=True)
@@ -41,7 +61,8 @@ class LvmState:
 
     `active` and `direct` are keyed by group UUID. They contain the active logical volumes, and the disks (name, WWID) that those
     use without a map. `readable` contains the LUNs whose maps were readable during the query, or is None if that is unknown.
-    `at_boot` contains the UUIDs of the shared groups that LVM autoactivates when this host boots. `locks` is keyed by group name.
+    `at_boot` contains the UUIDs of the shared groups that LVM autoactivates when this host boots. `locks` is keyed by group name,
+    and `history` by the UUID of a physical volume.
     """
 
     report: LvmReport | None = None
@@ -51,6 +72,7 @@ class LvmState:
     readable: frozenset[str] | None = None
     at_boot: frozenset[str] = frozenset()
     locks: Mapping[str, StorageLock] = field(default_factory=dict)
+    history: Mapping[str, VolumeHistory] = field(default_factory=dict)
 
 
 def group_cell(
@@ -79,10 +101,13 @@ def group_cell(
         return Cell(STORAGE, storage.id, "missing", (reason,), missing.to_plain(), {}, wall)
     [group] = groups
     members = lvm_state.report.members(group)
-    copies = sorted(copies_of(lvm_state.report, model, members))
-    genuine = [device for device in members if device.wwid not in copies]
+    twins = find_twins(lvm_state, model, {device.uuid for device in members})
+    copies = sorted(twins.undecided or twins.copies)
+    genuine = [device for device in members if device.wwid not in twins.ignored]
     codes = [*_problem_codes(storage, model, lvm_state, group, genuine)]
-    reasons = [*([COPIED_LUN] if copies else []), *codes, *([lvm_state.failure] if lvm_state.failure else [])]
+    if copies:
+        codes.insert(0, VG_ON_TWO_LUNS if twins.undecided else COPIED_LUN)
+    reasons = [*codes, *([lvm_state.failure] if lvm_state.failure else [])]
     active = sorted(lvm_state.active.get(group.uuid, ()))
     backing = sorted({device.wwid or device.name for device in genuine})[:_MAX_LISTED]
     detail = VolumeGroupDetail(
@@ -145,15 +170,27 @@ def _problem_codes(storage: Storage, model: Model, lvm_state: LvmState, group: V
         yield VG_NOT_ON_BASE
 
 
-def _originals(model: Model) -> frozenset[str]:
-    """Return the base LUNs of all storages. If two LUNs have the same content, the base is the original."""
-    return frozenset(storage.base[1] for storage in model.storages.values() if storage.base is not None)
+def find_twins(lvm_state: LvmState, model: Model, uuids: Collection[str] | None = None) -> Twins:
+    """Return the LUNs that share one of these physical volumes, or by default any.
 
-
-def copies_of(report: LvmReport, model: Model, members: Iterable[LvmDevice]) -> dict[str, str]:
-    """Return the WWID of the original for each LUN among these devices that is a copy."""
-    wwids = {device.wwid for device in members}
-    return {copy: original for copy, original in report.copies(_originals(model)).items() if copy in wwids}
+    LVM prefers the LUN that it has found first, which says nothing about the original. A LUN is called a copy only if a storage's
+    base or the node's record names another LUN, the two agree, and no node has used any other LUN.
+    """
+    bases = {storage.base[1] for storage in model.storages.values() if storage.base is not None}
+    copies, undecided, ignored = set[str](), set[str](), set[str]()
+    for uuid, devices in lvm_state.report.twins().items() if lvm_state.report is not None else ():
+        if uuids is not None and uuid not in uuids:
+            continue
+        luns, history = {device.wwid for device in devices}, lvm_state.history.get(uuid, VolumeHistory())
+        preferred = min(devices, key=lambda device: device.duplicate)
+        originals = luns & {*bases, history.original}
+        used = history.used | ({preferred.wwid} if lvm_state.active.get(preferred.group_uuid) else set())
+        if len(originals) == 1 and used <= originals:
+            copies |= luns - originals
+        else:
+            undecided |= luns
+            ignored |= luns - {preferred.wwid}
+    return Twins(frozenset(copies - undecided), frozenset(undecided), frozenset(copies | ignored))
 
 
 def is_on_base(storage: Storage, model: Model, members: Iterable[LvmDevice]) -> bool:
@@ -182,12 +219,14 @@ def _is_managed(wwid: str, model: Model) -> bool:
     return wwid in model.luns and model.luns[wwid].enabled
 
 
-def groups_by_lun(lvm_state: LvmState, model: Model) -> tuple[dict[str, frozenset[str]], dict[str, frozenset[str]]]:
-    """Return two dicts by WWID: the volume groups on each original LUN's map, and those on each LUN that is a copy."""
-    if lvm_state.report is None:
-        return {}, {}
-    copied, groups = lvm_state.report.copies(_originals(model)), lvm_state.report.by_wwid()
-    return ({w: names for w, names in groups.items() if w not in copied}, {w: names for w, names in groups.items() if w in copied})
+def groups_by_lun(lvm_state: LvmState, model: Model) -> tuple[_Groups, _Groups, _Groups]:
+    """Return three dicts by WWID: the volume groups on each original LUN's map, on each copy, and on each LUN that may be either."""
+    twins, groups = find_twins(lvm_state, model), lvm_state.report.by_wwid() if lvm_state.report is not None else {}
+    return (
+        {wwid: names for wwid, names in groups.items() if wwid not in twins.ignored},
+        {wwid: names for wwid, names in groups.items() if wwid in twins.copies},
+        {wwid: names for wwid, names in groups.items() if wwid in twins.undecided},
+    )
 
 
 def groups_for_inference(model: Model, groups: Mapping[str, Collection[str]]) -> dict[str, list[str]]:

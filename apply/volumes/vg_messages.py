@@ -19,13 +19,14 @@ from store.codes.storages import (
     SHARED_AUTOACTIVATION,
     VG_ELSEWHERE,
     VG_LUN_LOST,
+    VG_ON_TWO_LUNS,
 )
 from store.codes.table import hint_for, lookup_condition
 from store.errors import abbreviate_list
 from store.shell import shell_command
 
 _MAX_LISTED = 3
-_CODES_WITH_LUNS = frozenset({LVM_IGNORES_MAP, VG_LUN_LOST, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, PROXMOX_MISSING})
+_CODES_WITH_LUNS = frozenset({LVM_IGNORES_MAP, VG_LUN_LOST, VG_ON_TWO_LUNS, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, PROXMOX_MISSING})
 """The codes whose message lists the affected LUNs."""
 
 
@@ -61,11 +62,11 @@ def change_hint(code: Code, storage: str, affected: Sequence[str], groups: Mappi
         return f"To turn this off, {advice}. Before LVM 2.03.12, set `auto_activation_volume_list` in lvm.conf on each node instead"
     if code == COPIED_LUN and detail.vg and detail.luns:
         # The other nodes may not see the copy.
-        return copy_hint(detail.luns[0], detail.vg, {node: _reported_lock(storage, groups[node]) for node in affected if node in groups})
+        return _copy_hint(detail.luns[0], detail.vg, {node: _reported_lock(storage, groups[node]) for node in affected if node in groups})
     return ""
 
 
-def copy_hint(wwid: str, group: str, locks: Locks) -> str:
+def _copy_hint(wwid: str, group: str, locks: Locks) -> str:
     """Return the hint for a LUN that contains a copy of a group. `locks` has the nodes that see the copy.
 
     Health reports do not show stopped guests, so the write is advised only after the inspection that does.

@@ -4,7 +4,7 @@ One command provides everything: `lvm pvs --all` lists every device that LVM sca
 caller identifies each device as a map or a path (`LvmDevice.kind`, `LvmDevice.wwid`).
 """
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 import msgspec
@@ -73,17 +73,13 @@ class LvmReport:
         """Return the physical volumes of a group that are present."""
         return tuple(d for d in self.devices if d.group_uuid == group.uuid and d.number)
 
-    def copies(self, originals: Collection[str] = ()) -> dict[str, str]:
-        """Return the WWID of the original for each LUN that is a copy, such as a snapshot or a clone.
-
-        The original is the LUN in `originals`, or else the one that LVM would use.
-        """
+    def twins(self) -> dict[str, list[LvmDevice]]:
+        """Return the devices of each physical volume that is on several LUNs, such as a LUN and its snapshot, by its UUID."""
         by_uuid: dict[str, list[LvmDevice]] = {}
         for device in self.devices:
             if device.uuid and device.wwid:
                 by_uuid.setdefault(device.uuid, []).append(device)
-        sets = [(min(devices, key=lambda d: (d.wwid not in originals, d.duplicate)).wwid, devices) for devices in by_uuid.values()]
-        return {device.wwid: original for original, devices in sets for device in devices if device.wwid != original}
+        return {uuid: devices for uuid, devices in by_uuid.items() if len({device.wwid for device in devices}) > 1}
 
     def by_wwid(self) -> dict[str, frozenset[str]]:
         """Return the names of the groups on each LUN's map."""

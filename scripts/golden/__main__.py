@@ -61,6 +61,7 @@ from scripts.golden.databases import make_database
 from scripts.golden.frames import frame_files
 from scripts.golden.grouped_maps import grouped_map_files, placeholder_files
 from scripts.golden.health_rows import health_row_files
+from scripts.golden.host.after_boot import after_boot_files
 from scripts.golden.host.attachments import attachment_files
 from scripts.golden.host.audit import audit_files
 from scripts.golden.host.audit_boot import boot_fact_files
@@ -172,7 +173,9 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"direct-1": direct_disk_files, "blocked-1": blocked_disk_files})
         case ["ports"] | ["ports", _]:
             create_files(directory, {"ports-1": port_files, "audit_boot-1": boot_fact_files, "audit_paths-1": path_fact_files})
-            create_files(directory, {"audit_names-1": name_fact_files, "audit_mounts-1": mount_fact_files})
+            create_files(
+                directory, {"audit_names-1": name_fact_files, "audit_mounts-1": mount_fact_files, "after_boot-1": after_boot_files}
+            )
         case ["health"] | ["health", _]:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
         case ["namespaces"] | ["namespaces", _]:

@@ -38,6 +38,13 @@ COPIED_LUN = STORAGE_CODES.error(
     "Unmap the copy from NODE. If no guest has `DEVICE` as its disk, you can instead turn it into a separate group with vgimportclone, "
     "under the storage's lock if Proxmox VE uses the group. Until then, LVM activates no volume of the group",
 )
+VG_ON_TWO_LUNS = STORAGE_CODES.error(
+    "vg-on-two-luns",
+    "two LUNs contain the same volume group, and either may have the current data",
+    "zwei LUNs enthalten dieselbe Volume-Gruppe, und jede kann die aktuellen Daten haben",
+    "Keep both LUNs as they are until you know which has the current data. The array shows which is the snapshot, and `lsblk` on each "
+    "node shows which is in use. Until then, LVM activates no further volume of the group",
+)
 SHARED_AUTOACTIVATION = STORAGE_CODES.warning(
     "shared-autoactivation",
     "every node activates the shared volumes at boot, even those in use elsewhere",

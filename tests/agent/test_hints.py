@@ -15,7 +15,7 @@ from apply.cells.storage import PROXMOX_PREFIX
 from store.codes.hints import with_problem_ids
 from store.codes.host import DAEMON_CODES
 from store.codes.maps import FLAG_CODES, MAP_CODES, NO_MAP_CODES, PATH_USED_DIRECTLY, SINGLE_POINT_OF_FAILURE, UNKNOWN_STATE_CODES
-from store.codes.storages import COPIED_LUN, PROXMOX_CODES, SESSION_MISSING, STORAGE_CODES
+from store.codes.storages import COPIED_LUN, PROXMOX_CODES, SESSION_MISSING, STORAGE_CODES, VG_ON_TWO_LUNS
 from store.codes.table import needs_action
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell, pack
 from store.health.matrix import Expectation, Freshness, RowInputs
@@ -30,7 +30,8 @@ LUN_FILE = f'[[lun]]\nwwid = "{WWID}"\nvendor = "LAB"\nproduct = "DISK"\nsize_by
     for port, letter in enumerate("ab", 1)
 )
 LUN_CODES = [code for group in (MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES, FLAG_CODES, DAEMON_CODES) for code in group.entries] + [
-    COPIED_LUN
+    COPIED_LUN,
+    VG_ON_TWO_LUNS,
 ]
 NOT_FROM_A_MAP = (PATH_USED_DIRECTLY, SINGLE_POINT_OF_FAILURE)
 """No map reports these codes, so their hints cannot be built from one."""

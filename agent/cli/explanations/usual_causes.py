@@ -164,6 +164,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "lvm-ignores-map": "An LVM filter rejects the map, or LVM uses a devices file to which this LUN was never added.",
     "vg-lun-lost": "The LUN is not visible on this node, or all its paths have failed.",
     "vg-elsewhere": "The group has the system ID of another host, or this node sees a different disk.",
+    "vg-on-two-luns": "An array snapshot was mapped before the agent knew its original, or a node has activated the group on the snapshot.",
     "copied-lun": "An array snapshot or clone is mapped to the same host as its original.",
     "shared-autoactivation": "The group was created with LVM's default, which enables autoactivation.",
     "pv-missing": "The group spans several LUNs, and one of them is not visible or has no usable path on this node.",

@@ -97,6 +97,10 @@ OBJECTS: Mapping[Code, Objects] = {
     mounts.VG_HIDDEN: Objects("volume group"),
     mounts.VOLUME_NOT_ACTIVATED: Objects("logical volume"),
     mounts.LUN_MISSING_AFTER_BOOT: Objects("needed LUN"),
+    mounts.MOUNT_MISSING_AFTER_BOOT: Objects("mount"),
+    mounts.RUNNING_ON_COPY: Objects("volume"),
+    mounts.DATA_ON_OTHER_LUN: Objects("volume"),
+    mounts.FILE_SYSTEM_COPIED: Objects("volume"),
     SINGLE_POINT_OF_FAILURE: ATTACHMENTS,
     files.HOST_PROBLEM: HOSTS,
 }

@@ -1,6 +1,6 @@
 """The shape of a source of the audit's facts. The agent and `pathmesh audit --local` use the same sources."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
@@ -10,6 +10,7 @@ from agent.host.access import HostAccess
 from apply.cells.audit.facts import Facts
 from apply.multipathd.topology import DaemonSnapshot
 from apply.volumes.inventory.device_cache import DeviceCache
+from store.document import Options
 from store.kv import Records
 
 READ_INTERVAL_SECONDS = 300.0
@@ -33,6 +34,8 @@ class AuditHost(NamedTuple):
     """Returns the token of the trial in which this node is a canary, or an empty string."""
     devices: DeviceCache | None = None
     """The cache for an `Inventory` that visits all devices. It is emptied before a requested reading."""
+    san_entries: Callable[[], Mapping[str, Options]] = dict
+    """Returns the configuration's entries about the SAN, which include the acceptances."""
 
 
 def root_of(host: AuditHost) -> Path:

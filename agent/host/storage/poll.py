@@ -8,6 +8,7 @@ import asyncio
 import math
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ from agent.host.storage.guests.names import GuestNames
 from agent.host.storage.iscsi_logins import DiscoveryCredentials, IscsiLogins, SessionKey, login_targets
 from agent.host.storage.lvm_cache import LvmCache, MapSummary
 from agent.host.storage.users import UserScanner
+from agent.host.storage.volume_history import volume_history
 from apply.cells.guests import Guests
 from apply.cells.multipath_map import with_uses
 from apply.cells.storage import DiscoveredVolumeGroups, StorageDetail
@@ -40,7 +42,7 @@ from apply.volumes import chap_file
 from apply.volumes.direct.scan import PROBE_SECONDS
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import HostUsage, with_groups
-from apply.volumes.vg_health import LvmState, group_cell, groups_by_lun, groups_for_inference
+from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell, groups_by_lun, groups_for_inference
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, changed_by_identity, content_hash, mark_unknown
@@ -106,8 +108,9 @@ class StorageLoop:
         self._detail_cache: dict[str, tuple[object, object, dict[str, Any]]] = {}
         """By WWID: a detail, its uses, and the combined detail. The combined object is reused while both inputs are unchanged."""
         self._uses: dict[str, tuple[str, ...]] = {}
-        self._lvm_uses: tuple[Mapping[str, Collection[str]], Mapping[str, Collection[str]]] = ({}, {})
-        """The volume groups and their copies, by WWID."""
+        self._lvm_uses: tuple[Mapping[str, Collection[str]], ...] = ({}, {}, {})
+        """The result of `groups_by_lun`."""
+        self._history: Mapping[str, VolumeHistory] = {}
         self._map_usage = MapUsage()
         self._scan_requested_at = -math.inf
         names = GuestNames(proxmox_dir, HostProgramRunner(), monotonic, self.wake) if proxmox_dir is not None else None
@@ -184,7 +187,7 @@ class StorageLoop:
     @property
     def lvm_state(self) -> LvmState | None:
         """The latest LVM state, or None if this host is not polled."""
-        return self._lvm_cache.state if self._lvm_cache is not None else None
+        return replace(self._lvm_cache.state, history=self._history) if self._lvm_cache is not None else None
 
     @property
     def is_stale(self) -> bool:
@@ -279,7 +282,9 @@ class StorageLoop:
         self._logins.start(login_storages, session_counts, programs, credentials, allowed)
         if not self._state.settings.monitor_only:
             self._discoveries.start(login_targets(login_storages, allowed), programs, credentials)
-        self._store_result(model, local_storages, lvm_cache.state, session_counts, started)
+        has_twins = lvm_cache.state.report is not None and bool(lvm_cache.state.report.twins())
+        self._history = volume_history(self._view, self._state.name) if has_twins else {}
+        self._store_result(model, local_storages, replace(lvm_cache.state, history=self._history), session_counts, started)
 
     async def _poll_simulated_host(self) -> None:
         """Poll the users of a simulated host's maps, if it shows them. It has no LVM and no iSCSI."""
@@ -300,7 +305,7 @@ class StorageLoop:
         self, model: Model, local_storages: Sequence[Storage], lvm_state: LvmState, session_counts: Mapping[SessionKey, int], started: float
     ) -> None:
         """Derive the uses and the storages' cells from the poll that began at `started`, and publish them."""
-        groups, copies = groups_by_lun(lvm_state, model)
+        groups, copies, twins = groups_by_lun(lvm_state, model)
         cells = []
         for storage in local_storages:
             target = target_of(storage)
@@ -312,7 +317,7 @@ class StorageLoop:
         if inferred:
             reported = DiscoveredVolumeGroups(dict(sorted(inferred.items())[: limit("inferred_groups")]))
             cells.append(Cell(STORAGE_GROUPS, "groups", "healthy", (), reported.to_plain(), {}, self._wall()))
-        self._lvm_uses = (groups, copies)
+        self._lvm_uses = (groups, copies, twins)
         self._publish(cells, started)
 
     def _publish(self, cells: list[Cell], started: float) -> None:

@@ -13,7 +13,9 @@ PATH_DEVICE, KERNEL_NAME, MISSING, ELSEWHERE, OTHER_TYPE = "path-device", "kerne
 NOT_OPENED = "not-opened"
 """The faults of an entry's source."""
 STARTING = "the host is still starting"
-"""The doubt about a LUN that may only be late."""
+"""The doubt about a LUN or a mount that may only be late."""
+HAS_COPY, NO_SOURCE, OTHER_SOURCE = "has-copy", "no-source", "other-source"
+"""The reasons why a missing mount must not simply be repeated."""
 
 
 class MountEntry(Detail, frozen=True):
@@ -95,6 +97,57 @@ class AbsentLun(Detail, frozen=True):
     """Why the LUN may still appear, or may no longer be needed."""
 
 
+class MissingMount(Detail, frozen=True):
+    """A mount that the boot starts, and that the host has not had since the earlier boot `last_boot`."""
+
+    target: str = ""
+    luns: Sequence[str] = ()
+    last_boot: str = ""
+    unit: str = ""
+    """The name of the admin's mount unit. It is empty for a line of fstab."""
+    is_shared: bool = False
+    """Whether it is a cluster file system."""
+    obstacle: str = ""
+    doubt: str = ""
+
+
+class CopiedContent(Detail, frozen=True):
+    """A physical volume or a file system that is on several LUNs, or that the host has used on another LUN than its original."""
+
+    content: str = ""
+    """The type and the UUID, separated by a space."""
+    luns: Sequence[str] = ()
+    original: str = ""
+    """It is empty if it is unknown, and need not be among `luns`."""
+    used: Sequence[str] = ()
+    strayed: Sequence[str] = ()
+    """Those of `luns` that the host has used in place of the original, most recently starting in the boot `since`."""
+    since: str = ""
+    place: str = ""
+    """The mount point. It is empty for a physical volume."""
+    group: str = ""
+    is_named_by_content: bool = False
+    is_late: bool = False
+    """Whether the original may still appear."""
+
+    @property
+    def successor(self) -> str:
+        """The LUN that is the original after an admin has accepted the move."""
+        if self.original in self.used or (not self.used and self.original in self.luns):
+            return self.original
+        return min(self.used or self.strayed, default="")
+
+
+class ReturnFacts(Detail, frozen=True):
+    """The mounts and the data that have not returned as they were. `mounts` and `contents` count all that were examined."""
+
+    mounts: int = 0
+    missing: Sequence[MissingMount] = ()
+    contents: int = 0
+    copies: Sequence[CopiedContent] = ()
+    unknown: str = ""
+
+
 class NeededLunFacts(Facts, frozen=True):
     """The LUNs that a node needs after a boot."""
 
@@ -106,3 +159,5 @@ class NeededLunFacts(Facts, frozen=True):
     mounted: Sequence[tuple[str, str]] = ()
     """The LUN and the mount point of each mount that no entry starts at boot. They show a peer that its mount has moved here."""
     unknown: str = ""
+    returned: ReturnFacts | None = None
+    """Older versions do not report it."""

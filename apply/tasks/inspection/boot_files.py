@@ -10,7 +10,7 @@ from apply.host.kernel import disks
 from apply.host.kernel.files import kernel_name, read_or_empty
 from apply.host.udev_database import udev_properties
 from apply.tasks.inspection.stack import LunStack, label
-from apply.volumes.boot.entries import CRYPTTAB, BootEntry, device_path, read_entries
+from apply.volumes.boot.entries import CRYPTTAB, BootEntry, device_path, present_device, read_entries
 from apply.volumes.in_use import refers_to_lun
 
 SYSTEM_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/efi", "/etc", "/usr", "/var"})
@@ -74,7 +74,7 @@ def read_references(root: Path) -> tuple[list[Reference], Sequence[str]]:
 def has_absent_file_system(references: Collection[Reference], root: Path) -> bool:
     """Return whether an entry names a UUID or a label that no device has now. It may be inside an inactive logical volume."""
     tagged = (entry.device for entry in references if entry.device.startswith(("/dev/disk/by-uuid/", "/dev/disk/by-label/")))
-    return any(not kernel_name(device, root) for device in tagged)
+    return any(not present_device(device, root) for device in tagged)
 
 
 def references_to(references: Collection[Reference], names: LunNames, stack: LunStack) -> list[Reference]:

@@ -5,6 +5,7 @@ A need that the current scan does not find again is kept or dropped:
 | kind | the LUN is | the need |
 |--|--|--|
 | any | retired since it was last used | is dropped |
+| any | absent since the boot, and its data is in use on another LUN | is dropped if the source exists, because the move is reported |
 | mount | present, or disappeared in this boot | is dropped, because it was unmounted |
 | mount | absent since the boot | is kept, unless another node has taken the mount over |
 | entry, guest | any | is dropped when the entry or the guest no longer names the source at boot |
@@ -66,6 +67,8 @@ class Scan(NamedTuple):
     retired: Collection[str]
     mounted_elsewhere: Collection[tuple[str, str]]
     """The LUNs that other nodes have mounted, each with the mount point, or with an empty string if that is unknown."""
+    replaced: Collection[str] = ()
+    """The LUNs whose data the host now uses on another LUN."""
 
 
 def updated_needs(before: Iterable[Need], scan: Scan) -> list[Need]:
@@ -87,6 +90,8 @@ def updated_needs(before: Iterable[Need], scan: Scan) -> list[Need]:
 
 def _is_still_needed(need: Need, scan: Scan) -> bool:
     is_absent_since_boot = need.boot != scan.boot
+    if is_absent_since_boot and need.wwid in scan.replaced and (not need.source or need.source in scan.existing):
+        return False
     if need.kind is NeedKind.SHARED_MOUNT:
         return is_absent_since_boot
     if need.kind is NeedKind.MOUNT:

@@ -42,3 +42,27 @@ LUN_MISSING_AFTER_BOOT = AUDIT_MOUNTS_CODES.error(
     "Check the host's logins or links, the LUN masking on the array, and multipath's allow-list and blacklist. "
     "If the LUN was removed on purpose, run `pathmesh accept ID --reason TEXT`",
 )
+MOUNT_MISSING_AFTER_BOOT = AUDIT_MOUNTS_CODES.error(
+    "mount-missing-after-boot",
+    "a file system on a LUN was not mounted after the boot",
+    "ein Dateisystem auf einer LUN wurde nach dem Booten nicht eingehängt",
+    "Check whether programs have written into the empty directory. Mount the file system only if it has no copy, and no other node uses it",
+)
+RUNNING_ON_COPY = AUDIT_MOUNTS_CODES.error(
+    "running-on-copy",
+    "the host has used a copy of a LUN in place of the original",
+    "der Host hat eine Kopie einer LUN anstelle des Originals verwendet",
+    "Both LUNs may have new data, so keep both as they are. Stop the users of the data, and compare the LUNs",
+)
+DATA_ON_OTHER_LUN = AUDIT_MOUNTS_CODES.warning(
+    "data-on-other-lun",
+    "a volume group or file system is now on another LUN, and its former LUN is gone",
+    "eine Volume Group oder ein Dateisystem liegt jetzt auf einer anderen LUN, und die frühere LUN fehlt",
+    "After a migration, accept this warning. Otherwise the data may be an old snapshot, so stop its users and restore the former LUN",
+)
+FILE_SYSTEM_COPIED = AUDIT_MOUNTS_CODES.warning(
+    "file-system-copied",
+    "two LUNs contain the same file system",
+    "zwei LUNs enthalten dasselbe Dateisystem",
+    "Before the next boot, make sure that the entry's source is the intended LUN's name in /dev/disk/by-id that begins with dm-uuid",
+)

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from apply.cells.storage import VolumeGroupDetail
 from apply.config.model import Model, build_model
-from apply.volumes.vg_health import LvmState, group_cell, groups_by_lun, groups_for_inference
+from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell, groups_by_lun, groups_for_inference
 from apply.volumes.vg_messages import change_hint, describe_vg_problem
 from apply.volumes.vg_report import PVS_FIELDS, LvmReport, parse_report
 from store.errors import UnavailableError
@@ -180,9 +180,36 @@ def test_a_snapshot_visible_together_with_its_original(copy: str, preferred: str
     assert "`vgimportclone" not in change_hint(found.reasons[0], "proxmox:vm", ["n1"], {"n1": found.read(VolumeGroupDetail)})
     assert "(snap_tier1 has a copy of tier1)" in words and f"vgimportclone /dev/disk/by-id/dm-uuid-mpath-{B}" in hint
     assert hint.index(f"`pathmesh lun retire {B} --dry-run`") < hint.index("`vgimportclone"), "the copy may be a stopped guest's disk"
-    assert groups_by_lun(known, made) == ({A: {"vg"}}, {B: {"vg"}} if copy == "253:1" else {})
+    assert groups_by_lun(known, made) == ({A: {"vg"}}, {B: {"vg"}} if copy == "253:1" else {}, {})
     in_use = group_cell(made.storages["vm"], made, LvmState(known.report, "", {GROUP.replace("-", ""): ("lv",)}), 1.0)
-    assert (in_use.state, in_use.reasons) == ("degraded", ("copied-lun",)), "what is active works on"
+    assert (in_use.state, in_use.reasons[0]) == ("degraded", "copied-lun" if preferred == "original" else "vg-on-two-luns")
+
+
+@pytest.mark.parametrize(
+    ("has_base", "history", "copy"),
+    [
+        (False, VolumeHistory(), None),
+        (False, VolumeHistory(A), B),
+        (False, VolumeHistory(B, frozenset({B})), A),
+        (False, VolumeHistory(A, frozenset({B})), None),
+        (True, VolumeHistory(B), None),
+        (True, VolumeHistory("", frozenset({B})), None),
+    ],
+)
+def test_a_lun_is_called_the_copy_only_on_evidence(has_base: bool, history: VolumeHistory, copy: str | None) -> None:
+    """LVM prefers B, because it has found that LUN first."""
+    seen = report(member() | {"pv_duplicate": "duplicate"}, member("253:1"))
+    known, made = LvmState(seen, history=dict.fromkeys(seen.twins(), history)), model(base=f"san:{A}") if has_base else model()
+    found = group_cell(made.storages["vm"], made, known, 1.0)
+    assert (found.reasons[0], found.detail["luns"]) == (("copied-lun", [copy]) if copy else ("vg-on-two-luns", sorted([A, B])))
+    _, copies, twins = groups_by_lun(known, made)
+    assert (set(copies), set(twins)) == (({copy}, set()) if copy else (set(), {A, B}))
+    if copy is None:
+        detail = found.read(VolumeGroupDetail)
+        advice = " ".join(
+            [*describe_vg_problem(found.reasons[0], "vm", detail), change_hint(found.reasons[0], "vm", ["n1"], {"n1": detail})]
+        )
+        assert "unmap" not in advice.lower() and "import" not in advice and "snap_tier1" in advice
 
 
 def test_a_group_that_each_node_activates_is_flagged_and_worsens_nothing() -> None:

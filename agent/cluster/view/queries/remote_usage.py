@@ -51,7 +51,7 @@ def complete_answers(view: ClusterView, wwid: str, answers: Answers) -> Answers:
     for node, freshness in view.freshness_by_node().items():
         answer = complete[node] = answers.get(node, _NOT_FRESH_REASONS.get(freshness, "it did not answer"))
         reported = _map_users(view.cell(node, MULTIPATH_MAP, wwid))
-        users = [use for use in reported or () if not use.startswith(("pv:", "copy:"))]
+        users = [use for use in reported or () if not use.startswith(("pv:", "copy:", "twin:"))]
         if not isinstance(answer, str) or not users:
             continue
         if freshness is Freshness.FRESH:

@@ -26,7 +26,7 @@ from agent.features.audit.san.weaknesses import Weakness
 from agent.features.audit.san_report import all_weaknesses
 from agent.features.audit.table import CHECKS
 from store.codes.audit.files import HOST_PROBLEM
-from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT
+from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import (
@@ -51,7 +51,7 @@ _ABOUT_PATHS = PATH_CODES | FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | OVERRULES_PAT
 _CHECK_CODES = frozenset(check.code for check in CHECKS) - {SINGLE_POINT_OF_FAILURE}
 _IN_STATUS = frozenset(check.code for check in CHECKS if check.in_status)
 """The checks whose warnings the status repeats word for word."""
-_MAY_BE_INTENDED = frozenset({LUN_MISSING_AFTER_BOOT})
+_MAY_BE_INTENDED = frozenset({LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY})
 """The errors that only an admin can tell from a planned change."""
 
 

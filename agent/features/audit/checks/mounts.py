@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
-from agent.features.audit.checks import volumes
+from agent.features.audit.checks import returned, volumes
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.evidence import AuditEvidence
@@ -198,4 +198,5 @@ CHECKS: tuple[Check, ...] = (
         compares_nodes=True,
         in_status=True,
     ),
+    *returned.CHECKS,
 )

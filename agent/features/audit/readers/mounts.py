@@ -23,7 +23,7 @@ from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference, read_references
 from apply.volumes.boot.backing import Backing, Backings
-from apply.volumes.boot.entries import FSTAB, BootEntry
+from apply.volumes.boot.entries import FSTAB, BootEntry, present_device
 from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
@@ -102,6 +102,16 @@ def stable_name(device: BlockDevice) -> str:
     return sanitize(f"/dev/mapper/{device.name}") if device.name else ""
 
 
+def is_unstable_name(device: str) -> bool:
+    """Return whether a path in /dev can lead to another disk after a boot."""
+    return _KERNEL_NAME.fullmatch(device) is not None
+
+
+def is_name_of_content(device: str) -> bool:
+    """Return whether a path in /dev is one that a copy of the device has too."""
+    return device.startswith((*_BY_CONTENT, "/dev/disk/by-partuuid/", "/dev/disk/by-partlabel/"))
+
+
 def fit_into_cell(items: Iterable[_Item], is_urgent: Callable[[_Item], bool], share: float = 0.75) -> list[_Item]:
     """Return as many items as fit into this share of a cell, beginning with the urgent ones."""
     listed, room = [], limit("cell_bytes") * share
@@ -154,7 +164,7 @@ class _EntryScan:
             fault = self._fault_of_name(device, source)
         # udev can point a lasting name at a path for a moment, and a file system that is mounted through a path has its own problem.
         is_same_lun = of_source.luns == of_mount.luns and not (source.startswith("dm-") and mounted.startswith("dm-"))
-        is_opened = bool(kernel_name(device, self._root))
+        is_opened = bool(present_device(device, self._root))
         if not fault and mounted and is_opened and not is_same_lun and source not in self._members(mounted):
             fault = ELSEWHERE
         if fault:
@@ -167,7 +177,7 @@ class _EntryScan:
 
     def examine_guest_disk(self, disk: Reference) -> MountEntry | None:
         """Return the facts of a guest's disk, or None if its name does not lead to a LUN."""
-        kernel = kernel_name(disk.device, self._root)
+        kernel = present_device(disk.device, self._root)
         luns = sorted(self._backings.of(kernel).luns)
         if not luns:
             return None
@@ -188,7 +198,7 @@ class _EntryScan:
 
     def _resolve(self, device: str) -> str:
         """Return the kernel name of a source. A closed LUKS mapping stands for its encrypted device."""
-        return kernel_name(device, self._root) or kernel_name(self._encrypted.get(device, ""), self._root)
+        return present_device(device, self._root) or present_device(self._encrypted.get(device, ""), self._root)
 
     def _stays_encrypted(self, kernel: str) -> bool:
         """Return whether a device needs an encrypted volume that neither crypttab nor the initramfs opens."""
@@ -227,7 +237,7 @@ class _EntryScan:
         return replace(facts, source_doubt=ON_ACCESS) if entry.is_automount else replace(facts, source_fault=MISSING)
 
     def _fault_of_name(self, device: str, source: str) -> str:
-        is_kernel_name = _KERNEL_NAME.fullmatch(device) is not None
+        is_kernel_name = is_unstable_name(device)
         if (is_kernel_name or device.startswith(_BY_PATH)) and self._backings.map_of_path(source):
             return PATH_DEVICE
         return KERNEL_NAME if is_kernel_name else ""

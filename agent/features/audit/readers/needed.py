@@ -1,30 +1,37 @@
-"""The reader of the LUNs that this host needs after a boot, and of those that did not come back.
+"""The reader of the LUNs and mounts that this host needs after a boot, and of those that did not come back, or came back as a copy.
 
-Only a LUN that an agent has seen in use in an earlier boot can be missing, so an upgrade alone raises no problem.
+Only a LUN or a mount that an agent has seen in an earlier boot can be missing, so an upgrade alone raises no problem.
 """
 
 import math
 import time
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 import msgspec
 import structlog
 from msgspec.structs import replace
 
 from agent.cluster.view.expiry.timers import read_clocks
+from agent.features.audit.acceptances import Acceptances
+from agent.features.audit.checks.returned import copy_warning
 from agent.features.audit.readers.boot_guests import read_boot_guests
-from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts
+from agent.features.audit.readers.missing_mounts import BootMounts
+from agent.features.audit.readers.mounts import fit_into_cell, is_name_of_content, read_boot_entries, shows_mounts
 from agent.host.readers.source import READ_INTERVAL_SECONDS, AuditHost, Source, root_of
 from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND
 from apply.cells.audit.facts import read_facts
-from apply.cells.audit.mounts import STARTING, AbsentLun, NeededLunFacts
+from apply.cells.audit.mounts import STARTING, AbsentLun, CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
 from apply.health.identify_paths import identify_path
-from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference
 from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS, Backings
+from apply.volumes.boot.boot_mounts import BOOT_MOUNTS_RECORD, BootMount, decode_mounts, updated_mounts
+from apply.volumes.boot.contents import find_contents
+from apply.volumes.boot.entries import present_device
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, Scan, decode_needs, updated_needs
+from apply.volumes.boot.origins import ORIGINS_RECORD, Origin, Sighting, decode_origins, updated_origins
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError
@@ -37,29 +44,53 @@ SCAN_SECONDS = 120.0
 BOOT_SECONDS = 150.0
 """The uptime before which a LUN is only late. One unreachable portal delays open-iscsi by 120 s."""
 BUSY_BOOT_SECONDS = 600.0
-"""The same limit while udev has unprocessed events."""
+"""The same limit while udev has unprocessed events. For a mount, it also applies while systemd waits for the remote file systems."""
 LOGIN_SECONDS = 20.0
 """How long after the agent's start a LUN is only late, because the agent itself may log in."""
+MOUNT_SECONDS = 5.0
+"""How long systemd may take to start a mount whose source has appeared."""
 MAX_USERS = 3
 TOO_MANY = "more LUNs are missing than the node can report"
+TOO_MANY_FAULTS = "more mounts are missing, or more volumes have a copy, than the node can report"
+IN_PROGRESS = "the file system is being checked or mounted"
 
 log = structlog.get_logger("host")
 
 
+class _Memory(NamedTuple):
+    """The contents of the reader's records."""
+
+    needs: list[Need]
+    origins: list[Origin]
+    mounts: list[BootMount]
+
+
+class _HostState(NamedTuple):
+    """The result of one scan. `unknown` is the reason if the host may have further needs."""
+
+    scan: Scan
+    unknown: str
+    sightings: Mapping[str, Sighting]
+    mounts: BootMounts
+    unread_disks: Sequence[str]
+    """The reasons why `sightings` may lack a copy."""
+
+
 class NeededLunReader:
-    """The reader of the needs. It is the only writer of their record."""
+    """The reader of the needs. It is the only writer of their records."""
 
     def __init__(self, host: AuditHost) -> None:
         self._host = host
         self._root = root_of(host)
         self._programs = host.access.programs.sibling()
-        self._needs: list[Need] | None = None
-        self._stored: list[Need] = []
-        self._store_failed = False
-        self._facts = NeededLunFacts()
-        self._scanned_maps: object = None
+        self._is_loaded = self._store_failed = False
+        self._memory = self._stored = _Memory([], [], [])
+        self._facts = NeededLunFacts(returned=ReturnFacts())
+        self._scanned_inputs: tuple[object, object] = (None, None)
         self._first_read_at: float | None = None
         self._scanned_at = self._guests_read_at = -math.inf
+        self._mountable_since: dict[str, float] = {}
+        """When the source of each missing mount was first seen, and the boot no longer held the mount back."""
         self._guests: Sequence[Reference] = ()
         self._guests_unknown = ""
 
@@ -68,30 +99,89 @@ class NeededLunReader:
         host, now = self._host, time.monotonic()
         if self._first_read_at is None:
             self._first_read_at = now
-        maps = host.cells.maps(host.node)
-        is_waiting = any(lun.doubt == STARTING for lun in self._facts.absent)
-        is_due = requested or is_waiting or maps is not self._scanned_maps or now - self._scanned_at >= SCAN_SECONDS
+        maps, san_entries = host.cells.maps(host.node), host.san_entries()
+        has_changed = maps is not self._scanned_inputs[0] or san_entries != self._scanned_inputs[1]
+        is_due = requested or _is_waiting(self._facts) or has_changed or now - self._scanned_at >= SCAN_SECONDS
         if host.is_local or not is_due or not shows_mounts(host):
             return self._facts
-        if self._needs is None:
-            self._needs = self._stored = decode_needs((await host.records.load(NEEDS_RECORD_KIND)).get(NEEDS_RECORD, b""))
+        if not self._is_loaded:
+            await self._load()
         clocks = read_clocks()
-        absent = [need for need in self._needs if need.boot != clocks.boot]
+        absent = [need for need in self._memory.needs if need.boot != clocks.boot]
         if requested or any(need.kind is NeedKind.GUEST for need in absent) or now - self._guests_read_at >= READ_INTERVAL_SECONDS:
             self._guests, self._guests_unknown = await read_boot_guests(host, self._programs)
             self._guests_read_at = now
         retired = await self._retired_luns()
-        scan, unknown = await run_in_thread(self._scan, clocks.boot, retired, self._mounted_elsewhere() if absent else ())
-        is_starting = self._is_starting(clocks.steady, now - self._first_read_at)
-        needs = updated_needs(self._needs, scan)
-        self._needs = [replace(need, reported=True) if _is_overdue(need, scan, is_starting) else need for need in needs]
-        await self._store(self._needs)
-        self._facts, self._scanned_maps, self._scanned_at = _facts(self._needs, scan, unknown), maps, now
+        state = await run_in_thread(self._scan, clocks.boot, retired, self._mounted_elsewhere() if absent else ())
+        is_booting = self._is_booting(clocks.steady)
+        is_starting = is_booting or now - self._first_read_at < LOGIN_SECONDS
+        origins, copies = self._find_copies(state, Acceptances(san_entries), is_booting)
+        replaced = {origin.original for origin in origins if _is_replaced(origin, state.sightings)}
+        scan = state.scan._replace(replaced=replaced)
+        needs = updated_needs(self._memory.needs, scan)
+        needs = [replace(need, reported=True) if _is_overdue(need, scan, is_starting) else need for need in needs]
+        mounts, missing = await run_in_thread(self._find_missing_mounts, state, needs, copies, clocks.steady, is_starting)
+        self._memory = _Memory(needs, origins, mounts)
+        await self._store()
+        self._facts = _facts(needs, scan, state.unknown, _return_facts(state, len(mounts), missing, copies))
+        self._scanned_inputs, self._scanned_at = (maps, san_entries), now
         return self._facts
 
-    def _is_starting(self, uptime: float, agent_seconds: float) -> bool:
+    async def _load(self) -> None:
+        stored = defaultdict(bytes, await self._host.records.load(NEEDS_RECORD_KIND))
+        needs, origins = decode_needs(stored[NEEDS_RECORD]), decode_origins(stored[ORIGINS_RECORD])
+        self._memory = self._stored = _Memory(needs, origins, decode_mounts(stored[BOOT_MOUNTS_RECORD]))
+        self._is_loaded = True
+
+    def _is_booting(self, uptime: float) -> bool:
         is_udev_busy = (self._root / "run/udev/queue").exists()
-        return agent_seconds < LOGIN_SECONDS or uptime < (BUSY_BOOT_SECONDS if is_udev_busy else BOOT_SECONDS)
+        return uptime < (BUSY_BOOT_SECONDS if is_udev_busy else BOOT_SECONDS)
+
+    def _find_copies(self, state: _HostState, acceptances: Acceptances, is_booting: bool) -> tuple[list[Origin], list[CopiedContent]]:
+        """Return the origins to remember, and the contents that have a copy or have moved. An accepted move changes the original."""
+        origins, copies = [], []
+        for origin in updated_origins(self._memory.origins, state.sightings, state.scan.boot, is_booting=is_booting):
+            seen = state.sightings.get(origin.content)
+            content = _copied_content(origin, seen, is_booting)
+            if content is not None and content.strayed and self._is_accepted(content, acceptances):
+                origin = Origin(origin.content, (content.successor,), "", origin.place)
+                content = _copied_content(origin, seen, is_booting)
+            origins.append(origin)
+            if content is not None:
+                copies.append(content)
+        return origins, copies
+
+    def _is_accepted(self, content: CopiedContent, acceptances: Acceptances) -> bool:
+        found = copy_warning(self._host.node, content)
+        return found is not None and all(acceptance is not None for _, acceptance in acceptances.split(*found))
+
+    def _find_missing_mounts(
+        self, state: _HostState, needs: Sequence[Need], copies: Sequence[CopiedContent], uptime: float, is_starting: bool
+    ) -> tuple[list[BootMount], list[MissingMount]]:
+        """Return the mounts to remember, and the facts of the missing ones. This call blocks."""
+        scan, now = state.scan, time.monotonic()
+        states = state.mounts.states(was_unwatched=self._scanned_at == -math.inf and uptime >= BOOT_SECONDS)
+        needed = {need.wwid for need in needs}
+        mounts = updated_mounts(self._memory.mounts, states, scan.boot, is_complete=NeedKind.ENTRY not in scan.unread, needed_luns=needed)
+        # systemd removes this file after the remote file systems. Each unreachable portal can hold them back for 120 s.
+        is_held_back = uptime < BUSY_BOOT_SECONDS and (self._root / "run/nologin").exists()
+        luns_with_copies = {wwid for content in copies for wwid in (*content.luns, content.original)}
+        before, self._mountable_since, missing = self._mountable_since, {}, []
+        for index, mount in enumerate(mounts):
+            if mount.boot == scan.boot:
+                continue
+            is_late = is_starting or is_held_back
+            if state.mounts.has_source(mount.target) and not is_held_back:
+                since = self._mountable_since[mount.target] = before.get(mount.target, now)
+                is_late |= now - since < MOUNT_SECONDS
+            doubt = "" if mount.reported else STARTING if is_late else IN_PROGRESS if state.mounts.is_in_progress(mount.target) else ""
+            if doubt == IN_PROGRESS:
+                del self._mountable_since[mount.target]
+            # While its LUN is absent, that is the problem. systemd may still be waiting when the LUN arrives.
+            has_luns = all(need.boot == scan.boot for need in needs if need.wwid in mount.luns)
+            mounts[index] = replace(mount, reported=mount.reported or (has_luns and not doubt))
+            missing.append(replace(state.mounts.describe(mount, luns_with_copies), doubt=doubt or ("" if has_luns else STARTING)))
+        return mounts, missing
 
     async def _retired_luns(self) -> set[str]:
         records = await self._host.records.load(TASKS_KIND)
@@ -108,26 +198,29 @@ class NeededLunReader:
                 mounts.update((wwid, "") for wwid in wwids if situation.fields.in_use)
         return mounts
 
-    def _scan(self, boot: str, retired: Collection[str], mounted_elsewhere: Collection[tuple[str, str]]) -> tuple[Scan, str]:
-        """Return the state of the host, and the reason if it may have further needs. This call blocks."""
+    def _scan(self, boot: str, retired: Collection[str], mounted_elsewhere: Collection[tuple[str, str]]) -> _HostState:
+        """Return the state of the host. This call blocks."""
         backings = Backings(Inventory(self._root, self._host.devices), identify_path)
         entries, unread = read_boot_entries(self._root)
         users = [(NeedKind.ENTRY, item.device, item.entry.target) for item in entries if item.entry and item.entry.starts_at_boot]
         users += [(NeedKind.GUEST, item.device, item.guest) for item in self._guests]
-        devices = {source: kernel for _, source, _ in users if (kernel := kernel_name(source, self._root))}
+        devices = {source: kernel for _, source, _ in users if (kernel := present_device(source, self._root))}
 
         def needs_of(kind: NeedKind, kernel: str, user: str, source: str = "") -> Iterator[Need]:
             for wwid in backings.of(kernel).luns:
                 yield Need(wwid, kind, sanitize(user), boot, source, had_map=wwid in backings.mapped_luns)
 
         needs = {need for kind, source, user in users if source in devices for need in needs_of(kind, devices[source], user, source)}
-        listed = {devices.get(source) for kind, source, _ in users if kind is NeedKind.ENTRY}
+        listed = {devices[source]: user for kind, source, user in users if kind is NeedKind.ENTRY and source in devices}
+        for kind, source, user in users:
+            if kind is NeedKind.ENTRY and source not in devices and user in backings.mounts:
+                needs.update(needs_of(kind, backings.mounts[user], user, source))  # the next boot will miss this mount
         for kernel, where in backings.own_mounts().items():
             if kernel not in listed:
                 is_shared = backings.inventory.file_system_type(backings.inventory.device(kernel)) in CLUSTER_FILE_SYSTEMS
                 needs.update(needs_of(NeedKind.SHARED_MOUNT if is_shared else NeedKind.MOUNT, kernel, where))
-        mapped = backings.mapped_luns if self._needs else frozenset()
-        has_unmapped = any(not need.had_map for need in self._needs or ())
+        mapped = backings.mapped_luns if self._memory.needs else frozenset()
+        has_unmapped = any(not need.had_map for need in self._memory.needs)
         if gaps := describe_unread(backings.inventory.unread):
             raise UnavailableError(gaps[0], code=PROGRAM_FAILED)  # a LUN or a mount would seem to be gone
         unknown = {NeedKind.ENTRY: ", ".join(describe_unread(unread)), NeedKind.GUEST: self._guests_unknown}
@@ -142,27 +235,73 @@ class NeededLunReader:
             retired=retired,
             mounted_elsewhere=mounted_elsewhere,
         )
-        return scan, sanitize(next(filter(None, unknown.values()), ""))
+        sightings = find_contents(backings, listed, {kernel for source, kernel in devices.items() if is_name_of_content(source)})
+        mounts = BootMounts(backings, (item.entry for item in entries if item.entry))
+        return _HostState(
+            scan, sanitize(next(filter(None, unknown.values()), "")), sightings, mounts, describe_unread(backings.inventory.unread)
+        )
 
-    async def _store(self, needs: list[Need]) -> None:
-        """Store the needs if they have changed. A failure must not hide the facts, and the next scan tries again."""
-        if needs == self._stored:
+    async def _store(self) -> None:
+        """Store the records that have changed. A failure must not hide the facts, and the next scan tries again."""
+        memory = self._memory
+        records = zip((NEEDS_RECORD, ORIGINS_RECORD, BOOT_MOUNTS_RECORD), memory, self._stored, strict=True)
+        changed = {name: msgspec.json.encode(value) for name, value, stored in records if value != stored}
+        if not changed:
             return
         try:
-            await self._host.records.change(NEEDS_RECORD_KIND, {NEEDS_RECORD: msgspec.json.encode(needs)})
+            await self._host.records.change(NEEDS_RECORD_KIND, changed)
         except (PathmeshError, OSError) as error:
             if not self._store_failed:
                 log.warning("failed to store the needed LUNs", why=str(error))
             self._store_failed = True
         else:
-            self._stored, self._store_failed = needs, False
+            self._stored, self._store_failed = memory, False
+
+
+def _is_waiting(facts: NeededLunFacts) -> bool:
+    """Return whether the facts may change soon without a change of the maps."""
+    returned = facts.returned or ReturnFacts()
+    absent = {lun.wwid for lun in facts.absent}
+    awaits_mount = any(absent.isdisjoint(mount.luns) for mount in returned.missing)
+    return awaits_mount or any(lun.doubt == STARTING for lun in facts.absent) or any(item.is_late for item in returned.copies)
+
+
+def _is_replaced(origin: Origin, sightings: Mapping[str, Sighting]) -> bool:
+    return origin.content in sightings and not sightings[origin.content].used.isdisjoint(origin.strayed)
+
+
+def _copied_content(origin: Origin, seen: Sighting | None, is_booting: bool) -> CopiedContent | None:
+    if seen is None or (len(seen.luns) == 1 and seen.luns.isdisjoint(origin.strayed)):
+        return None
+    strayed = sorted(seen.luns.intersection(origin.strayed))
+    return CopiedContent(
+        content=origin.content,
+        luns=sorted(seen.luns),
+        original=origin.original,
+        used=sorted(seen.used),
+        strayed=strayed,
+        since=origin.boot if strayed else "",
+        place=seen.place,
+        group=seen.group,
+        is_named_by_content=seen.is_named_by_content,
+        is_late=is_booting and bool(strayed) and origin.original not in seen.luns,
+    )
+
+
+def _return_facts(state: _HostState, mounts: int, missing: Sequence[MissingMount], copies: Sequence[CopiedContent]) -> ReturnFacts:
+    listed_mounts = fit_into_cell(missing, lambda mount: not mount.doubt, share=0.1)
+    listed_copies = fit_into_cell(copies, lambda content: bool(content.strayed), share=0.1)
+    unknown = state.unknown if NeedKind.ENTRY in state.scan.unread else sanitize(next(iter(state.unread_disks), ""))
+    if len(listed_mounts) < len(missing) or len(listed_copies) < len(copies):
+        unknown = TOO_MANY_FAULTS
+    return ReturnFacts(mounts, listed_mounts, len(state.sightings), listed_copies, unknown)
 
 
 def _is_overdue(need: Need, scan: Scan, is_starting: bool) -> bool:
     return need.boot != scan.boot and not is_starting and need.kind not in scan.unread
 
 
-def _facts(needs: Sequence[Need], scan: Scan, unknown: str) -> NeededLunFacts:
+def _facts(needs: Sequence[Need], scan: Scan, unknown: str, returned: ReturnFacts) -> NeededLunFacts:
     by_lun = defaultdict(list)
     for need in needs:
         if need.boot != scan.boot:
@@ -179,6 +318,7 @@ def _facts(needs: Sequence[Need], scan: Scan, unknown: str) -> NeededLunFacts:
         absent=listed,
         mounted=fit_into_cell(mounted, bool, share=0.25),
         unknown=TOO_MANY if len(listed) < len(absent) else unknown,
+        returned=returned,
     )
 
 

@@ -30,6 +30,7 @@ class MountHost(BootHost):
         self.change({"dev/sda": "", "dev/sdz1": "", "dev/disk/by-uuid/u1": Path("dev/dm-0")})
         self.records, self.cells, self.groups, self.ran_lvm = MemoryRecords(), {"n1": [WORKING]}, [], False
         self.volumes, self.lvm_conf, self.lvm_version = [], {}, "2.03.31"
+        self.san_entries = {}
         self.access = SimpleNamespace(is_real=False, has_tools=True, is_proxmox_host=False, programs=self)
 
     def add_volume(self):
@@ -63,7 +64,14 @@ class MountHost(BootHost):
         settings = SimpleNamespace(simulated_root=self.root, proxmox_dir=pve, storage_cfg=pve / "storage.cfg")
         cells = GivenCells(self.cells)
         return SimpleNamespace(
-            node="n1", settings=settings, access=self.access, records=self.records, cells=cells, is_local=False, devices=None
+            node="n1",
+            settings=settings,
+            access=self.access,
+            records=self.records,
+            cells=cells,
+            is_local=False,
+            devices=None,
+            san_entries=lambda: dict(self.san_entries),
         )
 
     def run_check(self, code, *facts, config=None):

@@ -332,3 +332,11 @@ def test_the_released_formats_are_read():
         assert msgspec.json.encode(read_facts(cell, type(facts))) == msgspec.json.encode((facts, ""))
     assert decode_needs((directory / "needs.record").read_bytes()) == NEEDS
     assert decode_needs(b"\xff{") == []
+
+
+async def test_a_label_with_a_space_is_found_under_udevs_name(host):
+    host.change(fstab(r"LABEL=my\040data", "_netdev") | {r"dev/disk/by-label/my\x20data": Path("dev/dm-0")})
+    host.mount({"/srv": "dm-0"})
+    assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == "passed"
+    host.mount({"/srv": "dm-9"})
+    assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == "Warn"

@@ -1,0 +1,172 @@
+"""The checks that the mounts have returned after a boot, and that the host runs on its LUNs and not on their copies."""
+
+from collections.abc import Callable, Iterator, Sequence
+
+from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, STARTING, CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
+from store.codes.audit import mounts as codes
+from store.codes.entry import Code
+from store.errors import abbreviate_list
+from store.shell import shell_command
+
+OLDER_VERSION = "the node runs an older version of Pathmesh"
+_EMPTY_DIRECTORY = "Programs may have written into the empty directory, and a mount hides those files, so stop them and move the files"
+_OBSTACLES = {
+    HAS_COPY: "Do not mount it yet, because another LUN has a copy of its data",
+    NO_SOURCE: "Its source does not exist, so restore or activate that device, or correct the entry",
+}
+_OTHER_OBSTACLE = "Do not mount it yet, because its source may now be another device. Correct the entry"
+
+
+def _reports(evidence: AuditEvidence, count: Callable[[ReturnFacts], int]) -> Iterator[Result]:
+    """Yield the number of objects that each node has examined, and the reason if it may have further ones."""
+    for node, facts in evidence.facts(NeededLunFacts).items():
+        if facts.returned is None or facts.returned.unknown:
+            yield NotChecked(node, facts.returned.unknown if facts.returned else OLDER_VERSION)
+        if facts.returned is not None and count(facts.returned):
+            yield Examined(node, count(facts.returned))
+
+
+def _missing_mounts(evidence: AuditEvidence) -> Iterator[Result]:
+    yield from _reports(evidence, lambda returned: returned.mounts)
+    for node, facts in evidence.facts(NeededLunFacts).items():
+        absent = {lun.wwid for lun in facts.absent if not _has_paths(evidence, node, lun.wwid)}
+        for mount in facts.returned.missing if facts.returned else ():
+            if not absent.isdisjoint(mount.luns):
+                yield NotChecked(node, f"{mount.target}: its LUN has not come back", mount.luns)
+            elif mount.doubt:
+                yield NotChecked(node, mount.doubt, mount.luns, pending=True)
+            else:
+                cure = f"{_EMPTY_DIRECTORY}. {_mount_step(evidence, node, mount)}"
+                # An acceptance is stored with the last boot that had the mount, so it does not cover a later loss.
+                key = f"{mount.target} {mount.last_boot}"
+                yield Warn(node, f"{mount.target} has not been mounted since the boot", cure, mount.luns, key, broken=True)
+
+
+def _has_paths(evidence: AuditEvidence, node: str, wwid: str) -> bool:
+    """Return whether a LUN has just returned. The node reports its map before it scans its mounts again."""
+    cell = evidence.cells.maps(node).cells.get(wwid)
+    return cell is not None and cell.situation.detail.paths["usable"] > 0
+
+
+def _mount_step(evidence: AuditEvidence, node: str, mount: MissingMount) -> str:
+    """Return the next step. It has a command only if that cannot mount a copy, or one file system on two nodes."""
+    if mount.obstacle:
+        return _OBSTACLES.get(mount.obstacle, _OTHER_OBSTACLE)
+    for peer in evidence.cells.node_names():
+        if peer != node and (reason := _why_peer_may_mount(evidence, peer, mount)):
+            return (
+                f"Do not mount it until you know that no other node does, because {peer} {reason}. "
+                "If another node or a cluster manager mounts this file system, add `noauto` to the entry"
+            )
+    command = shell_command("systemctl", "start", mount.unit) if mount.unit else shell_command("mount", mount.target)
+    if mount.is_shared:
+        return f"Then run `{command}`"
+    return f"Then run `{command}`, unless a cluster manager or a host without Pathmesh mounts this file system"
+
+
+def _why_peer_may_mount(evidence: AuditEvidence, peer: str, mount: MissingMount) -> str:
+    if peer not in evidence.nodes:
+        return "has not answered or is in maintenance"
+    if mount.is_shared:
+        return ""
+    direct, (facts, error) = evidence.cells.direct_disks(peer), evidence.reading(peer, NeededLunFacts)
+    if any(disk.wwid in mount.luns for disk in direct.disks):
+        return "uses the LUN"
+    for wwid in mount.luns:
+        cell = evidence.cells.maps(peer).cells.get(wwid)
+        if cell is not None and cell.state != "missing" and cell.situation.fields.in_use is not False:
+            return "uses the LUN" if cell.situation.fields.in_use else "does not report the users of the LUN"
+    is_complete = direct.complete and (peer not in evidence.map_gaps or evidence.lacks_tools(peer))
+    if not is_complete or error or facts is None or facts.returned is None or facts.returned.unknown:
+        return "does not report all of its mounts"
+    # Otherwise both nodes would get the command.
+    if any(wwid in mount.luns for other in facts.returned.missing for wwid in other.luns):
+        return "also waits for a mount on the LUN"
+    return ""
+
+
+def copy_warning(node: str, content: CopiedContent, name_of: Callable[[str], str] = str) -> tuple[Code, Warn] | None:
+    """Return the warning about a content. The reader also calls this, to find out whether an admin has accepted a move."""
+
+    def names(luns: Sequence[str]) -> str:
+        return abbreviate_list([name_of(wwid) for wwid in luns], 3)
+
+    subject, original = _describe(content), name_of(content.original)
+    if content.strayed:
+        key = f"{content.content} {content.original} {content.successor} {content.since}"
+        accept = f"To keep the data on {name_of(content.successor)}, run `pathmesh accept ID --reason TEXT`"
+        if content.original not in content.luns:
+            problem = f"{subject} is now on {names(content.strayed)}, and its former LUN {original} is gone"
+            cure = f"If this is no migration, the data may be an old snapshot, so stop its users and restore {original}. {accept}"
+            return codes.DATA_ON_OTHER_LUN, Warn(node, problem, cure, content.strayed, key, broken=True)
+        verb = "runs" if content.successor in content.strayed else "has run"
+        problem = f"{subject} {verb} on {names(content.strayed)}, which is a copy of its LUN {original}"
+        cure = f"Both LUNs may have new data, so keep both as they are. Stop the users of the data, and compare the LUNs. {accept}"
+        return codes.RUNNING_ON_COPY, Warn(node, problem, cure, content.strayed, key, broken=True)
+    if not content.place:
+        return None  # LVM's report shows the copies of a volume group
+    if content.original in content.luns:
+        copies = [wwid for wwid in content.luns if wwid != content.original]
+        problem = f"{subject} is on {original}, and has a copy on {names(copies)}"
+    else:
+        problem = f"{subject} exists on {names(content.luns)}, and it is unknown which LUN is the original"
+    warning = Warn(node, problem, luns=content.luns, key=content.content, broken=content.is_named_by_content)
+    return codes.FILE_SYSTEM_COPIED, warning
+
+
+def _describe(content: CopiedContent) -> str:
+    if content.place:
+        return f"the file system of {content.place}"
+    return f"volume group {content.group}" if content.group else "a volume group"
+
+
+def _copies(code: Code) -> Callable[[AuditEvidence], Iterator[Result]]:
+    """Return the check that yields the warnings of `copy_warning` with this code."""
+
+    def run(evidence: AuditEvidence) -> Iterator[Result]:
+        yield from _reports(evidence, lambda returned: returned.contents)
+        for node, facts in evidence.facts(NeededLunFacts).items():
+            for content in facts.returned.copies if facts.returned else ():
+                found = copy_warning(node, content, evidence.name_of)
+                if found is not None and found[0] == code:
+                    yield NotChecked(node, STARTING, content.luns, pending=True) if content.is_late else found[1]
+
+    return run
+
+
+def _check(code: Code, title: str, german: str, consequence: str, run: Callable[[AuditEvidence], Iterator[Result]]) -> Check:
+    return Check(code, title, german, consequence, run, needs=(NeededLunFacts,), compares_nodes=True, in_status=True)
+
+
+CHECKS: tuple[Check, ...] = (
+    _check(
+        codes.MOUNT_MISSING_AFTER_BOOT,
+        "The file systems on LUNs were mounted after the last boot",
+        "Die Dateisysteme auf LUNs wurden nach dem letzten Booten eingehängt",
+        "systemd does not try again, so programs miss their data and may write into the empty mount point",
+        _missing_mounts,
+    ),
+    _check(
+        codes.RUNNING_ON_COPY,
+        "No volume group or file system runs on a copy of its LUN",
+        "Keine Volume Group und kein Dateisystem läuft auf einer Kopie der eigenen LUN",
+        "Programs work with old data, and their changes are missing on the original",
+        _copies(codes.RUNNING_ON_COPY),
+    ),
+    _check(
+        codes.DATA_ON_OTHER_LUN,
+        "The volume groups and file systems are on the same LUNs as before",
+        "Die Volume Groups und Dateisysteme liegen auf denselben LUNs wie zuvor",
+        "If the new LUN is a snapshot, programs work with old data",
+        _copies(codes.DATA_ON_OTHER_LUN),
+    ),
+    _check(
+        codes.FILE_SYSTEM_COPIED,
+        "No file system of the host exists on two LUNs",
+        "Kein Dateisystem des Hosts existiert auf zwei LUNs",
+        "A mount by UUID or label can get either LUN",
+        _copies(codes.FILE_SYSTEM_COPIED),
+    ),
+)
