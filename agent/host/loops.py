@@ -73,6 +73,7 @@ from apply.reconcile.reconciler import Reconciler
 from apply.syntax.proxmox_members import Members
 from apply.volumes.direct.disks import HostDisks
 from apply.volumes.direct.scan import DirectDiskScanner
+from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
 from store.codes.finding import Finding
@@ -104,122 +105,159 @@ class Host:
         multipath, engine, name = settings.multipath, runner.engine, view.own_name
         self.monitor_only = multipath.monitor_only
         """Whether this node is in monitor mode. Every component that can change the host is then created read-only."""
-        client = MultipathdClient(
+        self._settings = settings
+        self._view = view
+        self._state = HostState(name, multipath)
+        self._own_maps = NO_MAPS
+        self._has_no_devices = False
+
+        # Access to the host. Here and below, a lambda refers to a part that is created later.
+        client = self._create_client()
+        self._access = HostAccess(name, settings, client, lambda wwid: self._poll_loop.report_other_disk(wwid))
+        self._paths = self._access.paths
+        self.root = self._access.guarded_root
+        """The host's root directory, which is not / in the demo."""
+        self.ports = self._access.ports
+        self._reply_cache = ReplyCache()
+        self._removal_gate = RemovalGate(engine, applied_clock)
+
+        # Storages.
+        self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, self._removal_gate)
+        """The iSCSI portals at which this host may log in."""
+        self._storage_loop = self._create_storage_loop()
+        self._proxmox = self._create_proxmox_monitor(records)
+        self.storages = StorageActions(
+            name, view, self._storage_loop, self._write_guard, self._removal_gate, self.root, read_only=self.monitor_only
+        )
+        """The operations that an admin can request on this host's storages."""
+
+        # Slow readers.
+        self._direct_disks = self._create_direct_disk_reader()
+        audit_host = self._create_audit_host(records)
+        self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in readers]
+        self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
+        initiators = DuplicateIqnCheck(name, view) if self._access.has_tools else None
+        self._checks = PeriodicChecks(_periodic_checks(self._access, initiators, clock_skew), self._state.poll.set)
+        self._readers = ReaderRunner(self._reader_jobs())
+
+        # The main loops. Each uses the ones before it.
+        self._poll_loop = self._create_poll_loop(client, records, runner, initiators)
+        self.tasks = self._create_task_loop(records, engine)
+        self.apply_loop = self._create_apply_loop(records, applied_clock, engine)
+        self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
+        self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
+
+    # -- construction -------------------------------------------------------------------------------------------------
+
+    def _create_client(self) -> MultipathdClient:
+        multipath = self._settings.multipath
+        return MultipathdClient(
             multipath.socket,
             multipath.program,
             multipath.query_timeout_ms / 1000,
-            daemon_timeout=lambda: _busy_timeout(view.host_config.model),
+            daemon_timeout=lambda: _busy_timeout(self._view.host_config.model),
             read_only=self.monitor_only,
         )
-        self._access = access = HostAccess(name, settings, client, lambda wwid: self._poll_loop.report_other_disk(wwid))
-        reply_cache = ReplyCache()
-        self._state = HostState(name, multipath)
-        self._view = view
-        self._paths = access.paths
-        self.root = access.guarded_root
-        """The host's root directory, which is not / in the demo."""
-        self.ports = access.ports
-        reconciler = Reconciler(
-            access.paths,
-            access.daemon_control(reply_cache),
-            CachedRecords(records),
-            host=access.reconcile_host(),
-            accept_renames=multipath.accept_renames,
-        )
-        removal_gate = RemovalGate(engine, applied_clock)
-        self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, removal_gate)
-        """The iSCSI portals at which this host may log in."""
-        self._storage_loop = StorageLoop(
+
+    def _create_storage_loop(self) -> StorageLoop:
+        return StorageLoop(
             self._state,
-            view,
-            access.programs if access.has_tools else None,
+            self._view,
+            self._access.programs if self._access.has_tools else None,
             allowed=self.portals.current,
             desired_config=lambda: self.apply_loop.desired_config(),
-            simulated_root=settings.simulated_root,
-            proxmox_dir=settings.proxmox_dir,
-            storage_cfg=settings.storage_cfg,
+            simulated_root=self._settings.simulated_root,
+            proxmox_dir=self._settings.proxmox_dir,
+            storage_cfg=self._settings.storage_cfg,
         )
-        users = self._storage_loop.users
-        self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
-        self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
-        self._proxmox: ProxmoxMonitor | None = None
-        if settings.storage_cfg is not None:
-            watcher = StorageCfgWatcher(
-                settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set, is_proxmox_host=access.is_proxmox_host
-            )
-            self._proxmox = ProxmoxMonitor(
-                name, watcher, self._storage_loop, view, records, root=access.guarded_root, monitor_only=self.monitor_only
-            )
-        self.storages = StorageActions(
-            name, view, self._storage_loop, self._write_guard, removal_gate, access.guarded_root, read_only=self.monitor_only
-        )
-        """The operations that an admin can request on this host's storages."""
-        self._direct_disks: DirectDiskReader | None = None
-        self._has_no_devices = False
-        if (root := access.polled_root) is not None:
-            scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path, users.open_files, users.devices))
-            names = (
-                GuestNames(settings.proxmox_dir, HostProgramRunner(), time.monotonic, self._state.poll.set)
-                if settings.proxmox_dir
-                else None
-            )
-            self._direct_disks = DirectDiskReader(scan, multipath.poll_interval_ms / 1000, self._state.poll.set, names=names)
-        snapshot = SharedSnapshot(partial(access.daemon_control, reply_cache))
-        audit_host = AuditHost(
+
+    def _create_proxmox_monitor(self, records: Records) -> ProxmoxMonitor | None:
+        """Return None if the settings name no storage.cfg."""
+        storage_cfg, state = self._settings.storage_cfg, self._state
+        if storage_cfg is None:
+            return None
+        watcher = StorageCfgWatcher(storage_cfg, HostProgramRunner(), records, state.poll.set, is_proxmox_host=self._access.is_proxmox_host)
+        return ProxmoxMonitor(state.name, watcher, self._storage_loop, self._view, records, root=self.root, monitor_only=self.monitor_only)
+
+    def _create_direct_disk_reader(self) -> DirectDiskReader | None:
+        """Return None if this host's devices are not polled."""
+        root, settings, wake_poll = self._access.polled_root, self._settings, self._state.poll.set
+        if root is None:
+            return None
+        users = self._storage_loop.users  # its scans of devices and processes are shared, because they are expensive
+        scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path, users.open_files, users.devices))
+        names = GuestNames(settings.proxmox_dir, HostProgramRunner(), time.monotonic, wake_poll) if settings.proxmox_dir else None
+        return DirectDiskReader(scan, settings.multipath.poll_interval_ms / 1000, wake_poll, names=names)
+
+    def _create_audit_host(self, records: Records) -> AuditHost:
+        name, view = self._state.name, self._view
+        return AuditHost(
             name,
-            settings,
-            access,
+            self._settings,
+            self._access,
             view,
             records,
-            snapshot,
+            SharedSnapshot(partial(self._access.daemon_control, self._reply_cache)),
             trial=lambda: canary_token(view.config, name),
-            devices=users.devices,
+            devices=self._storage_loop.users.devices,
             san_entries=lambda: view.config.san,
         )
-        self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in readers]
-        self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
-        initiators = DuplicateIqnCheck(name, view) if access.has_tools else None
-        self._checks = PeriodicChecks(_periodic_checks(access, initiators, clock_skew), self._state.poll.set)
-        self._readers = ReaderRunner(self._reader_jobs())
-        self._own_maps = NO_MAPS
-        self._poll_loop = PollLoop(
+
+    def _create_poll_loop(
+        self, client: MultipathdClient, records: Records, runner: Runner, initiators: DuplicateIqnCheck | None
+    ) -> PollLoop:
+        access = self._access
+        return PollLoop(
             self._state,
             client=client,
             devices=access.sysfs,
             scsi_devices=lambda: access.task_host.devices,
             records=records,
-            view=view,
+            view=self._view,
             runner=runner,
             storages=self._add_storage_cells,
             usage=self._storage_loop,
             io_counters=access.io_counters(),
             identify_device=HostDisks(access.device_root, identify_path).running_identity,
             notes=access.notes,
-            ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
+            ports=PortCollector(port_sysfs(self._settings.simulated_root), records, path_ends),
             monitored=self._proxmox.requested.monitored if self._proxmox is not None else None,
             check_notes=self._checks.notes,
             initiators=initiators,
             has_no_devices=lambda: self._has_no_devices,
-            reply_cache=reply_cache,
+            reply_cache=self._reply_cache,
         )
-        self.tasks = TaskLoop(
+
+    def _create_task_loop(self, records: Records, engine: Engine) -> TaskLoop:
+        return TaskLoop(
             self._state,
-            view=view,
+            view=self._view,
             engine=engine,
             store=TaskStore(records),
-            removal_gate=removal_gate,
-            open_host=lambda: access.task_host,
+            removal_gate=self._removal_gate,
+            open_host=lambda: self._access.task_host,
             finish_poll=self._poll_loop.collector.finish_poll,
-            is_booting=lambda: access.has_tools and self._poll_loop.is_booting(view.host_config),
+            is_booting=lambda: self._access.has_tools and self._poll_loop.is_booting(self._view.host_config),
         )
-        self.apply_loop: ApplyLoop = (MonitorLoop if self.monitor_only else ApplyLoop)(
+
+    def _create_apply_loop(self, records: Records, applied_clock: AppliedClock, engine: Engine) -> ApplyLoop:
+        multipath = self._settings.multipath
+        reconciler = Reconciler(
+            self._paths,
+            self._access.daemon_control(self._reply_cache),
+            CachedRecords(records),
+            host=self._access.reconcile_host(),
+            accept_renames=multipath.accept_renames,
+        )
+        loop_class = MonitorLoop if self.monitor_only else ApplyLoop
+        return loop_class(
             self._state,
             reconciler=reconciler,
             records=records,
             applied_clock=applied_clock,
-            view=view,
+            view=self._view,
             engine=engine,
-            removal_gate=removal_gate,
+            removal_gate=self._removal_gate,
             tools_version=self._poll_loop.collector.tools_version,
             backports=self._poll_loop.backports.read,
             host_files=self.host_files,
@@ -236,6 +274,8 @@ class Host:
         if self._proxmox is not None:
             jobs += self._proxmox.jobs
         return jobs
+
+    # -- callbacks of the loops ---------------------------------------------------------------------------------------
 
     async def _refresh_readers(self, for_trial: bool) -> None:
         """Run the slow readers for a request. They must not see a fact that was read before it."""
@@ -284,6 +324,8 @@ class Host:
         self._has_no_devices = is_unused and not (self._access.is_real or self._access.has_tools)
         return report
 
+    # -- the interface for the rest of the agent ----------------------------------------------------------------------
+
     async def baselines(self) -> Mapping[str, Baseline]:
         """Return the paths that this host expects, by WWID or NQN."""
         return await self._poll_loop.collector.baselines()
@@ -324,12 +366,12 @@ class Host:
         if not change.keys and not change.settled:
             return
         self.portals.on_change(change)
-        acceptances = (f"ack/{self._state.name}/", DISK_PREFIX, SIZE_PREFIX)
-        if any(
-            key.startswith((*acceptances, MAINTENANCE_PREFIX + self._state.name, "storage/", "member/", TRIAL_KEY)) for key in change.keys
-        ):
+        name = self._state.name
+        read_by_poll = (f"ack/{name}/", DISK_PREFIX, SIZE_PREFIX, MAINTENANCE_PREFIX + name, "storage/", "member/", TRIAL_KEY)
+        read_by_storages = ("storage/", "wwid/", "member/", PORTAL_PREFIX, TRIAL_KEY)
+        if any(key.startswith(read_by_poll) for key in change.keys):
             self._poll_soon.trigger()
-        if change.settled or any(key.startswith(("storage/", "wwid/", "member/", PORTAL_PREFIX, TRIAL_KEY)) for key in change.keys):
+        if change.settled or any(key.startswith(read_by_storages) for key in change.keys):
             self._storages_soon.trigger()
 
     async def run(self) -> None:
