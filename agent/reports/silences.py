@@ -3,7 +3,7 @@
 from collections import defaultdict
 
 from agent.cluster.view.cluster_view import ClusterView
-from agent.features.audit.accept.stored import stored_acceptances
+from agent.features.accept.stored import stored_acceptances
 from agent.responses.status import OpenMaintenanceJson
 
 

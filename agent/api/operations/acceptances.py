@@ -8,7 +8,7 @@ from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
-from agent.features.audit.accept.stored import acceptance_json, find_revocable, stored_acceptances
+from agent.features.accept.stored import acceptance_json, find_revocable, stored_acceptances
 from agent.features.audit.san_report import all_weaknesses
 from agent.node import Node
 from agent.responses.acceptances import AcceptancePlanJson, RevokedAcceptancesJson, StoredAcceptancesJson
@@ -42,7 +42,7 @@ async def get_acceptances(node: Node, _: Request) -> JsonResponse[StoredAcceptan
 
 
 async def post_acceptance(node: Node, request: Request) -> JsonResponse[AcceptancePlanJson]:
-    from agent.features.audit.accept.plan import accept
+    from agent.features.accept.plan import accept
 
     body, dry_run = await body_as(request, AcceptProblemsBody), query_flag(request, "dry_run")
     plan = await accept(

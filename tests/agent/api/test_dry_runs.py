@@ -22,7 +22,7 @@ ON_THE_HOST = {"POST /v1/storages/{id}/activate", "POST /v1/storages/{id}/create
 WITH_PEERS = {"POST /v1/keys/rotate", "POST /v1/keys/accept", "POST /v1/cluster/admin", "POST /v1/cluster/fallen"}
 """Operations that need other nodes. They are covered in tests/cluster."""
 WITH_PATHS = {
-    "POST /v1/acceptances",  # see tests/agent/features/audit/accept
+    "POST /v1/acceptances",  # see tests/agent/features/accept
     "POST /v1/acceptances/revoke",
     "POST /v1/adapters/accept",
     "POST /v1/san/forget",

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from agent.cluster.view.expiry.timers import ClockReading
+from agent.features.accept.plan import accept
 from agent.features.alerts.problem_tracker import ProblemTracker
-from agent.features.audit.accept.plan import accept
 from agent.features.audit.check import Warn
 from agent.features.audit.readers import needed
 from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND

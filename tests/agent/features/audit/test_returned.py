@@ -9,7 +9,7 @@ import pytest
 
 from agent.cluster.view.expiry.timers import ClockReading
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit.accept.plan import accept
+from agent.features.accept.plan import accept
 from agent.features.audit.acceptances import Place, acceptance_value
 from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.checks.mounts import CHECKS

@@ -17,7 +17,7 @@ from agent.cluster.san.ports import path_ends
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.namespaces import namespace_losses
 from agent.edits.accept.paths import ENDED_BY_ACCEPTING, NodePaths, cell_with_paths, plan_paths
-from agent.features.audit.accept.targets import LOSS_CODES, PathTarget, refusal
+from agent.features.accept.targets import LOSS_CODES, PathTarget, refusal
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from store.codes.entry import Code

@@ -5,7 +5,7 @@ import pytest
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import Group, PathState, Pattern, SanNode, SanPath
 from agent.cluster.san.ports import path_ends
-from agent.features.audit.accept.paths import may_be_in_use
+from agent.features.accept.paths import may_be_in_use
 
 LOST = "fc:0x2100000e1e000302>0x50014380242b0201"
 HOST_PORT, ARRAY_PORT = path_ends(LOST)

@@ -17,8 +17,8 @@ from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Group, PathState, SanNode
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.paths import cell_with_paths
-from agent.features.audit.accept.paths import PathChange
-from agent.features.audit.accept.targets import Targets
+from agent.features.accept.paths import PathChange
+from agent.features.accept.targets import Targets
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.results import FoldedWarning, run_check

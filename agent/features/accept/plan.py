@@ -14,9 +14,9 @@ from agent.edits.accept.adapter import acceptance_batches
 from agent.edits.accept.namespaces import namespace_acceptance
 from agent.edits.accept.paths import cell_with_paths, path_acceptance
 from agent.edits.writer import EditWriter
-from agent.features.audit.accept.paths import PathChange, plan_namespace_paths, plan_path_changes
-from agent.features.audit.accept.remaining import remaining_warnings
-from agent.features.audit.accept.targets import Targets, find_targets, refusal
+from agent.features.accept.paths import PathChange, plan_namespace_paths, plan_path_changes
+from agent.features.accept.remaining import remaining_warnings
+from agent.features.accept.targets import Targets, find_targets, refusal
 from agent.features.audit.acceptances import acceptance_value
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.responses.acceptances import AcceptancePlanJson, SilencedJson

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from agent.edits.writer import ExpectedDigests
-from agent.features.audit.accept.plan import accept
+from agent.features.accept.plan import accept
 from apply.cells.multipath_map import no_paths
 from apply.host.identity.path_identity import UNKNOWN_ENDPOINT
 from store.codes.maps import FEWER_THAN_PEERS, NO_OPTIMIZED, PATH_LOST, PATH_REASSIGNED
@@ -92,7 +92,7 @@ async def test_a_missing_session_is_named_as_remaining(node):
 
 async def test_many_luns_are_accepted_in_one_transaction(node, monkeypatch):
     monkeypatch.setattr("agent.edits.accept.adapter.limit", lambda _: 2000)
-    monkeypatch.setattr("agent.features.audit.accept.plan._APPLY_SECONDS", 0)
+    monkeypatch.setattr("agent.features.accept.plan._APPLY_SECONDS", 0)
     submitted, submit = [], node.runner.submit_parts
     monkeypatch.setattr(node.runner, "submit_parts", lambda edits, **options: submitted.append(len(edits)) or submit(edits, **options))
     await accept_problem(node, "common-cause", *(lun([P11, P12], [P21, P22], wwid=f"3600a{n:02}") for n in range(60)))
