@@ -85,8 +85,9 @@ class MountReader:
 
 
 def shows_mounts(host: AuditHost) -> bool:
-    """Return whether the host has a mount table. A simulated host has one only after a LUN has had a user."""
-    return host.access.is_real or system.shows_mounts(root_of(host))
+    """Return whether the host has a mount table and block devices. A simulated host shows its devices only if it needs them."""
+    root = root_of(host)
+    return host.access.is_real or (system.shows_mounts(root) and system.shows_devices(root))
 
 
 def read_boot_entries(root: Path) -> tuple[list[Reference], Sequence[str]]:

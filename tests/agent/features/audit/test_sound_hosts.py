@@ -32,6 +32,16 @@ def test_the_san_of_the_demo_passes():
             assert_passes(cluster)
 
 
+def test_hosts_that_show_no_devices_leave_no_check_open():
+    with virtual_cluster() as cluster:
+        san = SimulatedSan(cluster.directory, len(NODES), 1)
+        san.write()
+        with cluster.running():
+            configure(cluster.run, san)
+            cluster.wait(3 * POLL_SECONDS)
+            assert "sys/block" not in cluster.run("audit", "-v").stdout
+
+
 def attach(cluster, name, user=None):
     """Give a host LUN A, and LUN B if it has a `user`."""
     file = cluster.directory / name / "luns.toml"
