@@ -3,6 +3,7 @@
 import sys
 import time
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -38,10 +39,10 @@ def change_san(directory: Path, action: str, parts: Sequence[str]) -> list[str]:
                 replace(san, ports_move=False).write()
                 time.sleep(TAKEOVER_SECONDS)
             san.write()
-        for name in san.node_names:
-            _wait_for_polls(directory, name)
-        if moving or action not in ("fail", "remove"):  # an improvement is reported only after two polls
-            _wait_for_polls(directory, "n1")
+        # The agents are asked at the same time, which makes up for the polls in the phases.
+        with ThreadPoolExecutor(san.nodes) as threads:
+            list(threads.map(partial(_wait_for_polls, directory), san.node_names))
+        _wait_for_polls(directory, "n1")  # an improvement is reported only after two polls
     except ValueError as error:
         raise UsageError(str(error)) from None
     except (NotReached, OSError) as error:

@@ -105,9 +105,9 @@ def test_the_agents_poll_in_each_phase_of_a_failure_and_a_return(tmp_path, monke
     written(tmp_path, "pure-fc")
     monkeypatch.setattr(changes, "_refresh", poll)
     for action, phases in (
-        ("fail", "blocked failed"),
+        ("fail", "blocked failed failed"),
         ("restore", "mapped mapped"),
-        ("remove", "blocked failed removed"),
+        ("remove", "blocked failed removed removed"),
         ("restore", "scanned handled mapped mapped"),
     ):
         polled = []
