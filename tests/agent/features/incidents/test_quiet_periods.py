@@ -48,6 +48,7 @@ def test_the_incident_of_an_offline_node_survives_a_restart(night):
 def test_io_that_fails_on_working_paths_is_an_incident(night):
     failing = {"n2": UsableFacts(failing_io={WRITES: [night.hosts.wwids["vm-02"]]})}
     with patch.object(AuditEvidence, "facts", lambda _, kind: failing if kind is UsableFacts else {}):
+        night.cluster.get("/v1/audit?refresh=1")  # the facts are read again only when a report changes
         night.cluster.wait(40)
     (incident,) = night.incidents("--guest=102")
     (stopped,) = night.json("incidents", "show", incident["id"])["stopped_io"]
