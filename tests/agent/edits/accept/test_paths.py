@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from agent.cluster.diagnosis.rows.builder import diagnosed_rows
+from agent.cluster.view.matrix.lun_naming import DisplayNames
 from agent.edits.accept.paths import accept_paths
 from apply.config.model import Lun
 from apply.health import baseline as expected
@@ -45,7 +46,7 @@ async def accepted(row: Row, baseline: Baseline) -> Baseline:
         written.update(changes)
 
     cluster_view: Any = SimpleNamespace(
-        matrix=SimpleNamespace(rows=lambda kind: {W: row} if kind == MULTIPATH_MAP else {}),
+        matrix=SimpleNamespace(rows=lambda kind: {W: row} if kind == MULTIPATH_MAP else {}, lun_names=DisplayNames),
         freshness_by_node=lambda: {"n1": Freshness.FRESH},
         cell=lambda *_: row.nodes["n1"].cell,
         config=SimpleNamespace(model=view([]).model, expected={}, acks={}),

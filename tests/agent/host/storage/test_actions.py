@@ -735,9 +735,10 @@ async def test_an_empty_group_name_is_refused(rig: Rig) -> None:
     ],
 )
 async def test_an_incomplete_group_is_not_activated(rig: Rig, rows: list[Mapping[str, str]], code: str) -> None:
-    path = rig.root / "sys/dev/block/8:0/device"
+    path = rig.root / "sys/block/sda/device"
     path.mkdir(parents=True)
     (path / "wwid").write_text(f"naa.{A[1:]}")
+    (rig.root / "sys/dev/block/8:0").symlink_to(path.parent)
     rig.reports(*rows)
     for act in (rig.actions.activate("vm", ["lv"]), rig.actions.activate("vm", everything=True)):
         fault = await refused(act)
