@@ -63,5 +63,8 @@ def _run(args: argparse.Namespace) -> int:
     lab = found(common_directory(), FcLab) if FcLab.is_in(common_directory()) else None
     if not isinstance(lab, FcLab):
         raise LabError("no Fibre Channel guest is running", "./scripts/lab up 2 --fc")
-    args.act(lab.san, args)
+    try:
+        args.act(lab.san, args)
+    except OSError as error:
+        raise LabError(f"a guest does not answer: {error}", "./scripts/lab down, and start the guests again") from error
     return 0

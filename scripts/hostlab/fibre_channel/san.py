@@ -7,7 +7,8 @@ A port's name ends with its fabric, `a` or `b`. It begins with a controller of t
     cut       goes silent, which the hosts notice after about 20 s        keeps its link, but its frames are lost
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.machine import Guest
@@ -20,7 +21,7 @@ ALUA_STATES = ("optimized", "non-optimized", "standby", "unavailable")
 """In the order of their numbers in SPC."""
 LUN_MIB = 128
 _SCRIPT = "/lab/guest/fc-san"
-_SECONDS = 300
+_SECONDS = 120
 
 
 def lun_wwid(number: int) -> str:
@@ -72,8 +73,9 @@ class FcSan:
 
     def stop(self, *parts: str) -> None:
         """Log array ports out, and take the links of host ports down."""
-        for host, net in self._switch_array_ports("stop", parts):
-            host.run(f"ip link set vec{int(net)} down")
+        with self._drained(parts):
+            for host, net in self._switch_array_ports("stop", parts):
+                host.run(f"ip link set vec{int(net)} down")
 
     def start(self, *parts: str) -> None:
         """Undo `stop`."""
@@ -82,8 +84,9 @@ class FcSan:
 
     def cut(self, *parts: str) -> None:
         """Drop all frames of these ports."""
-        for host, net in self._switch_array_ports("cut", parts):
-            host.network.cut(host.number, net)
+        with self._drained(parts):
+            for host, net in self._switch_array_ports("cut", parts):
+                host.network.cut(host.number, net)
 
     def mend(self, *parts: str) -> None:
         """Undo `cut`."""
@@ -105,6 +108,23 @@ class FcSan:
     def set_alua_state(self, controller: str, state: str) -> None:
         """Set the ALUA state that all LUNs have on a controller."""
         self._on_array("alua", controller, str(ALUA_STATES.index(state)))
+
+    @contextmanager
+    def _drained(self, parts: Sequence[str]) -> Iterator[None]:
+        """Keep new commands through these parts away from the array, whose kernel hangs if a fault interrupts a write."""
+        places = []
+        for port in self.ports(*parts):
+            if port in ARRAY_PORTS:
+                places.append(port)
+                continue
+            host, net = self._host_ports[port]
+            port_id = host.run(f"cat /sys/class/net/vec{int(net)}/ctlr_*/host*/fc_host/*/port_id").out.strip()
+            places.append(f"vec{int(net)}/{port_id}")
+        self._on_array("drain", *places)
+        try:
+            yield
+        finally:
+            self._on_array("undrain", *places)
 
     def _switch_array_ports(self, action: str, parts: Sequence[str]) -> list[tuple[Guest, Net]]:
         """Apply an action to the array ports among `parts`, and return the host ports, which are left to the caller."""
