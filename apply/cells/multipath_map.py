@@ -106,6 +106,8 @@ class MapDetail(Detail, frozen=True):
     """The remaining path redundancy, as a value of `apply.health.classify.Redundancy`."""
     paths: PathCounts = msgspec.field(default_factory=no_paths)
     missing_paths: Sequence[str] = []
+    paths_arriving: bool | UnsetType = UNSET
+    """True if all listed paths are usable, and enough devices are arriving to replace the `missing_paths`."""
     flapping_paths: Sequence[str] | UnsetType = UNSET
     formerly_marginal_paths: Sequence[str] | UnsetType = UNSET
     """Paths whose marginal flag multipathd has cleared, and whose recovery time has not passed yet."""

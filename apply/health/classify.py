@@ -11,7 +11,7 @@ Such a path is *blocked*. It may return within seconds, as after a LIP, and the 
     usable                            it is blocked                          unchanged, but marked as blocked
     blocked                           `BLOCKED_SECONDS` pass                 suspect, with the problem of a failed path
     not usable, or not seen before    multipathd lists it as ready, blocked  the same
-    blocked                           multipathd fails it                    failed
+    blocked                           the kernel or multipathd fails it      failed
     blocked                           its endpoint returns                   as multipathd reports it
 """
 

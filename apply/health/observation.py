@@ -20,6 +20,7 @@ from store.document import changed_keys, keys_not_in
 
 PathKey = tuple[str, str]
 """WWID and identity."""
+_NONE_INTERRUPTED: Mapping[str, bool] = {}
 
 
 class PathView(Struct, frozen=True, gc=False):
@@ -95,12 +96,12 @@ def observe_maps(
     now: float,
     expected: Mapping[str, Collection[str]] | None = None,
     before: MapObservations = NOT_OBSERVED,
-    interrupted: Collection[str] = (),
+    interrupted: Mapping[str, bool] = _NONE_INTERRUPTED,
 ) -> MapObservations:
     """Identify and classify every path.
 
     `paths`, `suspended` and `before` are the state from the last poll. `now` is in monotonic seconds. `expected` has the expected
-    identities by WWID, and `interrupted` the devices whose endpoints cannot carry I/O.
+    identities by WWID. `interrupted` is as in `PollInputs`.
     """
     inputs = ObservationInputs(topology.by_wwid, dict(luns), dict(expected or {}), dict(facts.cache_tokens()))
     to_identify = before.to_identify(inputs)
@@ -128,19 +129,29 @@ def observe_maps(
             del steady[wwid]
         views = []
         for name, group, path in named_paths:
-            raw, reason = classify_path(path)
-            if _is_blocked(path, interrupted):
-                cls, memory[wwid, name] = debounce_block(paths.get((wwid, name)), now)
-                # The code is that of the failure that follows, so that both have one ID and one alert.
-                views.append(PathView(name, cls, reason if cls in USABLE else PATH_FAILED, group, path, blocked=True))
-                continue
-            cls, memory[wwid, name] = debounce_class(raw, paths.get((wwid, name)), now)
-            if raw is PathClass.TRANSIENT:
+            view, memory[wwid, name] = _observe_path(name, group, path, paths.get((wwid, name)), interrupted, now)
+            if memory[wwid, name].transient_since is not None and not view.blocked:
                 steady.pop(wwid, None)
-                reason = PATH_SUSPECT if cls is PathClass.SUSPECT else reason
-            views.append(PathView(name, cls, reason, group, path))
+            views.append(view)
         maps[wwid] = MapView(mpath, tuple(views), wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
     return MapObservations(maps, memory, since, steady, inputs, with_blocked_paths)
+
+
+def _observe_path(
+    name: str, group: int, path: DaemonPath, memory: PathMemory | None, interrupted: Mapping[str, bool], now: float
+) -> tuple[PathView, PathMemory]:
+    """Return a path with its class, and its memory for the next poll."""
+    raw, reason = classify_path(path)
+    if interrupted.get(path.dev) and raw is not PathClass.FAILED:  # multipathd notices that only at its next check
+        raw, reason = PathClass.FAILED, PATH_FAILED
+    elif _is_blocked(path, interrupted):
+        cls, memory = debounce_block(memory, now)
+        # The code is that of the failure that follows, so that both have one ID and one alert.
+        return PathView(name, cls, reason if cls in USABLE else PATH_FAILED, group, path, blocked=True), memory
+    cls, memory = debounce_class(raw, memory, now)
+    if raw is PathClass.TRANSIENT and cls is PathClass.SUSPECT:
+        reason = PATH_SUSPECT
+    return PathView(name, cls, reason, group, path), memory
 
 
 def _is_blocked(path: DaemonPath, interrupted: Collection[str]) -> bool:

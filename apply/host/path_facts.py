@@ -135,8 +135,8 @@ class NoFacts:
     def sessions(self) -> tuple[IscsiSession, ...]:
         return ()
 
-    def interrupted_disks(self) -> frozenset[str]:
-        return frozenset()
+    def interrupted_disks(self) -> dict[str, bool]:
+        return {}
 
     def inodes(self) -> dict[str, int]:
         return {}

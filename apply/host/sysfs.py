@@ -101,17 +101,21 @@ class Sysfs:
         """Return the iSCSI sessions that are logged in."""
         return tuple(iscsi.logged_in_sessions(self.root))
 
-    def interrupted_disks(self) -> frozenset[str]:
-        """Return the devices whose remote port, session or controller cannot carry I/O now. Call `attached_disks` first.
+    def interrupted_disks(self) -> dict[str, bool]:
+        """Return the devices whose endpoint cannot carry I/O now, each with whether the kernel has already failed it.
 
-        This reads one file for each endpoint, and none for each device.
+        Call `attached_disks` first. This reads one file for each endpoint, and the state of one device behind an interrupted one,
+        because the kernel fails all of them together.
         """
         devices = self._device_cache.copy()  # an apply in another thread may change it
-        endpoints = {device.attachment.endpoint: device.attachment for device in devices.values()}
-        interrupted = {name for name, attachment in endpoints.items() if is_interrupted(self.root, attachment)}
-        if not interrupted:
-            return frozenset()
-        return frozenset(name for name, device in devices.items() if device.attachment.endpoint in interrupted)
+        samples = {device.attachment.endpoint: name for name, device in devices.items()}
+        has_failed = {}
+        for endpoint, name in samples.items():
+            if is_interrupted(self.root, devices[name].attachment):
+                has_failed[endpoint] = disks.state(self.root, name) == "transport-offline"
+        if not has_failed:
+            return {}
+        return {name: has_failed[endpoint] for name, device in devices.items() if (endpoint := device.attachment.endpoint) in has_failed}
 
     def handled_at(self, dev: str) -> float | None:
         """Return when udev has handled a device (see `apply.host.udev_database.handled_at`), or None if it has not yet."""

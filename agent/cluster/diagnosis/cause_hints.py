@@ -4,6 +4,7 @@ from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, NO_PATHS, NOT_VISIBLE, 
 from store.codes.table import hint_for
 
 PLANNED_HINT = "No action is required during the maintenance. Run `pathmesh san ls` to see the state of the ports"
+ARRIVING_HINT = "The devices have returned, and udev and multipathd are adding them to their maps. Wait a few minutes"
 SICK_HINT = "Check the part and its connections for errors and congestion. For the figures, run `pathmesh node maps` on each node"
 _ENDS = "The warning ends after ten minutes without a failure"
 _MTU_AND_END = f"For iSCSI, also check the MTU with `pathmesh audit`. {_ENDS}"

@@ -15,6 +15,7 @@ from apply.cells.situations import MapCell, Situation, split_cell
 from apply.cells.storage import SessionsDetail, VolumeGroupDetail
 from apply.health.classify import USABLE
 from apply.health.identify_paths import single_failure_domain
+from store.codes.entry import Code
 from store.codes.maps import (
     BELOW_EXPECTED,
     BELOW_MIN_PATHS,
@@ -35,6 +36,8 @@ class Blame(NamedTuple):
     planned: bool = False
     sick_cause: str = ""
     flapping_cause: str = ""
+    port_cause: str = ""
+    """The outage of another link at one of the path's two ports."""
 
 
 class _Paths(NamedTuple):
@@ -141,7 +144,9 @@ def _explain(node: str, paths: _Paths, recovering: bool, blame: Callable[[str, s
     flapping = {path: blame(node, path).flapping_cause for path in paths.flapping}
     flaps_are_explained = bool(flapping) and all(flapping.values())
     if not paths.down:
-        # For one poll after its paths have returned, a LUN still has its former problems. They must not outlast the silence.
+        if recovering and not flaps_are_explained and (explanation := _explain_recovery(node, paths, codes, blame)):
+            return explanation
+        # The former problems of a recovering LUN must not outlast the silence of a maintenance.
         if recovering and any(blame(node, path).planned for path in paths.working):
             return Explanation({}, True, codes)
         if flaps_are_explained:
@@ -154,6 +159,16 @@ def _explain(node: str, paths: _Paths, recovering: bool, blame: Callable[[str, s
     if flaps_are_explained and not planned and set(flapping.values()) <= set(causes.values()):
         codes |= {FLAPPING}
     return Explanation(causes, planned, codes) if causes or planned else None
+
+
+def _explain_recovery(node: str, paths: _Paths, codes: frozenset[Code], blame: Callable[[str, str], Blame]) -> Explanation | None:
+    """Explain the former problems that a LUN keeps for one poll after its paths have returned.
+
+    The nodes and LUNs recover one after the other. The first ones stay part of the outage, instead of being a second problem.
+    """
+    blames = {path: blame(node, path) for path in paths.working}
+    causes = {path: item.port_cause for path, item in blames.items() if item.port_cause}
+    return Explanation(causes, any(item.planned for item in blames.values()), codes) if causes else None
 
 
 def _paths(detail: MapDetail) -> _Paths:

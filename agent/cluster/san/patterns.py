@@ -74,6 +74,7 @@ def map_pattern(cell: CellView) -> Pattern:
     queues = situation.fields.detail.get("queueing") not in ("off", "none")
     detaching, lacks_dropped = DETACHING in reasons, (PATH_REASSIGNED in reasons or PATH_LEFT_OUT in reasons) and not missing
     pattern = Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=detaching, queues=queues, lacks_dropped=lacks_dropped)
+    pattern = pattern._replace(arriving=bool(detail.paths_arriving))
     return pattern._replace(has_one_by_design=_expects_one(counts), lacks_expected=len(paths) == 1 < (counts["expected"] or 0))
 
 

@@ -92,6 +92,7 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
         paths=count_paths(classes, expected),
         missing_paths=sorted(missing),
         left_out_paths=sorted(missing.intersection(inputs.left_out_paths)) or UNSET,
+        paths_arriving=(0 < len(missing) <= inputs.arriving and len(mpath.usable) == len(present)) or UNSET,
         slow_paths=slow or UNSET,
         erring_paths=erring or UNSET,
         queueing=mpath.queueing,

@@ -86,7 +86,7 @@ class MapInputs(Struct, frozen=True, gc=False):
     """All inputs of one map's health. `PollInputs` describes the fields.
 
     `mpath` has no paths if the map does not exist. `drifted` means that the last apply found it to differ from its configuration.
-    `detaching` means that other software appears to be removing the map, and `has_arrivals` that a device of its LUN is arriving.
+    `detaching` means that other software appears to be removing the map, and `arriving` counts the new devices of its LUN.
     """
 
     wwid: str
@@ -109,7 +109,7 @@ class MapInputs(Struct, frozen=True, gc=False):
     retiring: bool = False
     claimed: frozenset[str] = frozenset()
     used_directly: frozenset[str] = frozenset()
-    has_arrivals: bool = False
+    arriving: int = 0
 
     @property
     def enabled_lun(self) -> Lun | None:
@@ -168,7 +168,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     """All inputs of one poll: its context, and the data from multipathd and the kernel.
 
     `now` is in monotonic seconds and `wall` in unix seconds. `sessions` are the logged-in iSCSI sessions, as (target, portal).
-    `interrupted` are the devices whose remote port, session or controller cannot carry I/O.
+    `interrupted` are the devices whose remote port, session or controller cannot carry I/O, each with whether the kernel has failed it.
 
     `topology` is None if the daemon was unreachable, and `failure` is then the error code. `daemon_status` is the daemon's own status,
     which may be empty. `answered` is when it last listed its maps (unix seconds, 0 = never).
@@ -193,7 +193,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
     facts: PathFacts = field(default_factory=NoFacts)
     attached: frozenset[str] = frozenset()
     sessions: frozenset[tuple[str, str]] = frozenset()
-    interrupted: frozenset[str] = frozenset()
+    interrupted: Mapping[str, bool] = {}
     daemon_status: str = ""
     answered: float = 0.0
     sick: Mapping[str, SickPaths] = {}
@@ -241,7 +241,7 @@ class PollInputs(PollContext, frozen=True, kw_only=True):
             wwid in self.retiring,
             self.claimed.get(wwid, _NO_DEVICES),
             self.used_directly,
-            wwid in self.arriving,
+            self.arriving.get(wwid, 0),
         )
 
 

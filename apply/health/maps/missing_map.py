@@ -44,7 +44,7 @@ def missing_map_cell(
     record = inputs.disk_record(baseline)
     # Proxmox VE creates the map of a LUN that only it lists, whatever the mode of this node.
     monitor_only = inputs.allowed and view.outcome is not None and view.outcome.state is ApplyState.MONITOR
-    has_empty_session = not inputs.has_arrivals and leads_to_session(expected.names, view.sessions)
+    has_empty_session = not inputs.arriving and leads_to_session(expected.names, view.sessions)
     detail = MapDetail(
         monitor_only=monitor_only or UNSET,
         alias=inputs.lun.alias if inputs.lun else None,

@@ -105,6 +105,7 @@ class PathInputs(Struct, frozen=True, gc=False, array_like=True):
     detaching: bool
     sick: SickPaths
     has_reassigned: bool
+    arriving: int
 
     @property
     def enabled_lun(self) -> LunPolicy | None:
@@ -135,7 +136,7 @@ class PathInputsBuilder:
             recovery_seconds=recovery_time(inputs.lun.options if inputs.lun else {}, rules.recovery_defaults),
             manageable=_MANAGEABLE.fullmatch(inputs.wwid) is not None,
             portals=portals,
-            sessions=[] if inputs.has_arrivals else self._sessions_for_missing_paths(baseline, present, portals),
+            sessions=[] if inputs.arriving else self._sessions_for_missing_paths(baseline, present, portals),
             planned_paths=rules.planned_paths & holddown.history.usable if holddown else frozenset(),
             has_left_out=bool(left_out_devices(inputs, path_missing=False)),
             has_left_out_if_missing=bool(left_out),
@@ -146,6 +147,7 @@ class PathInputsBuilder:
             detaching=inputs.detaching,
             sick=inputs.sick,
             has_reassigned=inputs.wrong.reassigned,
+            arriving=inputs.arriving,
         )
 
     def _sessions_for_missing_paths(self, baseline: Baseline, present: list[str], portals: Mapping[str, object]) -> list[tuple[str, str]]:

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
-from agent.cluster.diagnosis.cause_hints import PLANNED_HINT, REMOVED_ON_PURPOSE
+from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, PLANNED_HINT, REMOVED_ON_PURPOSE
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, Group, lead_order
 from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_guesses
@@ -21,12 +21,13 @@ from agent.responses.cells import ImpactJson, SinceJson
 from agent.responses.problems import AffectedGuestJson, ClusterProblemJson, ProblemImpactJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import split_cell
 from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
 from store.codes.hints import first_step, needs_problem_id, with_problem_ids
 from store.codes.maps import COMMON_CAUSE, CONTROLLER_LOST, PATH_LOST, RECOVERING
-from store.codes.table import FOLLOWS_PATH_LOSS, HANGS_IO, NAMES_PATH_FAULT, RISKS_DATA, STOPS_IO, worst_first
+from store.codes.table import FOLLOWS_PATH_LOSS, HANGS_IO, NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA, STOPS_IO, worst_first
 from store.errors import abbreviate_list, amount, list_nodes
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import EffectiveCell
@@ -142,6 +143,8 @@ class Problem:
         """The one thing to do. `symptoms` have the further steps and the dangerous ones."""
         if self.severity is Severity.INFO and self.group.planned:
             return PLANNED_HINT
+        if self._is_arriving:
+            return ARRIVING_HINT
         if self.outage is None and self.reason_step is not None:
             may_be_removed = self.code in (PATH_LOST, CONTROLLER_LOST) and not self.is_passing
             return with_problem_ids(". ".join([self.reason_step.text, *[REMOVED_ON_PURPOSE] * may_be_removed]), [self.id])
@@ -159,10 +162,19 @@ class Problem:
     @cached_property
     def is_passing(self) -> bool:
         """Whether the lost paths have just returned, or may return after a maintenance. No hint then offers to give them up."""
-        if self.group.planned or (self.outage is not None and self.outage.touches_maintenance):
+        if self.group.planned or self._is_arriving or (self.outage is not None and self.outage.touches_maintenance):
             return True
         losses = (item for item in self.findings if item.code in FOLLOWS_PATH_LOSS and needs_problem_id(item.hint))
         return any(RECOVERING in cell.reasons for cell in self._cells(losses))
+
+    @cached_property
+    def _is_arriving(self) -> bool:
+        """Whether the problem is only about lost paths whose devices have all returned."""
+        if PATH_LOST not in self.codes or not self.codes.isdisjoint(RISKS_DATA | OVERRULES_PATHS):
+            return False
+        cells = self._cells(item for item in self.findings if item.code in FOLLOWS_PATH_LOSS or item.code in NO_ACCESS)
+        waiting = [cell.cell for cell in cells if RECOVERING not in cell.reasons]
+        return bool(waiting) and all(cell is not None and split_cell(cell).situation.detail.paths_arriving for cell in waiting)
 
     def json(self, since: SinceJson) -> ClusterProblemJson:
         """Return the form that the status, alerts and the web page share."""

@@ -167,7 +167,9 @@ def _down_causes(san: San, lun_name: Callable[[str], str]) -> list[Cause]:
             for link in set(loss.links):
                 if link in san.links and link not in down:
                     partly_down[link] += len(loss.group.luns)
-    failing = {link for link, luns in partly_down.items() if luns > 1}
+    # One LUN's down path is usually no fault of its link. But the last path of a returning link still belongs to that outage.
+    returning = {link for loss in losses if loss.group.pattern.arriving for link in loss.links}
+    failing = {link for link, luns in partly_down.items() if luns > 1 or link in returning}
     good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in partly_down}
     builder = _PartCauses(san, losses, frozenset(partly_down), lun_name, down, failing)
     parts = [_without_links_of_other_fabrics(san, part, good) if part.kind is PartKind.FABRIC else part for part in san.parts]

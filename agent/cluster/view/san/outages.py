@@ -46,13 +46,15 @@ class _Blames:
         cause_of = {link: cause.id for cause in causes for link in cause.links | cause.failing_links}
         sick_cause_of = {link: cause.id for cause in causes if cause.kind is CauseKind.SICK for link in cause.sick_links}
         flapping_cause_of = {link: cause.id for cause in causes if cause.flapping for link in _links(cause)}
-        self._by_link = {
-            link: Blame(cause_of.get(link, ""), link in self.planned, sick_cause_of.get(link, ""), flapping_cause_of.get(link, ""))
-            for link in san.links
-        }
+        cause_at = {port: cause for link, cause in sorted(cause_of.items()) for port in _ports(link)}
+        self._by_link = {}
+        for link in san.links:
+            port_cause = next((cause_at[port] for port in _ports(link) if port in cause_at), "")
+            sick_cause, flapping_cause = sick_cause_of.get(link, ""), flapping_cause_of.get(link, "")
+            self._by_link[link] = Blame(cause_of.get(link, ""), link in self.planned, sick_cause, flapping_cause, port_cause)
         self._by_array_port: dict[tuple[str, str], set[Blame]] = defaultdict(set)
         for link, blame in self._by_link.items():
-            self._by_array_port[link.node, link.array_port].add(blame)
+            self._by_array_port[link.node, link.array_port].add(blame._replace(port_cause=""))
 
     def of_path(self, node: str, identity: str) -> Blame:
         link = Link(node, *path_ends(identity))
@@ -127,6 +129,11 @@ class SanOutages:
         blames = _Blames(self._view.san(), (), parts.values())
         paths = {path["id"] for cell in cells if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) for path in cell.detail.get("path_list", ())}
         return frozenset(path for path in paths if blames.of_path(node, path).planned)
+
+
+def _ports(link: Link) -> list[tuple[str, str]]:
+    """Return the known ends of a link. Only a host port belongs to a node."""
+    return [(node, port) for node, port in (("", link.array_port), (link.node, link.host_port)) if port]
 
 
 def _links(cause: Cause) -> frozenset[Link]:

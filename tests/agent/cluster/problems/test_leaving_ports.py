@@ -6,6 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
+from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT
 from agent.features.alerts.destinations import Destination
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import configure
@@ -97,6 +98,7 @@ def test_an_outage_through_all_phases_is_one_problem_one_alert_and_one_incident(
         for phase, seconds in (("scanned", 150), ("handled", 20)):
             ids |= site.enter(phase, "CT0", seconds=seconds)
             assert site.may_stop("CT1", "--settle", "0") == "no"
+            assert [problem["hint"] for problem in site.problems()] == [ARRIVING_HINT]
         assert len(site.alerts) == sent
         site.enter("mapped", seconds=5)
         assert all("have just returned" in problem["message"] for problem in site.problems())
@@ -147,3 +149,23 @@ def test_a_total_outage_keeps_its_problem_while_the_devices_arrive():
         site.enter("mapped", seconds=150)
         assert [alert["kind"] for alert in site.alerts[sent:]] == ["resolved"]
         assert len(site.incidents()) == 1
+
+
+def test_a_node_that_recovers_first_is_no_second_problem():
+    with running() as site:
+        site.enter("failed", "CT0.FC0", seconds=10)
+        site.san.restore()
+        site.cluster.nodes[1].luns.write_text(site.san.lun_file("n2"))
+        site.cluster.wait_for("n2 is recovering", lambda: "recovering" in json.dumps(site.n1.get("/v1/status")), every=1)
+        assert [problem["code"] for problem in site.problems()] == ["common-cause"]
+
+
+def test_the_last_arriving_path_of_a_link_stays_part_of_the_outage():
+    with running() as site:
+        ids = site.enter("removed", "CT0", seconds=10)
+        site.enter("scanned", "CT0", seconds=10)
+        for node in site.cluster.nodes:  # only the paths of the first LUN are still waiting for udev
+            first, second, rest = site.san.lun_file(node.name).partition(f'wwid = "{site.san.wwids["vm-02"]}"')
+            node.luns.write_text(first + second + rest.replace('phase = "scanned"\n', ""))
+        site.cluster.wait(20)
+        assert {problem["id"] for problem in site.problems()} == ids

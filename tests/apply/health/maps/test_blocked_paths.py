@@ -11,7 +11,7 @@ WORKING = a_map(fc("sda"), fc("sdb"))
 
 def course(*steps, mpath=WORKING):
     """Return the cell of each poll. A step is a time, the interrupted devices, and optionally another map."""
-    views = [view([*other] or [mpath], now, interrupted=frozenset(devices.split())) for now, devices, *other in steps]
+    views = [view([*other] or [mpath], now, interrupted=dict.fromkeys(devices.split(), False)) for now, devices, *other in steps]
     return [cell(derived) for derived in poll(*views, baselines=LEARNED)]
 
 
@@ -52,3 +52,9 @@ def test_io_hangs_on_blocked_paths_whether_or_not_the_map_queues(queueing):
     assert found.state == "failed"
     assert "io-hangs" in found.detail["flags"]
     assert found.read(MapDetail).blocked_paths == [A, B]
+
+
+def test_a_path_that_the_kernel_has_failed_does_not_wait_for_multipathd():
+    found = cell(poll(view([WORKING]), view([WORKING], 5, interrupted={"sda": True}), baselines=LEARNED)[-1])
+    assert (found.reasons, found.read(MapDetail).path_ids("failed")) == (("path-failed", "single-path"), [A])
+    assert found.read(MapDetail).blocked_paths == []

@@ -164,7 +164,7 @@ VARIATIONS: dict[str, dict[str, Any]] = {
     "outside_paths": {"outside_paths": {W: {"sdc": "fc:0xc>0xcccc"}}},
     "claimed": {"claimed": {W: frozenset({"sdc"})}},
     "used_directly": {"used_directly": frozenset({"sdc"})},
-    "has_arrivals": {"arriving": {W: 1}},
+    "arriving": {"arriving": {W: 1}},
     "settings": {"model": model(min_paths=3)},
     "storages": {"model": MODELS[-1]},
     "planned_paths": {"planned_paths": CHANGES["planned_paths"][0]},

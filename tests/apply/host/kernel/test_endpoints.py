@@ -17,11 +17,21 @@ def recorded(root, transport, phase):
 
 @pytest.mark.parametrize(
     ("transport", "phase", "count"),
-    [("fc", "working", 0), ("fc", "blocked", 2), ("fc", "failed", 2), ("fc", "link-down", 4), ("fc", "removed", 0), ("fc", "scanned", 0)],
+    [
+        ("fc", "working", 0),
+        ("fc", "blocked", 2),
+        ("fc", "failed", 2),
+        ("fc", "link-down", 4),
+        ("fc", "removed", 0),
+        ("iscsi", "working", 0),
+        ("iscsi", "blocked", 2),
+        ("iscsi", "failed", 2),
+    ],
 )
 def test_the_state_of_the_endpoints_agrees_with_that_of_the_devices(tmp_path, transport, phase, count):
     sysfs, devices = recorded(tmp_path, transport, phase)
-    assert sysfs.interrupted_disks() == {dev for dev in devices if disks.state(sysfs.root, dev) != "running"}
+    states = {dev: disks.state(sysfs.root, dev) for dev in devices}
+    assert sysfs.interrupted_disks() == {dev: state != "blocked" for dev, state in states.items() if state != "running"}
     assert len(sysfs.interrupted_disks()) == count
 
 
