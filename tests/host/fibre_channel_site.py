@@ -1,6 +1,7 @@
 """A cluster of two Fibre Channel hosts that write all the time, and the observations that the tests make on it."""
 
 import json
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -8,6 +9,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.hostlab.fibre_channel.lab import FcLab
 from scripts.hostlab.fibre_channel.san import FABRICS, lun_wwid
 from scripts.hostlab.node import Node, begin, each, wait_cells, wait_in_sync
+from store.codes.maps import RECOVERING
 
 BUSY, IDLE = lun_wwid(0), lun_wwid(1)
 PATHS = 8
@@ -104,13 +106,6 @@ class Site:
     def incidents(self, node: Node) -> dict[str, Any]:
         return {incident["id"]: incident for incident in node.get("/v1/incidents")["incidents"]}
 
-    def failures_since(self, node: Node, earlier: dict[str, Any]) -> list[Any]:
-        """Return the incident of each failure that is not among the `earlier` incidents. Failures of one part can share an incident."""
-        failures = []
-        for key, incident in self.incidents(node).items():
-            failures += [incident] * (incident["failures"] - earlier.get(key, {"failures": 0})["failures"])
-        return failures
-
     def alerts(self) -> list[Any]:
         """Return the alerts that were sent since the last `wait_quiet`."""
         return [json.loads(line) for node in self.nodes for line in node.guest.run(f"cat {ALERTS}", check=False).out.splitlines()]
@@ -130,3 +125,36 @@ class Site:
             wait("all incidents have ended", lambda node=node: all(incident["end"] for incident in self.incidents(node).values()))
         wait("the last alert is resolved", lambda: all(alert["kind"] == "resolved" for alert in self.alerts()[-1:]))
         each(self.nodes, lambda node: node.guest.run(f"rm -f {ALERTS}"))
+
+
+class Watch:
+    """The problems that the nodes have shown while a test was waiting, and the incidents that have grown meanwhile."""
+
+    def __init__(self, site: Site) -> None:
+        self._site = site
+        self._earlier = {node.name: site.incidents(node) for node in site.nodes}
+        self.shown: list[list[Any]] = []
+        """The problems in each reply of a node, except while a LUN is recovering: for that one poll, it lists its former problem too."""
+
+    def until(self, what: str, condition: Callable[[], Any]) -> None:
+        def check() -> Any:
+            for node in self._site.nodes:
+                status = node.get("/v1/status")
+                if not any(RECOVERING in cell["reasons"] for lun in status["luns"] for cell in lun["nodes"].values()):
+                    self.shown.append(status["problems"])
+            return condition()
+
+        wait(what, check)
+
+    def during(self, seconds: float) -> None:
+        """Keep watching, to show that something does not happen."""
+        end = time.monotonic() + seconds
+        self.until("the time has passed", lambda: time.monotonic() > end)
+
+    def new_failures(self, node: Node) -> list[Any]:
+        """Return the incident of each new failure. Failures of one part within ten minutes share an incident."""
+        failures = []
+        for key, incident in self._site.incidents(node).items():
+            earlier = self._earlier[node.name].get(key, {"failures": 0})
+            failures += [incident] * (incident["failures"] - earlier["failures"])
+        return failures

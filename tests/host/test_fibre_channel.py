@@ -6,8 +6,7 @@ All tests share one set of guests, and each leaves them healthy. The agents run 
 import contextlib
 import json
 import os
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 import pytest
@@ -17,7 +16,7 @@ from scripts.hostlab.fibre_channel.lab import FcLab
 from scripts.hostlab.fibre_channel.san import FABRICS, LUN_MIB, lun_wwid
 from scripts.hostlab.lab import running
 from scripts.hostlab.node import Node, wait_cells
-from tests.host.fibre_channel_site import BUSY, PATHS, WAIT_SECONDS, Site, wait
+from tests.host.fibre_channel_site import BUSY, PATHS, WAIT_SECONDS, Site, Watch, wait
 
 pytestmark = pytest.mark.nightly
 
@@ -83,44 +82,34 @@ def paths_down(node: Node) -> list[int]:
     return [cause["paths"] for cause in node.get("/v1/status")["causes"]]
 
 
-def assert_problems_stay(site: Site, ids: list[str], until: Callable[[], bool] = lambda: True) -> None:
-    """Check that the nodes show only these problems until a condition is true, and for long enough to send an alert."""
-    start = time.monotonic()
-    while time.monotonic() < start + ALERT_SECONDS or not until():
-        problems = site.problems()
-        assert list(problems) == ids and time.monotonic() < start + WAIT_SECONDS, problems
-        time.sleep(1)
-
-
-def fail(site: Site, part: Part, *, removed: bool) -> None:
-    """Stop a part, and check that it is one problem while its paths are failed and after they are removed."""
+def fail(site: Site, watch: Watch, part: Part, *, removed: bool) -> None:
+    """Stop a part, and wait until its paths have failed or been removed and an alert would have been sent."""
     site.san.stop(part.name)
-    # multipathd fails and restores the paths one by one. Meanwhile, the status can name a smaller part, or single paths.
-    wait("all paths are reported", lambda: all(paths_down(node) == [part.all_paths] for node in site.nodes))
+    watch.until("the paths have failed", lambda: site.ready_paths(site.n1) == PATHS - part.paths)
+    # multipathd fails the paths one by one, so the problem has its final form only when each node has reported all of them.
+    watch.until("the failure is reported", lambda: all(paths_down(node) == [part.all_paths] for node in site.nodes))
     [problem] = site.problems().values()
     assert problem["code"] == "common-cause" and site.name(part.name).replace(":", "") in problem["message"], problem
-    devices = PATHS - part.paths if removed else PATHS
-    assert_problems_stay(site, [problem["id"]], until=lambda: len(site.device_states(site.n1)) == devices)
+    if removed:
+        watch.until("the devices are removed", lambda: len(site.device_states(site.n1)) == PATHS - part.paths)
+    watch.during(ALERT_SECONDS)
+    assert list(site.problems()) == [problem["id"]]
     site.wait_for_writes()
 
 
-def restore(site: Site, part: Part) -> None:
-    """Start a part, and check that no problem remains or follows."""
+def restore(site: Site, watch: Watch, part: Part) -> None:
+    """Start a part, and wait until its paths work and an alert about their return would have been sent."""
     site.san.start(part.name)
-    wait("the paths are back", lambda: all(site.ready_paths(node) == PATHS for node in site.nodes))
-    site.wait_healthy()
-    wait("no problem is left", lambda: not site.problems())
-    assert_problems_stay(site, [])
+    watch.until("the paths are back", lambda: all(site.ready_paths(node) == PATHS for node in site.nodes))
+    watch.until("no problem is left", lambda: not site.problems())
+    watch.during(ALERT_SECONDS)
 
 
-@contextlib.contextmanager
-def one_incident(site: Site, *, planned: bool) -> Iterator[None]:
-    """Check that each node records exactly one failure in this context, and its end."""
-    earlier = {node.name: site.incidents(node) for node in site.nodes}
-    yield
+def assert_one_problem_and_one_incident(site: Site, watch: Watch, *, planned: bool) -> None:
     for node in site.nodes:
-        failures = site.failures_since(node, earlier[node.name])
+        failures = watch.new_failures(node)
         assert len(failures) == 1 and failures[0]["end"] and failures[0]["planned"] is planned, failures
+    assert [[problem["message"] for problem in problems] for problems in watch.shown if len(problems) > 1] == []
 
 
 def test_the_audit_sees_the_transport(site: Site) -> None:
@@ -158,12 +147,13 @@ def test_no_yes_relies_on_a_blocked_port(site: Site, fast_io_fail: str) -> None:
 @pytest.mark.parametrize("removed", [False, True], ids=["shorter-than-dev-loss", "longer-than-dev-loss"])
 def test_a_planned_outage_sends_no_alert(site: Site, part: Part, removed: bool) -> None:
     site.set_timeouts("5", SHORT_DEV_LOSS if removed else LONG_DEV_LOSS)
-    devices = site.device_instances(site.n1)
-    with one_incident(site, planned=True), maintenance(site, part):
-        fail(site, part, removed=removed)
-        restore(site, part)
+    devices, watch = site.device_instances(site.n1), Watch(site)
+    with maintenance(site, part):
+        fail(site, watch, part, removed=removed)
+        restore(site, watch, part)
     assert len(site.device_instances(site.n1) - devices) == (part.paths if removed else 0)
     assert site.alerts() == []
+    assert_one_problem_and_one_incident(site, watch, planned=True)
 
 
 @pytest.mark.parametrize(
@@ -172,14 +162,15 @@ def test_a_planned_outage_sends_no_alert(site: Site, part: Part, removed: bool) 
 def test_an_unplanned_outage_is_one_problem_and_one_incident(site: Site, part: Part, removed: bool) -> None:
     """Each part fails once, because more failures of the same paths would be flapping."""
     site.set_timeouts("5", SHORT_DEV_LOSS if removed else LONG_DEV_LOSS)
-    with one_incident(site, planned=False):
-        fail(site, part, removed=removed)
-        assert [alert["kind"] for alert in site.alerts()[:1]] == ["problem"]
-        assert site.ok_to_stop(*part.others)["answer"] == "no"
-        restore(site, part)
+    watch = Watch(site)
+    fail(site, watch, part, removed=removed)
+    assert [alert["kind"] for alert in site.alerts()[:1]] == ["problem"]
+    assert site.ok_to_stop(*part.others)["answer"] == "no"
+    restore(site, watch, part)
     alerts = site.alerts()
     print(*(f"{alert['time']} {alert['kind']}: {alert['subject']}" for alert in alerts), sep="\n")
     assert alerts[-1]["kind"] == "resolved" and all(len(alert["problems"]) <= 1 for alert in alerts), alerts
+    assert_one_problem_and_one_incident(site, watch, planned=False)
 
 
 def test_a_lun_is_grown_while_it_is_written(site: Site) -> None:
