@@ -113,7 +113,7 @@ class Lab:
 
     def save_state(self) -> None:
         """Record the guests' processes for `found`. Call it again after a guest has been restarted."""
-        guests = [{"number": g.number, "name": g.name, "pid": g.pid, "started": g.started} for g in self.guests]
+        guests = [{"number": g.number, "name": g.name, "pid": g.pid, "started": g.started, "systemd": g.systemd} for g in self.guests]
         state = {"namespace": self.network.name, "release": self._release, "guests": guests}
         (self.directory / _STATE_FILE).write_text(json.dumps(state, indent=1))
 
@@ -127,7 +127,9 @@ def found(directory: Path, kind: type[Lab] = Lab) -> Lab | None:
     lab = kind(directory, state["namespace"], state.get("release", ""))
     for saved in state["guests"]:
         name = saved["name"]
-        lab.guests.append(lab.guest_class(saved["number"], name, lab.network, directory / name, lab.share, saved["pid"], saved["started"]))
+        guest = lab.guest_class(saved["number"], name, lab.network, directory / name, lab.share, saved["pid"], saved["started"])
+        guest.systemd = saved.get("systemd", False)
+        lab.guests.append(guest)
     return lab
 
 
