@@ -8,6 +8,7 @@ from operator import attrgetter
 
 from agent.cluster.diagnosis.rows.layouts import Layout, inventories_of, layout_of
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
 from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.cells.situations import split_cell
 from store.codes.entry import Code
@@ -34,7 +35,7 @@ def status_drift(view: ClusterView) -> list[FindingJson]:
     differences = [(row.id, found) for row in _drift_candidates(rows.values()) if (found := map_differences(row))][: limit("drift_luns")]
     findings = list(drift_findings(differences, changing_nodes(view), view.maintenance(), cache.shown_drift)) if differences else []
     cache.shown_drift = frozenset((item.wwid, item.code) for item in findings)
-    return [item._replace(message=f"{view.config.model.alias_or_wwid(item.wwid)}: {item.message}").json() for item in findings]
+    return [item._replace(message=f"{display_names(view).short(item.wwid)}: {item.message}").json() for item in findings]
 
 
 def _drift_candidates(rows: Iterable[Row]) -> Iterator[Row]:

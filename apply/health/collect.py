@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import math
 import time
 import weakref
 from collections.abc import Callable, Mapping, Sequence
@@ -160,6 +161,11 @@ class HealthCollector:
     def has_outside_paths(self) -> bool:
         """Whether the last poll has found a path device outside its map."""
         return bool(self._outside)
+
+    def seconds_until_block_is_problem(self) -> float:
+        """Return when a poll would find the next blocked path out of time, or infinity. No kernel event announces that."""
+        now = self._monotonic()
+        return min((end - now for end in self._memory.observed.block_deadlines() if end > now), default=math.inf)
 
     async def poll(self) -> list[Cell]:
         """Return this node's current cells: its maps, its apply state and its facts.

@@ -3,14 +3,23 @@
 The work is incremental: a map is only observed again if its inputs have changed or if its state depends on time.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial
 from typing import NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from apply.health.classify import SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, classify_path, debounce_block, debounce_class
+from apply.health.classify import (
+    BLOCKED_SECONDS,
+    SUSPENDED_SECONDS,
+    USABLE,
+    PathClass,
+    PathMemory,
+    classify_path,
+    debounce_block,
+    debounce_class,
+)
 from apply.health.identify_paths import identify_map_paths, identifying_fields
 from apply.host.path_facts import PathFacts
 from apply.multipathd.topology import DaemonPath, LunPaths, Map, Topology
@@ -73,6 +82,13 @@ class MapObservations(Struct, frozen=True):
     steady: dict[str, Collection[str]]
     inputs: ObservationInputs
     with_blocked_paths: frozenset[str] = frozenset()
+
+    def block_deadlines(self) -> Iterator[float]:
+        """Yield the times at which the blocked paths that still count as usable become a problem."""
+        for wwid in self.with_blocked_paths.intersection(self.maps):
+            for view in self.maps[wwid].paths:
+                if view.blocked and view.cls in USABLE and (since := self.paths[wwid, view.id].transient_since) is not None:
+                    yield since + BLOCKED_SECONDS
 
     def to_identify(self, current: ObservationInputs) -> set[str]:
         """Return the WWIDs of the maps whose paths must be identified again, even if multipathd lists them as before."""

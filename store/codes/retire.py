@@ -57,7 +57,7 @@ RETIRE_NOT_DEAD = RETIRE_CODES.error(
     "retire-not-dead",
     "the LUN has a path that works or is standby",
     "die LUN hat einen Pfad, der funktioniert oder im Standby ist",
-    "The array still exports the LUN. To retire it, stop its users and run `pathmesh lun retire LUN`",
+    "If a path works, stop the LUN's users and run `pathmesh lun retire LUN`. Wait for a silent path to fail or to return",
 )
 RETIRE_MAYBE_OUTAGE = RETIRE_CODES.error(
     "retire-maybe-outage",

@@ -11,7 +11,7 @@ from agent.cluster.diagnosis.rank import paths_rank
 from apply.cells.multipath_map import MapDetail, PathCounts, no_paths
 from apply.cells.situations import split_cell
 from store.codes.entry import Severity
-from store.codes.maps import PATHS_NOT_LEARNED, RECOVERING
+from store.codes.maps import PATHS_NOT_LEARNED, PATHS_SETTLING, RECOVERING
 from store.codes.table import HANGS_IO, STOPS_IO
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import CellState, EffectiveCell, Expectation, Row
@@ -29,7 +29,7 @@ def path_counts(effective: EffectiveCell) -> PathCounts:
 
 def usable_paths(effective: EffectiveCell) -> int | None:
     """Return the node's number of usable paths, or None if it is unknown."""
-    if effective.cell is not None and effective.state in _HAS_MAP:
+    if effective.cell is not None and (effective.state in _HAS_MAP or PATHS_SETTLING in effective.reasons):
         return path_counts(effective)["usable"]
     return 0 if effective.state is CellState.MISSING else None
 

@@ -5,7 +5,8 @@
     pending                          pending                                                pending
     degraded, failed or missing      unchanged                                              unchanged
 
-A reported problem thus lasts until its paths are in the map, and an arrival starts no new one.
+A reported problem thus lasts until its paths are in the map, and an arrival starts no new one. An agent that starts long after the
+boot does not know its last report, so it takes a map that lacks known paths for reported.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 
 from agent.host.health.boot_grace import only_lacks_paths
 from apply.cells.multipath_map import MapDetail
+from apply.health.arrivals import MAX_ARRIVING_SECONDS
 from apply.health.classify import SERVING
 from store.codes.entry import Code
 from store.codes.maps import HOST_STARTING, PATH_LEFT_OUT, PATHS_SETTLING, RECOVERING
@@ -31,11 +33,13 @@ class ArrivalGrace:
         self._waiting: Mapping[tuple[str, str], tuple[Code, ...]] = {}
         """The reasons of the cells that this grace or that of the boot has last published as pending."""
 
-    def mask(self, cells: list[Cell], arriving: Mapping[str, int]) -> list[Cell]:
+    def mask(self, cells: list[Cell], arriving: Mapping[str, int], uptime: float = 0.0) -> list[Cell]:
         """Return the cells with the waiting maps marked pending. `arriving` has the number of arriving devices by WWID."""
         if not arriving and not self._waiting:
             return cells
         reported = {cell.id for cell in self._published if cell.id in arriving and cell.kind == MULTIPATH_MAP and _is_impaired(cell)}
+        if not self._published and uptime > MAX_ARRIVING_SECONDS:
+            reported = {cell.id for cell in cells if cell.kind == MULTIPATH_MAP and cell.detail.get("missing_paths")}
         masked = []
         for cell in cells:
             may_wait = cell.kind == MULTIPATH_MAP and cell.id in arriving and cell.id not in reported

@@ -243,6 +243,7 @@ class PollLoop:
             return regular
         if self._follow_up_polls:
             regular = min(regular, FOLLOW_UP_POLL_SECONDS)
+        regular = min(regular, self.collector.seconds_until_block_is_problem())
         return max(regular, min(SLOW_POLL_PAUSE_FACTOR * self._last_duration, MAX_PAUSE_QUERY_TIMEOUTS * settings.query_timeout_ms / 1000))
 
     def _has_recovered(self) -> bool:
@@ -319,7 +320,7 @@ class PollLoop:
 
     def _cells_after_grace(self) -> list[Cell]:
         """Return the polled cells and those of the storages. Paths that are still arriving, or late after a boot, are not reported lost."""
-        cells = self._arrival_grace.mask(self._cells, self.collector.arriving)
+        cells = self._arrival_grace.mask(self._cells, self.collector.arriving, self._uptime())
         cells = self._boot_grace.mask(self._add_storage_cells(cells), booting=self.is_booting(self._view.host_config))
         self._arrival_grace.record(cells)
         return cells

@@ -54,6 +54,7 @@ def missing_map_cell(
         allowed=inputs.allowed,
         paths={**count_paths([], expected), "visible": len(lun_paths.hcil) if lun_paths else 0},
         missing_paths=sorted(expected.names),
+        paths_arriving=0 < len(expected.names) <= inputs.arriving or UNSET,
         flags=[*record.risks, *([SESSION_WITHOUT_PATH] if has_empty_session else [])],
         serials=list(record.serials) or UNSET,
         confirmed_serials=sorted(inputs.disk_acceptance.confirmation.serials) or UNSET,
@@ -78,6 +79,7 @@ def vanished_map_cell(inputs: MapInputs, expected: PathExpectation, baseline: Ba
         alias=_last_name(inputs, baseline),
         paths=count_paths([], expected),
         missing_paths=list(baseline.identities),
+        paths_arriving=0 < len(baseline.identities) <= inputs.arriving or UNSET,
         baseline=list(baseline.identities),
         acked=baseline.reported_acceptance(),
     )

@@ -102,6 +102,22 @@ def test_a_rollout_neither_creates_nor_hides_drift() -> None:
     assert drift(row, changing=["n2"]) == drift(row, excluded=["n2"]) == []
 
 
+async def test_drift_calls_a_lun_by_the_name_that_all_nodes_use(memory_cluster: Any, eventually: Any) -> None:
+    cluster = memory_cluster("n1", "n2")
+    for name, queueing in (("n1", "on"), ("n2", "retry")):
+        applied = {"state": "in-sync", "applied": cluster[name].view.config.apply_digest}
+        cluster[name].runner.observe([lun(alias="mpatha", queueing=queueing), Cell(MULTIPATH_APPLY, "config", "healthy", (), applied)])
+
+    def arrived() -> bool:
+        cluster["n1"].tick()
+        cluster["n2"].tick()
+        return cluster["n1"].view.cell("n2", MULTIPATH_MAP, A) is not None
+
+    await eventually("n1 has the report of n2", arrived)
+    [drift] = json.loads(await status_body(cluster["n1"].shown()))["drift"]
+    assert drift["message"].startswith("mpatha: queueing differs")
+
+
 async def test_another_node_shows_both_but_alerts_only_for_the_direct_use(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     n1, n2 = cluster["n1"], cluster["n2"]

@@ -115,8 +115,10 @@ def _key(paths: Sequence[ExplainedPaths], candidates: Sequence[str], reasons: Re
         return f"{name}.detour"
     # In the first minute, the others may not have noticed a fault of the array port yet.
     is_lasting = all(item.entry.lasting for item in paths)
-    is_alone = is_lasting and all(reasons.others_reach(port, nodes) for port in {item.link.array_port for item in paths})
-    return f"{name}.alone" if is_alone and f"{name}.alone" in STEPS else name
+    ports = {item.link.array_port for item in paths}
+    if is_lasting and f"{name}.alone" in STEPS and all(reasons.others_reach(port, nodes) for port in ports):
+        return f"{name}.alone"
+    return f"{name}.several" if len(ports) > 1 and f"{name}.several" in STEPS else name
 
 
 def _values(paths: Sequence[ExplainedPaths], key: str, reasons: Reasons) -> dict[str, str]:

@@ -58,6 +58,10 @@ STEPS: dict[str, tuple[str, str]] = {
         "The array port {ports} is no longer visible to {nodes} in the fabric",
         "Check that port, its cable, its switch port and the zoning",
     ),
+    "left-fabric.several": (
+        "The array ports {ports} are no longer visible to {nodes} in the fabric",
+        "Check their controller, their cables and the zoning",
+    ),
     "left-fabric.alone": (
         f"The array port {{ports}} is no longer visible to {{nodes}} in the fabric, {_OTHERS}",
         "Check the zoning of {nodes}, and the links between the switches",

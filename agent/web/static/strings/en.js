@@ -145,6 +145,7 @@ export default {
   "reason.step.login-refused": "The portal {ports} is closed for {nodes}, or the login fails. Read `{command}` there. Check the array's target service, the host's access and its secret.",
   "reason.step.login-refused.alone": "The portal {ports} is closed for {nodes} or the login fails, although other nodes reach it. Read `{command}` there. Check the host's access on the array, its secret and its firewall.",
   "reason.step.left-fabric": "The array port {ports} is no longer visible to {nodes} in the fabric. Check that port, its cable, its switch port and the zoning.",
+  "reason.step.left-fabric.several": "The array ports {ports} are no longer visible to {nodes} in the fabric. Check their controller, their cables and the zoning.",
   "reason.step.left-fabric.alone": "The array port {ports} is no longer visible to {nodes} in the fabric, although other nodes reach it. Check the zoning of {nodes}, and the links between the switches.",
   "reason.step.device-offline": "The device {device} on {nodes} was set offline, by an admin or by error recovery. Look for the cause in `journalctl -k` there. Leave the device offline until you know that it still leads to the same disk, that only its map uses it, and that its LUN is not being retired.",
   "reason.step.device-offline.set-running": "The device {device} on {nodes} was set offline, by an admin or by error recovery. Look for the cause in `journalctl -k` there, then run `{command}`.",

@@ -55,8 +55,8 @@ class Site:
 
 
 @contextlib.contextmanager
-def running(iscsi=False):
-    with virtual_nodes(2, {"multipath": {"poll_interval_ms": 5000}, "alerts": {"program": "/bin/true"}}) as cluster:
+def running(iscsi=False, poll_seconds=5):
+    with virtual_nodes(2, {"multipath": {"poll_interval_ms": 1000 * poll_seconds}, "alerts": {"program": "/bin/true"}}) as cluster:
         site = Site(cluster, iscsi)
         inbox = patch("agent.features.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", site.deliver)])
         with inbox, cluster.running():
@@ -126,6 +126,34 @@ def test_a_device_that_never_joins_its_map_is_reported_despite_the_maintenance()
         assert {problem["code"] for problem in site.problems()} == {"path-left-out"}
 
 
+@pytest.mark.parametrize(("uptime", "status"), [(300, 3), (3000, 0)], ids=["slow boot", "restart"])
+def test_an_agent_that_starts_while_a_controller_returns_keeps_the_outage(uptime, status):
+    with running() as site, patch("agent.host.health.poll.boottime_ms", lambda: 1000 * uptime):
+        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h", "--reason", "firmware")
+        site.enter("removed", "CT0", seconds=10)
+        site.enter("scanned", "CT0", seconds=10)
+        site.san.restore()
+        site.cluster.nodes[1].luns.write_text(site.san.lun_file("n2"))
+        site.n1.stop()
+        site.cluster.wait(20)
+        site.n1.start_agent()
+        site.cluster.wait(60)
+        checked = site.n1.run("check", check=False)
+        assert checked.returncode == status and "paths_min=2;" in checked.stdout
+        for node in site.cluster.nodes if status == 0 else ():
+            assert None in [incident["end"] for incident in node.get("/v1/incidents")["incidents"]]
+
+
+def test_a_block_is_a_problem_after_20_seconds_whatever_the_poll_interval():
+    with running(poll_seconds=19) as site:
+        site.enter("blocked", "CT0", seconds=0)
+        site.cluster.wait_for("the block is seen", lambda: "blocked" in site.n1.run("node", "maps", "n1").stdout, every=1)
+        site.cluster.wait(17)
+        assert site.n1.get("/v1/status")["cluster_state"] == "healthy"
+        site.cluster.wait(5)
+        assert site.n1.get("/v1/status")["cluster_state"] == "degraded"
+
+
 def test_a_lun_with_only_blocked_paths_is_not_dead():
     with running() as site:
         site.enter("blocked", "CT0", "CT1", seconds=35)
@@ -146,6 +174,7 @@ def test_a_total_outage_keeps_its_problem_while_the_devices_arrive():
         for phase, seconds in (("scanned", 150), ("handled", 20)):
             assert site.enter(phase, "CT0", "CT1", seconds=seconds) == ids
             assert site.n1.run("check", check=False).returncode == 2
+            assert [problem["hint"] for problem in site.problems()] == [ARRIVING_HINT]
         site.enter("mapped", seconds=150)
         assert [alert["kind"] for alert in site.alerts[sent:]] == ["resolved"]
         assert len(site.incidents()) == 1

@@ -86,6 +86,15 @@ def test_one_node_is_blamed_only_after_the_others_have_had_time_to_notice():
     assert step({"n1": lasting, "n2": None}).key == step({"n1": lasting}).key == "portal-silent"
 
 
+@pytest.mark.parametrize(("ports", "key"), [(["0xc0"], "left-fabric"), (["0xc0", "0xc1"], "left-fabric.several")])
+def test_several_array_ports_are_named_in_the_plural(ports, key):
+    links = [path_ends(f"fc:0xa>{port}") for port in ports]
+    san = San([SanNode("n1", (Group(Pattern(tuple(SanPath(*ends, PathState.FAILED) for ends in links)), frozenset("a")),))])
+    reasons = Reasons(san, {"n1": PathReasons([DownPaths(*ends, rest=True, reason="left-fabric") for ends in links])})
+    group = FindingGroup("0000000a", leads=[finding(PATH_FAILED, about=Subject.LUN, ids=["a"], nodes=["n1"])])
+    assert choose_step(group, {"n1": ("a",)}, reasons, NO_OUTAGES, {"a": Row(MULTIPATH_MAP, "a", RollUp.DEGRADED, {}, ())}).key == key
+
+
 def test_a_step_for_one_host_points_to_the_paths_that_it_does_not_repair():
     chosen = step({"n1": {"candidates": ["tcp-dropped", "login-refused"]}, "n2": {"reason": "iscsid-stopped"}})
     assert (chosen.key, chosen.values["nodes"], chosen.has_others) == ("iscsid-stopped", "n2", True)
