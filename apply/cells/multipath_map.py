@@ -107,7 +107,7 @@ class MapDetail(Detail, frozen=True):
     paths: PathCounts = msgspec.field(default_factory=no_paths)
     missing_paths: Sequence[str] = []
     paths_arriving: bool | UnsetType = UNSET
-    """True if all listed paths are usable, and enough devices are arriving to replace the `missing_paths`."""
+    """True if all listed paths are usable, and devices are arriving, enough to replace any `missing_paths`."""
     flapping_paths: Sequence[str] | UnsetType = UNSET
     formerly_marginal_paths: Sequence[str] | UnsetType = UNSET
     """Paths whose marginal flag multipathd has cleared, and whose recovery time has not passed yet."""

@@ -5,19 +5,23 @@ busy host. This module does no I/O of its own, and all times are monotonic secon
 
     state       event                                                          next state
     (absent)    the kernel creates the device                                  arriving
-    arriving    it is in a map                                                 member
+    arriving    it has been in a map for `AFTER_UDEV_SECONDS`                  member
     arriving    `AFTER_UDEV_SECONDS` since udev has handled it                 left out
     arriving    `MAX_ARRIVING_SECONDS` since it was first seen                 left out
     member      it has been outside its map for `OUTSIDE_GRACE_SECONDS`        left out
     left out    it is in a map                                                 member
+
+An arriving device is reported only while it is outside its map. It may be in the map for a moment before udev has handled it, because
+a table can still have its number from a removed device.
 """
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
 from apply.multipathd.topology import Topology
+from store.document import changed_keys
 
 AFTER_UDEV_SECONDS = 30.0
 """How long multipathd may take to add a device that udev has handled."""
@@ -51,6 +55,12 @@ class _Arrival:
     absent_at: float | None
     seen_at: float
     handled_at: float | None = None
+    joined_at: float | None = None
+
+    def lasts(self, now: float) -> bool:
+        """Return whether the device still has time to settle in its map."""
+        is_recent = all(moment is None or now - moment < AFTER_UDEV_SECONDS for moment in (self.handled_at, self.joined_at))
+        return is_recent and now - self.seen_at < MAX_ARRIVING_SECONDS
 
 
 class OutsidePaths:
@@ -73,28 +83,29 @@ class OutsidePaths:
             return Outside({}, {})
         members = {path.dev for mpath in topology.maps for group in mpath.path_groups for path in group.paths} if disks else set()
         outside = {dev: wwid for dev, wwid in disks.items() if dev not in members}
-        self._follow_arrivals(outside, facts, now)
+        self._follow_arrivals(outside, members, facts, now)
         places = [(wwid, dev) for dev, wwid in outside.items() if wwid in topology.by_wwid]
         self._outside_since = {place: self._outside_since.get(place, now) for place in places}
         left_out: dict[str, dict[str, int]] = {}
         for (wwid, dev), since in self._outside_since.items():
             if dev not in self._arrivals and now - since >= OUTSIDE_GRACE_SECONDS and (size := facts.path_size(dev)):
                 left_out.setdefault(wwid, {})[dev] = size
-        return Outside(left_out, Counter(outside[dev] for dev in self._arrivals if facts.path_size(dev)))
+        return Outside(left_out, Counter(outside[dev] for dev in self._arrivals if dev in outside and facts.path_size(dev)))
 
-    def _follow_arrivals(self, outside: Mapping[str, str], facts: ArrivalFacts, now: float) -> None:
-        inodes, arrivals = facts.inodes(), {}
-        for dev in outside:
-            is_new = inodes.get(dev) != self._inodes.get(dev)  # the kernel reuses names, but not inodes
-            arrival = _Arrival(self._polled_at, now) if is_new else self._arrivals.get(dev)
-            if arrival is None:
-                continue
-            if arrival.handled_at is None:
-                arrival.handled_at = _handled_at(arrival, facts.handled_at(dev), now)
-            waits_for_multipathd = arrival.handled_at is None or now - arrival.handled_at < AFTER_UDEV_SECONDS
-            if waits_for_multipathd and now - arrival.seen_at < MAX_ARRIVING_SECONDS:
-                arrivals[dev] = arrival
-        self._inodes, self._polled_at, self._arrivals = inodes, now, arrivals
+    def _follow_arrivals(self, outside: Mapping[str, str], members: Set[str], facts: ArrivalFacts, now: float) -> None:
+        """Note every new device, because a poll can see one before its WWID is known."""
+        inodes = facts.inodes()
+        new = outside.keys() if self._polled_at is None else changed_keys(self._inodes, inodes)  # the kernel reuses names, but not inodes
+        arrivals = {**self._arrivals, **{dev: _Arrival(self._polled_at, now) for dev in new}}
+        for dev, arrival in arrivals.items():
+            if dev in members and arrival.joined_at is None:
+                arrival.joined_at = now
+            elif dev in outside:
+                arrival.joined_at = None
+                if arrival.handled_at is None:
+                    arrival.handled_at = _handled_at(arrival, facts.handled_at(dev), now)
+        self._inodes, self._polled_at = inodes, now
+        self._arrivals = {dev: arrival for dev, arrival in arrivals.items() if dev in inodes and arrival.lasts(now)}
 
 
 def _handled_at(arrival: _Arrival, recorded: float | None, now: float) -> float | None:

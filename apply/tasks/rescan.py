@@ -124,7 +124,7 @@ async def _result(context: TaskContext, disks: Sequence[ScsiDevice], before: Map
     notes += [*scan_notes, *leftovers.values()]
     if len(notes) > MAX_NOTES:
         notes[MAX_NOTES - 1 :] = [f"{len(notes) - MAX_NOTES + 1} more notes are omitted"]
-    new = sum(lun.new for lun in found)
+    new = sum(lun.new and not lun.retired for lun in found)
     message = f"found {amount(new, 'new LUN')}" if new else "found no new LUN"
     repeat = shell_command("pathmesh", "lun", "rescan", "--node", context.host.node)
     commands = [delete_command(hiding), repeat] if 0 < len(hiding) <= MAX_COMMAND_DEVICES else []

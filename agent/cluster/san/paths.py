@@ -82,7 +82,7 @@ class Pattern(NamedTuple):
     queues: bool = True
     """False if the map is known to fail I/O as soon as it has no path."""
     lacks_dropped: bool = False
-    """Whether a path is not listed, because it was left out or dropped for leading to another disk, and is not expected by name."""
+    """Whether a path is not listed, because it is arriving, left out or leads to another disk, and is not expected by name."""
     arriving: bool = False
     """Whether the devices of the lost paths have returned, and are about to join the map."""
     has_one_by_design: bool = False

@@ -72,7 +72,8 @@ def map_pattern(cell: CellView) -> Pattern:
     min_paths = max(1, min(counts["expected"] or 1, NO_LIMIT)) if exact else NO_LIMIT
     truncated = TRUNCATED in reasons or max(counts["visible"], len(detail.path_list), len(missing)) > _MAX_PATHS
     queues = situation.fields.detail.get("queueing") not in ("off", "none")
-    detaching, lacks_dropped = DETACHING in reasons, (PATH_REASSIGNED in reasons or PATH_LEFT_OUT in reasons) and not missing
+    has_outside_device = PATH_REASSIGNED in reasons or PATH_LEFT_OUT in reasons or bool(detail.paths_arriving)
+    detaching, lacks_dropped = DETACHING in reasons, has_outside_device and not missing
     pattern = Pattern(paths, in_use, min_paths, known, truncated=truncated, detaching=detaching, queues=queues, lacks_dropped=lacks_dropped)
     pattern = pattern._replace(arriving=bool(detail.paths_arriving))
     return pattern._replace(has_one_by_design=_expects_one(counts), lacks_expected=len(paths) == 1 < (counts["expected"] or 0))

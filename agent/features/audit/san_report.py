@@ -10,6 +10,7 @@ from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.graph import San
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.retired_luns import is_retired
 from agent.features.audit.acceptances import CHECK_OPTION
 from agent.features.audit.san.setups import PATH_COUNT_CODES, cabling_weaknesses, direct_use_weakness
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Audit, Weakness, audit
@@ -43,7 +44,7 @@ def audit_findings(view: ClusterView, nodes: Collection[str]) -> Iterator[Findin
         return
     for weakness in current_audit(view).weaknesses:
         affected = [name for name in weakness.unlike_peers if name in nodes]
-        if affected and weakness.accepted_reason(view.config.san) is None:
+        if affected and weakness.accepted_reason(view.config.san) is None and not all(is_retired(view, lun) for lun in weakness.luns):
             yield finding(SINGLE_POINT_OF_FAILURE, weakness.message, nodes=affected)
 
 

@@ -9,8 +9,14 @@ from agent.cluster.problems.sources import Contribution, Scope
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.retired_luns import has_current_maps, has_map, is_wanted_again, retired_luns_on
 from apply.cells.tasks import TASK_PROGRESS, TaskProgress
+from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, finding
+from store.codes.maps import NO_OPTIMIZED, SINGLE_FAILURE_DOMAIN
 from store.codes.retire import RETIRE_DEVICES_KEPT, RETIRED_MAP_BACK, RETIRED_PATHS_BACK
+from store.codes.table import FOLLOWS_PATH_LOSS
+from store.health.cells import MULTIPATH_MAP
+
+_ABOUT_PATHS = FOLLOWS_PATH_LOSS | {NO_OPTIMIZED, SINGLE_FAILURE_DOMAIN}
 
 
 class ReturnedLuns:
@@ -29,7 +35,14 @@ class ReturnedLuns:
             self._cache[node] = (entries, retired)
             if retired and has_current_maps(view, node):
                 findings += _findings_on(view, node, retired)
-        return Contribution(findings)
+        mapped = (item for item in findings if item.code == RETIRED_MAP_BACK)
+        return Contribution(findings, hints={item.wwid: item.hint for item in mapped if _only_lacks_paths(scope, item.wwid)})
+
+
+def _only_lacks_paths(scope: Scope, wwid: str) -> bool:
+    """Return whether the LUN's own hints would only advise restoring paths, which a retired LUN does not need."""
+    row = scope.rows[MULTIPATH_MAP].get(wwid)
+    return row is not None and all(item.severity is not Severity.ERROR and item.code in _ABOUT_PATHS for item in row.findings)
 
 
 def _findings_on(view: ClusterView, node: str, retired: frozenset[str]) -> Iterator[Finding]:

@@ -92,7 +92,7 @@ def paths_cell(inputs: PathInputs, baseline: Baseline, wall: float) -> Cell:
         paths=count_paths(classes, expected),
         missing_paths=sorted(missing),
         left_out_paths=sorted(missing.intersection(inputs.left_out_paths)) or UNSET,
-        paths_arriving=(0 < len(missing) <= inputs.arriving and len(mpath.usable) == len(present)) or UNSET,
+        paths_arriving=(max(len(missing), 1) <= inputs.arriving and len(mpath.usable) == len(present)) or UNSET,
         slow_paths=slow or UNSET,
         erring_paths=erring or UNSET,
         queueing=mpath.queueing,
@@ -128,7 +128,7 @@ def _flags(inputs: PathInputs, missing: Collection[str], diagnosis: MapDiagnosis
     """Return the informational flags of a map. `missing` are the expected paths that the host lacks."""
     mpath, on_disk = inputs.mpath, inputs.disk
     flags: list[Code] = []
-    if single_failure_domain({path.id for path in mpath.paths}):
+    if not inputs.arriving and single_failure_domain({path.id for path in mpath.paths}):
         flags.append(SINGLE_FAILURE_DOMAIN)
     if MERGED_LUNS in on_disk.unsafe:
         flags.append(MERGED_LUNS)

@@ -67,8 +67,24 @@ def test_the_record_of_an_earlier_device_with_the_same_number_does_not_count(hos
 def test_a_device_that_leaves_its_map_is_not_arriving_again(host):
     host.in_map.append("sdb")
     host.poll(1005)
+    host.poll(1035)
     host.in_map.remove("sdb")
-    assert [host.poll(now) for now in (1006, 1011)] == [NEITHER, LEFT_OUT]
+    assert [host.poll(now) for now in (1036, 1041)] == [NEITHER, LEFT_OUT]
+
+
+def test_a_device_that_was_in_the_map_for_a_moment_is_still_arriving(host):
+    host.in_map.append("sdb")
+    assert host.poll(1005) == NEITHER
+    host.in_map.remove("sdb")
+    assert [host.poll(now) for now in (1006, 1011, 1100)] == [ARRIVING] * 3
+
+
+def test_a_device_whose_wwid_was_not_known_at_first_is_arriving():
+    host = Host()
+    host.poll(995)
+    host.devices["sdb"] = 2
+    host.tracker.update({"sda": W}, Topology((a_map(fc("sda")),)), host, 1000)
+    assert [host.poll(now) for now in (1001, 1011)] == [ARRIVING] * 2
 
 
 def test_a_new_device_with_the_name_of_a_member_is_arriving(host):

@@ -66,6 +66,33 @@ def test_a_retired_lun_is_reported_until_it_is_added_again(site: tuple[VirtualNo
     cluster.wait_for("the LUN is no longer retired", lambda: codes(n1) == set(), 60)
 
 
+def test_a_retired_lun_that_returns_through_one_controller_is_not_given_more_paths() -> None:
+    with virtual_nodes(2) as cluster:
+        (n1, n2), san = cluster.nodes, UnusedSan(cluster.directory, 2, 2)
+        san.write()
+        wwid = san.wwids["vm-02"]
+        first, name, rest = san.lun_file("n2").partition(f'wwid = "{wwid}"')
+        head, *paths = rest.split("[[lun.path]]")
+        one_controller = first + name + "[[lun.path]]".join([head, *(f"{path}prio = 10\n" for path in paths[1::2])])
+        n2.luns.write_text(one_controller)
+        with cluster.running():
+            configure(cluster.run, san)
+            cluster.wait(30)
+            n1.run("lun", "retire", "vm-02", "--yes", "--with-volumes")
+            assert "found no new LUN" in n1.run("lun", "rescan", "--node", "n1").stdout
+            (n1.etc / "wwids").write_text((n1.etc / "wwids").read_text() + f"/{wwid}/\n")
+            n1.ask_host("reconfigure")
+            n2.luns.write_text(one_controller.replace("open = false", "open = true"))
+            n2.run("lun", "rescan", "--node", "n2")
+            (n2.etc / "wwids").write_text((n2.etc / "wwids").read_text() + f"/{wwid}/\n")
+            n2.ask_host("reconfigure")
+            cluster.wait(90)
+            status, audit = n1.get("/v1/status"), n1.run("audit", check=False).stdout
+            assert {("retired-map-back", "n2"), ("no-optimized", "n2")} <= codes(n1)
+            assert all(problem["hint"].startswith("Do not unmap") for problem in status["problems"]), status["problems"]
+            assert "lun-on-one-controller" not in audit
+
+
 def test_the_order_that_the_refusal_for_managed_multipath_gives_removes_the_lun() -> None:
     with virtual_nodes(1) as cluster:
         [n1], san = cluster.nodes, UnusedSan(cluster.directory, 1, 2, iscsi=True)

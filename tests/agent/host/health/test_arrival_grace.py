@@ -36,6 +36,12 @@ def test_a_map_waits_for_its_arriving_paths_and_then_for_its_recovery():
     assert cells[0].detail["left_out_paths"] == cells[0].detail["missing_paths"], "no part of the SAN is blamed"
 
 
+@pytest.mark.parametrize(("arriving", "flags"), [({}, ["single-failure-domain"]), ({W: 2}, [])])
+def test_a_new_map_has_no_single_failure_domain_while_further_paths_arrive(arriving, flags):
+    [derived] = poll(view([a_map(fc("sda"), replace(fc("sdb"), host_wwpn="0xa"))], arriving=arriving))
+    assert (cell(derived).detail["flags"], "paths_arriving" in cell(derived).detail) == (flags, bool(arriving))
+
+
 def test_a_path_that_is_not_arriving_is_reported():
     assert states((["sda"], 1)) == ["degraded"]
     assert states((["sda", "sdb"], 1), (["sda", "sdb"], 0)) == ["pending", "degraded"]

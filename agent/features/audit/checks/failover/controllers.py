@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator, Mapping
 from agent.cluster.san.arrays.controllers import Controller, assign
 from agent.cluster.san.arrays.identity import Array, Arrays
 from agent.cluster.san.ports import path_ends
+from agent.cluster.view.queries.retired_luns import retired_luns_on
 from agent.features.audit.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.paths import identify_arrays
 from agent.features.audit.checks.peers.compare import is_working, unchecked_maps, up_priorities
@@ -28,6 +29,7 @@ def single_controllers(evidence: AuditEvidence) -> Iterator[Result]:
     controllers = assign(arrays, evidence.config.port_labels if evidence.config is not None else {}).controllers
     for node in evidence.nodes:
         local = {lun.wwid for lun in evidence.cells.port_facts(node).local_luns or ()}
+        ignored = local | retired_luns_on(evidence.cells, node)
         groups = {situation: luns for situation, luns in evidence.cells.maps(node).groups.items() if is_working(situation)}
         ports = {situation: _array_ports(situation) for situation in groups}
         by_array: dict[Array, set[_Ports]] = defaultdict(set)
@@ -35,7 +37,7 @@ def single_controllers(evidence: AuditEvidence) -> Iterator[Result]:
             for array in map(arrays.of, used):
                 by_array[array].add(used & array.ports)
         for situation, wwids in groups.items():
-            luns, own = [wwid for wwid in wwids if wwid not in local], ports[situation]
+            luns, own = [wwid for wwid in wwids if wwid not in ignored], ports[situation]
             if not luns or not own:
                 continue
             if len(situation.detail.path_list) < situation.detail.paths["visible"]:

@@ -40,6 +40,7 @@ def test_a_node_that_depends_on_one_controller() -> None:
 def test_a_path_that_was_dropped_before_it_was_learned_is_no_weakness() -> None:
     assert map_pattern(Cell(MULTIPATH_MAP, "a", "degraded", ("single-path", "path-reassigned"), {})).lacks_dropped
     assert map_pattern(Cell(MULTIPATH_MAP, "a", "degraded", ("path-left-out", "single-path"), {})).lacks_dropped
+    assert map_pattern(Cell(MULTIPATH_MAP, "a", "unexpected", (), {"paths_arriving": True})).lacks_dropped
     *others, node = scenario().remove(node="n3", target=C1).san().nodes.values()
     node = replace(node, groups=tuple(Group(pattern._replace(lacks_dropped=True), luns) for pattern, luns in node.groups))
     result = audit(San([*others, node]))
