@@ -84,7 +84,7 @@ class HostAccess:
         timing = DaemonTiming(reconfigure=float(self._settings.multipath.reconfigure_timeout_seconds))
         return DaemonControl(self._client, timing, reply_cache=reply_cache, conversation=partial(self._client.conversation, patient=True))
 
-    def reconcile_host(self) -> ReconcileHost:
+    def reconcile_host(self, arriving: Callable[[], Collection[str]] = tuple) -> ReconcileHost:
         """Return the access for applies."""
         guarded = self.sysfs if self.guarded_root == self.device_root else _sysfs_of(self.guarded_root)
         return ReconcileHost(
@@ -92,6 +92,7 @@ class HostAccess:
             read_only=self._settings.multipath.monitor_only,
             in_use=self.in_use,
             attached=guarded.attached_wwids,
+            arriving=arriving,
             udev=Udev(self.programs) if self._settings.multipath.udev == "auto" else NoUdev(),
             facts=self.sysfs,
             sizes=_sysfs_of(self.guarded_root),  # not `self.sysfs`, whose cache of sizes the poll uses from another thread

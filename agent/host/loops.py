@@ -246,7 +246,7 @@ class Host:
             self._paths,
             self._access.daemon_control(self._reply_cache),
             CachedRecords(records),
-            host=self._access.reconcile_host(),
+            host=self._access.reconcile_host(lambda: self._state.arriving),
             accept_renames=multipath.accept_renames,
         )
         loop_class = MonitorLoop if self.monitor_only else ApplyLoop

@@ -1,7 +1,7 @@
 """The state that this host's loops share."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
 from agent.base.settings.schema import MultipathSettings
@@ -47,6 +47,8 @@ class HostState:
     """The outcome of the last reconcile, or None before the first."""
     awaited_maps: frozenset[str] = frozenset()
     """The WWIDs of the maps that apply will handle as soon as all their paths are usable."""
+    arriving: Collection[str] = ()
+    """The WWIDs with devices that were arriving in the last poll."""
     keeps_find_multipaths: bool = False
     """Whether the last apply or preview left `find_multipaths` to the host's own files."""
     extra_cells: Sequence[Cell] = ()

@@ -20,6 +20,8 @@ class ReconcileHost:
     in_use: UsageCheck = field(default_factory=NullUsageCheck)
     attached: Callable[[], Collection[str]] = frozenset
     """Returns the WWIDs that the kernel has."""
+    arriving: Callable[[], Collection[str]] = frozenset
+    """Returns the WWIDs with devices that are still on their way into a map (see `apply.health.arrivals`)."""
     udev: UdevNotifier = field(default_factory=NoUdev)
     facts: PathFacts = field(default_factory=NoFacts)
     sizes: KernelSizes | None = None

@@ -119,7 +119,16 @@ class Reconciler:
         self._dropins = DropIns(paths.conf_dir, paths.backup_dir)
         self._map_guard = MapGuard(self._daemon, records, self._in_use, host.sizes, clock, host.node, host.stale_paths)
         self._steps = ReconcileSteps(
-            paths, self._dropins, self._store, self._ownership, self._daemon, self._map_guard, host.attached, host.udev, failpoint
+            paths,
+            self._dropins,
+            self._store,
+            self._ownership,
+            self._daemon,
+            self._map_guard,
+            host.attached,
+            host.udev,
+            failpoint,
+            host.arriving,
         )
         self._repairer = MapRepairer(self._daemon, records, host.facts, self._map_guard)
         missing = MissingMaps(self._daemon, self._map_guard, host.direct_use, host.node)

@@ -33,7 +33,7 @@ from store.threads import run_in_thread, run_uninterrupted
 
 @dataclass
 class ReconcileSteps:
-    """Executes the steps on one host. `attached` returns the WWIDs that the kernel has."""
+    """Executes the steps on one host. `attached` and `arriving` are as in `ReconcileHost`."""
 
     paths: HostPaths
     dropins: DropIns
@@ -44,6 +44,7 @@ class ReconcileSteps:
     attached: Callable[[], Collection[str]]
     udev: UdevNotifier
     failpoint: FailpointHook
+    arriving: Callable[[], Collection[str]]
     _usable_cache: PerKeyCache[Map, bool] = field(init=False, default_factory=lambda: PerKeyCache(is_usable))
     _failed_triggers: frozenset[str] = field(init=False, default=frozenset())
     """The LUNs for whose paths the udev trigger failed."""
@@ -149,6 +150,7 @@ class ReconcileSteps:
             allow_list=str(self.paths.wwids),
             working=attempt.journal.working if attempt.journal else {},
             attached=await run_in_thread(self.attached),
+            arriving=self.arriving(),
             local_files=self.paths.later_files(),
             others=_preserved_names(attempt),
         )

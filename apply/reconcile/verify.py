@@ -65,6 +65,7 @@ class WantedState:
     - `overrides`: the free-form overrides, which take precedence over `main`.
     - `working`: the maps (WWID to name) that worked before the change and must still work.
     - `attached`: the WWIDs that the kernel has, whether or not multipathd sees them.
+    - `arriving`: those whose devices multipathd may not have been given yet.
     - `allow_list`: the path of the allow-list that Pathmesh writes.
     - `local_files`: the texts of the foreign drop-ins that are read after the main file, by path.
     - `others`: the unconfigured maps and their previous names.
@@ -75,6 +76,7 @@ class WantedState:
     overrides: Statement = EMPTY_CONF
     working: Mapping[str, str] = field(default_factory=dict)
     attached: Collection[str] = ()
+    arriving: Collection[str] = ()
     allow_list: str = DEFAULT_ALLOW_LIST
     local_files: Mapping[str, str] = field(default_factory=dict)
     others: Mapping[str, str] = field(default_factory=dict)
@@ -252,7 +254,7 @@ def _without_map(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
         if wwid in live.lun_paths:
             message = f"the paths of {wwid} are visible, but multipathd did not create a map"
             errors.append(Finding(WWID_CREATE_FAILED, message, ids=(wwid,)))
-        elif wwid in wanted.attached:
+        elif wwid in wanted.attached and wwid not in wanted.arriving:
             message = f"the disks of {wwid} are attached, but multipathd ignores them"
             errors.append(Finding(WWID_BLACKLISTED, message, ids=(wwid,)))
     return errors

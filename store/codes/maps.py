@@ -88,9 +88,9 @@ WRONG_DISK = MAP_CODES.error(
     "wrong-disk",
     "data at risk: the map leads to a disk with another WWID",
     "Daten in Gefahr: die Map führt zu einer Platte mit einer anderen WWID",
-    "First unmap the other disk from NODE on the array. Until then, do not rescan, restore paths or unmount, because every write can "
-    "damage that disk. Then map this LUN under its old number, or run `pathmesh lun retire LUN --dead` if it was removed on purpose. "
-    "Check the data of both disks",
+    "First unmap the other disk from NODE on the array, unless it is the array's stand-in for an unmapped LUN 0. Until then, do not "
+    "rescan, restore paths or unmount, because every write can damage that disk. Then map this LUN under its old number, or run "
+    "`pathmesh lun retire LUN --dead` if it was removed on purpose. Check the data of both disks",
     risks_data=True,
     overrules_paths=True,
 )

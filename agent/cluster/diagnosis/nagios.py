@@ -42,7 +42,7 @@ class PluginResult(NamedTuple):
 def diagnose_current(evidence: Evidence) -> ClusterDiagnosis:
     """Diagnose the cluster without the recent failures and what the maintenance of a part explains. Neither affects the status."""
     if evidence.recent or evidence.outages.maintenance:
-        evidence = replace(evidence, recent=(), rows=evidence.outages.without_planned(evidence.rows))
+        evidence = replace(evidence, recent=(), rows=evidence.outages.without_planned(evidence.rows, evidence.reporters))
     return diagnose_cluster(evidence)
 
 
@@ -140,7 +140,7 @@ def _paths_matter(row: Row, node: str) -> bool:
 
 def _summary(evidence: Evidence, diagnosis: ClusterDiagnosis) -> list[str]:
     outages, status = evidence.outages, plugin_status(diagnosis)
-    silenced = outages.without_planned(evidence.rows) != evidence.rows
+    silenced = outages.without_planned(evidence.rows, evidence.reporters) != evidence.rows
     notes = [f"ignored because of maintenance: paths through {abbreviate_list(outages.maintenance, _MAX_LISTED)}"] if silenced else []
     problems = [problem for problem in problems_in(evidence) if _is_listed(problem, diagnosis)]
     parts = [_describe(problem) for problem in problems[:_MAX_LISTED]]

@@ -1,7 +1,7 @@
 """Outages: the causes in the SAN, with the findings that each cause or a part in maintenance explains. This module does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import groupby
@@ -26,7 +26,7 @@ from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import COMMON_CAUSE, FLAPPING
 from store.codes.storages import PROXMOX_LUN_DEGRADED
 from store.codes.table import FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH, hint_for
-from store.health.matrix import RollUp, Row
+from store.health.matrix import CellState, RollUp, Row
 
 EXPLAINABLE_CODES = FOLLOWS_PATH_LOSS | FOLLOWS_SICK_PATH | {FLAPPING, PROXMOX_LUN_DEGRADED}
 _GENERAL_HINTS = {code: hint_for(code) for code in ON_WORKING_LINKS}
@@ -211,18 +211,18 @@ class Outages:
         causes = {cause for node, name in locations if (why := self.explained.get(node, {}).get(name)) for cause in why.causes.values()}
         return [outage for outage in self.causes if outage.id in causes]
 
-    def without_planned(self, rows: Rows) -> Rows:
-        """Return the rows without the findings that maintenance explains."""
-        return self._without(rows, lambda explanation: explanation.planned) if self.maintenance else rows
+    def without_planned(self, rows: Rows, nodes: Collection[str]) -> Rows:
+        """Return the rows without the findings that maintenance explains. A row becomes healthy only if these nodes know its state."""
+        return self._without(rows, lambda explanation: explanation.planned, nodes) if self.maintenance else rows
 
     def without_symptoms(self, rows: Rows) -> Rows:
         """Return the rows without the findings that an outage explains."""
         return self._without(rows, lambda explanation: bool(explanation.causes)) if self.causes else rows
 
-    def _without(self, rows: Rows, applies: Callable[[Explanation], bool]) -> Rows:
-        return {kind: {name: self._row_without(row, applies) for name, row in by_id.items()} for kind, by_id in rows.items()}
+    def _without(self, rows: Rows, applies: Callable[[Explanation], bool], counted: Collection[str] = ()) -> Rows:
+        return {kind: {name: self._row_without(row, applies, counted) for name, row in by_id.items()} for kind, by_id in rows.items()}
 
-    def _row_without(self, row: Row, applies: Callable[[Explanation], bool]) -> Row:
+    def _row_without(self, row: Row, applies: Callable[[Explanation], bool], counted: Collection[str]) -> Row:
         findings = []
         for problem in row.findings:
             nodes = tuple(node for node in problem.nodes if not ((why := self.explanation(problem, node)) and applies(why)))
@@ -231,10 +231,16 @@ class Outages:
         if tuple(findings) == row.findings:
             return row
         cleared = row.state is RollUp.DEGRADED and all(problem.severity is Severity.INFO for problem in findings)
-        return msgspec.structs.replace(row, findings=tuple(findings), state=RollUp.HEALTHY if cleared else row.state)
+        return msgspec.structs.replace(row, findings=tuple(findings), state=_cleared_state(row, counted) if cleared else row.state)
 
 
 NO_OUTAGES = Outages()
+
+
+def _cleared_state(row: Row, counted: Collection[str]) -> RollUp:
+    """Return the state that the degraded cells of a row have outranked."""
+    states = {cell.state for node, cell in row.nodes.items() if node in counted and cell.cell is not None}
+    return RollUp.UNKNOWN if CellState.UNKNOWN in states else RollUp.PENDING if CellState.PENDING in states else RollUp.HEALTHY
 
 
 def cause_finding(outage: Outage, findings: Iterable[Finding]) -> Finding:

@@ -15,8 +15,10 @@ from store.codes.maps import NO_OPTIMIZED, SINGLE_FAILURE_DOMAIN
 from store.codes.retire import RETIRE_DEVICES_KEPT, RETIRED_MAP_BACK, RETIRED_PATHS_BACK
 from store.codes.table import FOLLOWS_PATH_LOSS
 from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import CellState
 
 _ABOUT_PATHS = FOLLOWS_PATH_LOSS | {NO_OPTIMIZED, SINGLE_FAILURE_DOMAIN}
+_MAY_BE_UNMAPPED = "If you have unmapped the LUN, do not map it again, and run `pathmesh lun retire LUN --dead`"
 
 
 class ReturnedLuns:
@@ -34,7 +36,7 @@ class ReturnedLuns:
             retired = cached[1] if cached is not None and cached[0] is entries else retired_luns_on(view, node)
             self._cache[node] = (entries, retired)
             if retired and has_current_maps(view, node):
-                findings += _findings_on(view, node, retired)
+                findings += _findings_on(scope, node, retired)
         mapped = (item for item in findings if item.code == RETIRED_MAP_BACK)
         return Contribution(findings, hints={item.wwid: item.hint for item in mapped if _only_lacks_paths(scope, item.wwid)})
 
@@ -45,14 +47,18 @@ def _only_lacks_paths(scope: Scope, wwid: str) -> bool:
     return row is not None and all(item.severity is not Severity.ERROR and item.code in _ABOUT_PATHS for item in row.findings)
 
 
-def _findings_on(view: ClusterView, node: str, retired: frozenset[str]) -> Iterator[Finding]:
+def _findings_on(scope: Scope, node: str, retired: frozenset[str]) -> Iterator[Finding]:
+    view, rows = scope.view, scope.rows[MULTIPATH_MAP]
     for wwid in sorted(retired):
         if is_wanted_again(view, wwid):
             continue
         if not has_map(view, node, wwid):
             if not _kept_devices(view, node, wwid):
                 yield finding(RETIRED_PATHS_BACK, about=Subject.LUN, ids=(wwid,), nodes=(node,))
-        elif view.maps(node).cells[wwid].state != "failed":  # otherwise it may be unmapped, and the map's own problem advises `--dead`
+        elif wwid in rows and node in rows[wwid].nodes and rows[wwid].nodes[node].state is CellState.FAILED:
+            message = "the LUN was retired, but it has a map again, without a working path"
+            yield finding(RETIRED_MAP_BACK, message, _MAY_BE_UNMAPPED, about=Subject.LUN, ids=(wwid,), nodes=(node,))
+        else:
             yield finding(RETIRED_MAP_BACK, about=Subject.LUN, ids=(wwid,), nodes=(node,))
 
 

@@ -303,6 +303,7 @@ class PollLoop:
         """Replace the cells with those of a new poll. Return whether the paths were observed."""
         try:
             self._cells = await self.collector.poll()
+            self._state.arriving = self.collector.arriving.keys()
             await self._probe_daemon(requests)
             return self.collector.facts.state == "running" or self._needs_no_daemon()
         except Exception as error:  # the loop must survive whatever the host's files and replies contain

@@ -23,7 +23,7 @@ from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.san.link_ages import node_ages
 from agent.host.new_polls import CONFIRM_SECONDS, poll_all_nodes
 from agent.node import Node
-from agent.reports.san.stop_evidence import UPGRADE_HERE, report_doubts, reported_no_guests
+from agent.reports.san.stop_evidence import UPGRADE_HERE, gone_lun_doubts, report_doubts, reported_no_guests
 from agent.responses.cells import GuestsJson
 from agent.responses.ok_to_stop import LossJson, OkToStopJson
 from apply.cells.audit.facts import read_facts
@@ -115,7 +115,8 @@ def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: C
     names = {*san.nodes, *(node.name for node in agentless.nodes)}
     if unknown := [name for name in request.ignore_nodes if name not in names]:
         raise UsageError(f"no node is named {quote_for_message(unknown[0])}", code="not-found", hint="Run `pathmesh node ls`")
-    doubts = {name: list(report_doubts(view, name)) for name in san.nodes}
+    ignored_luns = _ignored_luns(view, san, request.ignore_luns)
+    doubts = {name: [*report_doubts(view, name), *gone_lun_doubts(view, name, ignored_luns)] for name in san.nodes}
     for name in san.nodes:
         has_failed = name in agentless.unread and view.cell(name, AUDIT_FACTS, ProxmoxFacts.SUBJECT) is not None  # not an older agent
         if has_failed and not doubts[name]:
@@ -133,7 +134,7 @@ def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: C
         pathless={name: view.direct_disks(name).pathless for name in san.nodes},
         without_guests=[name for name, node in san.nodes.items() if not node.fresh and reported_no_guests(view, node)],
         ignored_nodes=request.ignore_nodes,
-        ignored_luns=_ignored_luns(view, san, request.ignore_luns),
+        ignored_luns=ignored_luns,
         level=view.config.level,
         probes={name: read_facts(view.cell(name, AUDIT_FACTS, PathFacts.SUBJECT), PathFacts) for name in view.fresh_nodes()},
         iscsid={name: read_facts(view.cell(name, AUDIT_FACTS, IscsidFacts.SUBJECT), IscsidFacts) for name in view.fresh_nodes()},

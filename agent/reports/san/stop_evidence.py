@@ -1,6 +1,6 @@
 """The evidence about a node that `pathmesh san ok-to-stop` needs in addition to the snapshot of the SAN."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 
 from msgspec import UNSET
 
@@ -8,11 +8,15 @@ from agent.cluster.diagnosis.impact.collect import cell_guests_json
 from agent.cluster.san.checks.dependence import WAIT, Doubt
 from agent.cluster.san.paths import Attachment, InUse, SanNode
 from agent.cluster.view.cluster_view import ClusterView
+from agent.cluster.view.queries.display_names import display_names
+from apply.cells.audit.facts import read_facts
+from apply.cells.audit.usable import OTHER_DISK, UNMAPPED, UsableFacts
 from apply.cells.link_ages import LINK_AGES_CELL, LinkAges
 from store.codes.maps import TRUNCATED
 from store.errors import abbreviate_list
-from store.health.cells import DIRECT_DISKS, KNOWN_KINDS, MULTIPATH_MAP, NODE_FACTS, SAN_PORTS
+from store.health.cells import AUDIT_FACTS, DIRECT_DISKS, KNOWN_KINDS, MULTIPATH_MAP, NODE_FACTS, SAN_PORTS
 from store.replica.feature_level import ARRAYS_LEVEL
+from store.shell import shell_command
 
 UPGRADE_HERE = "Upgrade Pathmesh on this node, or ask on another node"
 
@@ -33,6 +37,16 @@ def report_doubts(view: ClusterView, name: str) -> Iterator[Doubt]:
         yield Doubt("has more ports or disks than fit into its report", "Remove the ports and disks that it does not need")
     if unread := view.direct_disks(name).unread:
         yield Doubt(f"cannot read {abbreviate_list(unread, 3)}", "Run its agent as root under the packaged systemd unit")
+
+
+def gone_lun_doubts(view: ClusterView, name: str, ignored: Set[str]) -> Iterator[Doubt]:
+    """Yield a doubt for each LUN whose paths pass their checks, although they no longer lead to it."""
+    facts = read_facts(view.cell(name, AUDIT_FACTS, UsableFacts.SUBJECT), UsableFacts).facts
+    causes = (facts.io_causes if facts is not None else None) or {}
+    for wwid in sorted({*causes.get(UNMAPPED, ()), *causes.get(OTHER_DISK, ())} - ignored):
+        option = shell_command("--ignore-lun", wwid)
+        why = f"has failing I/O on {display_names(view).short(wwid)}, whose paths no longer lead to it"
+        yield Doubt(why, f"See `pathmesh status`. To leave that LUN out, add `{option}`")
 
 
 def reported_no_guests(view: ClusterView, node: SanNode) -> bool:

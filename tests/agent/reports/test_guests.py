@@ -42,7 +42,10 @@ class Hosts(SimulatedSan):
     def _paths(self, lun, index, links):
         first = next(iter(links))
         is_broken = any(first.uses(node) and f"{node}/{lun}" in self.broken for node in self.node_names)
-        return super()._paths(lun, index, {**links, first: "failed"} if is_broken else links)
+        lines = list(super()._paths(lun, index, links))
+        if is_broken:  # a failed link would also block the paths of the other LUNs
+            lines[lines.index('state = "ready"')] = 'state = "failed"'
+        return lines
 
 
 class Site:

@@ -75,7 +75,7 @@ class Host(SimulatedHost):
 
     def copied(self, root: Path) -> "Host":
         """Return a new host with copies of the files and records. The daemon must not be running."""
-        shutil.copytree(self.root, root, symlinks=True)
+        shutil.copytree(self.root, root, ignore=shutil.ignore_patterns("*.host"))  # the daemon builds its sysfs tree again
         other = copy.copy(self)
         other.set_root(root)
         other.records = copy.deepcopy(self.records)

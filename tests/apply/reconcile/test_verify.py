@@ -87,6 +87,10 @@ def test_wrong_names_missing_maps_and_absent_luns() -> None:
     assert "364" in findings.notes[0].message
 
 
+def test_a_lun_whose_devices_are_arriving_is_not_called_blacklisted() -> None:
+    assert not verify_host(WantedState(MAIN, {"363": "363"}, attached={"363"}, arriving={"363"}), snapshot(orphans=())).luns
+
+
 def test_maps_that_did_not_survive_are_broken() -> None:
     unplugged = "3600140541f67c5d5e05470fb14394815"
     before = snapshot(a_map("361"), a_map("362"), a_map("363"), a_map("364", paths=0), a_map(unplugged), a_map("366"), a_map("367"))

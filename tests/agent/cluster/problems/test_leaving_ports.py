@@ -8,6 +8,8 @@ import pytest
 
 from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT
 from agent.features.alerts.destinations import Destination
+from apply.cells.audit.facts import Reading
+from apply.cells.audit.usable import UNMAPPED, WRITES, UsableFacts
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
@@ -152,6 +154,24 @@ def test_a_block_is_a_problem_after_20_seconds_whatever_the_poll_interval():
         assert site.n1.get("/v1/status")["cluster_state"] == "healthy"
         site.cluster.wait(5)
         assert site.n1.get("/v1/status")["cluster_state"] == "degraded"
+
+
+def test_a_maintenance_does_not_hide_a_node_whose_state_is_unknown():
+    with running() as site:
+        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h", "--reason", "firmware")
+        site.enter("failed", "CT0", seconds=10)
+        assert site.n1.run("check").returncode == 0
+        site.cluster.nodes[1].stop()
+        site.cluster.wait(5)
+        assert site.n1.run("check", check=False).returncode == 3
+
+
+def test_paths_that_lead_to_a_stand_in_give_no_yes():
+    with running() as site:
+        wwid = site.san.wwids["vm-01"]
+        facts = Reading(UsableFacts(failing_io={WRITES: [wwid]}, io_causes={UNMAPPED: [wwid]}), "")
+        with patch("agent.reports.san.stop_evidence.read_facts", lambda *_: facts):
+            assert (site.may_stop("CT1"), site.may_stop("CT1", "--ignore-lun", "vm-01")) == ("unknown", "yes")
 
 
 def test_a_lun_with_only_blocked_paths_is_not_dead():

@@ -92,6 +92,13 @@ def test_a_retired_lun_that_returns_through_one_controller_is_not_given_more_pat
             assert all(problem["hint"].startswith("Do not unmap") for problem in status["problems"]), status["problems"]
             assert "lun-on-one-controller" not in audit
 
+            n2.luns.write_text(one_controller.replace(name, f"{name}\nunmapped = true").replace("open = false", "open = true"))
+            cluster.wait(40)
+            hints = [
+                item["hint"] for item in n1.get("/v1/status")["findings"] if item["code"] == "retired-map-back" and "n2" in item["nodes"]
+            ]
+            assert [f"pathmesh lun retire {wwid} --dead" in hint for hint in hints] == [True]
+
 
 def test_the_order_that_the_refusal_for_managed_multipath_gives_removes_the_lun() -> None:
     with virtual_nodes(1) as cluster:
