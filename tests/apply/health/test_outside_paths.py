@@ -96,6 +96,12 @@ def test_no_hint_brings_back_a_device_that_must_stay_out(changes, advice, size):
     assert all(advice in hint and "add path" not in hint and "resize" not in hint for hint in by_code.values()), by_code
 
 
+def test_a_lun_that_grew_while_its_map_had_no_path_is_not_sent_to_a_resize():
+    by_code = hints(only(view([a_map()], sizes={W: GIB}, outside_map={W: {"sdb": 2 * GIB}}), baselines=LEARNED))
+    for code in ("no-paths", "path-left-out"):
+        assert f"-d /dev/sdb | grep -x {W} && multipath {W}`" in by_code[code] and "lun resize" not in by_code[code]
+
+
 def test_an_older_node_gets_the_hint_for_both_sizes():
     found = only(one_left_out(), baselines=LEARNED)
     del found.detail["left_out_obstacle"]

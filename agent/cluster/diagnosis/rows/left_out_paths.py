@@ -17,6 +17,11 @@ _STEPS: Mapping[object, str] = {
     LeftOutObstacle.IN_USE: "The device is used directly on NODE, so do not add it yet. Move its user to the map first",
     LeftOutObstacle.RETIREMENT: "The LUN is being retired, so do not add its paths to the map. See `pathmesh task ls`",
 }
+_GROWN_WITHOUT_PATHS = (
+    "The LUN has grown while its map had no path, so multipathd refuses its devices. "
+    f"Run `{ADD_PATH_COMMAND.replace('multipathd add path PATH', 'multipath WWID')}` on NODE, which loads the map with the new size"
+)
+"""A resize needs the map's paths, so `pathmesh lun resize` would wait forever."""
 
 
 def with_left_out_steps(findings: Sequence[Finding], details: Mapping[str, MapDetail]) -> Iterator[Finding]:
@@ -36,6 +41,8 @@ def with_left_out_steps(findings: Sequence[Finding], details: Mapping[str, MapDe
         obstacle = details[node].left_out_obstacle
         names_the_problem = problem is left_out or (problem.code in (NO_PATHS, IO_HANGS) and node in without_paths)
         would_restore_paths = obstacle == LeftOutObstacle.RETIREMENT and problem.code in FOLLOWS_PATH_LOSS
+        if names_the_problem and obstacle == LeftOutObstacle.SIZE and node in without_paths:
+            return _GROWN_WITHOUT_PATHS
         return _STEPS.get(obstacle) if names_the_problem or would_restore_paths else None
 
     for problem in findings:

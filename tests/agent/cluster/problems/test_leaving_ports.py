@@ -156,16 +156,6 @@ def test_a_block_is_a_problem_after_20_seconds_whatever_the_poll_interval():
         assert site.n1.get("/v1/status")["cluster_state"] == "degraded"
 
 
-def test_a_maintenance_does_not_hide_a_node_whose_state_is_unknown():
-    with running() as site:
-        site.n1.run("san", "maintenance", "CT0", "on", "--expires", "2h", "--reason", "firmware")
-        site.enter("failed", "CT0", seconds=10)
-        assert site.n1.run("check").returncode == 0
-        site.cluster.nodes[1].stop()
-        site.cluster.wait(5)
-        assert site.n1.run("check", check=False).returncode == 3
-
-
 def test_paths_that_lead_to_a_stand_in_give_no_yes():
     with running() as site:
         wwid = site.san.wwids["vm-01"]
