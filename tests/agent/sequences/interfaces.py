@@ -81,7 +81,10 @@ class TheList:
         self.in_maintenance = set(in_maintenance)
         self.aliases = evidence.aliases
         rows = evidence.rows[MULTIPATH_MAP].values()
-        self.has_recovering_lun = any("recovering" in cell.reasons for row in rows for cell in row.nodes.values())
+        cells = [cell for row in rows for cell in row.nodes.values()]
+        self.has_returned_paths = any(
+            "recovering" in cell.reasons or (cell.cell and "paths_arriving" in cell.cell.detail) for cell in cells
+        )
         self.findings: dict[Entry, list[Finding]] = defaultdict(list)
         for finding in (*evidence.own, *evidence.recent, *all_findings(evidence)):
             for entry in entries([finding._asdict()]):
