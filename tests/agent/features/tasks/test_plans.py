@@ -351,7 +351,7 @@ async def test_a_guests_configuration_is_reported_for_the_node_that_has_the_gues
         ("running", map_of(B), ["retired-paths-back"]),
         ("running", map_of(A), ["retired-map-back"]),
         ("busy", map_of(A), []),
-        ("running", Cell(MULTIPATH_MAP, A, "failed"), []),
+        ("running", Cell(MULTIPATH_MAP, A, "failed"), ["retired-map-back"]),
         ("running", Cell(TASK_PROGRESS, ID, "done", (), {"code": "retire-devices-kept"}), []),
         ("running", Cell(PROXMOX_LUNS, "0", "healthy", (), {"luns": {A: {}}}), []),
         ("running", Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {"pve:vm": {"type": "lvm", "luns": [A]}}}), []),
@@ -360,4 +360,4 @@ async def test_a_guests_configuration_is_reported_for_the_node_that_has_the_gues
 async def test_a_retired_lun_is_a_problem_only_if_it_is_back_and_unwanted(site: Site, daemon: str, cell: Cell, codes: list[str]) -> None:
     await create_task(site.view, site.writer, site.retire(free()).task)
     await site.report("n2", node_facts(daemon, {"wwid": A, "paths": 2, "retired": True}), cell)
-    assert [problem.code for problem in ReturnedLuns()(Scope(site.view, ["n2"], {}, {})).findings] == codes
+    assert [problem.code for problem in ReturnedLuns()(Scope(site.view, ["n2"], {MULTIPATH_MAP: {}}, {})).findings] == codes
