@@ -88,6 +88,7 @@ def a_block_is_never_a_problem(patch: Patch) -> None:
 
 def handled_devices_keep_arriving(patch: Patch) -> None:
     patch.setattr(apply.health.arrivals, "AFTER_UDEV_SECONDS", math.inf)
+    patch.setattr("agent.host.health.arrival_grace.MAX_ARRIVING_SECONDS", math.inf)  # only an agent that starts in a boot waits for them
 
 
 MUTATIONS = [
