@@ -47,6 +47,7 @@ class Site:
             node.guest.write("/usr/local/bin/save-alert", f"#!/bin/sh\ncat >> {ALERTS}\n")
             node.guest.run("chmod 755 /usr/local/bin/save-alert")
             node.alerts = {"program": "/usr/local/bin/save-alert", "gather_seconds": 1}
+            node.polling = {**node.polling, "flap_failures": 100}  # the tests fail the same paths one after the other
         # multipathd raises dev_loss_tmo to the time for which I/O is queued.
         queueing = ("defaults", "set", "no-path-retry=10")
         begin(self.nodes, queueing, ("lun", "add", BUSY, "--alias", "busy"), ("lun", "add", IDLE, "--alias", "idle"))
