@@ -2,8 +2,9 @@
 
 from store.codes.entry import CodeGroup
 
-ADD_PATH_COMMAND = "/lib/udev/scsi_id -g -u -d /dev/PATH | grep -x WWID && multipathd add path PATH"
+CHECK_WWID_COMMAND = "/lib/udev/scsi_id -g -u -d /dev/PATH | grep -x WWID"
 """multipathd trusts the WWID that udev has cached. The array may have given the LUN's number to another disk, so ask the device."""
+ADD_PATH_COMMAND = f"{CHECK_WWID_COMMAND} && multipathd add path PATH"
 
 MAP_CODES = CodeGroup("Problems of a LUN that has a map", "These codes appear in brackets after the LUN's state.", describes_map=True)
 

@@ -6,7 +6,7 @@
     degraded, failed or missing      unchanged                                              unchanged
 
 A reported problem thus lasts until its paths are in the map, and an arrival starts no new one. An agent that starts long after the
-boot does not know its last report, so it takes a map that lacks known paths for reported.
+boot does not know its last report, so it assumes that a map without some of its known paths was already reported.
 """
 
 from collections.abc import Mapping, Sequence

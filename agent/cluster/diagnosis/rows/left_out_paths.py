@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from apply.cells.multipath_map import LeftOutObstacle, MapDetail
 from store.codes.finding import Finding
-from store.codes.maps import ADD_PATH_COMMAND, IO_HANGS, NO_PATHS, PATH_LEFT_OUT
+from store.codes.maps import ADD_PATH_COMMAND, CHECK_WWID_COMMAND, IO_HANGS, NO_PATHS, PATH_LEFT_OUT
 from store.codes.table import FOLLOWS_PATH_LOSS
 
 _STEPS: Mapping[object, str] = {
@@ -19,7 +19,7 @@ _STEPS: Mapping[object, str] = {
 }
 _GROWN_WITHOUT_PATHS = (
     "The LUN has grown while its map had no path, so multipathd refuses its devices. "
-    f"Run `{ADD_PATH_COMMAND.replace('multipathd add path PATH', 'multipath WWID')}` on NODE, which loads the map with the new size"
+    f"Run `{CHECK_WWID_COMMAND} && multipath WWID` on NODE, which loads the map with the new size"
 )
 """A resize needs the map's paths, so `pathmesh lun resize` would wait forever."""
 
