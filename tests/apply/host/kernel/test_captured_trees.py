@@ -117,7 +117,7 @@ def test_the_endpoints_that_are_down_are_those_of_the_devices_that_do_not_run(tm
     sysfs = Sysfs(write_capture(tmp_path, transport, phase) / "sys")
     stopped = {disk.name for disk in list_disks(tmp_path) if disk.state != "running"}
     sysfs.attached_disks()
-    assert sysfs.interrupted_disks() == stopped and len(stopped) == 2
+    assert sysfs.interrupted_disks() == dict.fromkeys(stopped, phase == "failed") and len(stopped) == 2
 
 
 @pytest.mark.parametrize(
