@@ -23,6 +23,8 @@ pytestmark = pytest.mark.nightly
 ALERT_SECONDS = 10
 """How long after a problem its alert has arrived. The unplanned outages check this, and the planned ones rely on it."""
 SHORT_DEV_LOSS, LONG_DEV_LOSS = "15", "600"
+KERNEL_VIEW = "grep . /sys/class/fc_remote_ports/*/port_[ns]* /sys/class/fc_remote_ports/*/roles; multipathd show paths; dmesg | tail -n 60"
+"""The command that shows why a path has not returned."""
 
 
 class Part(NamedTuple):
@@ -64,6 +66,9 @@ def site(shared_site: Site) -> Iterator[Site]:
     yield shared_site
     with contextlib.suppress(OSError, AssertionError):
         print(shared_site.n1.run("events", "--since", "10m", check=False).out[-6000:], shared_site.n1.log()[-3000:])
+        for node in shared_site.nodes:
+            if shared_site.ready_paths(node) != PATHS:
+                print(node.name, node.guest.run(KERNEL_VIEW, check=False).out)
     shared_site.san.start(*FABRICS)
     shared_site.wait_for_writes()
 
