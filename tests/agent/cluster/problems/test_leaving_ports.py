@@ -10,8 +10,10 @@ from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT
 from agent.features.alerts.destinations import Destination
 from apply.cells.audit.facts import Reading
 from apply.cells.audit.usable import UNMAPPED, WRITES, UsableFacts
+from apply.host.sysfs import Sysfs
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import configure
+from store.codes.host import WWID_BLACKLISTED
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 
 pytestmark = pytest.mark.slow
@@ -21,9 +23,9 @@ TRANSPORTS = pytest.mark.parametrize("iscsi", [False, True], ids=["fc", "iscsi"]
 class Site:
     """Two nodes with three LUNs and their guests. `alerts` has each message that was sent."""
 
-    def __init__(self, cluster, iscsi):
+    def __init__(self, cluster, iscsi, guests):
         self.cluster, self.n1, self.alerts = cluster, cluster.nodes[0], []
-        self.san = SimulatedSan(cluster.directory, 2, 3, guests=True, iscsi=iscsi)
+        self.san = SimulatedSan(cluster.directory, 2, 3, guests=guests, iscsi=iscsi)
         self.san.write()
 
     async def deliver(self, message, *_):
@@ -57,9 +59,9 @@ class Site:
 
 
 @contextlib.contextmanager
-def running(iscsi=False, poll_seconds=5):
+def running(iscsi=False, poll_seconds=5, guests=True):
     with virtual_nodes(2, {"multipath": {"poll_interval_ms": 1000 * poll_seconds}, "alerts": {"program": "/bin/true"}}) as cluster:
-        site = Site(cluster, iscsi)
+        site = Site(cluster, iscsi, guests)
         inbox = patch("agent.features.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", site.deliver)])
         with inbox, cluster.running():
             configure(cluster.run, site.san)
@@ -208,3 +210,21 @@ def test_the_last_arriving_path_of_a_link_stays_part_of_the_outage():
             node.luns.write_text(first + second + rest.replace('phase = "scanned"\n', ""))
         site.cluster.wait(20)
         assert {problem["id"] for problem in site.problems()} == ids
+
+
+def test_an_apply_calls_a_lun_ignored_only_after_its_devices_have_arrived():
+    def is_called_ignored():
+        result = site.n1.run("apply", "--now", "-o", "json", check=False)
+        return WWID_BLACKLISTED in result.stdout + result.stderr
+
+    attached = set()  # an apply does not read the disks of a simulated host
+    with patch.object(Sysfs, "attached_wwids", lambda _: frozenset(attached)), running(guests=False) as site:
+        site.n1.run("lun", "rm", "vm-03")
+        site.cluster.wait_for("the map is removed", lambda: "vm-03" not in site.n1.run("node", "maps", "n1").stdout)
+        site.enter("removed", "CT0", "CT1", seconds=10)
+        site.enter("scanned", "CT0", "CT1", seconds=10)
+        attached.add(site.san.wwids["vm-03"])
+        site.n1.run("lun", "add", site.san.wwids["vm-03"])
+        assert not is_called_ignored()
+        site.enter("handled", "CT0", "CT1", seconds=40)
+        assert is_called_ignored()
