@@ -1,11 +1,13 @@
 """The check that a LUN reaches as many controllers as the other LUNs of its array."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.checks.failover.controllers import single_controllers
 from apply.cells.ports import ArrayPort, PortFacts
-from store.health.cells import MULTIPATH_MAP, SAN_PORTS, Cell
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, SAN_PORTS, Cell
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.test_peers import POD
 
@@ -66,3 +68,16 @@ def test_a_lun_is_compared_with_the_other_luns_of_its_array(used, setup, kind):
 
 def test_a_dead_lun_is_not_examined():
     assert [result for result in results((0, 1), cls="failed") if not isinstance(result, NotChecked)] == [Examined("n1", 1)]
+
+
+@pytest.mark.parametrize(("in_use", "configured", "warns"), [(False, (), False), (True, (), True), (False, ("own",), True)])
+def test_a_retired_lun_is_left_out_until_it_is_used_or_added_again(in_use, configured, warns):
+    ports = PortFacts((), [ArrayPort(f"fc:{wwpn}", "ACME", "X", "a" * 16, [1 + index // 2]) for index, wwpn in enumerate(ANY_PORTS)])
+    cells = [
+        lun("own", ANY_PORTS[:2], used_by=["mounted"] if in_use else []),
+        lun("other", ANY_PORTS),
+        Cell(SAN_PORTS, "node", "healthy", (), ports.to_plain()),
+        Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "visible": [{"wwid": "own", "paths": 2, "retired": True}]}),
+    ]
+    config = SimpleNamespace(port_labels={}, monitored=SimpleNamespace(luns=configured))
+    assert any(isinstance(result, Warn) for result in single_controllers(evidence_of(config, n1=cells))) is warns

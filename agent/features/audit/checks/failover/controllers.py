@@ -27,9 +27,10 @@ def single_controllers(evidence: AuditEvidence) -> Iterator[Result]:
     yield from unchecked_maps(evidence)
     arrays = identify_arrays(evidence)
     controllers = assign(arrays, evidence.config.port_labels if evidence.config is not None else {}).controllers
+    configured = set(evidence.config.monitored.luns) if evidence.config is not None else set()
     for node in evidence.nodes:
         local = {lun.wwid for lun in evidence.cells.port_facts(node).local_luns or ()}
-        ignored = local | retired_luns_on(evidence.cells, node)
+        retired = retired_luns_on(evidence.cells, node) - configured
         groups = {situation: luns for situation, luns in evidence.cells.maps(node).groups.items() if is_working(situation)}
         ports = {situation: _array_ports(situation) for situation in groups}
         by_array: dict[Array, set[_Ports]] = defaultdict(set)
@@ -37,6 +38,7 @@ def single_controllers(evidence: AuditEvidence) -> Iterator[Result]:
             for array in map(arrays.of, used):
                 by_array[array].add(used & array.ports)
         for situation, wwids in groups.items():
+            ignored = local if situation.fields.in_use else local | retired
             luns, own = [wwid for wwid in wwids if wwid not in ignored], ports[situation]
             if not luns or not own:
                 continue
