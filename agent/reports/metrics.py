@@ -1,4 +1,4 @@
-"""Prometheus metrics for the health of this node's resources and a few cluster-wide values. An unknown value has no sample."""
+"""Prometheus metrics for the cluster's problems and the health of this node's resources. An unknown value has no sample."""
 
 import time
 from collections import Counter
@@ -19,6 +19,7 @@ from agent.features.audit.report.cluster import run_audit
 from agent.features.audit.results import Outcome
 from agent.node import Node
 from agent.reports.check import scope_to_storage
+from agent.reports.problem_metrics import PROBLEM_METRICS, problem_samples
 from agent.reports.status import node_json
 from agent.reports.storages import storages_json
 from agent.responses.status import NodeJson
@@ -46,6 +47,7 @@ METRICS = {
     "up": "Whether the agent responded.",
     "report_timestamp_seconds": "The Unix time at which these metrics were collected.",
     "build_info": "The versions of Pathmesh and multipath-tools.",
+    **PROBLEM_METRICS,
     "node_status": f"The status of this node: {_STATUS_LEGEND}.",
     "node_maintenance": "Whether this node is in maintenance.",
     "node_monitor_mode": "Whether this node is in monitor mode, in which it does not change its host.",
@@ -157,6 +159,8 @@ def _render(
     for storage in storages:
         _add_storage_samples(scrape, own, storage)
     _add_cluster_samples(scrape, whole)
+    for sample in problem_samples(whole):
+        scrape.add(sample.name, sample.value, **sample.labels)
     registry = CollectorRegistry()
     registry.register(scrape)
     return generate_latest(registry)

@@ -49,6 +49,8 @@ USER_LIMITS: Mapping[str, tuple[str, ...]] = {
         "incident_names",
         "alert_lines",
         "alert_seconds",
+        "metric_problems",
+        "metric_guests",
     ),
     "Command line and API": (
         "api_clients",

@@ -73,6 +73,8 @@ class Outage(NamedTuple):
     array_side_message: str = ""
     array_side_summary: str = ""
     """If the first part is a host port: the sentences for the case that the array ports have left the fabric."""
+    first_part: str = ""
+    """The title of the first of the `parts`. Unlike `name`, which may be that of a link, it lasts as long as the ID."""
 
     @property
     def headline(self) -> str:

@@ -165,6 +165,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         unconfirmed=cause.unconfirmed.title if cause.unconfirmed and cause.parts[0].kind in NAMED_KINDS else "",
         array_side_message=cause.with_unconfirmed(cause.array_side_message),
         array_side_summary=cause.array_side_summary,
+        first_part=cause.parts[0].title if cause.parts else "",
         direct=frozenset((path.link.node, lun) for path in cause.direct for lun in path.luns),
     )
 
