@@ -53,7 +53,7 @@ async def headlines_json(node: Node) -> HeadlinesJson:
         "cluster_state": diagnosis.state.value,
         "maintenance": maintenance_json(view),
         "watched": watched_json(node, evidence, problems),
-        "problems": [_problem(node, evidence, problem) for problem in problems[:MAX_PROBLEMS]],
+        "problems": [headline_problem(node, evidence, problem) for problem in problems[:MAX_PROBLEMS]],
         "omitted_problems": dict(Counter(problem.severity.value for problem in problems[MAX_PROBLEMS:])),
         "errors": listed,
         "omitted": len(errors) - len(listed),
@@ -61,7 +61,8 @@ async def headlines_json(node: Node) -> HeadlinesJson:
     }
 
 
-def _problem(node: Node, evidence: Evidence, problem: Problem) -> HeadlineProblemJson:
+def headline_problem(node: Node, evidence: Evidence, problem: Problem) -> HeadlineProblemJson:
+    """Return a problem with the facts from which the web page translates it."""
     outage = problem.outage
     if outage is None:
         resources = sorted({resource for lead in problem.group.leads for resource in lead.ids})

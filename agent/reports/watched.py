@@ -4,7 +4,6 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.view.cluster_view import ClusterView
@@ -44,9 +43,8 @@ def _guests(view: ClusterView, problems: Sequence[Problem]) -> Counter[str]:
             continue
         for node, names in problem.places.items():
             harmed[node].update(names)
-        for finding in problem.findings:
-            for node in finding.nodes if finding.code in NO_ACCESS else ():
-                lost[node].update(finding.ids)
+        for node, names in problem.places_without_disk.items():
+            lost[node].update(names)
     counts = Counter[str]()
     for guest in running_guests(view, view.fresh_nodes()):
         if not guest.current:

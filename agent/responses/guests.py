@@ -3,6 +3,7 @@
 from typing import NotRequired, TypedDict
 
 from agent.responses.cells import GuestJson
+from agent.responses.headlines import HeadlineProblemJson
 from store.codes.finding_json import FindingJson
 
 
@@ -77,10 +78,14 @@ class GuestTargetJson(TypedDict):
 
 
 class GuestDetailsJson(GuestSummaryJson):
-    """One guest. `volumes` has its logical volumes on LVM storages. `scope` states the limits of the answers in `targets`."""
+    """One guest. `volumes` has its logical volumes on LVM storages. `scope` states the limits of the answers in `targets`.
+
+    `problems` are those of the status, with the harm and the severity that they have for this guest's LUNs on its node.
+    """
 
     disks: list[GuestDiskJson]
     volumes: list[str]
+    problems: NotRequired[list[HeadlineProblemJson]]
     findings: list[FindingJson]
     targets: list[GuestTargetJson]
     gaps: list[GuestGapJson]

@@ -1,33 +1,41 @@
 """Problems as a person counts them: one for each cause, or for each finding that no cause explains."""
 
-from typing import NotRequired, TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 from agent.responses.cells import GuestJson, SinceJson
 from store.codes.finding_json import FindingJson, NoticeJson
 
+Harm = Literal["no-disk", "fewer-paths", "other", "unknown"]
+
 
 class AffectedGuestJson(GuestJson):
-    """A running guest, and its node."""
+    """A running guest, its node, and the `harm` that the problem does to it. It is `unknown` if the node no longer reports."""
 
     node: str
+    harm: NotRequired[Harm]
 
 
 class ProblemImpactJson(TypedDict):
     """The guests and storages that a problem affects.
 
-    `guests` lists those without a path first, and `more_guests` counts the omitted ones. The nodes in `guests_unknown` may have others.
+    `guests` lists those without a disk first, and `more_guests` counts the omitted ones. The nodes in `guests_unknown` may have others.
+    `guests_without_disk` and `guests_with_fewer_paths` include omitted guests. A LUN serves no I/O on the `nodes_without_disk`.
     """
 
     guests: list[AffectedGuestJson]
     more_guests: int
     guests_unknown: list[str]
     storages: list[str]
+    guests_without_disk: NotRequired[int]
+    guests_with_fewer_paths: NotRequired[int]
+    nodes_without_disk: NotRequired[list[str]]
 
 
 class ClusterProblemJson(NoticeJson, SinceJson, ProblemImpactJson):
     """A problem of the resources `ids` on `nodes`. Its `id` is the same on all nodes, and its `hint` is the next step.
 
     `cause` is the ID of its cause in the SAN, if it has one. `reason` is why its paths are down, if that has chosen the `hint`.
+    `last_reported` has the errors in the last report of nodes that no longer report.
     """
 
     id: str
@@ -35,6 +43,13 @@ class ClusterProblemJson(NoticeJson, SinceJson, ProblemImpactJson):
     reason: NotRequired[str | None]
     ids: list[str]
     nodes: list[str]
+    last_reported: NotRequired[list[FindingJson]]
+
+
+class ProblemsJson(TypedDict):
+    """Problems, the worst first."""
+
+    problems: list[ClusterProblemJson]
 
 
 class ProblemPathJson(TypedDict):

@@ -7,11 +7,13 @@ from starlette.responses import Response
 
 from agent.api.requests import JsonResponse, json_response, query_flag
 from agent.api.routes import Operation, ParameterKind, QueryParam
-from agent.cluster.problems.documents import find_problem, problem_details_json
+from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.cluster.problems.documents import find_problem, problem_details_json, problem_json
 from agent.node import Node
 from agent.responses.headlines import HeadlinesJson
-from agent.responses.problems import ProblemDetailsJson
+from agent.responses.problems import ProblemDetailsJson, ProblemsJson
 from agent.responses.service import CheckJson
+from store.errors import UsageError
 from store.threads import run_in_thread
 
 
@@ -28,6 +30,15 @@ async def get_headlines(node: Node, _: Request) -> JsonResponse[HeadlinesJson]:
     from agent.reports.headlines import headlines_json
 
     return json_response(await headlines_json(node))
+
+
+async def get_problems(node: Node, request: Request) -> JsonResponse[ProblemsJson]:
+    name = request.query_params.get("node")
+    if name is not None and name not in node.view.node_names():
+        raise UsageError(f"the cluster has no node named {name[:80]!r}", code="not-found", hint="Run `pathmesh node ls` to list the nodes")
+    listed = problem_list(await node.problems.current())
+    problems = listed.problems if name is None else listed.on_node(name)
+    return json_response({"problems": [problem_json(problem, node.problems) for problem in problems]})
 
 
 async def get_problem(node: Node, request: Request) -> JsonResponse[ProblemDetailsJson]:
@@ -56,6 +67,13 @@ OPERATIONS = (
     ),
     Operation(
         "GET", "/v1/status/headlines", get_headlines, "The state, the counts, and the worst problems with the guests that they affect"
+    ),
+    Operation(
+        "GET",
+        "/v1/problems",
+        get_problems,
+        "The problems of the status; with `node`, that node's problems with their harm and severity there",
+        query=(QueryParam("node"),),
     ),
     Operation("GET", "/v1/problems/{id}", get_problem, "One problem of the status, with its symptoms and paths"),
     Operation("GET", "/metrics", get_metrics, "This node's metrics, in Prometheus' text format", skip_startup_gate=True),

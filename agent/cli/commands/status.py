@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from agent.cli.base import CliUsageError, Command
+from agent.cli.errors import ApiError
 from agent.cli.screens.filters import LUN_STATES, NODE_STATES, StatusFilter
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.status import show_filtered_status, show_status, status_screen
@@ -59,7 +60,7 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
     def fetch() -> Any:
         document = fetch_status(console)
         selection.require_known_node(document["nodes"])
-        return document
+        return document if selection.node is None else _with_problems_of(console, document, selection.node)
 
     if watch:
         poll_and_show(
@@ -69,6 +70,16 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
         show_filtered_status(console, selection, fetch())
     else:
         show_status(console)
+
+
+def _with_problems_of(console: Console, status: Any, node: str) -> Any:
+    """Return the status with the problems as they are on one node. An older agent has only those of the whole cluster."""
+    try:
+        return {**status, "problems": console.get("/v1/problems", {"node": node})["problems"]}
+    except ApiError as error:
+        if error.status != 404:
+            raise
+        return status
 
 
 def _show_by_name(console: Console, name: str) -> None:

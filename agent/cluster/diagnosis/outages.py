@@ -19,6 +19,7 @@ from agent.cluster.diagnosis.cause_hints import (
     PLANNED_HINT,
     SICK_HINT,
 )
+from agent.cluster.san.faults.remainder import Remainder
 from apply.cells.path_reasons import Reason
 from apply.host.identity.transports import Medium, medium_of
 from store.codes.entry import Code, Severity
@@ -73,6 +74,10 @@ class Outage(NamedTuple):
     array_side_message: str = ""
     array_side_summary: str = ""
     """If the first part is a host port: the sentences for the case that the array ports have left the fabric."""
+    remainder: Remainder = Remainder()
+    """The paths that are left. Its text is a part of the messages."""
+    is_in_maintenance: bool = False
+    """Whether the links are down and belong to parts in maintenance. That is not `planned` if a LUN has no path left."""
     first_part: str = ""
     """The title of the first of the `parts`. Unlike `name`, which may be that of a link, it lasts as long as the ID."""
 
@@ -86,6 +91,22 @@ class Outage(NamedTuple):
         if reason == Reason.LEFT_FABRIC and self.array_side_message:
             return self._replace(message=self.array_side_message, summary=self.array_side_summary, unconfirmed="")
         return self
+
+    def within(self, nodes: Set[str], ids: Set[str] | None = None) -> "Outage":
+        """Return the outage with the harm that it does to these nodes, and to these LUNs and subsystems or else to all."""
+        harmed = {node: names if ids is None else names.intersection(ids) for node, names in self.harmed.items() if node in nodes}
+        remainder = self.remainder.within(nodes, ids)
+        if remainder is self.remainder:
+            return self._replace(harmed=harmed)
+        of_cluster, of_selection = self.remainder.text(), remainder.text()
+        return self._replace(
+            harmed=harmed,
+            remainder=remainder,
+            message=self.message.replace(of_cluster, of_selection),
+            array_side_message=self.array_side_message.replace(of_cluster, of_selection),
+            own_paths_left=remainder.fewest,
+            planned=self.planned or (self.is_in_maintenance and remainder.fewest > 0),
+        )
 
     def finding(self) -> Finding:
         """Return the finding that names the cause."""

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterator, Set
 
 from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
-from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.cluster.diagnosis.grouped.listing import problem_list, problems_in
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_nodes, scope_to_resources
@@ -15,7 +15,9 @@ from agent.cluster.view.san.reasons import current_reasons
 from agent.node import Node
 from agent.reports.guests.hosts import guest_hosts
 from agent.reports.guests.migration import SCOPE, MigrationCheck, map_state
+from agent.reports.headlines import headline_problem
 from agent.responses.guests import GuestDetailsJson, GuestDiskJson, GuestGapJson, GuestListJson, GuestPathJson, GuestSummaryJson
+from agent.responses.headlines import HeadlineProblemJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import VolumeGroupDetail
@@ -34,6 +36,7 @@ class GuestReport:
     """The guests at one moment. Await `ClusterView.prepare_diagnosis` first."""
 
     def __init__(self, node: Node) -> None:
+        self._node = node
         view = self._view = node.view
         self._evidence = node.problems.snapshot()
         self._san = view.san()
@@ -62,6 +65,7 @@ class GuestReport:
             **self._summary(guest),
             "disks": disks,
             "volumes": self._volumes(guest, {group for disk in disks for group in disk["volume_groups"]}),
+            "problems": self._problems(guest),
             "findings": [finding.json() for finding in self._findings(guest)],
             "targets": list(self._migration.targets(guest)),
             "gaps": list(self._gaps(guest.node, guest.luns)),
@@ -179,13 +183,22 @@ class GuestReport:
             "array_port": array_port or None,
         }
 
-    def _findings(self, guest: RunningGuest) -> list[Finding]:
-        """Return the problems of the guest's LUNs and storages on its node, with their causes."""
+    def _part_of(self, guest: RunningGuest) -> Evidence:
+        """Return the evidence for the guest's LUNs and storages on its node."""
         evidence = self._evidence_of(guest)
         storages = evidence.storages_on.of_luns(guest.luns, guest.node)
-        evidence = scope_to_resources(evidence, {MULTIPATH_MAP: sorted(guest.luns), STORAGE: sorted(storages)})
-        findings = diagnose_cluster(scope_to_nodes(evidence, [guest.node])).findings
+        return scope_to_nodes(scope_to_resources(evidence, {MULTIPATH_MAP: sorted(guest.luns), STORAGE: sorted(storages)}), [guest.node])
+
+    def _problems(self, guest: RunningGuest) -> list[HeadlineProblemJson]:
+        if guest.node in self._evidence_including:  # the status has no problem of a node in maintenance, and so no ID
+            return []
+        return [headline_problem(self._node, self._evidence, problem) for problem in problems_in(self._part_of(guest))]
+
+    def _findings(self, guest: RunningGuest) -> list[Finding]:
+        """Return the findings of the guest's LUNs and storages on its node, with their causes."""
+        part, nodes = self._part_of(guest), {guest.node}
+        findings = diagnose_cluster(part).findings
         cause_ids = {finding.cause for finding in findings}
-        cause_ids.update(cause.id for cause in evidence.outages.affecting(guest.luns, {guest.node}))  # no cause explains an error
-        causes = [cause for cause in evidence.outages.all_causes if cause.id in cause_ids]
-        return problem_list(evidence).with_reasons(with_cause_findings(findings, causes))
+        cause_ids.update(cause.id for cause in part.outages.affecting(guest.luns, nodes))  # no cause explains an error
+        causes = [cause.within(nodes, guest.luns) for cause in part.outages.all_causes if cause.id in cause_ids]
+        return problem_list(part).with_reasons(with_cause_findings(findings, causes))

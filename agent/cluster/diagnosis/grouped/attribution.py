@@ -368,12 +368,13 @@ def _part_of(bundles: Sequence[_Bundle], extent: Finding) -> Group:
         if is_about_other_luns or nodes.isdisjoint(lead.nodes):
             continue
         lead = lead._replace(ids=tuple(name for name in lead.ids if name in ids))
-        group.leads += _restricted_to(nodes, [lead])
-        group.symptoms += _restricted_to(nodes, bundle.symptoms)
+        group.leads += restricted_to(nodes, [lead])
+        group.symptoms += restricted_to(nodes, bundle.symptoms)
     return group
 
 
-def _restricted_to(nodes: set[str], findings: Iterable[Finding]) -> Iterator[Finding]:
+def restricted_to(nodes: set[str], findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield the ungrouped findings as far as they concern these nodes."""
     for item in findings:
         if common := [node for node in item.nodes if node in nodes]:
             yield on_nodes(item, common)

@@ -8,11 +8,11 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, general_findings, host_findings, resource_findings
-from agent.cluster.diagnosis.grouped.attribution import Group, attribute, on_nodes
+from agent.cluster.diagnosis.grouped.attribution import Group, attribute, on_nodes, restricted_to
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.reason_choice import DOWN_PATHS, without_guesses
 from agent.cluster.diagnosis.grouped.unknown import unknown_reasons
-from agent.cluster.diagnosis.outages import Outage
+from agent.cluster.diagnosis.outages import Outage, Rows
 from store.codes.finding import Finding
 from store.codes.hints import needs_problem_id, with_problem_ids
 from store.codes.maps import COMMON_CAUSE
@@ -52,6 +52,29 @@ class ProblemList:
 
         Findings that the list lacks, such as the last known ones of an unreachable node, become further problems.
         """
+        return self._described(self._reduced(findings, causes))
+
+    def of_part(self, part: Evidence) -> list[Problem]:
+        """Return the problems of narrowed evidence. Their words, harm and severity are those within that part."""
+        findings = [*part.own, *general_findings(part), *host_findings(part), *resource_findings(part)]
+        findings += list(unknown_reasons(part.rows, part.reporters, findings))
+        ids = {name for kind in RESOURCE_KINDS for name in part.rows[kind]}.union(*(error.ids for error in part.san_errors))
+        nodes = part.reporters.keys()
+        groups = self._reduced(findings, part.outages.affecting(ids, nodes))
+        return self._described((_with_cause_within(group, nodes, ids) for group in groups), part.rows)
+
+    def on_node(self, node: str) -> list[Problem]:
+        """Return the problems of one node with the harm that they do there, and those that concern no particular node."""
+        groups = []
+        for group, problem in self._problem_of.items():
+            if not problem.nodes or (group.general and node in problem.nodes):
+                groups.append(group)
+            elif node in problem.nodes:
+                leads, symptoms = (list(restricted_to({node}, findings)) for findings in (group.leads, group.symptoms))
+                groups.append(_with_cause_within(replace(group, leads=leads or group.leads, symptoms=symptoms), {node}))
+        return self._described(groups)
+
+    def _reduced(self, findings: Iterable[Finding], causes: Iterable[Outage]) -> list[Group]:
         wanted, parts = {cause.id: cause for cause in causes}, {}
         for group in self._groups if wanted else ():
             if group.outage is not None and group.outage.id in wanted:
@@ -66,7 +89,7 @@ class ProblemList:
             unlisted += missing
         groups = [replace(part, leads=part.leads or whole.leads) for whole, part in parts.items()]
         further = attribute([item._replace(cause="") for item in unlisted if item.nodes], [item for item in unlisted if not item.nodes])
-        return self._described([*groups, *further])
+        return [*groups, *further]
 
     def with_ids(self, item: Finding) -> Finding:
         """Return a finding, grouped or not, with the IDs of those of its problems that can be accepted in its hint."""
@@ -145,8 +168,15 @@ class ProblemList:
         same = [member for member in members if label(member.finding.ungrouped_message or member.finding.message) == label(message)]
         return same or members
 
-    def _described(self, groups: Iterable[Group]) -> list[Problem]:
-        return sorted((Problem(group, self._evidence) for group in groups), key=attrgetter("urgency"))
+    def _described(self, groups: Iterable[Group], selected: Rows | None = None) -> list[Problem]:
+        return sorted((Problem(group, self._evidence, selected) for group in groups), key=attrgetter("urgency"))
+
+
+def _with_cause_within(group: Group, nodes: Set[str], ids: Set[str] | None = None) -> Group:
+    if group.outage is None:
+        return group
+    outage = group.outage.within(nodes, ids)
+    return replace(group, outage=outage, planned=outage.planned)
 
 
 def with_problem_list(evidence: Evidence) -> Evidence:
@@ -161,11 +191,4 @@ def problem_list(evidence: Evidence) -> ProblemList:
 
 def problems_in(part: Evidence) -> list[Problem]:
     """Return the problems of evidence that may have been narrowed. A cause has only the harm within that part."""
-    findings = [*part.own, *general_findings(part), *host_findings(part), *resource_findings(part)]
-    findings += list(unknown_reasons(part.rows, part.reporters, findings))
-    ids = {name for kind in RESOURCE_KINDS for name in part.rows[kind]}.union(*(error.ids for error in part.san_errors))
-    causes = [
-        cause._replace(harmed={node: names & ids for node, names in cause.harmed.items() if node in part.reporters})
-        for cause in part.outages.affecting(ids, part.reporters.keys())
-    ]
-    return problem_list(part).select(findings, causes)
+    return problem_list(part).of_part(part)

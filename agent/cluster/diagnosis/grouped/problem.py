@@ -7,18 +7,20 @@ from functools import cached_property
 from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, PLANNED_HINT, REMOVED_ON_PURPOSE
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, Group, lead_order
+from agent.cluster.diagnosis.grouped.harm import TAKES_DISK, GuestsByNode, HarmedGuests
+from agent.cluster.diagnosis.grouped.last_report import NOT_REPORTING, last_errors, last_guests
 from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_guesses
 from agent.cluster.diagnosis.grouped.text import with_section
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
-from agent.cluster.diagnosis.impact.collect import impact_on_node
-from agent.cluster.diagnosis.outages import Outage, cause_finding
+from agent.cluster.diagnosis.impact.collect import guests_json, impact_on_node
+from agent.cluster.diagnosis.outages import Outage, Rows, cause_finding
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails, path_counts
 from agent.cluster.diagnosis.removed_paths import removal_hint
 from agent.cluster.diagnosis.rows.layouts import layout_of
 from agent.responses.cells import ImpactJson, SinceJson
-from agent.responses.problems import AffectedGuestJson, ClusterProblemJson, ProblemImpactJson
+from agent.responses.problems import ClusterProblemJson, ProblemImpactJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import split_cell
@@ -26,14 +28,12 @@ from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
 from store.codes.hints import first_step, needs_problem_id, with_problem_ids
-from store.codes.maps import COMMON_CAUSE, CONTROLLER_LOST, PATH_LOST, RECOVERING
+from store.codes.maps import COMMON_CAUSE, CONTROLLER_LOST, DIRECT_PATH_DOWN, PATH_LOST, RECOVERING
 from store.codes.table import FOLLOWS_PATH_LOSS, HANGS_IO, NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA, STOPS_IO, worst_first
 from store.errors import abbreviate_list, amount, list_nodes
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import EffectiveCell
 
-MAX_GUESTS = 100
-"""How many guests a problem lists. The others are counted."""
 _MAX_LISTED = 3
 _SEVERITIES = list(Severity)
 
@@ -44,10 +44,11 @@ Places = Mapping[str, Sequence[str]]
 class Problem:
     """A problem as a person counts it: one cause with its symptoms, or a finding that no cause explains.
 
-    It reads the evidence on demand, and is valid as long as the evidence is.
+    It reads the evidence on demand, and is valid as long as the evidence is. `selected` are the rows of a part of the cluster, if the
+    group has been reduced to that part.
     """
 
-    def __init__(self, group: Group, evidence: Evidence) -> None:
+    def __init__(self, group: Group, evidence: Evidence, selected: Rows | None = None) -> None:
         self.group = group
         self.id = group.id
         self.outage = group.outage
@@ -55,6 +56,7 @@ class Problem:
         """The ungrouped findings."""
         self.codes = frozenset(item.code for item in self.findings)
         self._evidence = evidence
+        self._selected = evidence.rows if selected is None else selected
 
     @property
     def code(self) -> Code:
@@ -82,6 +84,8 @@ class Problem:
         fewest = min((path_counts(cell)["usable"] for cell in self._cells(self._about_paths)), default=RANK_OK)
         if self.outage is not None:
             fewest = min(fewest, self.outage.own_paths_left)
+        if self._last_errors:
+            fewest = 0
         risks_data = not RISKS_DATA.isdisjoint(self.codes)
         is_failed_part = self.outage is not None and not self.outage.sick
         return _SEVERITIES.index(self.severity), not risks_data, fewest, not is_failed_part, worst_first(self.code), self.id
@@ -122,7 +126,7 @@ class Problem:
     def message(self) -> str:
         """The sentences that describe the fault and its harm."""
         if self.outage is None:
-            sentences = [self._lead_sentence(), self._paths_sentence(), *self._named_paths()]
+            sentences = [self._lead_sentence(), self._last_report_sentence(), self._paths_sentence(), *self._named_paths()]
             sentences += ["This is planned maintenance."] if self.group.planned else []
         elif self.outage.parts or not self._without_access:
             sentences = [self.outage.for_reason(self.reason_step.reason if self.reason_step else "").headline]
@@ -189,26 +193,58 @@ class Problem:
             "reason": (self.reason_step.reason or None) if self.reason_step else None,
             "ids": self.ids,
             "nodes": self.nodes,
+            "last_reported": [item._replace(hint="").json() for item in self._grouped(self._last_errors)],
             **self.impact(),
         }
 
     def impact(self) -> ProblemImpactJson:
-        """Return the guests and the storages on the problem's LUNs."""
+        """Return the guests and the storages on the problem's LUNs. The guests without a disk come first."""
         affects = self._affects(self.places)
-        guests: dict[tuple[object, ...], AffectedGuestJson] = {}
-        for impact in (*self._affects(_places_of(self._without_access)), *affects):
-            for guest in impact["guests"]["running"] if impact["guests"] else ():
-                guests.setdefault((impact["node"], *guest.values()), {**guest, "node": impact["node"]})
         reports = {impact["node"]: impact["guests"] for impact in affects}
+        guests = HarmedGuests()
+        guests.add("no-disk", self._guests_without_disk())
+        guests.add("fewer-paths", reports, self._nodes_with_fewer_paths())
+        guests.add("other", reports)
+        silent_nodes = sorted({node for item in self._last_errors for node in item.nodes})
+        guests.add("unknown", {node: last_guests(self._selected, node, self._last_errors) for node in silent_nodes})
         storages = [storage for impact in affects for storage in impact["storages"]]
         storages += [name for item in self.group.symptoms if item.about is Subject.STORAGE for name in item.ids]
-        incomplete = [node for node, report in reports.items() if report is None or not report["complete"]]
         return {
-            "guests": list(guests.values())[:MAX_GUESTS],
-            "more_guests": sum(report["omitted"] for report in reports.values() if report) + max(0, len(guests) - MAX_GUESTS),
-            "guests_unknown": incomplete,
+            "guests": guests.listed,
+            "more_guests": guests.omitted,
+            "guests_unknown": [node for node, report in reports.items() if report is None or not report["complete"]],
             "storages": list(dict.fromkeys(storages)),
+            "guests_without_disk": guests.count("no-disk"),
+            "guests_with_fewer_paths": guests.count("fewer-paths"),
+            "nodes_without_disk": sorted(self.places_without_disk),
         }
+
+    @cached_property
+    def places_without_disk(self) -> Places:
+        """The `places` where a LUN or a subsystem serves no I/O."""
+        return _places_of(item for item in self.findings if _takes_disk(item))
+
+    def _guests_without_disk(self) -> GuestsByNode:
+        maps = self._evidence.rows[MULTIPATH_MAP]
+        # The users of a map keep their disk if only the path device of another guest is down.
+        dead_maps = _places_of(item for item in self.findings if _takes_disk(item) and item.code != DIRECT_PATH_DOWN)
+        guests = {}
+        for node, wwids in sorted(self.places_without_disk.items()):
+            rows = [maps[wwid] for wwid in dead_maps.get(node, ()) if wwid in maps]
+            guests[node] = guests_json([row.nodes[node] for row in rows if node in row.nodes], self._disks(node, wwids))
+        return guests
+
+    def _nodes_with_fewer_paths(self) -> set[str]:
+        nodes = {node for item in self.findings if item.code in FOLLOWS_PATH_LOSS for node in item.nodes}
+        has_down_paths = self.outage is not None and not self.outage.sick
+        return nodes.union(self._harmed) if has_down_paths else nodes
+
+    @cached_property
+    def _last_errors(self) -> list[Finding]:
+        """The errors that the nodes had before they stopped reporting, if that is the problem."""
+        if self.outage is not None or self.code not in NOT_REPORTING:
+            return []
+        return [item for node in self.nodes for item in last_errors(self._selected, node)]
 
     def _affects(self, places: Places) -> list[ImpactJson]:
         maps = self._evidence.rows[MULTIPATH_MAP]
@@ -255,6 +291,13 @@ class Problem:
         faults = (item.message for item in self.group.symptoms if item.code in NAMES_PATH_FAULT and self.code in NAMES_PATH_FAULT)
         others = [self._evidence.label_paths(message) for message in list(dict.fromkeys(faults))[:_MAX_LISTED]]
         return "; ".join([self._lead.message.removesuffix("."), *others]) + "."
+
+    def _last_report_sentence(self) -> str:
+        if not self._last_errors:
+            return ""
+        first, *others = self._grouped(self._last_errors)
+        more = f" (and {amount(len(others), 'other error')})" if others else ""
+        return f"Last reported: {first.message}{more}."
 
     def _dead_lun_sentence(self, outage: Outage) -> str:
         places, evidence = _places_of(self._without_access), self._evidence
@@ -327,6 +370,10 @@ class Problem:
         if evidence.direct and self.outage is None and FOLLOWS_PATH_LOSS.isdisjoint(self.codes):
             disks += [disk for wwid in wwids for disk in evidence.direct.get((wwid, node), ())]
         return disks
+
+
+def _takes_disk(item: Finding) -> bool:
+    return item.code in TAKES_DISK and item.about in (Subject.LUN, Subject.SUBSYSTEM)
 
 
 def _places_of(findings: Iterable[Finding]) -> Places:

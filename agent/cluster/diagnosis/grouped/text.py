@@ -1,27 +1,53 @@
 """The wording of a problem's JSON form, for the status screen and for alerts. The command line uses it, so it must be cheap to import."""
 
 import re
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from agent.cluster.diagnosis.impact.text import guest_label
 from store.errors import abbreviate_list
 
 if TYPE_CHECKING:
-    from agent.responses.problems import ProblemImpactJson
+    from agent.responses.problems import AffectedGuestJson, ProblemImpactJson
 
 
 def impact_lines(problem: "ProblemImpactJson", max_listed: int) -> list[str]:
-    """Return lines such as `Guests: VM 101 (web1) on n1 and 9 more` and `Storage: vmdata`. There is none for something unaffected."""
+    """Return lines such as `Guests: VM 101 (web1) on n1 and 9 more` and `Storage: vmdata`. There is none for something unaffected.
+
+    The guests without a disk have a line of their own.
+    """
     guests, unknown = problem["guests"], problem["guests_unknown"]
-    total = len(guests) + problem["more_guests"]
-    names = [f"{guest_label(guest)} on {guest['node']}" for guest in guests[:max_listed]]
-    parts = [", ".join(names) + (f" and {total - len(names)} more" if total > len(names) else "")] if total else []
-    if unknown and (total or problem["storages"]):  # otherwise nothing suggests that guests use these LUNs
-        parts.append(f"{'others may be affected' if total else 'unknown'} on {abbreviate_list(unknown, max_listed)}")
-    lines = [f"{'Guest' if total == 1 else 'Guests'}: {'; '.join(parts)}"] if parts else []
+    total, without_disk = len(guests) + problem["more_guests"], problem.get("guests_without_disk", 0)
+    lines = []
+    if without_disk:
+        lines.append(
+            _guest_line(" without a disk", [guest for guest in guests if guest.get("harm") == "no-disk"], without_disk, max_listed)
+        )
+    if total > without_disk:
+        others = [guest for guest in guests if guest.get("harm") != "no-disk"]
+        lines.append(_guest_line(_describe_others(problem, total - without_disk), others, total - without_disk, max_listed))
+    if unknown and lines:
+        lines[-1] += f"; others may be affected on {abbreviate_list(unknown, max_listed)}"
+    elif unknown and problem["storages"]:  # otherwise nothing suggests that guests use these LUNs
+        lines.append(f"Guests: unknown on {abbreviate_list(unknown, max_listed)}")
     if storages := problem["storages"]:
         lines.append(f"{'Storage' if len(storages) == 1 else 'Storages'}: {abbreviate_list(storages, max_listed)}")
     return lines
+
+
+def _describe_others(problem: "ProblemImpactJson", count: int) -> str:
+    """Return the words that set these guests apart from those without a disk, or from current ones."""
+    if any(guest.get("harm") == "unknown" for guest in problem["guests"]):
+        return " at the last report"
+    if not problem.get("nodes_without_disk"):
+        return ""
+    return " with fewer paths" if problem.get("guests_with_fewer_paths") == count else " also affected"
+
+
+def _guest_line(harm: str, guests: "Sequence[AffectedGuestJson]", count: int, max_listed: int) -> str:
+    names = [f"{guest_label(guest)} on {guest['node']}" for guest in guests[:max_listed]]
+    more = f" and {count - len(names)} more" if count > len(names) else ""
+    return f"{'Guest' if count == 1 else 'Guests'}{harm}: {', '.join(names) + more if names else count}"
 
 
 def with_section(message: str, key: str, option: str) -> str:

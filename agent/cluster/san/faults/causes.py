@@ -10,11 +10,12 @@ from typing import NamedTuple
 
 from agent.cluster.san.faults.cover import Explanation, Suspect, explain_links
 from agent.cluster.san.faults.direct_paths import DirectPath, direct_paths, lost_direct_paths, unplugged_ports
+from agent.cluster.san.faults.remainder import PathsLeft, Remainder
 from agent.cluster.san.faults.sick import SickPart, trace_sick_paths
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link, Part, PartKind
 from agent.cluster.san.paths import DOWN_STATES, Group, PathState, Pattern
-from agent.cluster.san.wording import UNKNOWN_REMAINDER, either, lost_disks, other_luns_paths, paths_of, paths_through, remaining_paths
+from agent.cluster.san.wording import either, paths_of, paths_through
 from agent.responses.san import SanCauseJson
 from store.errors import abbreviate_list, amount
 
@@ -96,6 +97,8 @@ class Cause(NamedTuple):
     array_side_message: str = ""
     array_side_summary: str = ""
     """If the first part is a host port: the sentences for the case that the port has a link, and its array ports have left the fabric."""
+    remainder: Remainder = Remainder()
+    """The paths that are left, whose sentences end the messages of a part that is down."""
 
     @property
     def current_message(self) -> str:
@@ -317,11 +320,11 @@ class _PartCauses:
         dead_anyway = [loss for loss in losses if not _paths_left(loss.group.pattern) and not self._faulty.issuperset(loss.links)]
         own = [loss for loss in losses if loss not in dead_anyway]
         own_left = 0 if direct else min((_paths_left(loss.group.pattern) for loss in own), default=0)
-        remainder = list(self._remainder(own, direct, others_dead=bool(dead_anyway)) if own else self._remainder(losses, direct))
+        remainder = self._remainder(own or losses, direct, len(affected), others_dead=bool(own and dead_anyway))
 
         def message_of(place: str, other_parts: Iterable[Part]) -> str:
             sentences = [f"{summary_of(place)}.", "They are flapping."] if flapping else [f"{summary_of(place)}."]
-            return " ".join([*sentences, *self._other_suspects(other_parts, alternatives, luns), *remainder])
+            return " ".join([*sentences, *self._other_suspects(other_parts, alternatives, luns), remainder.text()])
 
         only_link = self._undecided_link(parts)
         place = paths_through(only_link or parts[0])
@@ -350,6 +353,7 @@ class _PartCauses:
             link=only_link,
             array_side_message=array_side_message,
             array_side_summary=array_side_summary,
+            remainder=remainder,
             flapping=flapping,
             own=Harm(_by_node(own, direct), own_left) if dead_anyway else None,
             others_unmapped=own_left > 0 and all(_looks_unmapped(loss, self._down) for loss in dead_anyway),
@@ -397,21 +401,15 @@ class _PartCauses:
         if others:
             yield f"The cause may also be {either(others)}."
 
-    def _remainder(self, losses: Sequence[_Loss], direct: Sequence[DirectPath], *, others_dead: bool = False) -> Iterator[str]:
-        """Yield the sentences about the paths that are left. `others_dead` means that `losses` lack LUNs that have no path anyway."""
-        groups = [loss.group for loss in losses]
-        left = [_paths_left(group.pattern) for group in groups]
-        without_path = frozenset().union(*(group.luns for group in groups if not _paths_left(group.pattern)))
-        truncated = any(group.pattern.truncated for group in groups)
-        if others_dead and not (without_path or direct or truncated):
-            yield other_luns_paths(min(left), max(left))
-        elif without_path or not (direct or truncated):
-            of_all = self._counts_all_luns and self._fewest_paths >= min(left)
-            yield remaining_paths(min(left), max(left), len(without_path), of_all=of_all)
-        if direct:
-            yield lost_disks(len(frozenset().union(*(path.luns for path in direct))))
-        if truncated:
-            yield UNKNOWN_REMAINDER
+    def _remainder(self, losses: Sequence[_Loss], direct: Sequence[DirectPath], affected_nodes: int, *, others_dead: bool) -> Remainder:
+        """Return the paths that are left. `others_dead` means that `losses` lack LUNs that have no path anyway."""
+        shares = [
+            PathsLeft(node, luns, _paths_left(pattern), pattern.truncated, subsystems=self._san.nodes[node].subsystems)
+            for node, (pattern, luns), _ in losses
+        ]
+        of_all = self._counts_all_luns and self._fewest_paths >= min(share.paths for share in shares)
+        shares += [PathsLeft(path.link.node, path.luns, 0, is_direct=True) for path in direct]
+        return Remainder(shares, affected_nodes, of_all, others_dead)
 
 
 def _sick_cause(sick: SickPart, kind: CauseKind) -> Cause:

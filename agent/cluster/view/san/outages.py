@@ -155,6 +155,8 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         tuple(sorted(cause.affected)),
         links,
         planned=not sick and (cause.paths_left > 0 or cause.others_unmapped) and links <= blames.planned,
+        is_in_maintenance=not sick and links <= blames.planned,
+        remainder=cause.remainder,
         sick=sick,
         summary=cause.summary,
         flapping=cause.flapping,

@@ -1,4 +1,4 @@
-// The problems of a guest. The cluster's problems come first, each once and with one next step, as on the other panels.
+// The problems of a guest. The cluster's problems come first, each once, with one next step and with their harm to this guest.
 //
 // The guest's findings repeat them in detail and have dangerous steps, so they are folded. A finding that no problem covers is not: the
 // cluster's list is bounded, and omits nodes in maintenance.
@@ -12,7 +12,7 @@ const severityRank = ({ severity }) => Object.keys(SEVERITY_STATES).indexOf(seve
 
 /** Return the blocks for a guest. `parts` are those of the SAN, if they have loaded. */
 export function problemViews({ problems, causes }, guest, parts) {
-  const own = problems.filter((problem) => guest.findings.some((finding) => concerns(problem, finding, guest.node)));
+  const own = (guest.problems ?? problems).filter((problem) => guest.findings.some((finding) => concerns(problem, finding, guest.node)));
   const isCovered = (finding) => own.some((problem) => concerns(problem, finding, guest.node) && severityRank(problem) <= severityRank(finding));
   const entries = [
     ...own.map((problem) => ({ severity: problem.severity, title: describeProblem(problem, causes.find(({ id }) => id === problem.cause), parts), step: nextStep(problem) })),

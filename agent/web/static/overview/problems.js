@@ -64,22 +64,19 @@ class ProblemCard {
     this.duration = h("span", { class: "problem-since" });
     this.title = isolated("");
     this.original = isolated("");
-    this.guests = h("ul");
-    this.moreGuests = h("a", { href: app.address("guests") });
-    this.unknownGuests = isolated("", { class: "muted" });
+    this.guestRows = [new GuestRow(app, "guests"), new GuestRow(app, "other-guests")];
     this.storages = isolated("");
     this.step = isolated("");
     this.link = h("a", { class: "problem-link" });
     this.accept = button(t("accept.open"), () => this.#accept(id), { class: "small problem-accept" });
     this.rows = {
-      guests: createRow("guests", this.guests, this.moreGuests, this.unknownGuests),
       storages: createRow("storages", this.storages),
       step: createRow("step", this.step, this.accept),
     };
     this.element = h("article", { class: "card problem" },
       h("h2", { class: "problem-heading" }, this.title), h("p", { class: "problem-original" }, this.original),
       h("p", { class: "problem-meta" }, h("span", { class: "problem-severity" }, this.icon, this.severity), " ", this.duration, " ", h("code", { class: "problem-id" }, id), " ", this.link),
-      h("dl", {}, Object.values(this.rows)));
+      h("dl", {}, this.guestRows.map(({ element }) => element), Object.values(this.rows)));
     cards.set(this.element, this);
   }
 
@@ -107,22 +104,20 @@ class ProblemCard {
     this.accept.hidden = !canAccept(problem) || !me?.may_write;
   }
 
-  /** List the first guests. The agent puts those without a path first. */
-  #paintGuests({ guests, more_guests: omitted, guests_unknown: unknownOn, storages }) {
-    const shown = guests.slice(0, MAX_GUESTS);
-    const more = guests.length + omitted - shown.length;
+  /** The guests without a disk have a row of their own. */
+  #paintGuests(problem) {
+    const { guests, more_guests: omitted, guests_without_disk: withoutDisk = 0, guests_unknown: unknownOn, storages } = problem;
+    const others = guests.length + omitted - withoutDisk;
+    const groups = [
+      { title: "no-disk", guests: guests.filter(({ harm }) => harm === "no-disk"), count: withoutDisk },
+      { title: titleOfOthers(problem, others), guests: guests.filter(({ harm }) => harm !== "no-disk"), count: others },
+    ].filter(({ count }) => count > 0);
     // Without a guest or a storage, nothing suggests that guests use these LUNs.
-    const mayHaveOthers = unknownOn.length > 0 && shown.length + more + storages.length > 0;
-    this.rows.guests.hidden = shown.length + more === 0 && !mayHaveOthers;
-    syncChildren(this.guests, shown, (guest) => JSON.stringify(guest), (guest) => this.#createGuest(guest));
-    this.moreGuests.hidden = more === 0;
-    text(this.moreGuests, t(shown.length > 0 ? "search.more" : "audit.count.guests", { n: more }));
-    text(this.unknownGuests, mayHaveOthers ? t(shown.length + more > 0 ? "problem.guests-others" : "problem.guests-unknown", { nodes: abbreviate(unknownOn) }) : "");
-  }
-
-  #createGuest(guest) {
-    const href = this.#app.address("guests", { guest: guest.id ?? guest.name, node: guest.node });
-    return h("li", {}, h("a", { class: "problem-guest", href }, isolated(guestLabel(guest)), " ", isolated(t("search.on", { nodes: guest.node }), { class: "muted" })));
+    if (unknownOn.length > 0 && groups.length + storages.length > 0) {
+      const note = t(groups.length > 0 ? "problem.guests-others" : "problem.guests-unknown", { nodes: abbreviate(unknownOn) });
+      groups.push({ title: "guests", guests: [], count: 0, ...groups.pop(), note });
+    }
+    this.guestRows.forEach((row, index) => row.update(groups[index]));
   }
 
   async #accept(id) {
@@ -135,6 +130,43 @@ class ProblemCard {
       this.accept.disabled = false;
     }
   }
+}
+
+/** A row that lists the first guests of one kind. */
+class GuestRow {
+  #app;
+
+  constructor(app, name) {
+    this.#app = app;
+    this.title = h("dt");
+    this.list = h("ul");
+    this.more = h("a", { href: app.address("guests") });
+    this.note = isolated("", { class: "muted" });
+    this.element = h("div", { class: `problem-${name}` }, this.title, h("dd", {}, this.list, this.more, this.note));
+  }
+
+  update(group) {
+    const { title = "guests", guests = [], count = 0, note = "" } = group ?? {};
+    const shown = guests.slice(0, MAX_GUESTS);
+    this.element.hidden = !group;
+    text(this.title, t(`problem.row.${title}`));
+    syncChildren(this.list, shown, (guest) => JSON.stringify(guest), (guest) => this.#createGuest(guest));
+    this.more.hidden = count === shown.length;
+    text(this.more, t(shown.length > 0 ? "search.more" : "audit.count.guests", { n: count - shown.length }));
+    text(this.note, note);
+  }
+
+  #createGuest(guest) {
+    const href = this.#app.address("guests", { guest: guest.id ?? guest.name, node: guest.node });
+    return h("li", {}, h("a", { class: "problem-guest", href }, isolated(guestLabel(guest)), " ", isolated(t("search.on", { nodes: guest.node }), { class: "muted" })));
+  }
+}
+
+/** Return the title that sets `count` guests apart from those without a disk, or from current ones. */
+function titleOfOthers({ guests, guests_with_fewer_paths: withFewerPaths, nodes_without_disk: nodesWithoutDisk = [] }, count) {
+  if (guests.some(({ harm }) => harm === "unknown")) return "last-reported";
+  if (nodesWithoutDisk.length === 0) return "guests";
+  return withFewerPaths === count ? "fewer-paths" : "also-affected";
 }
 
 const createRow = (name, ...content) => h("div", { class: `problem-${name}` }, h("dt", {}, t(`problem.row.${name}`)), h("dd", {}, content));

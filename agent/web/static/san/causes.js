@@ -3,6 +3,8 @@
 import { t } from "../strings.js";
 import { partTitle } from "./model.js";
 
+const MAX_NODES = 4;
+
 /** Return whether `/v1/san` lists a part. A node, a link, and a node's links to a controller occur only in causes. */
 export const isListedPart = (id) => !/^(host|link|node-controller):/.test(id);
 
@@ -27,10 +29,13 @@ export function translateCause(cause, sanParts, problem) {
 }
 
 /** Return the sentence about the paths that are left. A LUN that has none for a reason of its own is another problem. */
-function remainder(cause, { paths_left: left }) {
-  if (left === 0) return t("san.cause.none-left");
+function remainder(cause, { paths_left: left, nodes, nodes_without_disk: withoutDisk = [] }) {
+  if (left === 0) return withoutDisk.length > 0 ? t("san.cause.none-left-on", { nodes: nodeList(withoutDisk) }) : t("san.cause.none-left");
+  if (nodes.length < cause.nodes && left !== cause.paths_left) return t("san.cause.left-on", { n: left, nodes: nodeList(nodes) });
   return t(cause.paths_left === 0 ? "san.cause.others-left" : "san.cause.left", { n: left });
 }
+
+const nodeList = (nodes) => (nodes.length > MAX_NODES ? t("san.count.node", { n: nodes.length }) : nodes.join(", "));
 
 /** Return the title of a part. The ID of a part that is not listed is parsed. */
 function titleOf(id, parts) {

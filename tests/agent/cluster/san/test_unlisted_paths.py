@@ -38,7 +38,7 @@ def truncated(site: Scenario) -> San:
 def test_a_cause_counts_a_disk_without_or_beside_a_map(lun: str, paths: int, luns: int) -> None:
     [cause] = find_causes(with_disk(scenario().set(FAILED, target="a0"), lun))
     assert (cause.paths, cause.luns, cause.paths_left) == (paths, luns, 0) and lun in cause.affected["n2"]
-    assert cause.message.endswith("3 nodes). 1 disk in use without a map has no path left.")
+    assert cause.message.endswith("3 nodes). 1 disk in use without a map has no path left on n2.")
 
 
 def test_a_disk_on_another_port_and_a_probe_are_not_lost() -> None:

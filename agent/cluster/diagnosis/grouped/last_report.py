@@ -1,0 +1,60 @@
+"""The errors and guests in the last report of a node that no longer reports. This module does no I/O.
+
+They are no findings, because nobody knows whether they still apply. They change no severity, no ID and no alert's fingerprint.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+
+from agent.cluster.diagnosis.impact.collect import guests_json
+from agent.cluster.diagnosis.outages import Rows
+from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
+from agent.responses.cells import GuestsJson
+from apply.cells.situations import split_cell
+from store.codes.entry import Code, Severity
+from store.codes.finding import Finding, Subject, finding
+from store.codes.maps import RECOVERING, REPORTER_OFFLINE, REPORTER_STALE, REPORTER_SUSPECT, REPORTER_UNHEARD
+from store.codes.table import FOLLOWS_LUN, STOPS_IO, lookup_condition, worst_first
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, CellView
+from store.health.matrix import CellState, EffectiveCell, read_state
+
+NOT_REPORTING = frozenset({REPORTER_OFFLINE, REPORTER_STALE, REPORTER_SUSPECT, REPORTER_UNHEARD})
+_SUBJECTS = {MULTIPATH_MAP: Subject.LUN, NVME_SUBSYSTEM: Subject.SUBSYSTEM, STORAGE: Subject.STORAGE}
+
+
+def last_errors(rows: Rows, node: str) -> Iterator[Finding]:
+    """Yield one finding for each error in the node's last report, with all resources that had it as their worst."""
+    for kind, about in _SUBJECTS.items():
+        code_of: dict[Layout, Code | None] = {}
+        ids: dict[Code, list[str]] = defaultdict(list)
+        for row in rows[kind].values():
+            cell = row.nodes[node].cell if node in row.nodes else None
+            if cell is None:
+                continue
+            layout = layout_of(row)
+            if layout not in code_of:
+                code_of[layout] = _worst_error(kind, cell)
+            if code := code_of[layout]:
+                ids[code].append(row.id)
+        yield from (finding(code, about=about, ids=sorted(ids[code]), nodes=[node]) for code in sorted(ids, key=worst_first))
+
+
+def last_guests(rows: Rows, node: str, errors: Iterable[Finding]) -> GuestsJson | None:
+    """Return the guests that the node last reported on the LUNs of its errors."""
+    wwids = [wwid for item in errors if item.about is Subject.LUN and node in item.nodes for wwid in item.ids]
+    cells = [rows[MULTIPATH_MAP][wwid].nodes[node].cell for wwid in wwids]
+    return guests_json(EffectiveCell(read_state(cell.state), cell.reasons, cell) for cell in cells if cell is not None)
+
+
+def _worst_error(kind: str, cell: CellView) -> Code | None:
+    if cell.state not in (CellState.FAILED, CellState.DEGRADED, CellState.MISSING) or RECOVERING in cell.reasons:
+        return None
+    codes = set(cell.reasons)
+    if kind == STORAGE:
+        codes -= FOLLOWS_LUN
+    elif cell.state == CellState.MISSING:
+        codes &= STOPS_IO  # the node may not need a LUN that it never had
+    else:
+        codes.update(split_cell(cell).situation.detail.flags)
+    errors = [code for code in codes if (entry := lookup_condition(code)) is not None and entry.severity is Severity.ERROR]
+    return min(errors, key=worst_first, default=None)
