@@ -1,12 +1,15 @@
-"""The services that systemd would start at the next boot, read from its unit directories (systemd.unit(5)).
+"""The units that systemd would start at the next boot, read from its unit directories (systemd.unit(5)).
 
 Units in /run are ignored, because they do not survive a reboot.
 """
 
 import os
 import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping
 from functools import cached_property
-from pathlib import Path
+from pathlib import Path, PurePosixPath
+from typing import NamedTuple
 
 from apply.cells.audit.boot import Service, Start
 from apply.host.kernel.files import read_or_empty
@@ -17,13 +20,27 @@ _USUAL_TARGETS = ("sysinit", "sockets", "multi-user")
 """The targets that are tried first, which saves listing all units on a sound host."""
 _DEPENDENCIES = re.compile(r"^(?:Wants|Requires|BindsTo) *=(.*)", re.MULTILINE)
 _REQUIRED_FILE = re.compile(r"^ConditionPathExists *= *(/.*)", re.MULTILINE)
+_STRONG = ("Unit.Requires", "Unit.BindsTo", "Unit.Requisite")
+_WITHOUT_FILE = (".device", ".slice", ".scope", ".mount")
+"""The kinds of unit that can be active without a file."""
+_EARLY_TARGETS = ("local-fs.target", "swap.target", "cryptsetup.target")
+_ESCAPED = re.compile(rb"^\.|[^A-Za-z0-9:_./]")
+
+
+class GeneratedUnits(NamedTuple):
+    """The output of systemd's generators: the text of each unit, and the units that each unit pulls in through links."""
+
+    texts: Mapping[str, str] = {}
+    wants: Mapping[str, Collection[str]] = {}
 
 
 class Units:
     """One scan of the units below `root`. All calls block."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, generated: GeneratedUnits | None = None) -> None:
         self._root = root
+        self._generated = generated or GeneratedUnits()
+        self._settings: dict[str, dict[str, list[str]]] = {}
         self._directories = list(dict.fromkeys((root / directory).resolve() for directory in _DIRECTORIES))
 
     def service(self, unit: str, *activators: str) -> Service:
@@ -43,12 +60,100 @@ class Units:
         return Service(unit, Start.ENABLED)
 
     def is_masked(self, unit: str) -> bool:
-        """Return whether the unit's file is a link to /dev/null."""
+        """Return whether the unit's file is empty, or a link to /dev/null."""
         file = self._file(unit)
-        return file is not None and file.is_char_device()
+        return file is not None and is_nulled(file)
+
+    def exists(self, unit: str) -> bool:
+        """Return whether the unit has a file, or is generated."""
+        return unit in self._generated.texts or self._file(unit) is not None
+
+    def is_generated(self, unit: str) -> bool:
+        """Return whether a generator's version of the unit is in effect."""
+        return unit in self._generated.texts and self._file(unit) is None
+
+    def files(self, unit: str) -> list[Path]:
+        """Return the unit's file, unless it is generated, and then its drop-ins in the order in which they apply."""
+        file, drop_ins = self._file(unit), dict[str, Path]()
+        for entry in self._entries(f"{unit}.d", f"{_template(unit)}.d"):
+            if entry.suffix == ".conf" and entry.exists():
+                drop_ins.setdefault(entry.name, entry)
+        return [*([file] if file else []), *(drop_ins[name] for name in sorted(drop_ins) if drop_ins[name].is_file())]
+
+    def values(self, unit: str, setting: str) -> list[str]:
+        """Return all values of a setting such as `Service.ExecStart`."""
+        if unit not in self._settings:
+            generated = [self._generated.texts[unit]] if self.is_generated(unit) else []
+            self._settings[unit] = _parse([*generated, *map(read_or_empty, self.files(unit))])
+        return self._settings[unit].get(setting, [])
+
+    def value(self, unit: str, setting: str) -> str:
+        """Return the last value of a setting, or an empty string."""
+        return next(reversed(self.values(unit, setting)), "").replace("%%", "%")
+
+    def programs(self, unit: str) -> list[str]:
+        """Return the programs without which a service does not start."""
+        commands = (*self.values(unit, "Service.ExecStartPre"), *self.values(unit, "Service.ExecStart"))
+        words = (command.split()[0].lstrip("@:+!") for command in commands)
+        return [word for word in words if not word.startswith("-") and "%" not in word]
+
+    def starts(self, unit: str) -> bool:
+        """Return whether the default target leads to a unit. An automount counts for its mount."""
+        return unit in self.started
+
+    def blocker(self, unit: str) -> str:
+        """Return a masked or missing unit that this one requires, directly or not, or an empty string."""
+        seen, pending = {unit}, [unit]
+        while pending:
+            for name in sorted(self._words(pending.pop(), *_STRONG) - seen):
+                if self.is_masked(name) or not (self.exists(name) or name.endswith(_WITHOUT_FILE)):
+                    return name
+                seen.add(name)
+                pending.append(name)
+        return ""
+
+    @cached_property
+    def started(self) -> frozenset[str]:
+        """The units to which the default target leads. A host without that target is taken to reach all targets."""
+        default = self._file("default.target")
+        pending = ["default.target", default.resolve().name] if default else [*self._enabled, *_EARLY_TARGETS]
+        seen, started = set(pending), set()
+        while pending:
+            unit = pending.pop()
+            is_absent = default is not None and not self.exists(unit) and not unit.endswith(".device")
+            if is_absent or self.is_masked(unit) or (unit.endswith(".target") and self.blocker(unit)):
+                continue
+            started.add(unit)
+            wanted = set(self._wanted_by(unit)) - seen
+            seen |= wanted
+            pending += wanted
+        return frozenset(started)
+
+    def _wanted_by(self, unit: str) -> Iterator[str]:
+        yield from self._words(unit, "Unit.Wants", "Unit.Requires", "Unit.BindsTo", "Unit.Upholds")
+        yield from self._generated.wants.get(unit, ())
+        yield from (link.name for link in self._entries(f"{unit}.wants", f"{unit}.requires") if not link.is_char_device())
+        stem, _, kind = unit.rpartition(".")
+        paths = self._words(unit, "Unit.RequiresMountsFor", "Unit.WantsMountsFor")
+        if kind == "automount":
+            yield f"{stem}.mount"
+        elif kind in ("mount", "swap"):
+            source = self.value(unit, f"{kind.title()}.What")
+            yield from [unit_name(source, "device")] if source.startswith("/dev/") else []
+            paths |= {source, self.value(unit, "Mount.Where")}
+        for path in (PurePosixPath(path) for path in paths if path.startswith("/")):
+            yield from (unit_name(str(place), "mount") for place in (path, *path.parents))
+
+    def _words(self, unit: str, *settings: str) -> set[str]:
+        """Return the words of these settings, without those that have a specifier."""
+        return {word for setting in settings for value in self.values(unit, setting) for word in value.split() if "%" not in word}
 
     def _file(self, unit: str) -> Path | None:
-        return next((directory / unit for directory in self._directories if (directory / unit).exists()), None)
+        # Only the admin's directory takes precedence over the generators.
+        directories = self._directories[:1] if unit in self._generated.texts else self._directories
+        names = [unit] if unit in self._generated.texts else dict.fromkeys((unit, _template(unit)))
+        paths = (f"{directory}/{name}" for name in names for directory in directories)
+        return next(map(Path, filter(os.path.exists, paths)), None)
 
     def _entries(self, *names: str) -> list[Path]:
         """Return the contents of all subdirectories with these names."""
@@ -83,6 +188,42 @@ class Units:
             pending += wanted - units
             units |= wanted
         return units
+
+
+def is_nulled(file: Path) -> bool:
+    """Return whether an existing file is empty or a link to /dev/null, which turns off a unit, a generator or udev's rules."""
+    return not file.stat().st_size
+
+
+def unit_name(path: str, kind: str) -> str:
+    """Return the name of the unit of a mount point, a swap area or a device (systemd-escape(1))."""
+    parts = os.fsencode("/".join(filter(None, path.split("/"))))
+    return f"{escape(parts).replace('/', '-') or '-'}.{kind}"
+
+
+def escape(name: bytes) -> str:
+    """Return a part of a unit's name with systemd's escapes. Slashes remain."""
+    return _ESCAPED.sub(lambda match: b"\\x%02x" % match[0][0], name).decode()
+
+
+def _template(unit: str) -> str:
+    return re.sub(r"@.*\.", "@.", unit)
+
+
+def _parse(texts: Collection[str]) -> dict[str, list[str]]:
+    """Return the values of each setting as `Section.Name`. An empty value removes the earlier ones (systemd.syntax(7))."""
+    settings: dict[str, list[str]] = defaultdict(list)
+    for text in texts:
+        section = ""
+        for line in map(str.strip, text.replace("\\\n", " ").splitlines()):
+            name, equals, value = map(str.strip, line.partition("="))
+            if line.startswith("["):
+                section = line.strip("[]")
+            elif equals and value:
+                settings[f"{section}.{name}"].append(value)
+            elif equals:
+                settings.pop(f"{section}.{name}", None)
+    return dict(settings)
 
 
 def _is_absent(file: Path) -> bool:

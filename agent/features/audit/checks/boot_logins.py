@@ -8,10 +8,12 @@ from collections.abc import Iterator, Sequence
 from agent.features.audit.check import NotChecked, Note, Result, Warn
 from agent.features.audit.checks.examined import examined
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.layers.next_boot import describe_stop
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, Service, Start
+from apply.cells.audit.layers import session_name
 from apply.cells.audit.mounts import MountFacts
 from apply.config.expected_portals import is_enabled_on, target_of
-from apply.options.portals import DEFAULT_INTERFACE, TARGET_NAME
+from apply.options.portals import TARGET_NAME
 from apply.volumes.boot.iscsi_settings import DEVICE_SETTING, STARTUP_SETTINGS
 from store.shell import shell_command
 
@@ -44,16 +46,7 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
 
 def service_warning(node: str, service: Service, role: str = "") -> Warn:
     """Return the warning of a service that stays stopped. `role` follows its name."""
-    enable = shell_command("systemctl", "enable", "--", service.unit)
-    match service.start:
-        case Start.MASKED:
-            problem, cure = "is masked", f"Run `{shell_command('systemctl', 'unmask', '--', service.unit)}` and `{enable}`"
-        case Start.NEEDS_FILE:
-            problem, cure = f"does not start without {service.obstacle}", "Restore that file"
-        case Start.KERNEL_OPTION:
-            problem, cure = f"is turned off by the kernel option {service.obstacle}", "Remove the option in the boot loader"
-        case _:
-            problem, cure = "is disabled", f"Run `{enable}`"
+    problem, cure = describe_stop(service)
     return Warn(node, f"{service.unit}{role} {problem}", cure, key=service.unit)
 
 
@@ -221,8 +214,7 @@ def _each_target(facts: BootFacts) -> Iterator[tuple[Logins, str]]:
 
 
 def _describe(logins: Logins, target: str) -> str:
-    through = "" if logins.interface == DEFAULT_INTERFACE else f" through {logins.interface}"
-    return f"{target} at {logins.portal}{through}"
+    return session_name(target, logins.portal, logins.interface)
 
 
 def _iscsiadm(logins: Logins, target: str, *arguments: str) -> str:

@@ -1,0 +1,43 @@
+"""A layer as the readers build it, and its three results."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, Kind, Verdict
+
+
+@dataclass(frozen=True, eq=False)
+class Layer:
+    """One thing that a boot must restore. Several layers can share one below them.
+
+    Acceptances are stored under the name, so it must be the same after a reboot. The verdict is about this layer alone.
+    """
+
+    kind: Kind
+    name: str
+    verdict: Verdict
+    below: Sequence["Layer"] = ()
+    lun: str = ""
+    """The WWID, if the layer is a map or a disk."""
+    keys: Sequence[str] = ()
+    """See `LayerGroup.keys`."""
+
+
+def returns(evidence: str, code: str = "") -> Verdict:
+    """Return the verdict on a layer that the boot restores. The evidence must not name the layer."""
+    return Verdict(RETURNS, evidence, code=code)
+
+
+def fails(evidence: str, cure: str, code: str = "") -> Verdict:
+    """Return the verdict on a layer that the boot does not restore. It becomes a warning."""
+    return Verdict(DOES_NOT_RETURN, evidence, cure, code)
+
+
+def not_checked(reason: str, settle: str, code: str = "") -> Verdict:
+    """Return the verdict on a layer without evidence either way. An admin can accept it."""
+    return Verdict(NOT_CHECKED, reason, settle, code)
+
+
+def unreadable(reason: str, settle: str = "Remove that cause, and repeat the audit as root", code: str = "") -> Verdict:
+    """Return the verdict on a layer whose facts could not be read. An admin cannot accept it."""
+    return Verdict(NOT_CHECKED, reason, settle, code, is_unreadable=True)

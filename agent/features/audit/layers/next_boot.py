@@ -1,0 +1,160 @@
+"""The evidence that all kinds of layer share: the host's tools, its last boot, and the services and software that its next boot has."""
+
+import os
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from fnmatch import fnmatch
+from functools import cached_property
+from pathlib import Path
+
+from agent.features.audit.layers.model import Layer, fails, not_checked, returns
+from apply.cells.audit.boot import Service, Start
+from apply.cells.audit.layers import Kind, Verdict
+from apply.host.kernel.files import list_names, read_or_empty
+from apply.host.run_command import PROGRAM_SEARCH_PATH
+from apply.volumes.boot.last_boot import LastBoot
+from apply.volumes.boot.tools import Tools
+from apply.volumes.boot.units import Units, is_nulled
+from store.shell import shell_command
+
+TEST_BY_REBOOT = "Undo the change, or reboot once while the host is empty"
+_RULE_DIRECTORIES = ("etc/udev/rules.d", "usr/local/lib/udev/rules.d", "usr/lib/udev/rules.d", "lib/udev/rules.d")
+"""In order of precedence."""
+_MODULE_DIRECTORIES = ("etc/modprobe.d", "usr/lib/modprobe.d")
+_MODULE_RULE = re.compile(r"^\s*(?:blacklist\s+(\S+)|install\s+(\S+)\s+\S*(?:true|false)\s*$)", re.MULTILINE)
+_DECIDES_START = re.compile(r"^\s*(?:ExecStart|ExecCondition|Condition|Assert|Environment|User|RootDirectory)\w*\s*=", re.MULTILINE)
+
+
+class NextBoot:
+    """One reading of the host below `root`. All methods block."""
+
+    def __init__(self, root: Path, tools: Tools, last: LastBoot, units: Units) -> None:
+        self.root = root
+        self.tools = tools
+        self.last = last
+        self.units = units
+        self._services: dict[str, Layer] = {}
+
+    def service(self, unit: str, *activators: str, code: str = "", state: Service | None = None) -> Layer:
+        """Return the layer of a service that must start at boot, by itself or through one of the `activators`."""
+        if unit not in self._services:
+            verdict = self._service_verdict(state or self.units.service(unit, *activators), activators, code)
+            self._services[unit] = Layer(Kind.SERVICE, unit, verdict)
+        return self._services[unit]
+
+    def _service_verdict(self, service: Service, activators: Sequence[str], code: str) -> Verdict:
+        if service.start is Start.UNKNOWN:
+            return fails("the unit is not installed", "Install its package again", code)
+        if service.stays_stopped:
+            problem, cure = describe_stop(service)
+            return fails(f"the unit {problem}", cure, code)
+        if service.start is Start.ENABLED and not any(map(self.units.starts, (service.unit, *activators))):
+            if obstacle := self.unit_obstacle(service.unit, code):
+                return obstacle
+            cure = "Enable it for a target that the boot reaches, such as multi-user.target, and unmask the targets before it"
+            return fails("the unit is enabled, but the default target does not lead to it", cure, code)
+        return self.unit_obstacle(service.unit, code) or returns("the boot starts the unit, and its programs are installed", code)
+
+    def unit_obstacle(self, unit: str, code: str = "") -> Verdict | None:
+        """Return the verdict on a unit that may fail although the boot starts it, or None if it has everything that it needs."""
+        if blocker := self.units.blocker(unit):
+            cure = f"Install {blocker} or run `{shell_command('systemctl', 'unmask', '--', blocker)}`, or remove the dependency"
+            return fails(f"{unit} requires {blocker}, which is masked or does not exist", cure, code)
+        for file in self.units.files(unit):
+            if self._is_untested(file) and (not self._is_admins(file) or _DECIDES_START.search(read_or_empty(file))):
+                return not_checked(f"{self.shown(file)} was edited after the last boot", TEST_BY_REBOOT, code)
+        return self._program_obstacle(self.units.programs(unit), code)
+
+    def software(self, name: str, *, programs: Sequence[str] = (), rules: Sequence[str] = (), modules: Sequence[str] = ()) -> Layer:
+        """Return the layer of a package. `rules` are patterns for the names of udev's files, with `|` between alternatives."""
+        obstacle = self._program_obstacle(programs, "") or self._rule_obstacle(rules) or self.module_obstacle(modules)
+        parts = [noun for noun, items in (("programs", programs), ("udev rules", rules and self.has_udev)) if items]
+        return Layer(Kind.SOFTWARE, name, obstacle or returns(f"its {' and '.join(parts) or 'files'} are installed"))
+
+    def program(self, name: str) -> Path | None:
+        """Return the file of an installed program, given its name or its absolute path."""
+        places = [name] if name.startswith("/") else [f"{directory}/{name}" for directory in PROGRAM_SEARCH_PATH.split(":")]
+        return next((file for place in places if (file := self.root / place.lstrip("/")).is_file()), None)
+
+    def _program_obstacle(self, names: Iterable[str], code: str) -> Verdict | None:
+        for name in names:
+            file = self.program(name)
+            if file is None or (self.last.has_systemd and not file.stat().st_mode & 0o111):
+                return fails(f"the program {name} is not installed, or not executable", "Install its package again", code)
+            if self._is_untested(file):
+                return not_checked(f"{self.shown(file)} was edited after the last boot", TEST_BY_REBOOT, code)
+        return None
+
+    @cached_property
+    def has_udev(self) -> bool:
+        """Whether udev manages the host's devices. Without it, as in a container, the programs create their device nodes."""
+        return self.last.has_systemd and (self.root / "run/udev/data").is_dir()
+
+    def rule_files(self, pattern: str) -> list[Path]:
+        """Return the files of udev's rules that are in effect and have such a name."""
+        names = [name for name in sorted(self._rules) if any(fnmatch(name, f"{part}.rules") for part in pattern.split("|"))]
+        return [self._rules[name] for name in names]
+
+    @property
+    def rule_directories(self) -> list[str]:
+        """The directories of udev's rules."""
+        return [f"/{directory}" for directory in _RULE_DIRECTORIES if (self.root / directory).is_dir()]
+
+    def _rule_obstacle(self, patterns: Sequence[str]) -> Verdict | None:
+        for pattern in patterns if self.has_udev else ():
+            files = self.rule_files(pattern)
+            if not files:
+                return fails(f"udev has no file {pattern.partition('|')[0]}.rules", "Install the package again")
+            for file in files:
+                if not file.exists() or is_nulled(file):
+                    return fails(f"{self.shown(file)} is empty or masked", "Remove a file in /etc, or install the package again")
+                if self._is_untested(file):
+                    return not_checked(f"{self.shown(file)} was edited after the last boot", TEST_BY_REBOOT)
+        return None
+
+    def module_obstacle(self, modules: Sequence[str]) -> Verdict | None:
+        """Return the verdict on kernel modules of which the boot may not load one, or None."""
+        for module in modules:
+            if file := self._blocked_modules.get(module):
+                return not_checked(f"{file} keeps the kernel module {module} from loading automatically", "Remove that line")
+        return None
+
+    @cached_property
+    def _rules(self) -> dict[str, Path]:
+        return {name: file for directory in reversed(_RULE_DIRECTORIES) for name, file in self._entries(directory)}
+
+    @cached_property
+    def _blocked_modules(self) -> dict[str, str]:
+        blocked = {}
+        for name, file in (entry for directory in _MODULE_DIRECTORIES for entry in self._entries(directory)):
+            for listed, replaced in _MODULE_RULE.findall(read_or_empty(file)) if name.endswith(".conf") else ():
+                blocked[(listed or replaced).replace("-", "_")] = self.shown(file)
+        return blocked
+
+    def _entries(self, directory: str) -> Iterator[tuple[str, Path]]:
+        return ((name, self.root / directory / name) for name in list_names(self.root / directory))
+
+    def _is_admins(self, file: Path) -> bool:
+        return self.shown(file).startswith("/etc/")
+
+    def _is_untested(self, file: Path) -> bool:
+        """Return whether neither a package nor the last boot vouches for a file."""
+        return self.last.has_systemd and self.last.was_edited(file)
+
+    def shown(self, file: Path) -> str:
+        """Return the path that a file has on the host."""
+        return "/" + os.path.relpath(file, self.root)
+
+
+def describe_stop(service: Service) -> tuple[str, str]:
+    """Return why a service stays stopped, as the rest of a sentence about it, and the cure."""
+    enable = shell_command("systemctl", "enable", "--", service.unit)
+    match service.start:
+        case Start.MASKED:
+            return "is masked", f"Run `{shell_command('systemctl', 'unmask', '--', service.unit)}` and `{enable}`"
+        case Start.NEEDS_FILE:
+            return f"does not start without {service.obstacle}", "Restore that file"
+        case Start.KERNEL_OPTION:
+            return f"is turned off by the kernel option {service.obstacle}", "Remove the option in the boot loader"
+        case _:
+            return "is disabled", f"Run `{enable}`"

@@ -1,0 +1,69 @@
+"""The last boot as evidence: what came up by itself then will do so again, if none of its files has changed since."""
+
+import os
+import time
+from collections.abc import Iterable
+from pathlib import Path
+from typing import NamedTuple
+
+from apply.volumes.boot.tools import Tools, change_times
+from store.errors import UnavailableError
+from store.threads import run_in_thread
+
+MAX_BOOT_SECONDS = 600
+"""The uptime after which nothing counts as a part of the boot. An admin may have helped a boot that took longer."""
+_INSTALLED_SECONDS = 5
+"""A package manager keeps the time at which a file was built, so the ctime of its files is at least this much later than the mtime."""
+
+
+class LastBoot(NamedTuple):
+    """The boot of the host below `root`. All methods block."""
+
+    root: Path
+    started: float
+    """The wall-clock time at which the kernel started."""
+    seconds: float = 0.0
+    """The uptime at which the boot had ended, or 0 if that is unknown."""
+    has_systemd: bool = False
+    """Whether systemd has booted the host (sd_booted(3))."""
+
+    def includes(self, uptime: float | None) -> bool:
+        """Return whether something that appeared at this uptime came up during the boot. 0 and None stand for an unknown time."""
+        return bool(uptime and uptime <= self.seconds)
+
+    def changed(self, paths: Iterable[str], *, after: float = 0.0) -> str:
+        """Return the first of these files of the host that has changed since the uptime `after`, or an empty string.
+
+        A directory includes everything below it. An absent path may have been removed, so its nearest directory counts instead.
+        """
+        since = (self.started + after) * 1e9
+        for path in paths:
+            file = self.root / path.lstrip("/")
+            if os.path.lexists(file):
+                times: Iterable[tuple[str, int]] = change_times(file)
+            else:
+                directory = next(parent for parent in file.parents if os.path.exists(parent))  # noqa: PTH110 (never raises)
+                times = [(str(directory), directory.stat().st_ctime_ns)]
+            for name, changed in times:
+                if changed >= since:
+                    return "/" + os.path.relpath(name, self.root)
+        return ""
+
+    def was_edited(self, file: Path) -> bool:
+        """Return whether a file was written after the boot had started, other than by a package manager."""
+        status = file.stat()
+        return status.st_ctime >= self.started and status.st_mtime >= max(self.started, status.st_ctime - _INSTALLED_SECONDS)
+
+
+async def read_last_boot(root: Path, tools: Tools) -> LastBoot:
+    """Return the last boot. Only systemd knows when it ended, and asking it starts no daemon."""
+    uptime = time.clock_gettime(time.CLOCK_BOOTTIME)
+    boot = LastBoot(root, time.time() - uptime, has_systemd=await run_in_thread((root / "run/systemd/system").is_dir))
+    if not boot.has_systemd or root != Path("/"):
+        return boot
+    try:
+        minute = min(uptime, MAX_BOOT_SECONDS) // 60  # the answer is 0 until the boot has ended
+        output = await tools.output("systemctl", "show", "--property=FinishTimestampMonotonic", "--value", state=minute)
+        return boot._replace(seconds=min(int(output.stdout) / 1e6, MAX_BOOT_SECONDS))
+    except (UnavailableError, ValueError):
+        return boot
