@@ -1,5 +1,6 @@
 """The `pathmesh accept` command, which accepts a problem as intended, and lists and revokes acceptances."""
 
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http import HTTPStatus
@@ -16,9 +17,18 @@ from agent.cli.writes import Duration, WriteOptions, checked_client, write_optio
 from store.errors import UsageError, format_author
 
 if TYPE_CHECKING:
-    from agent.responses.acceptances import AcceptancePlanJson, RevokedAcceptancesJson, StoredAcceptanceJson, StoredAcceptancesJson
+    from agent.responses.acceptances import (
+        AcceptancePlanJson,
+        RemainingJson,
+        RevokedAcceptancesJson,
+        SilencedJson,
+        StoredAcceptanceJson,
+        StoredAcceptancesJson,
+    )
 
 ACCEPTANCES_ROUTE = "/v1/acceptances"
+_SUMMARY_ENTRIES = 3
+"""Without -v, how many silenced warnings are listed, and how many remaining ones."""
 _OLDER_COMMANDS = (
     "Upgrade Pathmesh on this node, and restart its agent. Until then, use `pathmesh lun accept` for paths, `pathmesh san accept` for "
     "single points of failure, and `pathmesh audit accept` for other warnings of the audit"
@@ -36,7 +46,8 @@ def accept(console: Console, ids: tuple[str, ...], expires: int | None, list_all
     """Accept a warning as intended.
 
     ID is shown by `pathmesh status` or `pathmesh audit`. The option --reason is required, except in a dry run. The command first shows
-    what it will silence, and which warnings will remain or appear. On a terminal, it asks for confirmation.
+    what it will silence, what ends that, and which warnings will remain or appear. Add -v for all entries, paths and hints. On a
+    terminal, it asks for confirmation.
 
     It refuses errors, failed paths that still exist, and array ports that no node reaches. It then names the command to use instead.
     Only an acceptance of paths can expire, and it cannot be revoked.
@@ -89,13 +100,14 @@ def _accept(console: Console, ids: tuple[str, ...], expires: int | None, write: 
     if console.output == "tsv":
         console.table(("EFFECT", "ID", "KIND", "CODES", "NODES", "LUNS", "PATHS", "MESSAGE", "DETAIL"), list(_plan_records(plan)))
     elif console.output != "json":
-        console.lines(" " * (len(line) - len(line.lstrip())) + printable_line(line) for line in _plan_lines(plan))
+        lines = _detail_lines(plan) if console.verbose else _summary_lines(plan)
+        console.lines(" " * (len(line) - len(line.lstrip())) + printable_line(line) for line in lines)
     if not plan["silenced"]:
         console.info("nothing to change: this is already accepted")
     elif written := confirm_and_write(console, ACCEPTANCES_ROUTE, write, "Accept this as intended?", shown=plan["shown"], **request):
         plan = written
         console.info(f"accepted: {', '.join(plan['ids'])}")
-        if any(item["kind"] == "paths" for item in plan["silenced"]):
+        if console.verbose and any(item["kind"] == "paths" for item in plan["silenced"]):
             console.info("The status may keep the warning for a short time, while the LUNs are `recovering`.")
     if console.output == "json":
         console.json({**plan, "dry_run": write.dry_run})
@@ -104,15 +116,40 @@ def _accept(console: Console, ids: tuple[str, ...], expires: int | None, write: 
         console.info(f"If the warnings with an ID are intended too, {when}run: {plan['next_command']}")
 
 
-def _plan_lines(plan: "AcceptancePlanJson") -> Iterator[str]:
+def _summary_lines(plan: "AcceptancePlanJson") -> Iterator[str]:
+    """Yield the first entries. Each way to end has at least one, so that no irrevocable acceptance goes unmentioned."""
+    by_end: dict[str, dict[str, None]] = defaultdict(dict)
+    for item in plan["silenced"]:
+        by_end[item["ends"]][_silenced_line(item)] = None
+    for ends, lines in by_end.items():
+        yield from _first(list(lines), max(1, _SUMMARY_ENTRIES // len(by_end)), "silences")
+        yield f"  {ends}."
+    yield from _first([_remaining_line(warning) for warning in plan["remaining"]], _SUMMARY_ENTRIES, "remains")
+
+
+def _first(lines: list[str], count: int, label: str) -> list[str]:
+    if len(lines) <= count + 1:
+        return lines
+    return [*lines[:count], f"{label}: {len(lines) - count} more, which -v lists"]
+
+
+def _silenced_line(item: "SilencedJson") -> str:
+    return f"silences: {item['message']}" if item["kind"] == "san" else f"silences: {item['where']}: {item['message']}"
+
+
+def _remaining_line(warning: "RemainingJson") -> str:
+    return ": ".join(filter(None, ("uncovers" if warning["uncovered"] else "remains", warning["id"], warning["message"])))
+
+
+def _detail_lines(plan: "AcceptancePlanJson") -> Iterator[str]:
     for index, item in enumerate(plan["silenced"]):
-        yield f"silences: {item['message']}" if item["kind"] == "san" else f"silences: {item['where']}: {item['message']}"
+        yield _silenced_line(item)
         yield from (f"  no longer expected: {path}" for path in item["paths"])
         following = plan["silenced"][index + 1 : index + 2]
         if not following or following[0]["ends"] != item["ends"]:
             yield f"  {item['ends']}."
     for warning in plan["remaining"]:
-        yield ": ".join(filter(None, ("uncovers" if warning["uncovered"] else "remains", warning["id"], warning["message"])))
+        yield _remaining_line(warning)
         if warning["hint"]:
             yield f"  {warning['hint']}"
 

@@ -63,7 +63,7 @@ class Shelf:
 
         wait_for(f"the namespaces are {states}", reached, 30)
 
-    def paste_hint(self, code: str) -> str:
+    def paste_hint(self, code: str, options: str = "") -> str:
         """Wait until the hint of this problem contains a command, and run it."""
 
         def commands() -> list[str]:
@@ -71,7 +71,7 @@ class Shelf:
             return re.findall("`pathmesh ([^`]+)`", " ".join(hints))
 
         [command] = wait_for(f"the hint of {code} contains a command", commands, 30)
-        return self.pathmesh(command)
+        return self.pathmesh(command + options)
 
 
 @pytest.fixture
@@ -152,6 +152,6 @@ def test_a_detached_path_of_a_namespace_is_accepted_with_the_hint_but_an_inacces
     result = run("--socket", str(shelf.node.settings.api.socket), "accept", problem["id"], "--reason", "x")
     assert result.exit_code == 1 and "still exists" in result.stderr
     shelf.remove("nvme1/nvme0c1n1")
-    assert f"no longer expected: {FIRST} through" in shelf.paste_hint("ana-inaccessible")
+    assert f"no longer expected: {FIRST} through" in shelf.paste_hint("ana-inaccessible", " -v")
     wait_for("the problem has ended", lambda: not problems(), 30)
     assert [item["kind"] for item in shelf.json("accept --list")["acceptances"]] == ["namespaces"]
