@@ -3,7 +3,7 @@
 A baseline belongs to one WWID on one node and survives reboots. It grows automatically: a path identity is added once the path has
 been continuously usable for the learning window. It shrinks only by an admin's decision. Either an acceptance lists the paths that
 are correct from now on, or a path stays absent for longer than the configured time. If an acceptance expires, all paths that were
-known before it are expected again.
+known before it are expected again. A path that an acceptance gave up has been learned before, so its window is shorter.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -14,11 +14,14 @@ import msgspec
 from msgspec.structs import replace
 
 from apply.cells.multipath_map import ReportedAcceptance
+from apply.host.identity.path_identity import without_host_number
 from apply.multipathd.topology import sanitize
 from store.codes.entry import Code
 
 UNCONFIGURED_RETENTION_HOURS = 7 * 24
 """How long a baseline is retained after its LUN is removed from the configuration."""
+RETURN_WINDOW_SECONDS = 60.0
+"""The longest learning window of a path that an acceptance gave up."""
 
 
 class Acceptance(msgspec.Struct, frozen=True):
@@ -82,6 +85,7 @@ class Baseline(msgspec.Struct, frozen=True):
       map that was not configured recently.
     - `successors`: for each unusable path, the paths that were added since it was last usable.
     - `attachment`: set while the map is tracked although it is not configured.
+    - `given_up`: the paths that acceptances have dropped. Unset if there were none, or if the node does not know them.
     """
 
     identities: tuple[str, ...] = ()
@@ -96,6 +100,14 @@ class Baseline(msgspec.Struct, frozen=True):
     successors: Mapping[str, tuple[str, ...]] = {}
     disk: DiskRecord = DiskRecord()
     attachment: Attachment | msgspec.UnsetType = msgspec.UNSET
+    given_up: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+
+    def window_of(self, name: str, window: float) -> float:
+        """Return for how many seconds a path must be usable to be learned, given the configured `window`."""
+        # After an acceptance by an earlier version, or on a reinstalled node, any path may be one that was given up.
+        is_unknown = self.accepted is not None and self.given_up is msgspec.UNSET and not self.before
+        dropped = map(without_host_number, (*self.before, *(self.given_up or ())))
+        return min(window, RETURN_WINDOW_SECONDS) if is_unknown or without_host_number(name) in dropped else window
 
     @property
     def accepts_non_optimized(self) -> bool:
@@ -129,7 +141,7 @@ def learn_paths(baseline: Baseline, usable: Collection[str], now: float, window:
     if not baseline.successors.keys().isdisjoint(usable):
         baseline = replace(baseline, successors=_successors(baseline, usable, ()))
     since = {name: min(baseline.candidates.get(name, now), now) for name in usable if name not in baseline.identities}
-    ready = {name for name, start in since.items() if now - start >= window}
+    ready = {name for name, start in since.items() if now - start >= baseline.window_of(name, window)}
     candidates = {name: start for name, start in sorted(since.items()) if name not in ready}
     if not ready and candidates == baseline.candidates:
         return baseline
@@ -210,6 +222,8 @@ def apply_acceptance(baseline: Baseline, acceptance: Acceptance, now: float) -> 
     before = _union(baseline.identities, baseline.before) if acceptance.expires else ()
     successors = _successors(baseline, acceptance.identities, acceptance.identities) if before else {}
     after = Baseline(_union((), acceptance.identities), {}, acceptance, before, acceptance.id, successors=successors, disk=baseline.disk)
+    if known := {*baseline.identities, *baseline.before, *(baseline.given_up or ())}:
+        after = replace(after, given_up=tuple(sorted(known.difference(acceptance.identities))))
     return replace(after, attachment=baseline.attachment, off=baseline.off) if baseline.attachment else after
 
 

@@ -55,8 +55,8 @@ class MapMemory(Struct, frozen=True, gc=False):
 class CachedCell(Struct, frozen=True, gc=False):
     """The result of deriving one existing map from `inputs`: its new `memory`, its cell, and its reasons before hold-down.
 
-    Two timers end its validity. `expiry` is when the state changes even with the same inputs (monotonic seconds). `waiting_since` is
-    since when a path has been waiting to be learned (unix seconds). Each is infinite if it does not apply.
+    Two timers end its validity. `expiry` is when the state changes even with the same inputs (monotonic seconds). `learned_at` is
+    when the next path will be learned (unix seconds). Each is infinite if it does not apply.
     """
 
     inputs: MapInputs
@@ -65,12 +65,11 @@ class CachedCell(Struct, frozen=True, gc=False):
     raw_reasons: tuple[Code, ...]
     cell: Cell
     expiry: float
-    waiting_since: float
+    learned_at: float
 
     def is_due(self, now: float, wall: float) -> bool:
         """Return whether a timer has expired, or the wall clock was set back."""
-        window = self.inputs.rules.settings.learn_window_seconds
-        return now >= self.expiry or wall - self.waiting_since >= window or wall < self.cell.observed_at
+        return now >= self.expiry or wall >= self.learned_at or wall < self.cell.observed_at
 
 
 class PollState(Struct, frozen=True):
@@ -177,7 +176,9 @@ def _derive_map(
     if cached is not None and cell.detail == cached.cell.detail and cell.measures == cached.cell.measures:
         cell = replace(cell, detail=cached.cell.detail, measures=cached.cell.measures)  # later steps skip these by identity
     after = MapMemory(before.baseline if baseline is known else baseline, disk.observed, paths.holddown)
-    return CachedCell(inputs, after, disk, paths.raw_reasons, cell, paths.expiry, min(baseline.candidates.values(), default=inf))
+    window = inputs.rules.settings.learn_window_seconds
+    learned_at = min((since + baseline.window_of(name, window) for name, since in baseline.candidates.items()), default=inf)
+    return CachedCell(inputs, after, disk, paths.raw_reasons, cell, paths.expiry, learned_at)
 
 
 def _is_between_sizes(before: CachedCell, after: CachedCell) -> bool:

@@ -8,6 +8,7 @@ messages, because an array may renumber a namespace or give its number to anothe
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance, learn_paths
@@ -53,7 +54,11 @@ def learn_namespaces(
         if (wwid not in present) if rest.startswith("#") else (rest in controllers):
             entries.add(entry)
     paths = {path_entry(wwid, ctrl) for wwid, namespace in present.items() for ctrl in namespace.controllers if ctrl in controllers}
-    return replace(learn_paths(replace(baseline, identities=tuple(sorted(entries))), paths, now, window), successors={})
+    # The paths through a controller that is no longer expected are given up with it. Those of removed namespaces are forgotten.
+    dropped = {*baseline.identities, *(baseline.given_up or ())} - entries
+    given_up = tuple(sorted(entry for entry in dropped if entry.partition(" ")[0] in present and " #" not in entry))
+    baseline = replace(baseline, identities=tuple(sorted(entries)), given_up=given_up or UNSET)
+    return replace(learn_paths(baseline, paths, now, window), successors={})
 
 
 def accept_losses(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
@@ -70,7 +75,9 @@ def accept_losses(baseline: Baseline, acceptance: Acceptance, now: float) -> Bas
         return apply_acceptance(baseline, replace(acceptance, identities=without_listed(baseline.identities)), now)
     if baseline.applied == acceptance.id:
         return baseline
-    return replace(baseline, identities=without_listed(baseline.identities), before=without_listed(baseline.before), applied=acceptance.id)
+    kept = without_listed(baseline.identities)
+    given_up = tuple(sorted({*baseline.identities, *(baseline.given_up or ())}.difference(kept)))
+    return replace(baseline, identities=kept, before=without_listed(baseline.before), applied=acceptance.id, given_up=given_up)
 
 
 def find_losses(baseline: Baseline, present: Mapping[str, PresentNamespace], live: Collection[str]) -> SubsystemLosses:

@@ -268,3 +268,25 @@ def test_a_candidate_that_went_changes_nothing_for_the_others(polls: list[tuple[
         rebuilt = learn_paths(msgspec.structs.replace(baseline, candidates={**baseline.candidates, C: 0.0}), usable, now, 600)
         baseline = learn_paths(baseline, usable, now, 600)
         assert baseline == rebuilt
+
+
+def learned_within_a_minute(baseline: Baseline, usable: set[str]) -> set[str]:
+    waiting = learn_paths(learn_paths(baseline, usable, 1000.0, 600), usable, 1059.0, 600)
+    assert waiting.identities == baseline.identities
+    return set(learn_paths(waiting, usable, 1060.0, 600).identities) - set(baseline.identities)
+
+
+@pytest.mark.parametrize("expires", [0.0, 9000.0])
+def test_only_a_path_that_was_given_up_is_learned_within_a_minute(expires: float) -> None:
+    baseline = apply_acceptance(Baseline((A, B)), Acceptance("1", (A,), expires), 0.0)
+    assert learned_within_a_minute(baseline, {A, B, C}) == {B}
+    assert learned_within_a_minute(apply_acceptance(baseline, Acceptance("2", (A,)), 0.0), {A, B, C}) == {B}
+    assert learn_paths(baseline, {A, B}, 1000.0, 0).identities == (A, B)
+
+
+def test_a_node_that_does_not_know_which_paths_it_gave_up_learns_all_within_a_minute() -> None:
+    acceptance = Acceptance("1", (A,))
+    for baseline in (Baseline((A,), accepted=acceptance, applied="1"), apply_acceptance(Baseline(), acceptance, 0.0)):
+        assert learned_within_a_minute(baseline, {A, B}) == {B}
+    temporary = Baseline((A,), accepted=Acceptance("1", (A,), 9000.0), before=(A, B))
+    assert learned_within_a_minute(temporary, {A, B, C}) == {B}

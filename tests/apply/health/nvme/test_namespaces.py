@@ -138,3 +138,17 @@ async def test_the_released_record_is_read() -> None:
     host = Host()
     await host.records.change(BASELINES, {f"namespaces/{NQN}": record})
     assert lost(await host.sees({1: "eui.01"})) == {7: "eui.02"}
+
+
+@pytest.mark.parametrize("seconds", [0, 86400])
+async def test_a_path_that_was_given_up_is_expected_again_after_a_minute(seconds: int) -> None:
+    host = Host(learn_window=600)
+    for _ in range(3):  # the controllers are learned first
+        await host.sees({1: "eui.a"})
+        host.now += 600
+    host.accept(f"eui.a {TWO.id}", seconds=seconds)
+    assert (await host.sees({1: "eui.a"}, through=(ONE,))).state == "healthy"
+    await host.sees({1: "eui.a"})
+    host.now += 60
+    await host.sees({1: "eui.a"})
+    assert (await host.sees({1: "eui.a"}, through=(ONE,))).state == "degraded"
