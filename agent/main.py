@@ -49,6 +49,7 @@ from agent.edits.history.log import EditHistory
 from agent.edits.writer import EditWriter
 from agent.features.audit.problems import AuditProblems, san_problems
 from agent.features.audit.readers.table import SOURCES
+from agent.features.audit.repairs.reader import READ_SECONDS, RepairReader
 from agent.features.incidents.archive import Archive
 from agent.features.incidents.recorder import IncidentRecorder
 from agent.features.membership.address import AddressUpdater
@@ -63,10 +64,12 @@ from agent.features.tasks.events import TaskEvents
 from agent.features.tasks.findings import task_problems
 from agent.features.tasks.returned import ReturnedLuns
 from agent.host.loops import Host
+from agent.host.readers.source import Source
 from agent.node import Node
 from agent.reports.own_node.node_findings import own_findings
 from agent.web.listeners import Listeners
 from agent.web.serving import MetricsService, PageService, PortService
+from apply.cells.audit.repairs import RepairFacts
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.join.server import JoinServer
@@ -250,6 +253,9 @@ class _NodeBuilder:
         dispatcher = ChangeDispatcher(lambda key: engine.replica.registers.in_conflict(key), state.identity.name)
         self._stack.callback(dispatcher.flush)
         runner = self._runner = self._open_runner(transport, dispatcher)
+        writer = EditWriter(engine, runner, view, lambda: self._node.host.portals.cached())
+        problems = Problems(view, writer.hosts, lambda: own_findings(self._node), problem_sources())
+        repairs = RepairReader(problems, writer, engine, self._records, self._skew.offsets)
         host = Host(
             settings,
             records=self._records,
@@ -257,16 +263,14 @@ class _NodeBuilder:
             view=view,
             runner=runner,
             clock_skew=self._skew,
-            readers=SOURCES,
+            readers=(*SOURCES, Source(RepairFacts, lambda _: repairs, READ_SECONDS)),
         )
-        writer = EditWriter(engine, runner, view, host.portals.cached)
         host.tasks.cleanup = TaskCleanup(engine, view, writer).run
         departure = Departure(engine, runner, writer, host, state.database, done=DEPARTED_META_KEY in state.meta)
         removals = MemberRemoval(engine, writer)
         key_rotation = KeyRotation(engine, writer, removals, state.identity, state.keys, settings.node)
         self._restrict_writes(key_rotation)
         members = self._open_member_admin(writer, view)
-        problems = Problems(view, writer.hosts, lambda: own_findings(self._node), problem_sources())
         self._node = Node(
             settings=settings,
             identity=state.identity,

@@ -25,7 +25,7 @@
 DIRECTORY defaults to tests/data/golden. The commands create:
 
 - `database`: `database-REVISION`, a node's database in the current schema.
-- `usable`: the cell and the record of unusable LUNs.
+- `usable`: the cell and the record of unusable LUNs, and those of the repairs that end acceptances.
 - `frames`: the frames, edits, health heads and snapshots of this protocol version.
 - `cells`: health cells and the documents that users see for them.
 - `notes`: the files by which a node recognizes its own changes to its host.
@@ -79,6 +79,7 @@ from scripts.golden.host.path_reasons import path_reason_files
 from scripts.golden.host.ports import port_files
 from scripts.golden.host.proxmox import proxmox_files
 from scripts.golden.host.reconfigure import reconfigure_files
+from scripts.golden.host.repairs import repair_files
 from scripts.golden.host.retirement import retirement_files
 from scripts.golden.host.storage_lock import storage_lock_files
 from scripts.golden.host.task_journal import task_journal_files
@@ -168,7 +169,9 @@ def main(arguments: Sequence[str]) -> None:
             create_files(directory, {"return_times-1": return_time_files, "trial_requests-1": trial_request_files})
             create_files(directory, {"path_reasons-1": path_reason_files})
         case ["usable"] | ["usable", _]:
-            create_files(directory, {"usable-1": usable_files, "idle-1": idle_files, "iocauses-1": io_cause_files})
+            create_files(
+                directory, {"usable-1": usable_files, "idle-1": idle_files, "iocauses-1": io_cause_files, "repairs-1": repair_files}
+            )
         case ["direct"] | ["direct", _]:
             create_files(directory, {"direct-1": direct_disk_files, "blocked-1": blocked_disk_files})
         case ["ports"] | ["ports", _]:

@@ -56,6 +56,8 @@ class ConfigView:
         }
         self.san: dict[str, Options] = {key: winner.value or {} for key, winner in others.items() if key.startswith(SAN_PREFIX)}
         """The values of all `san/` keys."""
+        self.san_edits: dict[str, str] = {key: str(others[key].dot) for key in self.san}
+        """The edit that wrote each of these values."""
         self.tasks: Mapping[str, TaskEntry] = read_tasks(registers, others)
         """The tasks by ID, in the order of creation."""
         self.inferred_groups = dict(inferred)

@@ -18,6 +18,8 @@ from agent.features.accept.paths import PathChange, plan_namespace_paths, plan_p
 from agent.features.accept.remaining import remaining_warnings
 from agent.features.accept.targets import Targets, find_targets, refusal
 from agent.features.audit.acceptances import acceptance_value
+from agent.features.audit.repairs.faults import ends_with_repair
+from agent.features.audit.repairs.uncovered import may_be_uncovered
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.responses.acceptances import AcceptancePlanJson, SilencedJson
 from apply.cells.multipath_map import MapDetail
@@ -31,13 +33,16 @@ _APPLY_SECONDS, _APPLY_STEP_SECONDS = 10, 0.1
 """How long a write waits for the nodes to apply it. The IDs of the uncovered warnings exist only afterwards."""
 _REVOKED = "when you revoke it"
 _ENDS = {
-    "paths": "A path that returns is expected again. You cannot revoke this acceptance",
+    "paths": "A path that has worked for a minute is expected again. You cannot revoke this acceptance",
     "audit": f"It ends {_REVOKED}, or when a weakness turns into a fault. The same warning on another node is reported",
     SINGLE_POINT_OF_FAILURE: f"It ends {_REVOKED}, or when the affected nodes or parts change",
     SINGLE_FAILURE_DOMAIN: f"It ends {_REVOKED}, or when the node's cabling changes",
     PATH_USED_DIRECTLY: f"It ends {_REVOKED}, or when the path gets another kind of user",
 }
-_EXPIRES = "It ends when it expires. You cannot revoke it earlier"
+_EXPIRES = "It ends when it expires, or for a path that has worked for a minute. You cannot revoke it"
+_REPAIRED = f"It ends when the node has seen the repair, or {_REVOKED}. The next occurrence is reported"
+_PASSIVE = f"It ends only {_REVOKED}, because a passive node is refused again after each failover"
+_UNCOVERED = f"It ends when a returned path removes the weakness, or {_REVOKED}"
 
 
 async def accept(
@@ -62,7 +67,7 @@ async def accept(
     targets.weaknesses = {name: item for name, item in targets.weaknesses.items() if item.accepted_reason(view.config.san) is None}
     paths = await plan_path_changes(view, evidence, targets.paths, expires=expires)
     namespaces = plan_namespace_paths(view, targets.namespaces)
-    permanent = list(_silenced_warnings(evidence, targets))
+    permanent = list(_silenced_warnings(view, evidence, targets))
     if expires and permanent:
         message = f"this acceptance cannot expire, so nothing was accepted: {permanent[0]['message']}"
         raise refusal(message, "Accept it without --expires, and end it later with `pathmesh accept --revoke`")
@@ -142,13 +147,18 @@ def _silenced_paths(
         yield _silenced(evidence, "namespaces", [ANA_INACCESSIBLE], CODE_TABLE[ANA_INACCESSIBLE].description, [node], [nqn], ends, labels)
 
 
-def _silenced_warnings(evidence: Evidence, targets: Targets) -> Iterator[SilencedJson]:
+def _silenced_warnings(view: ClusterView, evidence: Evidence, targets: Targets) -> Iterator[SilencedJson]:
     for weakness in targets.weaknesses.values():
         code = weakness.code or SINGLE_POINT_OF_FAILURE
-        yield _silenced(evidence, "san", [code], weakness.message, weakness.nodes, weakness.luns, _ENDS[code])
+        ends = _UNCOVERED if may_be_uncovered(view, code, weakness.nodes, weakness.luns) else _ENDS[code]
+        yield _silenced(evidence, "san", [code], weakness.message, weakness.nodes, weakness.luns, ends)
     for code, item in targets.warnings.values():
         for place in item.places:
-            yield _silenced(evidence, "audit", [code], item.warning.evidence, place.nodes, place.luns, _ENDS["audit"])
+            if item.warning.broken:
+                ends = _REPAIRED if ends_with_repair(acceptance_value(code, item.warning, [place], "")) else _PASSIVE
+            else:
+                ends = _UNCOVERED if may_be_uncovered(view, code, place.nodes, place.luns) else _ENDS["audit"]
+            yield _silenced(evidence, "audit", [code], item.warning.evidence, place.nodes, place.luns, ends)
 
 
 def _silenced(

@@ -21,6 +21,8 @@ from agent.features.accept.paths import PathChange
 from agent.features.accept.targets import Targets
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.repairs.ended import accepted_in_effect
+from agent.features.audit.repairs.uncovered import SHARED_LINK_CODES
 from agent.features.audit.results import FoldedWarning, run_check
 from agent.features.audit.san.setups import cabling_weaknesses
 from agent.features.audit.san.weaknesses import Weakness, audit
@@ -29,8 +31,6 @@ from agent.features.audit.table import CHECKS
 from agent.responses.acceptances import RemainingJson
 from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import PeerComparison, compare_path_counts
-from store.codes.audit.boot import SINGLE_INTERFACE
-from store.codes.audit.failover import SINGLE_PHYSICAL_PORT
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Severity
 from store.codes.maps import (
@@ -76,11 +76,11 @@ def _san_after(san: San, changes: Sequence[PathChange]) -> San:
 def _shared_links_after(view: ClusterView, evidence: Evidence, changes: Sequence[PathChange], after: San) -> Iterator[RemainingJson]:
     """Yield the warnings about physical links that the changed LUNs will have."""
     nodes = sorted(set(view.fresh_nodes()) & evidence.reporters.keys())
-    changed, acceptances = {(change.node, change.name) for change in changes}, Acceptances(view.config.san)
+    changed, acceptances = {(change.node, change.name) for change in changes}, Acceptances(accepted_in_effect(view))
 
     def warnings_in(san: San) -> dict[str, FoldedWarning]:
         facts = AuditEvidence(view, nodes, config=view.config, cluster_san=lambda: san)
-        outcomes = [run_check(check, facts, acceptances) for check in CHECKS if check.code in (SINGLE_INTERFACE, SINGLE_PHYSICAL_PORT)]
+        outcomes = [run_check(check, facts, acceptances) for check in CHECKS if check.code in SHARED_LINK_CODES]
         return {item.id: item for outcome in outcomes for item in outcome.warnings if item.acceptance is None}
 
     known = warnings_in(view.san())

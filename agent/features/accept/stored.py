@@ -9,7 +9,8 @@ from agent.cluster.san.labels import CONFIRMED_PREFIX
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.time_format import format_timestamp
-from agent.features.audit.acceptances import CHECK_OPTION
+from agent.features.audit.acceptances import CHECK_OPTION, covered_luns
+from agent.features.audit.repairs.ended import accepted_in_effect
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness, identify
 from agent.responses.acceptances import StoredAcceptanceJson
 from apply.health.collect import parse_acceptance
@@ -46,17 +47,18 @@ class StoredAcceptance(NamedTuple):
 
 
 def stored_acceptances(view: ClusterView) -> list[StoredAcceptance]:
-    """Return the acceptances that have not expired. Those of LUNs and nodes that no longer exist are left out."""
+    """Return the acceptances that have not expired or ended. Those of LUNs and nodes that no longer exist are left out."""
     config, luns = view.config, view.matrix.rows(MULTIPATH_MAP)
     acceptances = list(_accepted_paths(view))
     for key in config.acks:
         for kind, prefix in (("disk", DISK_PREFIX), ("size", SIZE_PREFIX)):
             if key.startswith(prefix) and key.removeprefix(prefix) in luns:
                 acceptances.append(StoredAcceptance(identify(key, ()), kind, [key], [key.removeprefix(prefix)]))
-    for key, options in config.san.items():
-        if key.startswith(ACCEPTED_PREFIX):
-            acceptances.append(StoredAcceptance(key.removeprefix(ACCEPTED_PREFIX), "audit" if CHECK_OPTION in options else "san", [key]))
-        elif key.startswith(CONFIRMED_PREFIX):
+    for key, options in accepted_in_effect(view).items():
+        kind, nodes = ("audit", sorted(covered_luns(options))) if CHECK_OPTION in options else ("san", [])
+        acceptances.append(StoredAcceptance(key.removeprefix(ACCEPTED_PREFIX), kind, [key], nodes=nodes))
+    for key in config.san:
+        if key.startswith(CONFIRMED_PREFIX):
             acceptances.append(StoredAcceptance(key.removeprefix(CONFIRMED_PREFIX), "confirmation", [key]))
     return acceptances
 
@@ -95,8 +97,6 @@ def acceptance_json(view: ClusterView, replica: Replica, acceptance: StoredAccep
         names = abbreviate_list(sorted(map(display_names(view).short, acceptance.ids)), 3)
         message = _SUBJECTS[acceptance.kind].format(names)
     elif acceptance.kind == "audit":
-        lines = options.get("covers", "").split(";")
-        nodes = sorted({node for line in lines for node in line.partition(" ")[0].split(",") if node})
         message = f"{message} ({options[CHECK_OPTION]})"
     return {
         "id": acceptance.id,

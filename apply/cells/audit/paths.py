@@ -30,6 +30,11 @@ class ProbedLink(Detail, frozen=True, omit_defaults=True, order=True):
     unchecked: str = ""
     """The reason why the last attempt was not conclusive."""
 
+    @property
+    def key(self) -> str:
+        """The name by which acceptances refer to the link."""
+        return f"{self.source}>{self.portal}"
+
 
 class CounterGrowth(Detail, frozen=True):
     """An error counter that has grown within the last hour. `place` is an interface, a connection or a Fibre Channel port."""

@@ -32,6 +32,7 @@ MAX_MOUNT_POINTS = 8
 
 UNDATED = "ext4 has recorded errors, but it is unknown whether they are older than the mount"
 UNREADABLE = "the error count of ext4 cannot be read"
+NO_SIGNAL = "does not show whether it has stopped"
 
 State = Literal["sound", "failed", "undated"]
 
@@ -82,7 +83,7 @@ class FileSystemMonitor:
         unchecked: dict[str, set[str]] = defaultdict(set)
         for device, kind, luns in _file_systems(inventory):
             if kind != "ext4":
-                unchecked[f"the file system ({kind}) does not show whether it has stopped"].update(luns)
+                unchecked[f"the file system ({kind}) {NO_SIGNAL}"].update(luns)
                 continue
             identity, errors = identities.get(device.kernel), inventory.ext4.error_count(device.kernel)
             record = self.mounts.get(device.kernel)

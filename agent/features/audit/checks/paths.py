@@ -68,12 +68,11 @@ def _failure(evidence: AuditEvidence, node: str, link: ProbedLink, *, is_broken:
     text = f"the path from {link.source} to {link.portal} answers small pings, but not those of {link.packet_bytes} bytes"
     cure = f"Allow an MTU of {link.packet_bytes} on every switch port of this path. Test it with `{ping}`, "
     cure += "then run `pathmesh audit --refresh`"
-    key = f"{link.source}>{link.portal}"
     if is_broken:
-        return Warn(node, f"{text}, unlike another path to the array", cure, sorted(luns), key, broken=bool(luns))
+        return Warn(node, f"{text}, unlike another path to the array", cure, sorted(luns), link.key, broken=bool(luns))
     # The key differs, so that accepting an array that ignores large pings never hides a path that is proven to be broken.
     consequence = "Either the array ignores large pings, or large reads and writes hang on this path"
-    return Warn(node, f"{text}, and no path to the array passes", cure, key=f"{key} unconfirmed", consequence=consequence)
+    return Warn(node, f"{text}, and no path to the array passes", cure, key=f"{link.key} unconfirmed", consequence=consequence)
 
 
 def _luns_by_paths(evidence: AuditEvidence, node: str) -> Iterator[tuple[list[tuple[str, str]], Sequence[str]]]:
