@@ -12,8 +12,10 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.lun_names import lun_names, resolve_lun
 from agent.cluster.view.queries.trials import trials_json
 from agent.node import Node
+from agent.reports.check_services import check_services, cluster_service
 from agent.reports.silences import acceptance_counts, maintenance_json
 from agent.reports.storages import storages_json
+from agent.responses.check_services import ServicesCheckJson
 from agent.responses.service import CheckJson, CheckResultJson, LunCheckJson
 from agent.responses.storages import StorageJson
 from store.errors import UsageError
@@ -38,7 +40,23 @@ async def check_document(node: Node, *, lun: str | None, on: str | None, storage
 
     Raises `UsageError` if the intersection is empty.
     """
-    part = await node.problems.copy()
+    return await _check(node, await node.problems.copy(), lun=lun, on=on, storage=storage, per_lun=per_lun)
+
+
+async def services_document(node: Node, *, on: str | None) -> ServicesCheckJson:
+    """Check the cluster or one node, and each possible cause of a problem in it."""
+    whole = await node.problems.copy()
+    check = await _check(node, whole, lun=None, on=on, storage=None, per_lun=False)
+    overall: CheckResultJson = {"status": check["status"], "summary": check["summary"], "values": check["values"]}
+    if stale_view_reason(whole):
+        return {**overall, "services": [cluster_service(overall)]}
+    nodes = [on] if on is not None else sorted({*whole.reporters, *node.view.maintenance()})
+    part = whole if on is None else await run_in_thread(scope_to_node, whole, on)
+    san = await node.view.prepare_san()
+    return {**overall, "services": await run_in_thread(check_services, part, nodes, san.parts, overall)}
+
+
+async def _check(node: Node, part: Evidence, *, lun: str | None, on: str | None, storage: str | None, per_lun: bool) -> CheckJson:
     if reason := stale_view_reason(part):
         return _check_json(_result_json(PluginResult(PluginStatus.UNKNOWN, reason, {})), [] if per_lun else None)
     in_maintenance = sorted(name for name in node.view.maintenance() if on in (None, name))

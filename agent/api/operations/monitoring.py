@@ -10,6 +10,7 @@ from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.problems.documents import find_problem, problem_details_json, problem_json
 from agent.node import Node
+from agent.responses.check_services import ServicesCheckJson
 from agent.responses.headlines import HeadlinesJson
 from agent.responses.problems import ProblemDetailsJson, ProblemsJson
 from agent.responses.service import CheckJson
@@ -24,6 +25,12 @@ async def get_check(node: Node, request: Request) -> JsonResponse[CheckJson]:
     return json_response(
         await check_document(node, lun=param("lun"), on=param("node"), storage=param("storage"), per_lun=query_flag(request, "luns"))
     )
+
+
+async def get_check_services(node: Node, request: Request) -> JsonResponse[ServicesCheckJson]:
+    from agent.reports.check import services_document
+
+    return json_response(await services_document(node, on=request.query_params.get("node")))
 
 
 async def get_headlines(node: Node, _: Request) -> JsonResponse[HeadlinesJson]:
@@ -64,6 +71,13 @@ OPERATIONS = (
         get_check,
         "`status`, `summary` and `values` for a monitoring plugin; set `luns` to include each LUN",
         query=(QueryParam("lun"), QueryParam("node"), QueryParam("storage"), QueryParam("luns", ParameterKind.FLAG)),
+    ),
+    Operation(
+        "GET",
+        "/v1/check/services",
+        get_check_services,
+        "The check, with one service for each part of the SAN, node, LUN and storage",
+        query=(QueryParam("node"),),
     ),
     Operation(
         "GET", "/v1/status/headlines", get_headlines, "The state, the counts, and the worst problems with the guests that they affect"

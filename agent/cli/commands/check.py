@@ -5,6 +5,7 @@ import os
 import pwd
 import re
 import stat
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -14,13 +15,15 @@ import click
 
 from agent import __version__
 from agent.cli.base import Command, exit_with
-from agent.cli.errors import SocketDenied
+from agent.cli.client import AgentClient
+from agent.cli.errors import ApiError, SocketDenied
 from agent.cli.param_types import Seconds
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
+    from agent.responses.check_services import ServiceCheckJson, ServicesCheckJson
     from agent.responses.service import CheckJson, CheckResultJson, LunCheckJson
 
 STATUSES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
@@ -45,6 +48,8 @@ class _PluginCommand(Command):
 def exit_on_usage_error(ctx: click.Context, error: click.UsageError, words: Sequence[str]) -> NoReturn:
     """Report a usage error as UNKNOWN and exit. `words` are the command-line arguments."""
     result = _unknown_result(f"{error.format_message().removesuffix('.')}; see pathmesh check --help")
+    if "--by-cause" in words:
+        _print_services_and_exit(ctx.ensure_object(Console), _as_services(result))
     _print_and_exit(ctx.ensure_object(Console), result, checkmk="--checkmk" in words)
 
 
@@ -68,6 +73,11 @@ def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> No
 @click.option("--storage", metavar="ID", multiple=True, callback=_single_value, help="Check only this storage and its LUNs.")
 @click.option("--checkmk", is_flag=True, help="Print Checkmk local checks: one line per LUN and one summary line.")
 @click.option(
+    "--by-cause",
+    is_flag=True,
+    help="With --checkmk: one line for each part of the SAN, node, LUN and storage, by name. A problem changes only one line.",
+)
+@click.option(
     "-t",
     "--timeout",
     type=Seconds(min=0, min_open=True),
@@ -78,7 +88,9 @@ def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> No
     "-V", "--version", is_flag=True, is_eager=True, expose_value=False, callback=_show_version, help="Show the version and exit with 3."
 )
 @click.pass_obj
-def check(console: Console, lun: str | None, node: str | None, storage: str | None, checkmk: bool, timeout: float | None) -> None:
+def check(
+    console: Console, lun: str | None, node: str | None, storage: str | None, checkmk: bool, by_cause: bool, timeout: float | None
+) -> None:
     """Run a Nagios, Icinga or Checkmk health check.
 
     The output is one line with performance data.
@@ -90,21 +102,56 @@ def check(console: Console, lun: str | None, node: str | None, storage: str | No
     Examples:
       pathmesh check
       pathmesh check --node n2 --lun vmpool-a
-      pathmesh check --checkmk
+      pathmesh check --checkmk --by-cause
     """
     console.timeout = timeout or console.timeout
+    if by_cause:
+        _print_services_and_exit(console, _check_by_cause(console, node, is_valid=checkmk and lun is None and storage is None))
     query = {"lun": lun, "node": node, "storage": storage, "luns": "true" if checkmk else None}
     try:
         result: CheckJson = console.client(CHECK_TIMEOUT_SECONDS).get("/v1/check", query)
         for entry in (result, *result.get("luns", ())):
             _checkmk_line(entry)  # verify that every entry can be formatted before anything is printed
-    except SocketDenied as error:
-        result = _unknown_result(f"{error.message}; {_access_advice(error.path)}")
-    except PathmeshError as error:
-        result = _unknown_result(error.message)
     except Exception as error:  # an uncaught exception would exit with 1, which means WARNING
-        result = _unknown_result(f"the check itself failed: {error!r}")
+        result = _failure(error)
     _print_and_exit(console, result, checkmk=checkmk, include_overall=lun is None and storage is None)
+
+
+def _check_by_cause(console: Console, node: str | None, *, is_valid: bool) -> "ServicesCheckJson":
+    if not is_valid:
+        return _as_services(_unknown_result("--by-cause needs --checkmk, and cannot be combined with --lun or --storage"))
+    try:
+        result = _fetch_services(console.client(CHECK_TIMEOUT_SECONDS), node)
+        _service_lines(result["services"])  # verify the answer before anything is printed
+        STATUSES.index(result["status"])
+    except Exception as error:
+        return _as_services(_failure(error))
+    return result
+
+
+def _fetch_services(client: AgentClient, node: str | None) -> "ServicesCheckJson":
+    """Return the services. An older agent lacks the route, and gives only the overall result."""
+    try:
+        services: ServicesCheckJson = client.get("/v1/check/services", {"node": node})
+    except ApiError as error:
+        if error.code != "not-found":
+            raise
+        overall: CheckJson = client.get("/v1/check", {"node": node})  # fails in the same way if the node was not found
+        overall["summary"] = f"upgrade the agent to get a service for each cause; {overall['summary']}"
+        return _as_services(overall)
+    return services
+
+
+def _failure(error: Exception) -> "CheckJson":
+    if isinstance(error, SocketDenied):
+        return _unknown_result(f"{error.message}; {_access_advice(error.path)}")
+    return _unknown_result(error.message if isinstance(error, PathmeshError) else f"the check itself failed: {error!r}")
+
+
+def _as_services(result: "CheckResultJson") -> "ServicesCheckJson":
+    """Return a result as the one service that always exists."""
+    overall: CheckResultJson = {"status": result["status"], "summary": result["summary"], "values": {}}
+    return {**overall, "services": [{**overall, "id": "cluster", "name": "cluster"}]}
 
 
 def _access_advice(path: str) -> str:
@@ -145,9 +192,35 @@ def _print_and_exit(console: Console, result: "CheckJson", *, checkmk: bool, inc
     exit_with(STATUSES.index(result["status"]))
 
 
+def _print_services_and_exit(console: Console, result: "ServicesCheckJson") -> NoReturn:
+    if console.output == "json":
+        console.json(result)
+    else:
+        console.lines(_service_lines(result["services"]))
+    exit_with(STATUSES.index(result["status"]))
+
+
+def _service_lines(services: "Sequence[ServiceCheckJson]") -> list[str]:
+    """Format the services as Checkmk local checks. Checkmk shows only one of two services with the same name, so these get their IDs."""
+    names = [_service_name(service["name"]) for service in services]
+    counts = Counter(names)
+    return [
+        _local_check(f"Pathmesh {name}" if counts[name] == 1 else f"Pathmesh {name} {_service_name(service['id'])}", service)
+        for name, service in zip(names, services, strict=True)
+    ]
+
+
+def _service_name(text: str) -> str:
+    return re.sub(r"[^\w.:/ -]", "_", text)
+
+
 def _checkmk_line(result: "CheckJson | LunCheckJson") -> str:
     """Format a result as a Checkmk local check. The service is named after the WWID, so it keeps its history if the alias changes."""
     name = "Pathmesh LUN " + re.sub(r"[^A-Za-z0-9_.:-]", "_", result["id"]) if "id" in result else "Pathmesh"
+    return _local_check(name, result)
+
+
+def _local_check(name: str, result: "CheckResultJson") -> str:
     values = "|".join(f"{name}={value}" for name, value in result["values"].items())
     summary = _summary(result).replace("\\", "\N{SET MINUS}")  # Checkmk reads a backslash and `n` as a line break, and has no escape
     return f'{STATUSES.index(result["status"])} "{name}" {values or "-"} {summary}'

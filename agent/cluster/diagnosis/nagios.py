@@ -143,7 +143,7 @@ def _summary(evidence: Evidence, diagnosis: ClusterDiagnosis) -> list[str]:
     silenced = outages.without_planned(evidence.rows, evidence.reporters) != evidence.rows
     notes = [f"ignored because of maintenance: paths through {abbreviate_list(outages.maintenance, _MAX_LISTED)}"] if silenced else []
     problems = [problem for problem in problems_in(evidence) if _is_listed(problem, diagnosis)]
-    parts = [_describe(problem) for problem in problems[:_MAX_LISTED]]
+    parts = [describe_problem(problem) for problem in problems[:_MAX_LISTED]]
     if len(problems) > _MAX_LISTED:
         parts.append(f"and {amount(len(problems) - _MAX_LISTED, 'more problem')} (see pathmesh status)")
     if status is PluginStatus.OK:
@@ -162,7 +162,7 @@ def _is_listed(problem: Problem, diagnosis: ClusterDiagnosis) -> bool:
     return not problem.group.planned and (problem.outage is not None or diagnosis.state in _UNKNOWN_STATES)
 
 
-def _describe(problem: Problem) -> str:
+def describe_problem(problem: Problem) -> str:
     """Return the message, the codes, the ID and the guests of a problem."""
     codes = f" ({', '.join(problem.notable_codes)})" if problem.notable_codes else ""
     text = f"{problem.message.removesuffix('.')[:_MAX_MESSAGE_CHARS]}{codes} [{problem.id}]"

@@ -34,6 +34,7 @@ QUERIES = {
     "/v1/trials/{edit}": [],  # see tests/agent/features/trials
     "/v1/trials/{edit}/recovery": [],
     "/v1/check": ["luns"],
+    "/v1/check/services": ["", "node=n1"],
     "/v1/dump": ["", "sections=all"],
     "/v1/audit": ["", "strict&inventory"],
     "/v1/matrix": ["", "brief", "changed_since=0.0"],

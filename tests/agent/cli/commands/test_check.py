@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from agent import __version__
-from agent.cli.client import AgentClient
+from agent.cli.client import AgentClient, ApiError
 
 
 def stub_response(monkeypatch: pytest.MonkeyPatch, body: object) -> None:
@@ -105,3 +105,36 @@ def test_without_permission_the_line_names_the_group_of_the_socket(run: Any, mon
 def test_a_backslash_starts_no_new_line_in_checkmk(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     stub_response(monkeypatch, {"status": "WARNING", "summary": r"port rack\north is down", "values": {}})
     assert run("check", "--checkmk").stdout == '1 "Pathmesh" - port rack\N{SET MINUS}north is down\n'
+
+
+def test_services_with_the_same_name_stay_apart(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    well = {"status": "OK", "summary": "well", "values": {}}
+    names = {"part:1": 'port "a"\n', "part:2": "port 'a'|", "part:3": "port Süd"}
+    stub_response(monkeypatch, {**well, "services": [{**well, "id": key, "name": name} for key, name in names.items()]})
+    lines = run("check", "--checkmk", "--by-cause").stdout.splitlines()
+    assert lines == [f'0 "Pathmesh port {name}" - well' for name in ("_a__ part:1", "_a__ part:2", "Süd")]
+
+
+@pytest.mark.parametrize("words", ["", "--checkmk --lun a", "--checkmk --storage a", "--checkmk --frob"])
+def test_a_wrong_check_by_cause_is_unknown(run: Any, monkeypatch: pytest.MonkeyPatch, words: str) -> None:
+    stub_response(monkeypatch, {"status": "OK", "summary": "well", "values": {}, "services": []})
+    done = run("check", "--by-cause", *words.split())
+    assert done.exit_code == 3 and done.stdout.startswith('3 "Pathmesh cluster" - ')
+
+
+def test_a_failed_check_by_cause_is_unknown(run: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    done = run("--socket", str(tmp_path / "none"), "check", "--checkmk", "--by-cause")
+    assert done.exit_code == 3 and done.stdout.startswith('3 "Pathmesh cluster" - no agent')
+    stub_response(monkeypatch, {"status": "FINE", "summary": "", "values": {}, "services": []})
+    assert run("check", "--checkmk", "--by-cause").exit_code == 3
+
+
+def test_an_older_agent_gives_the_overall_result_by_cause(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    def get(_client: AgentClient, path: str, _query: object) -> object:
+        if path != "/v1/check":
+            raise ApiError(404, "Nothing matches the given URI", code="not-found", hint="", problems=[])
+        return {"status": "CRITICAL", "summary": "all is lost", "values": {"luns": 1}}
+
+    monkeypatch.setattr(AgentClient, "get", get)
+    done = run("check", "--checkmk", "--by-cause")
+    assert done.exit_code == 2 and done.stdout.startswith('2 "Pathmesh cluster" - upgrade the agent') and "all is lost" in done.stdout
