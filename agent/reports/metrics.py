@@ -30,7 +30,7 @@ from apply.config.model import Model
 from apply.health.observation import PathKey
 from apply.health.sick.monitor import PathIo
 from store.codes.entry import Severity
-from store.codes.finding import Finding
+from store.codes.finding import Finding, Subject
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, EffectiveCell, Freshness, count_states
 from store.threads import run_in_thread
@@ -54,6 +54,7 @@ METRICS = {
     "node_apply_state": "The apply state of this host: 1 for the current state.",
     "node_luns": "LUNs of this node, by state.",
     "node_findings": "Problems on this node, by code.",
+    "node_findings_other": "Problems of LUNs that neither a cause nor the LUN's status shows, and failures of the last hour, by code.",
     **{f"lun_{name}": words.format("LUN") for name, words in _PATH_METRICS.items()},
     "lun_paths_slow": "Paths to the LUN that are much slower than the other paths of their group.",
     "lun_paths_erring": "Paths to the LUN that have I/O errors or timeouts that the other paths of their group do not have.",
@@ -69,7 +70,7 @@ METRICS = {
     "port_paths_down": "Paths of this node through the port that have failed or are lost.",
     "cause_paths": "Paths of all nodes that are down because of this cause.",
     "cause_paths_sick": "Paths of all nodes that are slow, erring or flapping because of this cause.",
-    "cause_paths_left": "The fewest usable paths that a LUN affected by this cause has left.",
+    "cause_paths_left": "The fewest usable paths that this cause has left to a LUN. A LUN that is down for another reason does not count.",
     "cause_maintenance": "Whether this cause concerns only parts in maintenance.",
     "storage_status": f"The status of the storage and its LUNs on this node: {_STATUS_LEGEND}.",
     "storage_size_bytes": "The size of the volume group.",
@@ -82,6 +83,7 @@ METRICS = {
     "cluster_nodes_silent": "Nodes that are not in maintenance and from which this node has no current report.",
     "cluster_conflicts": "Sections of the configuration that have conflicting changes.",
     "cluster_findings": "Problems with the configuration, by code.",
+    "cluster_audit_warnings": "Warnings of the audit in the whole cluster that have not been accepted.",
     "audit_warnings": "Warnings of the audit on this node that have not been accepted, by check.",
     "audit_not_checked": "Whether the check of the audit could not check this node completely.",
 }
@@ -131,7 +133,6 @@ async def metrics_text(node: Node) -> bytes:
 def _render(
     scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[StorageJson], path_io: Callable[[], Mapping[PathKey, PathIo]]
 ) -> bytes:
-    figures = path_io()
     own = scope_to_node(whole, scrape.node)
     diagnosis = diagnose_current(own)
     scrape.add_status("node_status", plugin_status(diagnosis))
@@ -139,23 +140,10 @@ def _render(
     symptoms = {item.code for item in diagnosis.findings if item.cause}
     for code in symptoms.difference(item.code for item in diagnosis.findings if not item.cause):
         scrape.add("node_findings_explained", 1, code=code)
-    unexplained = whole.outages.without_symptoms(own.rows)[MULTIPATH_MAP]
-    for row, part in evidence_per_lun(own):
-        effective = whole.rows[row.kind][row.id].nodes[scrape.node]
-        detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
-        kind, labels = "subsystem", {"nqn": row.id}
-        if row.kind == MULTIPATH_MAP:
-            lun = model.luns.get(row.id)
-            kind, labels = "lun", {"wwid": row.id, "alias": (lun.alias if lun else detail.alias) or row.id}
-            scrape.add("lun_size_bytes", detail.size_bytes, **labels)
-            if effective.state not in (CellState.UNKNOWN, CellState.PENDING):
-                _add_io_samples(scrape, detail, figures, labels)
-            if unexplained[row.id] is not row:
-                scrape.add("lun_explained", all(item.severity is Severity.INFO for item in unexplained[row.id].findings), **labels)
-        status = lun_status(row, part) if part.reporters else PluginStatus.OK  # no reporters: this node is in maintenance
-        scrape.add_status(f"{kind}_status", status, **labels)
-        for name, count in _path_samples(effective, detail).items():
-            scrape.add(f"{kind}_paths_{name}", count, **labels)
+    shown = _add_lun_samples(scrape, whole, own, model, path_io())
+    active_codes = {item.code for item in diagnosis.findings}
+    recent = [item for item in whole.recent if item.code not in active_codes]
+    scrape.add_findings("node_findings_other", [*(item for item in diagnosis.findings if _is_hidden(item, shown)), *recent])
     for storage in storages:
         _add_storage_samples(scrape, own, storage)
     _add_cluster_samples(scrape, whole)
@@ -164,6 +152,43 @@ def _render(
     registry = CollectorRegistry()
     registry.register(scrape)
     return generate_latest(registry)
+
+
+def _add_lun_samples(
+    scrape: _Scrape, whole: Evidence, own: Evidence, model: Model, figures: Mapping[PathKey, PathIo]
+) -> dict[str, PluginStatus]:
+    """Add the samples of this node's LUNs and subsystems. Return the status of each LUN, unless the alert of a cause stands in for it."""
+    shown = {}
+    unexplained = whole.outages.without_symptoms(own.rows)[MULTIPATH_MAP]
+    for row, part in evidence_per_lun(own):
+        effective = whole.rows[row.kind][row.id].nodes[scrape.node]
+        detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
+        kind, labels = "subsystem", {"nqn": row.id}
+        status = lun_status(row, part) if part.reporters else PluginStatus.OK  # no reporters: this node is in maintenance
+        if row.kind == MULTIPATH_MAP:
+            lun = model.luns.get(row.id)
+            kind, labels = "lun", {"wwid": row.id, "alias": (lun.alias if lun else detail.alias) or row.id}
+            scrape.add("lun_size_bytes", detail.size_bytes, **labels)
+            if effective.state not in (CellState.UNKNOWN, CellState.PENDING):
+                _add_io_samples(scrape, detail, figures, labels)
+            is_explained = False
+            if unexplained[row.id] is not row:
+                is_explained = all(item.severity is Severity.INFO for item in unexplained[row.id].findings)
+                scrape.add("lun_explained", is_explained, **labels)
+            if status is PluginStatus.CRITICAL or not is_explained:
+                shown[row.id] = status
+        scrape.add_status(f"{kind}_status", status, **labels)
+        for name, count in _path_samples(effective, detail).items():
+            scrape.add(f"{kind}_paths_{name}", count, **labels)
+    return shown
+
+
+def _is_hidden(item: Finding, shown: Mapping[str, PluginStatus]) -> bool:
+    """Return whether a problem of LUNs has no cause, and the status of one of them does not show it. A LUN without a map has no status."""
+    if item.about is not Subject.LUN or item.cause or item.severity is Severity.INFO:
+        return False
+    sufficient = (PluginStatus.CRITICAL,) if item.severity is Severity.ERROR else (PluginStatus.CRITICAL, PluginStatus.WARNING)
+    return not item.ids or any(shown.get(wwid) not in sufficient for wwid in item.ids)
 
 
 def _add_host_samples(scrape: _Scrape, report: NodeJson) -> None:
@@ -181,10 +206,13 @@ def _add_audit_samples(scrape: _Scrape, outcomes: Iterable[Outcome]) -> None:
     def is_here(places: list[Place]) -> bool:
         return not places or any(scrape.node in place.nodes for place in places)
 
+    total = 0
     for outcome in outcomes:
-        warnings = [item for item in outcome.warnings if item.acceptance is None and is_here(item.places)]
-        scrape.add("audit_warnings", len(warnings), code=outcome.check.code)
+        warnings = [item for item in outcome.warnings if item.acceptance is None]
+        total += len(warnings)
+        scrape.add("audit_warnings", sum(is_here(item.places) for item in warnings), code=outcome.check.code)
         scrape.add("audit_not_checked", any(map(is_here, outcome.not_checked.values())), code=outcome.check.code)
+    scrape.add("cluster_audit_warnings", total)
 
 
 def _add_port_samples(scrape: _Scrape, ports: Iterable[PortCounts]) -> None:
@@ -237,7 +265,7 @@ def _add_cluster_samples(scrape: _Scrape, whole: Evidence) -> None:
         if outage.sick:
             continue
         scrape.add("cause_paths", outage.paths, **labels)
-        scrape.add("cause_paths_left", outage.paths_left, **labels)
+        scrape.add("cause_paths_left", outage.own_paths_left, **labels)
         scrape.add("cause_maintenance", outage.planned, **labels)
     scrape.add("cluster_nodes", len(whole.reporters))
     scrape.add("cluster_nodes_silent", sum(freshness is not Freshness.FRESH for freshness in whole.reporters.values()))

@@ -24,6 +24,8 @@ PROBLEM_METRICS = {
     "problem_resources": "LUNs, NVMe subsystems and storages that the problem affects.",
     "problem_nodes": "Nodes that the problem affects.",
     "problem_guests": "Running guests that the problem is known to affect.",
+    "problem_guests_without_disk": "Running guests that have lost a disk through the problem.",
+    "problem_guests_with_fewer_paths": "Running guests that have lost paths through the problem, but no disk.",
     "problem_guests_unknown_nodes": "Nodes on which the problem may affect further guests.",
     "problem_reason": "1 for the reason why the paths of the problem are down, if it is known.",
     "affected_guest": "1 for each running guest that a problem affects, beginning with the worst problem.",
@@ -46,10 +48,10 @@ def problem_samples(whole: Evidence) -> Iterator[Sample]:
         subject, impact = problem_subject(problem, whole.name_of), problem.impact()
         yield Sample("problem", 1, {"id": problem.id, "severity": problem.severity.value, "code": problem.code, "subject": subject})
         yield from _companions(problem, impact)
-        guests = list(dict.fromkeys((guest_label(guest), guest["node"]) for guest in impact["guests"]))[:room_for_guests]
+        guests = list(dict.fromkeys((guest_label(guest), guest["node"], guest["harm"]) for guest in impact["guests"]))[:room_for_guests]
         room_for_guests -= len(guests)
-        for guest, node in guests:
-            yield Sample("affected_guest", 1, {"id": problem.id, "guest": guest, "guest_node": node})
+        for guest, node, harm in guests:
+            yield Sample("affected_guest", 1, {"id": problem.id, "guest": guest, "guest_node": node, "harm": harm})
     omitted = Counter(problem.severity for problem in problems[limit("metric_problems") :])
     for severity in (Severity.ERROR, Severity.WARNING, Severity.INFO):
         yield Sample("problems_omitted", omitted[severity], {"severity": severity.value})
@@ -73,6 +75,8 @@ def _companions(problem: Problem, impact: ProblemImpactJson) -> Iterator[Sample]
     yield Sample("problem_resources", len(problem.ids), labels)
     yield Sample("problem_nodes", len(problem.nodes), labels)
     yield Sample("problem_guests", len(impact["guests"]) + impact["more_guests"], labels)
+    yield Sample("problem_guests_without_disk", impact["guests_without_disk"], labels)
+    yield Sample("problem_guests_with_fewer_paths", impact["guests_with_fewer_paths"], labels)
     yield Sample("problem_guests_unknown_nodes", len(impact["guests_unknown"]), labels)
     if problem.reason_step is not None and problem.reason_step.reason:
         yield Sample("problem_reason", 1, {**labels, "reason": problem.reason_step.reason})

@@ -1,4 +1,5 @@
-# Alert rules for Prometheus. Only the first needs the scrape job to be named "pathmesh".
+# Alert rules for Prometheus, by symptom. Only the first needs the scrape job to be named "pathmesh".
+# Load either this file or pathmesh.problems.yml, not both. That file has one alert for each problem, with its ID and its guests.
 groups:
   - name: pathmesh
     rules:
@@ -93,9 +94,11 @@ groups:
           summary: "The status of the LUNs on {{ $labels.node }} is unknown"
           description: "On {{ $labels.node }}, run: pathmesh doctor"
 
-      # multipathd, apply, storages, NVMe subsystems, membership.
+      # multipathd, apply, storages, NVMe subsystems, membership, and the LUNs whose status does not show a problem.
       - alert: PathmeshNodeError
-        expr: sum by (cluster, node, code) (pathmesh_node_findings{severity="error", about!="lun"})
+        expr: >-
+          sum by (cluster, node, code) (pathmesh_node_findings{severity="error", about!="lun"})
+          or sum by (cluster, node, code) (pathmesh_node_findings_other{severity="error", code!~"direct-path-down|last-path-in-maintenance"})
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -106,6 +109,7 @@ groups:
         expr: >-
           sum by (cluster, node, code) (pathmesh_node_findings{severity="warning", about!="lun"})
           unless on (cluster, node, code) pathmesh_node_findings_explained
+          or sum by (cluster, node, code) (pathmesh_node_findings_other{severity="warning"})
         for: 5m
         labels: {severity: warning}
         annotations:

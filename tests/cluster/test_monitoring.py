@@ -1,9 +1,7 @@
 """The check command and metrics of three agents, and the shipped rules and dashboard on a real Prometheus."""
 
 import json
-import os
 import re
-import shutil
 import signal
 import socket
 import subprocess
@@ -23,24 +21,9 @@ from agent.reports.metrics import METRICS
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
+from tests.agent.reports.scrapes import DASHBOARD, PROBLEM_RULES, RULES, promtool, tool
 
 pytestmark = pytest.mark.slow
-
-SHIPPED = Path(__file__).parents[2] / "packaging/monitoring"
-RULES, DASHBOARD = SHIPPED / "pathmesh.rules.yml", SHIPPED / "pathmesh.dashboard.json"
-
-
-def tool(name: str) -> str:
-    found = shutil.which(name)
-    if found is None:
-        assert os.environ.get("PATHMESH_REQUIRE_TOOLS") != "1", f"{name} is not installed"
-        pytest.skip(f"{name} is not installed")
-    return found
-
-
-def promtool(*words: str, text: str = "") -> None:
-    done = subprocess.run([tool("promtool"), *words], input=text, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def run(node: Node, words: str) -> tuple[int, str]:
@@ -168,7 +151,7 @@ def prometheus(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Prome
 
 
 def check_dashboard(prometheus: Prometheus) -> None:
-    """Assert that every variable has values and every panel has data."""
+    """Assert that every variable has values and the panels have data."""
     [found] = prometheus.query("count by (cluster) (pathmesh_up)")
     dashboard = json.loads(DASHBOARD.read_text().replace("$cluster", found["metric"]["cluster"]).replace("$node", ".*"))
     for variable in dashboard["templating"]["list"][1:]:
@@ -176,6 +159,8 @@ def check_dashboard(prometheus: Prometheus) -> None:
         assert prometheus.ask(f"label/{label}/values", **{"match[]": series})
     for panel in dashboard["panels"]:
         for target in panel["targets"]:
+            if re.search("affected_guest|problem_reason", target["expr"]):  # these hosts have no guests; see test_problem_rules.py
+                continue
             series = wait_for(panel["title"], lambda target=target: prometheus.query(target["expr"]))
             assert set(re.findall(r"{{(\w+)}}", target.get("legendFormat", ""))) <= series[0]["metric"].keys()
 
@@ -202,11 +187,11 @@ def test_rules_and_dashboard_on_a_real_prometheus(prometheus: Prometheus, nodes:
 
 
 def test_promtool_accepts_the_rules() -> None:
-    promtool("check", "rules", str(RULES))
+    promtool("check", "rules", str(RULES), str(PROBLEM_RULES))
 
 
 def test_the_shipped_files_use_only_existing_metrics() -> None:
-    assert set(re.findall(r"pathmesh_(\w+)", RULES.read_text() + DASHBOARD.read_text())) <= METRICS.keys()
+    assert set(re.findall(r"pathmesh_(\w+)", RULES.read_text() + PROBLEM_RULES.read_text() + DASHBOARD.read_text())) <= METRICS.keys()
 
 
 def test_a_last_path_is_reported_before_the_baseline_is_learned(tmp_path: Path) -> None:

@@ -5,10 +5,13 @@ from typing import Any
 
 from prometheus_client.parser import text_string_to_metric_families
 
+from agent.cluster.problems.collector import OwnFindings
 from agent.reports.metrics import METRICS
 from apply.cells.multipath_map import no_paths
 from apply.health.sick.monitor import PathIo
 from scripts.reference.situations import GROUP, SUBSYSTEM, iscsi_cell, lun_cell, subsystem_cell, vg_cell
+from store.codes.entry import Code, Severity
+from store.codes.finding import Finding
 from store.health.cells import NODE_FACTS, Cell
 
 FACTS = Cell(NODE_FACTS, "node", "healthy")
@@ -63,6 +66,14 @@ def test_metrics_of_a_storage(lone: Any) -> None:
     found = values(lone, FACTS, iscsi_cell("degraded", "session-missing", sessions=1, expected=2))
     assert (found["storage_status"], found["storage_sessions"], found["storage_sessions_expected"]) == (1, 1, 2)
     lone.clear()
+
+
+def test_a_failure_of_the_last_hour_is_exported_but_leaves_the_status(lone: Any, monkeypatch: Any) -> None:
+    assert "node_findings_other" not in values(lone, FACTS)
+    failure = Finding(Code("bad-peer"), "damaged data", severity=Severity.WARNING, nodes=(lone.node.identity.name,))
+    monkeypatch.setattr(lone.node.problems, "own", lambda: OwnFindings(recent=[failure]))
+    found = values(lone, FACTS)
+    assert (found["node_status"], found["node_findings_other"], found["problem"]) == (0, 1, 1)
 
 
 def test_the_manual_has_every_metric() -> None:

@@ -91,6 +91,8 @@ def test_every_node_exports_the_problems_of_the_status(monkeypatch):
         ]
         assert scrape("problem") == scrape("problem", on="n2") == expected and alone == expected[1]
         assert scrape("problem_guests") == [{"id": dead["id"], "value": 1}, {"id": port["id"], "value": 3}]
+        assert [sample["value"] for sample in scrape("problem_guests_without_disk")] == [1, 0]
+        assert [sample["value"] for sample in scrape("problem_guests_with_fewer_paths")] == [0, 3]
         reasons = {problem["id"]: problem["reason"] for problem in (dead, port) if problem["reason"]}
         assert reasons and {sample["id"]: sample["reason"] for sample in scrape("problem_reason")} == reasons
 
