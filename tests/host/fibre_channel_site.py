@@ -108,8 +108,9 @@ class Site:
         return {incident["id"]: incident for incident in node.get("/v1/incidents")["incidents"]}
 
     def alerts(self) -> list[Any]:
-        """Return the alerts that were sent since the last `wait_quiet`."""
-        return [json.loads(line) for node in self.nodes for line in node.guest.run(f"cat {ALERTS}", check=False).out.splitlines()]
+        """Return the alerts that were sent since the last `wait_quiet`, the oldest first. A node that cannot reach n1 sends its own."""
+        lines = [line for node in self.nodes for line in node.guest.run(f"cat {ALERTS}", check=False).out.splitlines()]
+        return sorted(map(json.loads, lines), key=lambda alert: alert["time"])
 
     def ok_to_stop(self, *parts: str) -> Any:
         return json.loads(self.n1.run("san", "ok-to-stop", *map(self.name, parts), "--settle", "0", "--json", check=False).out)
