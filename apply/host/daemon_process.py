@@ -1,5 +1,6 @@
 """The search for a daemon in the process list (proc(5)). Unlike a connection to its socket, that cannot start the daemon."""
 
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -25,6 +26,11 @@ class DaemonProcess:
         if cached is None or self._daemon_process(cached[0]) != cached:
             self._cached_process = next(filter(None, map(self._daemon_process, self._candidates())), None)
         return self._cached_process is not None
+
+    def started_at(self) -> float | None:
+        """Return the uptime at which the daemon started, or None if no live process is visible."""
+        process = self._cached_process if self.is_running() else None
+        return None if process is None else int(process[1]) / os.sysconf("SC_CLK_TCK")
 
     def in_host_pid_namespace(self) -> bool:
         """Return whether `proc` is the host's. From another PID namespace the daemon would appear stopped."""

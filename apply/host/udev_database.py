@@ -1,14 +1,32 @@
-"""Read access to the properties that udev has recorded for a block device."""
+"""Read access to the properties that udev has recorded for a block device or a network interface."""
 
+from collections.abc import Mapping
 from pathlib import Path
+from typing import NamedTuple
 
 from apply.host.kernel.files import read_or_empty
 
 
+class UdevRecord(NamedTuple):
+    """The properties of a device, and the uptime at which udev first saw it, or 0."""
+
+    properties: Mapping[str, str] = {}
+    appeared: float = 0.0
+
+
+def interface_record(index: int, root: Path) -> UdevRecord:
+    """Return the record of the network interface with this index, which is empty if udev has none."""
+    record = read_or_empty(root / "run/udev/data" / f"n{index}")
+    return UdevRecord(_properties(record), handled_at(record) or 0.0)
+
+
 def udev_properties(number: str, root: Path = Path("/")) -> dict[str, str]:
     """Return the properties of the device with this number (`major:minor`), or an empty dict if udev has none."""
-    lines = read_or_empty(root / "run/udev/data" / f"b{number}").splitlines()
-    return dict(line[2:].split("=", 1) for line in lines if line.startswith("E:") and "=" in line)
+    return _properties(read_or_empty(root / "run/udev/data" / f"b{number}"))
+
+
+def _properties(record: str) -> dict[str, str]:
+    return dict(line[2:].split("=", 1) for line in record.splitlines() if line.startswith("E:") and "=" in line)
 
 
 def handled_at(record: str) -> float | None:

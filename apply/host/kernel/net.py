@@ -70,6 +70,21 @@ def mtu(sysfs: Path, name: str) -> int:
     return read_number(f"{sysfs}/class/net/{name}/mtu") or 0
 
 
+def index_of(sysfs: Path, name: str) -> int:
+    """Return the index of an interface, or 0."""
+    return read_number(f"{sysfs}/class/net/{name}/ifindex") or 0
+
+
+def master_of(sysfs: Path, name: str) -> str:
+    """Return the bond, bridge or VRF to which an interface belongs, or an empty string."""
+    return link_name(sysfs / "class/net" / name / "master")
+
+
+def driver_of(sysfs: Path, name: str) -> str:
+    """Return the driver of an interface's hardware, or an empty string."""
+    return link_name(sysfs / "class/net" / name / "device/driver")
+
+
 def link_errors(sysfs: Path, name: str) -> tuple[int | None, int | None]:
     """Return the numbers of an interface's CRC errors and of its changes of carrier."""
     return read_number(f"{sysfs}/class/net/{name}/statistics/rx_crc_errors"), read_number(f"{sysfs}/class/net/{name}/carrier_changes")
@@ -88,7 +103,7 @@ def down_uplink(sysfs: Path, name: str, depth: int = MAX_INTERFACE_DEPTH) -> str
     """
     if is_disabled(sysfs, name):
         return name
-    uplinks = [lower for lower in _lower(sysfs, name) if any(_physical(sysfs, lower, depth))]
+    uplinks = [lower for lower in lower_interfaces(sysfs, name) if any(_physical(sysfs, lower, depth))]
     down = [down_uplink(sysfs, uplink, depth - 1) for uplink in uplinks] if depth else []
     if down and all(down):
         return max(down, key=partial(is_disabled, sysfs))
@@ -99,7 +114,7 @@ def with_address(sysfs: Path, mac: str) -> str:
     """Return the first interface that has this MAC address, or an empty string."""
     directory = f"{sysfs}/class/net"
     matches = [name for name in list_names(directory) if read_attribute(f"{directory}/{name}/address") == mac]
-    return min(matches, key=lambda name: read_number(f"{directory}/{name}/ifindex") or 0, default="")
+    return min(matches, key=partial(index_of, sysfs), default="")
 
 
 def vrf_of(sysfs: Path, name: str) -> str:
@@ -113,11 +128,11 @@ def _physical(sysfs: Path, name: str, depth: int) -> Iterator[str]:
     if has_hardware(sysfs, name):
         yield name
     elif depth:
-        for lower in _lower(sysfs, name):
+        for lower in lower_interfaces(sysfs, name):
             yield from _physical(sysfs, lower, depth - 1)
 
 
-def _lower(sysfs: Path, name: str) -> list[str]:
+def lower_interfaces(sysfs: Path, name: str) -> list[str]:
     """Return the interfaces directly below a VLAN, bridge or bond."""
     return [entry.removeprefix("lower_") for entry in list_names(sysfs / "class/net" / name, "lower_")]
 
@@ -129,4 +144,4 @@ def _nic_carrier(sysfs: Path, nic: str) -> str | None:
         interfaces = list_names(device / "physfn" / "net")
         return interfaces[0] if len(interfaces) == 1 else ""
     # In a virtual machine, only the name of a driver such as iavf or ixgbevf reveals a virtual function.
-    return "" if link_name(device / "driver").endswith("vf") else None
+    return "" if driver_of(sysfs, nic).endswith("vf") else None

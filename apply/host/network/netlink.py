@@ -9,6 +9,7 @@ _HEADER = struct.Struct("=IHHII")
 _ATTRIBUTE = struct.Struct("=HH")
 """struct nlattr: length and type."""
 _NLM_F_REQUEST, _NLM_F_DUMP, _NLMSG_ERROR, _NLMSG_DONE = 1, 0x300, 2, 3
+_NLA_TYPE_MASK = 0x3FFF
 _MAX_REPLY_BYTES = 8192
 _MAX_DUMP_PARTS = 64
 
@@ -42,13 +43,16 @@ def dump(protocol: int, message_type: int, body: bytes) -> Iterator[bytes]:
 
 def query_attributes(protocol: int, message_type: int, body: bytes, fixed_bytes: int) -> dict[int, bytes]:
     """Return the attributes that follow the first `fixed_bytes` of the reply, or none if the reply is an error. Raises OSError."""
-    reply = query(protocol, message_type, body)
-    attributes, offset = {}, fixed_bytes
-    while offset < len(reply):
-        length, kind = _ATTRIBUTE.unpack_from(reply, offset)
-        attributes[kind] = reply[offset + _ATTRIBUTE.size : offset + length]
+    return dict(decode_attributes(query(protocol, message_type, body)[fixed_bytes:]))
+
+
+def decode_attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield the type and the value of each attribute."""
+    offset = 0
+    while offset < len(data):
+        length, kind = _ATTRIBUTE.unpack_from(data, offset)
+        yield kind & _NLA_TYPE_MASK, data[offset + _ATTRIBUTE.size : offset + length]
         offset += _aligned(length)
-    return attributes
 
 
 def encode_attribute(kind: int, value: bytes) -> bytes:

@@ -9,22 +9,26 @@ from typing import NamedTuple
 from apply.host.kernel.iscsi import Connection
 from apply.host.network.netlink import encode_attribute, query_attributes
 
-_ROUTE = struct.Struct("=BBB9x")
-"""struct rtmsg: the family, and the prefix lengths of the destination and the source."""
+_ROUTE = struct.Struct("=BBB5xI")
+"""struct rtmsg: the family, the prefix lengths of the destination and the source, and the flags."""
 _INDEX = struct.Struct("=I")
 _RTM_GETROUTE = 26
 _RTA_DST, _RTA_SRC, _RTA_OIF, _RTA_IP_PROTO, _RTA_SPORT, _RTA_DPORT = 1, 2, 4, 27, 28, 29
-_RTA_GATEWAY, _RTA_VIA = 5, 18
+_RTA_GATEWAY, _RTA_TABLE, _RTA_VIA = 5, 15, 18
+_RTM_F_LOOKUP_TABLE = 0x1000
+MAIN_TABLE = "254"
+_LOCAL_TABLE = "255"
 
 Routes = Callable[[Connection], str]
 """A function like `outgoing_interface`."""
 
 
 class Route(NamedTuple):
-    """The interface of a route, and its router unless the destination is a neighbour."""
+    """The interface of a route, its router unless the destination is a neighbour, and its table."""
 
     interface: str
     gateway: str = ""
+    table: str = MAIN_TABLE
 
 
 def find_route(connection: Connection) -> Route | None:
@@ -33,7 +37,10 @@ def find_route(connection: Connection) -> Route | None:
     if _RTA_OIF not in attributes:
         return None
     gateway = attributes.get(_RTA_GATEWAY) or attributes.get(_RTA_VIA, b"")[2:]  # the latter begins with its address family
-    return Route(socket.if_indextoname(_INDEX.unpack(attributes[_RTA_OIF])[0]), str(ip_address(gateway)) if gateway else "")
+    interface = socket.if_indextoname(_INDEX.unpack(attributes[_RTA_OIF])[0])
+    table = str(_INDEX.unpack(attributes[_RTA_TABLE])[0])
+    # Until a routing rule is added, the kernel keeps the local and the main table as one.
+    return Route(interface, str(ip_address(gateway)) if gateway else "", MAIN_TABLE if table in (_LOCAL_TABLE, "0") else table)
 
 
 def outgoing_interface(connection: Connection) -> str:
@@ -62,5 +69,6 @@ def _request(connection: Connection) -> bytes:
     }
     if connection.device:
         attributes[_RTA_OIF] = _INDEX.pack(socket.if_nametoindex(connection.device))
-    body = _ROUTE.pack(socket.AF_INET if peer.version == 4 else socket.AF_INET6, peer.max_prefixlen, source.max_prefixlen)
+    family, flags = (socket.AF_INET, _RTM_F_LOOKUP_TABLE) if peer.version == 4 else (socket.AF_INET6, 0)
+    body = _ROUTE.pack(family, peer.max_prefixlen, source.max_prefixlen, flags)
     return body + b"".join(encode_attribute(kind, value) for kind, value in attributes.items())

@@ -1,16 +1,133 @@
 """The network's layers below an iSCSI session: its route, its address and its interfaces."""
 
+import asyncio
 from collections.abc import Mapping, Sequence
+from functools import cached_property
+from ipaddress import ip_address
+from pathlib import Path
 
-from agent.features.audit.layers.model import Layer
+from agent.features.audit.layers.model import Layer, not_checked, returns, unreadable
+from agent.features.audit.layers.network_verdicts import NetworkVerdicts
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.host.readers.source import AuditHost
-from apply.host.kernel.iscsi import SessionDetail
+from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind
+from apply.host.kernel.iscsi import Connection, SessionDetail
+from apply.host.run_command import ProgramOutput
+from apply.volumes.boot.iscsi_settings import initramfs_may_log_in, read_kernel_options
+from apply.volumes.boot.network.managers import read_plans, watched_paths
+from apply.volumes.boot.network.plan import NetworkHost
+from apply.volumes.boot.network.running import BOND, OPEN_VSWITCH, VLAN, Flow, Netlink, read_flows, read_links
+from apply.volumes.boot.tools import change_times
+from store.codes.audit.boot import INTERFACE_NOT_STARTED
+from store.threads import run_in_thread
+
+_MODULES = {BOND: "bonding", VLAN: "8021q"}
+_OPEN_VSWITCH_UNITS = ("openvswitch-switch.service", "openvswitch.service")
 
 
-async def network_layers(host: AuditHost, boot: NextBoot, sessions: Sequence[SessionDetail]) -> Mapping[int, Sequence[Layer]]:
-    """Return the layers directly below each session, by its number. The firmware's sessions are not among the `sessions`.
+async def network_layers(
+    host: AuditHost, boot: NextBoot, sessions: Sequence[SessionDetail], netlink: Netlink | None = None
+) -> Mapping[int, Sequence[Layer]]:
+    """Return the layers directly below each session, by its number. The firmware's sessions are not among the `sessions`."""
+    connections = {session.connection for session in sessions if session.connection is not None}
+    layers: Mapping[Connection, Layer] = {}
+    if connections:
+        options = await boot.tools.ask("cmdline", lambda programs: read_kernel_options(boot.root, programs))
+        questions = _Questions(boot)
+        reading = _Reading(boot, questions, netlink or Netlink(), options, is_proxmox=host.access.is_proxmox_host)
+        try:
+            layers = await run_in_thread(reading.layers, connections)
+        finally:
+            questions.is_cancelled = True
+    unconnected = unreadable("the session is not connected, or does not show its address", "Restore the session", INTERFACE_NOT_STARTED)
+    return {
+        session.number: [layers[session.connection] if session.connection else Layer(Kind.ROUTE, f"to {session.portal}", unconnected)]
+        for session in sessions
+    }
 
-    There are none, because the check `interface-not-started` examines the network with facts of its own.
-    """
-    return {}
+
+class _Questions:
+    """The way from the thread of a reading to the tools, which run on the event loop."""
+
+    def __init__(self, boot: NextBoot) -> None:
+        self._tools = boot.tools
+        self._loop = asyncio.get_running_loop()
+        self.inputs: object = None
+        """The managers' files and the running network."""
+        self.is_cancelled = False
+
+    def __call__(self, *argv: str, stdin: Path | None = None, state: object = None) -> ProgramOutput:
+        if self.is_cancelled:
+            raise asyncio.CancelledError
+        # A shell opens the file, so that one without an end cannot fill the agent's memory.
+        command = argv if stdin is None else ("sh", "-c", 'exec "$@" < "$0"', str(stdin), *argv)
+        return asyncio.run_coroutine_threadsafe(self._tools.output(*command, state=(self.inputs, state)), self._loop).result()
+
+
+class _Reading:
+    """One reading of the network. All methods block."""
+
+    def __init__(self, boot: NextBoot, questions: _Questions, netlink: Netlink, kernel_options: Sequence[str], *, is_proxmox: bool) -> None:
+        self._boot = boot
+        self._questions = questions
+        self._netlink = netlink
+        self._kernel_options = kernel_options
+        self._is_proxmox = is_proxmox
+        self._flows: dict[Connection, Flow] = {}
+        self._layers: dict[tuple[Kind, str], Layer] = {}
+
+    def layers(self, connections: set[Connection]) -> dict[Connection, Layer]:
+        """Return the top layer of each connection."""
+        remote = {connection for connection in connections if not _is_loopback(connection)}
+        layers = dict.fromkeys(connections - remote, Layer(Kind.INTERFACE, "lo", returns("systemd starts it", INTERFACE_NOT_STARTED)))
+        try:
+            self._flows = read_flows(remote, self._netlink)
+            return layers | {connection: self._top(connection) for connection in sorted(remote)}
+        except OSError as error:
+            reason = f"cannot read {error.filename or 'the state of the network'}: {error.strerror or error}"
+            verdict = unreadable(reason, code=INTERFACE_NOT_STARTED)
+            return layers | {connection: Layer(Kind.ADDRESS, connection.source, verdict) for connection in remote}
+
+    @cached_property
+    def _verdicts(self) -> NetworkVerdicts:
+        boot, flows = self._boot, set(self._flows.values())
+        is_proxmox = self._is_proxmox or (boot.root / "usr/bin/pmxcfs").exists()
+        links = read_links(boot.root, (name for flow in flows for name in flow.interfaces), self._netlink)
+        times = frozenset(entry for path in watched_paths(boot.root, is_proxmox=is_proxmox) for entry in change_times(path))
+        self._questions.inputs = (hash(times), links, flows)
+        host = NetworkHost(boot.root, links, self._questions, boot.units, boot.last, is_proxmox)
+        return NetworkVerdicts(host, read_plans(host), flows, has_early_login=initramfs_may_log_in(boot.root, self._kernel_options))
+
+    def _top(self, connection: Connection) -> Layer:
+        flow = self._flows.get(connection)
+        if flow is None:
+            verdict = not_checked("no network interface has this address", "Check the boot settings of the adapter that has it")
+            return self._layers.setdefault((Kind.ADDRESS, connection.source), Layer(Kind.ADDRESS, connection.source, verdict))
+        holder, *others = map(self._interface, flow.interfaces)
+        if holder.verdict.result == DOES_NOT_RETURN and holder.verdict.code == INTERFACE_NOT_STARTED:
+            return holder  # its address and its routes would only repeat the warning
+        name = str(flow.source.address.ip)
+        address = self._layers.get((Kind.ADDRESS, name)) or Layer(Kind.ADDRESS, name, self._verdicts.address(flow), [holder])
+        self._layers[Kind.ADDRESS, name] = address
+        if address.verdict.result == DOES_NOT_RETURN or (address.verdict.result != RETURNS and flow.is_direct):
+            return address
+        name = f"from {name} to {flow.peer}"
+        return self._layers.setdefault((Kind.ROUTE, name), Layer(Kind.ROUTE, name, self._verdicts.route(flow), [address, *others]))
+
+    def _interface(self, name: str) -> Layer:
+        if (Kind.INTERFACE, name) not in self._layers:
+            link, verdict = self._verdicts.links[name], self._verdicts.interface(name)
+            if verdict.result == RETURNS and link.kind in _MODULES:
+                verdict = self._boot.module_obstacle([_MODULES[link.kind]]) or verdict
+            is_absent = verdict.result == DOES_NOT_RETURN and verdict.code == INTERFACE_NOT_STARTED
+            below = [] if is_absent else [self._interface(lower) for lower in link.lowers if self._verdicts.is_attached(lower, name)]
+            if service := self._verdicts.service(name):
+                below.append(self._boot.service(service.unit, code=INTERFACE_NOT_STARTED, state=service))
+            if link.kind == OPEN_VSWITCH:
+                below += [self._boot.service(unit) for unit in _OPEN_VSWITCH_UNITS if self._boot.units.exists(unit)]
+            self._layers[Kind.INTERFACE, name] = Layer(Kind.INTERFACE, name, verdict, below)
+        return self._layers[Kind.INTERFACE, name]
+
+
+def _is_loopback(connection: Connection) -> bool:
+    return ip_address(connection.source).is_loopback

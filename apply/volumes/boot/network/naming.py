@@ -1,0 +1,70 @@
+"""What udev does to network hardware before any manager starts: it gives the name, and can set the MTU (systemd.link(5)).
+
+udev cannot be asked, because its test applies the settings. Its record shows what it did when the hardware appeared.
+"""
+
+import re
+from pathlib import Path
+
+from apply.volumes.boot.network.files import first_with, last, mentioning, merged, sections_of, text_of, with_contents
+from apply.volumes.boot.network.networkd import DIRECTORIES, mtu_bytes
+from apply.volumes.boot.network.plan import NetworkHost, Obstacle
+from apply.volumes.boot.network.running import HARDWARE, Link
+
+_RULES = "etc/udev/rules.d"
+_STANDARD_NAMES = ("ID_NET_NAME_ONBOARD", "ID_NET_NAME_SLOT", "ID_NET_NAME_PATH", "ID_NET_NAME_MAC")
+_KERNEL_NAME = re.compile(r"(eth|ib|vec)\d+")
+
+
+def naming_files(root: Path) -> list[Path]:
+    """Return the admin's files that can name an interface."""
+    links = [path for path in with_contents(root, *DIRECTORIES[:2]) if ".link" in path.name + path.parent.name]
+    rules = [path for path in with_contents(root, _RULES) if first_with([path], r'^[^#\n]*\bNAME:?="')]
+    return links + rules
+
+
+def naming_evidence(host: NetworkHost) -> list[Path]:
+    """Return the paths that must be unchanged for the last boot to vouch for the names. A directory shows that a file was removed."""
+    has_own_names = any(link.kind == HARDWARE and _has_own_name(link) for link in host.links.values())
+    return with_contents(host.root, _RULES, *DIRECTORIES[:2]) if has_own_names else naming_files(host.root)
+
+
+def lost_name(host: NetworkHost, link: Link) -> Obstacle | None:
+    """Return the obstacle if the file that has named the hardware is gone."""
+    file = _link_file(host, link)
+    if file is None or file.exists() or _has_standard_name(link):
+        return None
+    return Obstacle(f"{host.name_of(file)}, by which udev has named {link.name}, is gone", "Restore that file")
+
+
+def naming_doubt(host: NetworkHost, link: Link) -> str:
+    """Return why the hardware may have another name after the boot, or an empty string."""
+    if not link.udev.properties:
+        return ""
+    files = naming_files(host.root)
+    if changed := host.changed_since(files, link.udev.appeared):
+        return f"{changed} has changed since udev named {link.name}"
+    return f"no file of udev gives {link.name} its name" if _has_own_name(link) and not mentioning(files, link.name) else ""
+
+
+def _has_standard_name(link: Link) -> bool:
+    return link.name in (link.udev.properties.get(key) for key in _STANDARD_NAMES)
+
+
+def _has_own_name(link: Link) -> bool:
+    return not _has_standard_name(link) and not _KERNEL_NAME.fullmatch(link.name)
+
+
+def mtu_from_udev(host: NetworkHost, link: Link) -> int | None:
+    """Return the MTU that the hardware's .link file sets."""
+    file = _link_file(host, link)
+    try:
+        return mtu_bytes(last(merged(sections_of(text_of(file)), "Link"), "MTUBytes")) if file else None
+    except ValueError:
+        return None
+
+
+def _link_file(host: NetworkHost, link: Link) -> Path | None:
+    """Return the file that udev has applied, unless it was generated."""
+    name = link.udev.properties.get("ID_NET_LINK_FILE", "")
+    return host.root / name.lstrip("/") if name and not name.startswith("/run/") else None

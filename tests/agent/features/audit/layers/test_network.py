@@ -1,0 +1,364 @@
+"""The verdicts on routes, addresses and interfaces, with the recorded answers of each network manager."""
+
+import re
+import subprocess
+from ipaddress import ip_interface
+from pathlib import Path
+
+import pytest
+
+from apply.host.network.interfaces import InterfaceDetails
+from apply.host.network.routes import Route
+from apply.volumes.boot.network.interfaces_files import auto_cure
+from store.errors import UnavailableError
+from tests.agent.features.audit.layers.network_host import BOOT_SECONDS, SERVICES, UNITS, WANTS, NetworkHost
+
+pytestmark = pytest.mark.anyio
+
+every_manager = pytest.mark.parametrize("manager", SERVICES)
+STANZAS = "etc/network/interfaces.d/san"
+NETWORK = "etc/systemd/network/eth1.network"
+PROFILE = "etc/NetworkManager/system-connections/eth1.nmconnection"
+ALL_ABSENT = "bond0.5 br0 eth1"
+ALL_DOUBTED = "bond0.5? bond0? br0? eth1? eth2? eth3? eth4?"
+
+
+@every_manager
+async def test_a_sound_network_that_was_built_after_the_boot_returns(tmp_path, manager):
+    host = NetworkHost(tmp_path, manager)
+    assert await host.verdict() == ""
+    layers = await host.layers()
+    assert {"from 10.0.1.11 to 10.9.0.10", "10.0.3.11", "eth2", "eth4", SERVICES[manager]} <= layers.keys()
+    assert "tap0" not in layers
+
+
+@every_manager
+async def test_what_was_changed_by_hand_does_not_return_even_if_no_file_has_changed(tmp_path, manager):
+    host = NetworkHost(tmp_path, manager)
+    host.reboot()
+    host.routes["10.0.1.11"] = Route("eth1", "10.0.1.2")
+    host.set_mtu("eth1", 8000)
+    host.set_address("10.0.2.11", address=ip_interface("10.0.2.11/23"))
+    host.details["bond0.5"] = InterfaceDetails("vlan", vlan_id=6)
+    host.details["bond0"] = InterfaceDetails("bond", bond_mode=4)
+    assert await host.verdict() == "10.0.2.11 10.9.0.10 bond0 bond0.5 eth1"
+
+
+@every_manager
+async def test_an_address_and_a_member_that_were_added_by_hand_do_not_return(tmp_path, manager):
+    host = NetworkHost(tmp_path, manager)
+    host.reboot()
+    host.set_address("10.0.2.11", address=ip_interface("10.0.2.12/24"), created=BOOT_SECONDS + 1)
+    host.peers["10.0.2.12"], host.routes["10.0.2.12"] = host.peers.pop("10.0.2.11"), Route("br0")
+    host.add_link("eth5", InterfaceDetails())
+    host.change({"sys/class/net/bond0/lower_eth5": ""})
+    host.answers["networkctl --json=short status -- eth5"] = [0, '{"Name":"eth5"}', ""]
+    assert await host.verdict() == "10.0.2.12 bond0"
+
+
+@every_manager
+async def test_the_unit_of_the_manager_must_start(tmp_path, manager):
+    host = NetworkHost(tmp_path, manager)
+    host.change({f"etc/systemd/system/{SERVICES[manager]}": Path("/dev/null")})
+    assert await host.verdict() == SERVICES[manager]
+    assert (await host.layers())[SERVICES[manager]].verdict.code == "interface-not-started"
+
+
+@every_manager
+async def test_a_manager_that_was_removed_starts_nothing(tmp_path, manager):
+    host = NetworkHost(tmp_path, manager)
+    host.change({"usr/lib/systemd/system-generators/netplan" if manager == "netplan" else f"{UNITS}/{SERVICES[manager]}": None})
+    host.reboot()
+    assert await host.verdict() == ALL_ABSENT
+
+
+@every_manager
+async def test_no_tool_runs_again_until_a_file_or_the_network_changes(tmp_path, manager):
+    host = NetworkHost(tmp_path, manager)
+    counts = []
+    for change in ({}, {}, {"etc/netplan/note": ""}, {"sys/class/net/eth1/mtu": "1500"}):
+        host.change(change)
+        host.asked.clear()
+        await host.layers(requested=False)
+        counts.append(len(host.asked))
+    assert counts[0] > 0
+    assert counts == [counts[0], 0, counts[0], counts[0]]
+
+
+@pytest.mark.parametrize(
+    ("manager", "variant", "verdict"),
+    [
+        ("ifupdown", "no-auto", "eth1"),
+        ("ifupdown", "comment-after-mtu", "eth1"),
+        ("ifupdown", "rejected", ALL_ABSENT),
+        ("ifupdown", "unknown-interface", ""),
+        ("ifupdown", "hotplug", ""),
+        ("ifupdown2", "auto-after-stanza", "br0"),
+        ("ifupdown2", "comment-after-address", "10.0.2.11"),
+        ("ifupdown2", "other-option", "br0?"),
+        ("netplan", "rejected", ALL_ABSENT),
+        ("netplan", "activation-off", "eth1"),
+        ("network-manager", "rejected", "eth1"),
+        ("network-manager", "no-autoconnect", "eth1"),
+    ],
+)
+async def test_the_answer_of_the_tool_decides(tmp_path, manager, variant, verdict):
+    host = NetworkHost(tmp_path, manager, variant)
+    assert await host.verdict() == verdict
+    if variant != "comment-after-address" and "?" not in verdict:
+        host.reboot()
+        assert await host.verdict() == verdict
+
+
+@pytest.mark.parametrize(
+    ("manager", "files", "verdict"),
+    [
+        ("ifupdown", {"usr/sbin/brctl": None}, "br0"),
+        ("ifupdown", {"etc/network/if-pre-up.d/ifenslave": None}, "bond0"),
+        ("ifupdown", {"etc/network/if-pre-up.d/own": "#!"}, ALL_DOUBTED),
+        ("ifupdown", {"etc/network/interfaces.d/more": "mapping eth1"}, ALL_DOUBTED),
+        ("ifupdown", {"etc/modprobe.d/no.conf": "blacklist bonding"}, "bond0?"),
+        ("ifupdown2", {"etc/default/networking": None}, ALL_ABSENT),
+        ("ifupdown2", {"etc/default/networking": "CONFIGURE_INTERFACES=no"}, ALL_ABSENT),
+        ("networkd", {NETWORK: None}, "eth1"),
+        ("networkd", {"etc/systemd/network/br0.netdev": None}, "br0"),
+        ("networkd", {"etc/systemd/network/a.network": "[Match]\nName=eth1\n"}, "10.0.1.11 eth1"),
+        ("networkd", {"etc/systemd/network/a.network": "[Match]\nName=eth1\nHost=n1\n"}, "10.0.1.11? 10.9.0.10? eth1?"),
+        ("networkd", {"etc/systemd/network/z.network": "[Match]\nName=*\n"}, ""),
+        ("networkd", {f"{NETWORK}.d/a.conf": "[Network]\nAddress=\n"}, "10.0.1.11"),
+        ("networkd", {f"{NETWORK}.d/a.conf": "[Link]\nActivationPolicy=manual\n"}, "eth1"),
+        ("networkd", {f"{NETWORK}.d/a.conf": "[Link]\nUnmanaged=yes\n"}, "eth1"),
+        ("networkd", {f"{NETWORK}.d/a.conf": "[Link\n"}, "eth1"),
+        ("networkd", {f"{NETWORK}.d/a.conf": "[Network]\nBridge=br0\n"}, "br0? eth1?"),
+        ("networkd", {"run/systemd/units/invocation:systemd-networkd-wait-online.service": Path("x")}, ""),
+        ("netplan", {"etc/systemd/network/10-netplan-eth1.network.d/a.conf": ""}, "eth1?"),
+        ("netplan", {"run/netplan/a.yaml": "    eth1:"}, "eth1?"),
+        ("netplan", {f"{UNITS}/netplan-configure.service": "[Unit]"}, "netplan-configure.service"),
+        ("network-manager", {PROFILE: None}, "eth1"),
+        ("network-manager", {"etc/NetworkManager/conf.d/a.conf": "[keyfile]\nunmanaged-devices=interface-name:eth1"}, "eth1"),
+        ("network-manager", {"etc/NetworkManager/conf.d/a.conf": "[keyfile]\nunmanaged-devices=interface-name:eth9\n"}, ""),
+        ("network-manager", {"etc/NetworkManager/conf.d/a.conf": "[keyfile]\nunmanaged-devices=type:ethernet"}, ALL_DOUBTED),
+        ("network-manager", {"etc/NetworkManager/NetworkManager.conf": "[main]\nplugins"}, ALL_ABSENT),
+        ("network-manager", {"etc/network/interfaces": "iface eth1 inet manual"}, "eth1?"),
+    ],
+)
+async def test_files_that_the_tool_does_not_show(tmp_path, manager, files, verdict):
+    host = NetworkHost(tmp_path, manager)
+    host.change(files)
+    assert await host.verdict() == verdict
+
+
+async def test_proxmox_boots_with_the_pending_file(tmp_path):
+    host = NetworkHost(tmp_path, "ifupdown2", "pending")
+    assert await host.verdict() == ""
+    host.is_proxmox = True
+    assert await host.verdict() == "10.0.2.11"
+
+
+@pytest.mark.parametrize(("manager", "file", "mode"), [("networkd", NETWORK, 0o600), ("network-manager", PROFILE, 0o644)])
+async def test_a_daemon_ignores_a_file_with_the_wrong_mode(tmp_path, manager, file, mode):
+    host = NetworkHost(tmp_path, manager)
+    if manager == "networkd" and tmp_path.stat().st_uid:
+        pytest.skip("only a file of root is closed to the daemon")
+    (tmp_path / file).chmod(mode)
+    assert await host.verdict() == "eth1"
+
+
+@pytest.mark.parametrize(("manager", "client"), [("networkd", "networkctl"), ("network-manager", "nmcli --terse")])
+async def test_a_stopped_daemon_is_not_asked(tmp_path, manager, client):
+    host = NetworkHost(tmp_path, manager)
+    host.change({"proc/7/stat": None})
+    assert await host.verdict() == ALL_DOUBTED
+    assert not [command for command in host.asked if command.startswith(client)]
+
+
+async def test_the_daemon_of_ifupdown2_is_not_started(tmp_path):
+    host = NetworkHost(tmp_path, "ifupdown2")
+    host.change({"etc/network/ifupdown2/ifupdown2.conf": "use_daemon=yes"})
+    assert "eth1?" in await host.verdict()
+    assert not host.asked
+
+
+async def test_networkd_vouches_only_for_a_file_that_is_older_than_the_daemon(tmp_path):
+    host = NetworkHost(tmp_path, "networkd")
+    host.set_address("10.0.1.11", created=BOOT_SECONDS + 1)
+    host.edit(NETWORK, "[Network]", "[Network]\nVRF=storage")
+    assert await host.verdict() == "eth1?"
+    host.reboot()
+    assert await host.verdict() == ""
+    host.edit_answers('"static"', '"foreign"')
+    assert await host.verdict() == "eth1?"
+
+
+async def test_an_old_nmcli_vouches_only_for_a_file_that_is_older_than_the_daemon(tmp_path):
+    host = NetworkHost(tmp_path, "network-manager")
+    host.set_address("10.0.1.11", created=BOOT_SECONDS + 1)
+    [command] = [command for command in host.answers if command.endswith("modify") and PROFILE in command]
+    host.answers[command] = [2, "", "Error: Option '--offline' is unknown, try 'nmcli -help'."]
+    assert await host.verdict() == "eth1?"
+    host.reboot()
+    assert await host.verdict() == ""
+
+
+async def test_a_profile_that_is_not_active_is_no_evidence(tmp_path):
+    host = NetworkHost(tmp_path, "network-manager")
+    host.edit_answers(":eth1:", "::")
+    assert await host.verdict() == "eth1?"
+
+
+async def test_the_logins_must_still_wait_for_the_network(tmp_path):
+    host, unit = NetworkHost(tmp_path, "network-manager"), "NetworkManager-wait-online.service"
+    host.change({f"{UNITS}/{unit}": "[Unit]"})
+    assert await host.verdict() == ""
+    host.change({f"run/systemd/units/invocation:{unit}": Path("x")})
+    host.reboot()
+    assert await host.verdict() == ALL_DOUBTED
+
+
+async def test_the_last_boot_vouches_for_a_command_until_a_file_changes(tmp_path):
+    host = NetworkHost(tmp_path, "ifupdown", "own-command")
+    host.change({"usr/local/sbin/tune": "#!"})
+    assert await host.verdict() == "10.9.0.10? eth1?"
+    assert "a-secret" not in str([layer.verdict for layer in (await host.layers()).values()])
+    host.reboot()
+    assert await host.verdict() == ""
+    host.set_address("10.0.1.11", created=BOOT_SECONDS + 1)
+    assert await host.verdict() == "10.9.0.10? eth1?"
+
+    # The address appears just before the script changes, and after all other files were written.
+    host.set_address("10.0.1.11", created=1.0)
+    script, newest = tmp_path / "usr/local/sbin/tune", max(file.lstat().st_ctime for file in tmp_path.rglob("*"))
+    while script.stat().st_ctime < newest + 0.002:
+        script.chmod(0o755)
+    host.booted = newest + 0.001 - 1.0
+    assert await host.verdict() == "10.9.0.10? eth1?"
+
+
+async def test_the_last_boot_vouches_for_no_mtu_that_a_command_does_not_mention(tmp_path):
+    host = NetworkHost(tmp_path, "ifupdown", "own-command")
+    host.change({"usr/local/sbin/tune": "#!", "etc/network/interfaces.d/other": "iface eth9 inet manual\n mtu 8000"})
+    host.set_mtu("eth1", 8000)
+    host.reboot()
+    assert await host.verdict() == "eth1?"
+    host.change({"usr/local/sbin/tune": "ip link set eth1 mtu 8000"})
+    host.reboot()
+    assert await host.verdict() == ""
+
+
+async def test_only_the_last_boot_vouches_for_a_manager_that_cannot_be_asked(tmp_path):
+    host = NetworkHost(tmp_path, "ifupdown")
+    host.peers = {"10.0.1.11": "10.9.0.10"}
+    host.change({f"{UNITS}/networking.service": None, f"{UNITS}/wicked.service": "[Unit]", f"{WANTS}/wicked.service": "[Unit]"})
+    host.change(
+        {"etc/sysconfig/network/ifcfg-eth1": "IPADDR=10.0.1.11/24\nMTU=9000", "etc/sysconfig/network/routes": "10.9.0.0/24 10.0.1.1"}
+    )
+    assert await host.verdict() == "10.0.1.11? 10.9.0.10? eth1?"
+    host.reboot()
+    assert await host.verdict() == ""
+    host.set_mtu("eth1", 8000)
+    host.routes["10.0.1.11"] = Route("eth1", "10.0.1.2")
+    assert await host.verdict() == "10.9.0.10? eth1?"
+
+
+async def test_a_tool_that_fails_gives_a_gap_that_cannot_be_accepted(tmp_path):
+    host = NetworkHost(tmp_path, "netplan")
+    host.answers["netplan get"] = UnavailableError("netplan get did not finish within 15 s", code="program-timeout")
+    verdict = (await host.layers())["eth1"].verdict
+    assert (verdict.result, verdict.is_unreadable) == ("not-checked", True)
+
+
+async def test_what_a_script_may_set_up_is_not_checked(tmp_path):
+    host = NetworkHost(tmp_path, "ifupdown")
+    host.routes["10.0.1.11"] = Route("eth1", "10.0.1.2")
+    host.change({"etc/rc.local": "ip route replace 10.9.0.0/24 via 10.0.1.2"})
+    host.reboot()
+    assert await host.verdict() == "10.9.0.10?"
+
+
+@pytest.mark.parametrize(
+    "files", [{"etc/iscsi/iscsi.initramfs": ""}, {f"{WANTS}/ifup@eth1.service": ""}, {f"{STANZAS}2": "allow-ovs eth1"}]
+)
+async def test_an_interface_that_something_else_may_start_is_not_checked(tmp_path, files):
+    host = NetworkHost(tmp_path, "ifupdown", "no-auto")
+    host.change(files)
+    assert "eth1?" in await host.verdict()
+
+
+async def test_dhcp_restores_only_a_leased_address(tmp_path):
+    host = NetworkHost(tmp_path, "networkd")
+    host.edit("etc/systemd/network/br0.network", "Address=10.0.2.11/24", "DHCP=ipv4")
+    assert await host.verdict() == "10.0.2.11"
+    host.set_address("10.0.2.11", is_leased=True)
+    assert await host.verdict() == ""
+
+
+async def test_a_route_in_another_table_needs_its_rule(tmp_path):
+    host = NetworkHost(tmp_path, "networkd")
+    host.routes["10.0.1.11"] = Route("eth1", "10.0.1.1", "7")
+    host.edit(NETWORK, "[Route]", "[Route]\nTable=7")
+    assert await host.verdict() == "10.9.0.10"
+    host.edit(NETWORK, "[Route]", "[RoutingPolicyRule]\nFrom=10.0.1.11\nTable=7\n[Route]")
+    assert await host.verdict() == ""
+
+
+async def test_a_more_specific_route_would_take_the_packets(tmp_path):
+    host = NetworkHost(tmp_path, "networkd")
+    host.edit(NETWORK, "[Route]", "[Route]\nDestination=10.0.2.0/25\nGateway=10.0.1.1\n[Route]")
+    assert await host.verdict() == "10.0.2.10"
+
+
+async def test_a_lower_link_must_carry_the_packets_of_the_top(tmp_path):
+    host = NetworkHost(tmp_path, "networkd")
+    host.set_mtu("eth2", 9000)
+    assert await host.verdict() == ""
+    host.set_mtu("br0", 9000)
+    host.edit("etc/systemd/network/br0.network", "[Network]", "[Link]\nMTUBytes=9000\n[Network]")
+    assert await host.verdict() == "eth2"
+
+
+async def test_a_name_from_udev_needs_its_unchanged_file(tmp_path):
+    host, file = NetworkHost(tmp_path, "networkd"), "etc/systemd/network/10-san.link"
+    host.peers = {"10.0.1.11": "10.9.0.10"}
+    host.add_link("san0", InterfaceDetails(other_names=("eth1",)))
+    host.set_mtu("san0", 9000)
+    host.set_address("10.0.1.11", interface="san0", created=BOOT_SECONDS + 1)
+    host.routes["10.0.1.11"] = Route("san0", "10.0.1.1")
+    host.answers["networkctl --json=short status -- san0"] = host.answers["networkctl --json=short status -- eth1"]
+    host.change({f"run/udev/data/n{len(host.details)}": f"I:2000000\nE:ID_NET_NAME_PATH=enp1s0\nE:ID_NET_LINK_FILE=/{file}"})
+    assert await host.verdict() == "san0"
+    host.change({file: "[Link]\nName=san0"})
+    assert await host.verdict() == "san0?"
+    host.reboot()
+    assert await host.verdict() == ""
+    host.change({file: "[Link]\nName=san1"})
+    host.reboot()
+    assert await host.verdict() == "san0?"
+
+
+async def test_open_vswitch_returns_with_its_stanza_and_its_service(tmp_path):
+    host = NetworkHost(tmp_path, "ifupdown2")
+    host.peers = {"10.0.1.11": "10.9.0.10"}
+    host.details["eth1"] = InterfaceDetails("openvswitch")
+    host.change({"sys/class/net/eth1/device": None})
+    host.answers["ifquery --format=json --interfaces=/etc/network/interfaces --check -- eth1"] = [0, "[]", ""]
+    assert await host.verdict() == "eth1?"
+    host.edit_answers('"mtu":"9000"', '"ovs-type":"OVSBridge","ovs-ports":"eth2"')
+    assert await host.verdict() == ""
+    host.change({f"{UNITS}/openvswitch-switch.service": "[Unit]"})
+    assert await host.verdict() == "openvswitch-switch.service"
+
+
+async def test_sessions_without_an_interface(tmp_path):
+    host = NetworkHost(tmp_path, "ifupdown")
+    host.peers = {"127.0.0.1": "127.0.0.2", "10.0.7.11": "10.0.7.10", "": "10.0.8.10"}
+    assert await host.verdict() == "10.0.7.11? 10.0.8.10:3260?"
+    assert not host.asked
+
+
+def test_the_cure_marks_the_interface_before_its_stanza(tmp_path):
+    stanzas = "iface eth2.50\niface eth2.5\n address 10.0.2.11/24\niface eth2.5 inet6 manual\n"
+    (tmp_path / "san").write_text(stanzas)
+    (tmp_path / "link").symlink_to("san")
+    [command] = re.findall(r"`(.*)`", auto_cure("eth2.5", str(tmp_path / "link")))
+    subprocess.run(["sh", "-c", command], check=True)
+    assert (tmp_path / "san").read_text() == stanzas.replace("iface eth2.5\n", "auto eth2.5\niface eth2.5\n")
