@@ -261,7 +261,7 @@ class NetworkVerdicts:
             return
         if planned.kind != OPEN_VSWITCH and link.kind in (HARDWARE, BOND, BRIDGE, VLAN):
             if planned.kind != link.kind:
-                yield f"{claim.plan.manager} would not create {link.name} with the type {link.kind}", link.kind
+                yield f"{claim.plan.manager} would not create {link.name} with the type {link.kind}", link.name
                 return
             yield from ((f"{starts} without {lower}", lower) for lower in link.lowers if lower not in planned.lowers)
             yield from self._other_settings(link, planned, starts)

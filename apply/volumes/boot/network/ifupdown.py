@@ -65,7 +65,8 @@ class _Ifupdown:
         self._add_bonds_of_members()
         for name in host.links.keys() & self._stanzas.keys():
             self._describe(name, plan.links[name], self._options_of(name))
-        for name in list(host.links):
+        self._check_order()
+        for name in host.links:
             self._add_lowers(name)
         self._finish()
 
@@ -144,6 +145,13 @@ class _Ifupdown:
         script, places = _HELPERS[kind]
         root = self._host.root
         return os.access(root / _SCRIPTS / script, os.X_OK) and (not places or any((root / place).exists() for place in places))
+
+    def _check_order(self) -> None:
+        """Doubt each link that is started before a bond or a bridge below it. ifupdown follows the order of the `auto` lines."""
+        links, order = self._plan.links, list(self._stanzas)
+        for position, name in enumerate(order):
+            if later := [lower for lower in links[name].lowers if lower in order[position:] and links[lower].kind in (BOND, BRIDGE)]:
+                links[name].doubt = f"ifupdown starts {name} before {later[0]}"
 
     def _add_lowers(self, name: str) -> None:
         """Add the interfaces that the scripts of `name` start, whether or not they have a stanza."""

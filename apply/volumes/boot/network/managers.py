@@ -8,7 +8,7 @@ from apply.cells.audit.boot import Service, Start
 from apply.volumes.boot.network import ifupdown, ifupdown2, interfaces_files, netplan, network_manager, networkd
 from apply.volumes.boot.network.files import with_contents
 from apply.volumes.boot.network.naming import naming_files
-from apply.volumes.boot.network.plan import NetworkHost, Plan
+from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan
 from apply.volumes.boot.units import is_nulled
 from store.errors import UnavailableError
 
@@ -81,6 +81,9 @@ def _ifupdown_plan(host: NetworkHost) -> Plan:
     files = interfaces_files.configuration(root, is_proxmox=host.is_proxmox)
     plan = Plan("ifupdown2" if is_second else "ifupdown", service, files, with_contents(root, *_IFUPDOWN_PROGRAMS))
     if service.start is Start.UNKNOWN:
+        return plan
+    if not any((root / directory / "ip").exists() for directory in ("usr/bin", "usr/sbin", "bin", "sbin")):
+        plan.rejection = Obstacle(f"{plan.manager} needs the program ip, which is not installed", "Install iproute2")
         return plan
     with _asking(plan):
         if is_second:

@@ -33,6 +33,7 @@ SERVICES = {
 }
 _INSTALLED = {
     "ifupdown": {
+        "usr/bin/ip": "#!",
         "usr/sbin/ifup": "#!",
         "usr/sbin/ifquery": Path("usr/sbin/ifup"),
         "usr/sbin/brctl": "#!",
@@ -41,6 +42,7 @@ _INSTALLED = {
         f"{UNITS}/ifup@.service": "[Unit]",
     },
     "ifupdown2": {
+        "usr/bin/ip": "#!",
         "usr/share/ifupdown2/ifupdown2": "#!",
         "usr/sbin/ifquery": Path("usr/share/ifupdown2/ifupdown2"),
         "etc/default/networking": "VERBOSE=no",

@@ -114,6 +114,7 @@ async def test_the_answer_of_the_tool_decides(tmp_path, manager, variant, verdic
     ("manager", "files", "verdict"),
     [
         ("ifupdown", {"usr/sbin/brctl": None}, "br0"),
+        ("ifupdown", {"usr/bin/ip": None}, ALL_ABSENT),
         ("ifupdown", {"etc/network/if-pre-up.d/ifenslave": None}, "bond0"),
         ("ifupdown", {"etc/network/if-pre-up.d/own": "#!"}, ALL_DOUBTED),
         ("ifupdown", {"etc/network/interfaces.d/more": "mapping eth1"}, ALL_DOUBTED),
@@ -146,6 +147,15 @@ async def test_files_that_the_tool_does_not_show(tmp_path, manager, files, verdi
     host = NetworkHost(tmp_path, manager)
     host.change(files)
     assert await host.verdict() == verdict
+
+
+async def test_ifupdown_must_start_a_bond_before_the_bridge_on_it(tmp_path):
+    host = NetworkHost(tmp_path, "ifupdown")
+    del host.peers["10.0.3.11"]
+    host.change({"sys/class/net/br0/lower_eth2": None})
+    host.add_link("br0", InterfaceDetails("bridge"), "bond0")
+    host.edit_answers("bridge_ports: eth2", "bridge_ports: bond0")
+    assert await host.verdict() == "br0?"
 
 
 async def test_proxmox_boots_with_the_pending_file(tmp_path):
