@@ -23,7 +23,11 @@ _HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: (?:there|on
 """A host command and words such as "on this node" after it, which are wrong when the hint is shown on another node."""
 _ACCEPT = "`pathmesh accept ID "
 _SENTENCE = re.compile(r"(?:`[^`]*`|[^`])+?(?:\. (?=[A-Z`])|$)")
-_LOSES_DATA = re.compile(r"`(?:pathmesh lun retire [^`]*--dead|multipathd disablequeueing )")
+LOSES_DATA = re.compile(
+    r"`(?:pathmesh (?:lun retire [^`]*--(?:dead|with-volumes)|apply [^`]*--force)|multipathd disablequeueing |dmsetup message"
+    r"|fuser --kill |virsh (?:--connect \S+ )?(?:destroy|detach-disk) )"
+)
+"""The commands that discard data or writes. `tests/store/codes/test_hint_programs.py` lists all other commands as harmless."""
 _ALTERNATIVE = " By hand: "
 
 
@@ -86,6 +90,6 @@ def with_problem_ids(hint: str, ids: Sequence[str]) -> str:
 def first_step(hint: str) -> str:
     """Return a hint without the commands that give up data, and without the way to do the same by hand."""
     usual = hint.partition(_ALTERNATIVE)[0]
-    if _LOSES_DATA.search(usual):
-        usual = "".join(sentence for sentence in _SENTENCE.findall(usual) if not _LOSES_DATA.search(sentence))
+    if LOSES_DATA.search(usual):
+        usual = "".join(sentence for sentence in _SENTENCE.findall(usual) if not LOSES_DATA.search(sentence))
     return usual.rstrip(". ") or hint
