@@ -10,7 +10,7 @@ from agent.cluster.san.arrays.contradictions import Contradiction, find_contradi
 from agent.cluster.san.arrays.controllers import LABEL, assign
 from agent.cluster.san.arrays.families import UNKNOWN_FAMILY, port_profiles
 from agent.cluster.san.arrays.identity import Array, Arrays, luns_by_ports
-from agent.cluster.san.labels import PortLabel, independence_id
+from agent.cluster.san.labels import PortLabel, in_sentence, independence_id
 from agent.cluster.san.parts import NAMED_KINDS, Link, Part, PartBuilder, PartKind, Topology
 from agent.cluster.san.paths import DOWN_STATES, UP_STATES, Group, SanNode
 from agent.cluster.san.ports import names_port, port_name
@@ -100,7 +100,7 @@ class San:
 
     def port_name(self, port: str) -> str:
         """Return a port's name for a message."""
-        return self.labels.get(port, PortLabel()).name or port_name(port)
+        return in_sentence(self.labels.get(port, PortLabel()).name) or port_name(port)
 
     def labels_controller(self, port: str) -> bool:
         """Return whether the controller of an array port comes from a label."""
@@ -212,7 +212,7 @@ class San:
 
 def _joined_controllers(part_id: str, controllers: Iterable[Part]) -> Part:
     name, links = part_id.removeprefix("controller:"), frozenset().union(*(part.links for part in controllers))
-    return Part(part_id, PartKind.CONTROLLER, name, links, f"controller {name}")
+    return Part(part_id, PartKind.CONTROLLER, name, links, f"controller {in_sentence(name)}")
 
 
 def _links_of(node: SanNode) -> dict[Link, LinkStatus]:

@@ -5,7 +5,7 @@ from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
 from enum import StrEnum
 from typing import NamedTuple, TypeVar
 
-from agent.cluster.san.labels import PortLabel
+from agent.cluster.san.labels import PortLabel, in_sentence
 from agent.cluster.san.ports import port_name
 from apply.cells.ports import HostPort
 from apply.host.identity.transports import Medium, Transport, medium_of, transport_of
@@ -151,7 +151,7 @@ class PartBuilder:
 
     def _array(self, port: str, name: str) -> Part:
         part = self._unnamed(PartKind.ARRAY, port)
-        return part._replace(name=name, title=f"array {name}") if name else part
+        return part._replace(name=name, title=f"array {in_sentence(name)}") if name else part
 
     def _unnamed(self, kind: PartKind, port: str) -> Part:
         """Return a fabric or an array that is named after one of its ports. A number could silently come to mean another part."""
@@ -187,4 +187,4 @@ class PartBuilder:
 
 
 def _part(part_id: str, kind: PartKind, name: str, title: str, node: str = "", port: str = "") -> Part:
-    return Part(part_id, kind, name, frozenset(), title, node, port)
+    return Part(part_id, kind, name, frozenset(), in_sentence(title), node, port)

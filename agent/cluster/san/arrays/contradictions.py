@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from agent.cluster.san.arrays.controllers import LABEL, Controller
 from agent.cluster.san.arrays.identity import Arrays
-from agent.cluster.san.labels import confirmation_id
+from agent.cluster.san.labels import confirmation_id, in_sentence
 from agent.cluster.san.ports import port_name
 from store.errors import abbreviate_list
 from store.shell import shell_command
@@ -72,4 +72,4 @@ def _if_split(doubted: frozenset[str], evidence: str, kinds: str, names: Mapping
         ports = abbreviate_list([port_name(port) for port in names], 4)
         message = f"array ports {ports} {evidence}, but their labels name different {kinds} ({abbreviate_list(distinct, 4)})"
         subjects = [f"{port} {name}" for port, name in names.items()]
-        yield Contradiction(confirmation_id("labels", subjects), f"array@{min(doubted)}", doubted, message)
+        yield Contradiction(confirmation_id("labels", subjects), f"array@{min(doubted)}", doubted, in_sentence(message))

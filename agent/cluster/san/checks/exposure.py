@@ -15,7 +15,7 @@ from agent.cluster.san.checks.dependence import (
     needs_statement,
 )
 from agent.cluster.san.graph import San
-from agent.cluster.san.labels import PortLabel, same_name
+from agent.cluster.san.labels import PortLabel, in_sentence, same_name
 from agent.cluster.san.parts import Link, Part, PartKind, host_port_id
 from agent.cluster.san.ports import port_name
 from apply.cells.ports import AMBIGUOUS, Cabling, HostPort
@@ -179,7 +179,7 @@ class Exposures:
             return needs_statement(label.why, condition, part.id, port)
         own_fabric = labels[link.host_port].fabric
         if same_name(own_fabric, part.name):
-            return needs_label(f"fabric {own_fabric} may be another name of {part.title}", "fabric", link.host_port)
+            return needs_label(f"fabric {in_sentence(own_fabric)} may be another name of {part.title}", "fabric", link.host_port)
         others = frozenset(other for other in part.links if labels.get(other.host_port, PortLabel()).fabric != own_fabric)
         return self._shared_port_doubt(link, part._replace(links=others))
 

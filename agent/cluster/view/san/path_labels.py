@@ -5,6 +5,7 @@ from functools import partial
 from typing import Protocol
 
 from agent.cluster.diagnosis.path_text import Labeller, label_key, label_paths, label_ports
+from agent.cluster.san.labels import in_sentence
 from agent.cluster.san.ports import path_ends, port_name
 from agent.cluster.san.renamed_ports import with_inherited_labels
 from agent.cluster.view.config_view import ConfigView
@@ -60,7 +61,7 @@ def _port_names(view: LabelInputs) -> dict[str, str]:
     if not any(label.name for label in view.config.port_labels.values()):
         return {}
     labels = with_inherited_labels(view.config.port_labels, map(view.port_facts, view.node_names()))
-    return {port: label.name for port, label in labels.items() if label.name}
+    return {port: in_sentence(label.name) for port, label in labels.items() if label.name}
 
 
 def _label(names: Mapping[str, str], key: str) -> str | None:
