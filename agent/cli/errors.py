@@ -63,6 +63,10 @@ class ApiError(PathmeshError):
         self.status = status
         self.problems = problems
 
+    def rejects_parameter(self, name: str) -> bool:
+        """Return whether the agent does not know a query parameter. Released agents report that only in these words."""
+        return self.code == "malformed" and self.message.startswith(f"query parameter {name!r}: expected")
+
     @classmethod
     def from_response(cls, status: int, content_type: str, body: bytes) -> "ApiError":
         """Build the error from a problem document (RFC 9457). For any other body, quote its first line."""

@@ -126,7 +126,7 @@ def _explaining_older_agent(filters: Mapping[str, str | None]) -> Iterator[None]
     try:
         yield
     except ApiError as error:
-        if not any(error.message.startswith(f"query parameter {name!r}: expected") for name in filters):
+        if not any(map(error.rejects_parameter, filters)):
             raise
         options = ", ".join("--since with a time" if name == "from" else f"--{name}" for name in sorted(filters))
         message = f"this version of the agent does not support {options}"
