@@ -347,6 +347,9 @@ LIMITS: dict[str, Limit] = {
         256, "findings", "fingerprints that a node reports for the last alert, one per node and code", "the rest are combined into one"
     ),
     "alert_lines": Limit(50, "lines", "LUNs, and problems, listed in one alert, most urgent first", "the rest are only counted"),
+    "past_problems": Limit(
+        500, "problems", "the earlier problems whose fate `pathmesh status ID` knows", "the oldest is reported as unknown"
+    ),
     "alert_urls": Limit(8, "URLs", "the destinations in the file that `alerts.notify` specifies", "the file is rejected"),
     "alert_seconds": Limit(
         15, "seconds", "the timeout of one attempt to send an alert", "the attempt fails and the next node sends the alert"

@@ -2,6 +2,7 @@
 
 from typing import Literal, NotRequired, TypedDict
 
+from agent.responses.problems import ListedProblemJson
 from agent.responses.san import SanJson
 
 CheckStatus = Literal["warning", "not-checked", "accepted", "passed"]
@@ -23,7 +24,10 @@ class AuditReasonJson(TypedDict):
 
 
 class AuditWarningJson(AuditPlaceJson):
-    """A warning. `accept_command` accepts it by its `id`. `title` names the fault, and `broken` is whether it has an effect now."""
+    """A warning. `title` names the fault, and `broken` is whether it has an effect now.
+
+    `accept_command` accepts it by its `id`, and is empty if that would be refused. `problems` are the IDs of the problems that it repeats.
+    """
 
     id: str
     evidence: str
@@ -35,6 +39,7 @@ class AuditWarningJson(AuditPlaceJson):
     title_de: NotRequired[str]
     severity: NotRequired[str]
     broken: NotRequired[bool]
+    problems: NotRequired[list[str]]
 
 
 class AuditGapJson(AuditPlaceJson):
@@ -148,7 +153,10 @@ class AuditStrictJson(TypedDict):
 
 
 class AuditReportJson(TypedDict):
-    """The audit. `refreshed` is whether the nodes were asked to read their facts again. `cluster` is null without an agent."""
+    """The audit. `refreshed` is whether the nodes were asked to read their facts again. `cluster` is null without an agent.
+
+    `problems` are those of the status. Only the ones that an open warning repeats affect the verdict.
+    """
 
     cluster: str | None
     nodes: list[str]
@@ -159,6 +167,7 @@ class AuditReportJson(TypedDict):
     checks: list[AuditCheckJson]
     unused_acceptances: list[AuditUnusedJson]
     verdict: NotRequired[AuditVerdict]
+    problems: NotRequired[list[ListedProblemJson]]
     examined: NotRequired[AuditExaminedJson]
     refresh: NotRequired[AuditRefreshJson]
     strict: NotRequired[AuditStrictJson]

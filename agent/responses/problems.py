@@ -35,7 +35,8 @@ class ClusterProblemJson(NoticeJson, SinceJson, ProblemImpactJson):
     """A problem of the resources `ids` on `nodes`. Its `id` is the same on all nodes, and its `hint` is the next step.
 
     `cause` is the ID of its cause in the SAN, if it has one. `reason` is why its paths are down, if that has chosen the `hint`.
-    `last_reported` has the errors in the last report of nodes that no longer report.
+    `last_reported` has the errors in the last report of nodes that no longer report. `acceptable` is whether the next step offers to
+    accept the problem.
     """
 
     id: str
@@ -44,6 +45,13 @@ class ClusterProblemJson(NoticeJson, SinceJson, ProblemImpactJson):
     ids: list[str]
     nodes: list[str]
     last_reported: NotRequired[list[FindingJson]]
+    acceptable: NotRequired[bool]
+
+
+class ListedProblemJson(ClusterProblemJson):
+    """A problem with the `codes` of its findings, except the warnings that a failed part explains."""
+
+    codes: list[str]
 
 
 class ProblemsJson(TypedDict):
@@ -70,8 +78,17 @@ class ProblemPathJson(TypedDict):
     evidence: NotRequired[list[str]]
 
 
+class RequestedIdJson(TypedDict):
+    """An ID that the status does not list, with the current `problems` that it stands for, and a `remark` on what it is."""
+
+    id: str
+    problems: list[str]
+    remark: str
+
+
 class ProblemDetailsJson(ClusterProblemJson):
     """A problem with all of its findings, whose hints include further and dangerous steps."""
 
     symptoms: list[FindingJson]
     paths: list[ProblemPathJson]
+    requested: NotRequired[RequestedIdJson | None]

@@ -114,6 +114,8 @@ class AuditFindingJson(TypedDict):
     nodes: list[str]
     luns: list[str]
     in_status: bool
+    code: NotRequired[str]
+    without_map: NotRequired[bool]
     hint: NotRequired[str]
     accepted: AuditAcceptanceJson | None
 

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import NotRequired, TypedDict, final
 
+from agent.responses.problems import ListedProblemJson
 from store.codes.finding_json import FindingJson
 
 
@@ -20,12 +21,23 @@ class ReadyJson(TypedDict):
     caught_up: bool
 
 
+class DoctorFindingJson(FindingJson):
+    """A finding. If it is `listed`, it is a part of one of the `problems`."""
+
+    listed: NotRequired[bool]
+
+
 class DoctorJson(TypedDict):
-    """The problems on this node. `recommendations` require no action. `node` is null if the command line reaches no agent."""
+    """The findings on this node. `recommendations` require no action. `node` is null if the command line reaches no agent.
+
+    `problems` are those of the status that concern this node, and `other_problems` counts the remaining errors and warnings.
+    """
 
     node: str | None
-    findings: list[FindingJson]
+    findings: list[DoctorFindingJson]
     recommendations: NotRequired[list[FindingJson]]
+    problems: NotRequired[list[ListedProblemJson]]
+    other_problems: NotRequired[int]
 
 
 class CheckResultJson(TypedDict):

@@ -30,6 +30,14 @@ class Subject(StrEnum):
     SUBSYSTEM = "subsystem"
 
 
+class Source(NamedTuple):
+    """The place of a warning of the audit: a node, the key of the affected object or the ID of a weakness, and a LUN if there is one."""
+
+    node: str
+    key: str
+    lun: str = ""
+
+
 class Finding(NamedTuple):
     """One problem or notice, with a hint on what to do."""
 
@@ -63,6 +71,8 @@ class Finding(NamedTuple):
     """Of a validation result for the overrides: `message` without its position."""
     value: str = ""
     """Of a validation result: the item of the option's value that causes it, if it is a single one."""
+    sources: tuple[Source, ...] = ()
+    """Of a finding that repeats warnings of the audit: their places."""
 
     @property
     def wwid(self) -> str:

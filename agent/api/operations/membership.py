@@ -11,7 +11,7 @@ from agent.api.routes import DRY_RUN, DRY_RUN_REASON, WRITE, Operation, Paramete
 from agent.cluster.view.connectivity import connectivity_document, read_connectivity
 from agent.features.membership.admins import admin_names
 from agent.node import Node
-from agent.reports.own_node.doctor import doctor_findings, recommendations
+from agent.reports.own_node.doctor import doctor_json, recommendations
 from agent.responses.cells import LivenessJson
 from agent.responses.membership import (
     LeaveJson,
@@ -148,9 +148,7 @@ async def put_level(node: Node, request: Request) -> JsonResponse[RaisedLevelJso
 
 async def get_doctor(node: Node, _: Request) -> JsonResponse[DoctorJson]:
     """Return this node's problems, most severe first. The list is empty if there are none."""
-    body: DoctorJson = {"node": node.identity.name, "findings": [finding.json() for finding in doctor_findings(node)]}
-    advice = [finding.json() for finding in recommendations(node)]
-    return json_response({**body, "recommendations": advice} if advice else body)
+    return json_response(doctor_json(node, recommendations(node)))
 
 
 OPERATIONS = (

@@ -8,7 +8,7 @@ from starlette.responses import Response
 from agent.api.requests import JsonResponse, json_response, query_flag
 from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.cluster.diagnosis.grouped.listing import problem_list
-from agent.cluster.problems.documents import find_problem, problem_details_json, problem_json
+from agent.cluster.problems.documents import problem_json
 from agent.node import Node
 from agent.responses.check_services import ServicesCheckJson
 from agent.responses.headlines import HeadlinesJson
@@ -49,8 +49,10 @@ async def get_problems(node: Node, request: Request) -> JsonResponse[ProblemsJso
 
 
 async def get_problem(node: Node, request: Request) -> JsonResponse[ProblemDetailsJson]:
-    evidence = await node.problems.current()
-    return json_response(problem_details_json(find_problem(evidence, request.path_params["id"]), node.problems))
+    """An ID of the audit, of an acceptance or of a problem that has changed is answered with `requested`. One that has ended gets a 404."""
+    from agent.reports.problem_lookup import look_up_problem
+
+    return json_response(await look_up_problem(node, request.path_params["id"]))
 
 
 async def get_metrics(node: Node, _: Request) -> Response:

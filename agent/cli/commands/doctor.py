@@ -7,11 +7,13 @@ import click
 
 from agent.cli.base import Command, exit_with
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable
+from agent.cli.screens.layout import wrap_lines
+from agent.cli.screens.status_problems import listed_problem_lines
 from agent.cli.terminal.console import Console
+from store.errors import amount
 
 if TYPE_CHECKING:
-    from agent.responses.service import DoctorJson
-    from store.codes.finding_json import FindingJson
+    from agent.responses.service import DoctorFindingJson, DoctorJson
 
 
 @click.command(cls=Command)
@@ -21,7 +23,7 @@ def doctor(console: Console) -> None:
 
     If the agent is not running, the command checks this node's files instead: the settings, the keys, the database and the guard file.
 
-    The exit status is 1 if a problem is found.
+    The exit status is 1 if a problem is found that no planned maintenance explains.
     """
     try:
         body: DoctorJson = console.get("/v1/doctor")
@@ -33,18 +35,31 @@ def doctor(console: Console) -> None:
     elif console.output == "tsv":
         console.records(("severity", "code", "message", "hint"), findings)
     else:
-        console.lines(console.finding_lines(findings))
-        if not findings:
-            console.info(f"no problems found on {body['node']}")
-        console.lines(console.finding_lines(body.get("recommendations") or ()))
+        _show(console, body)
     if findings:
         exit_with(EXIT_FAILED)
 
 
-def _offline_findings(console: Console, error: AgentUnreachable) -> "list[FindingJson]":
+def _show(console: Console, body: "DoctorJson") -> None:
+    """Print the problems as the status does, and then the node's own checks. An older agent sends only findings."""
+    problems = body.get("problems", [])
+    console.lines(wrap_lines(console, listed_problem_lines(console, problems)))
+    console.lines(console.finding_lines(item for item in body["findings"] if not item.get("listed")))
+    if not body["findings"]:
+        console.info(f"no problems {'that need action ' if problems else ''}found on {body['node']}")
+    console.lines(console.finding_lines(body.get("recommendations") or ()))
+    if others := body.get("other_problems"):
+        console.info(f"`pathmesh status` lists {amount(others, 'problem')} of other nodes.")
+    if problems and body["findings"]:
+        console.info("Run `pathmesh status ID` for the details of a problem.")
+
+
+def _offline_findings(console: Console, error: AgentUnreachable) -> "list[DoctorFindingJson]":
     from agent.reports.own_node.offline_doctor import check_offline
     from store.codes.cluster import AGENT_UNREACHABLE
     from store.codes.finding import finding
 
     unreachable = finding(AGENT_UNREACHABLE, f"{error.message}, so only this node's files were checked", error.hint)
-    return [problem.json() for problem in (unreachable, *check_offline(Path(console.config) if console.config else None))]
+    return [
+        {**problem.json(), "listed": False} for problem in (unreachable, *check_offline(Path(console.config) if console.config else None))
+    ]

@@ -1,6 +1,7 @@
 """The `pathmesh status` command with its filters and --watch. `agent.cli.fast_status` handles the plain form."""
 
 import re
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -34,7 +35,8 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
     The output shows problems and conflicts first, then the nodes and up to ten LUNs, the worst first. Use -v to list all problems,
     nodes and LUNs.
 
-    `status ID` shows one problem in full: its symptoms with their codes, its paths, and further steps.
+    `status ID` shows one problem in full: its symptoms with their codes, its paths, and further steps. It also takes an ID of the
+    audit, and reports what became of a problem that has changed or ended.
     `status NODE` is short for `status --node NODE`, `status LUN` for `lun show LUN`, and `status GUEST` for `guest show GUEST`.
 
     --state and --node filter the output as they do for `lun ls` and `node ls`. The cluster state and the totals always cover the whole
@@ -100,8 +102,25 @@ def _show_by_name(console: Console, name: str) -> None:
             _show_problem(console, name)
 
 
+def _show_incident_or_task(name: str) -> bool:
+    """Show the incident or the task with this ID, which looks like that of a problem. Return whether there is one."""
+    from agent.cli.commands.incidents import commands as incidents
+    from agent.cli.commands.tasks import group as tasks
+
+    for command, parameter in ((incidents.show, "incident_id"), (tasks.show, "task_id")):
+        with suppress(ApiError):
+            click.get_current_context().invoke(command, **{parameter: name})
+            return True
+    return False
+
+
 def _show_problem(console: Console, problem_id: str) -> None:
-    problem = console.get(f"/v1/problems/{problem_id}")
+    try:
+        problem = console.get(f"/v1/problems/{problem_id}")
+    except ApiError as error:
+        if error.code == "not-found" and _show_incident_or_task(problem_id):
+            return
+        raise
     if console.output == "json":
         console.json(problem)
     elif console.output == "tsv":

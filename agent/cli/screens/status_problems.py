@@ -11,7 +11,7 @@ from agent.cluster.diagnosis.grouped.text import impact_lines
 from store.errors import amount
 
 if TYPE_CHECKING:
-    from agent.responses.problems import ClusterProblemJson, ProblemDetailsJson, ProblemPathJson
+    from agent.responses.problems import ClusterProblemJson, ListedProblemJson, ProblemDetailsJson, ProblemPathJson
 
 PROBLEMS_SHOWN = 6
 """How many problems fit on one screen. With --verbose, all are shown."""
@@ -30,8 +30,19 @@ def problem_lines(console: Console, problems: "Sequence[ClusterProblemJson]", no
         yield f"  and {len(problems) - len(shown)} more: run `pathmesh status -v` to list all"
 
 
+def listed_problem_lines(console: Console, problems: "Sequence[ListedProblemJson]") -> Iterator[str]:
+    """Yield all of these problems with their codes."""
+    for problem in problems:
+        codes = f" ({', '.join(problem['codes'])})" if problem["codes"] else ""
+        shown: ClusterProblemJson = problem.copy()
+        shown["message"] += codes
+        yield from _one_problem(console, shown, time.time(), _NAMES_SHOWN_IN_FULL if console.verbose else _NAMES_SHOWN)
+
+
 def details_lines(console: Console, problem: "ProblemDetailsJson") -> Iterator[str]:
     """Yield one problem with its symptoms, its paths and their reasons."""
+    if requested := problem.get("requested"):
+        yield from (printable_line(requested["remark"]), "")
     yield from _one_problem(console, problem, time.time(), _NAMES_SHOWN_IN_FULL)
     yield f"{_INDENT}Began {'before ' if problem['since_before'] else 'at '}{printable(problem['since'])}"
     if problem["symptoms"]:

@@ -48,7 +48,9 @@ def _merge(findings: Sequence[Finding], name_of: Callable[[str], str], aliases: 
         message = f"{location}: {first.message}" if location else first.message
         first_arguments = arguments.get(ids[0], ()) if ids else ()
         alias = aliases.get(ids[0], "") if ids and first.about is Subject.LUN else ""
-        yield first._replace(message=message, ungrouped_message=first.message, ids=ids, nodes=nodes, arguments=first_arguments, alias=alias)
+        merged = first._replace(message=message, ungrouped_message=first.message, ids=ids, nodes=nodes)
+        sources = tuple(source for item in findings for source in item.sources if source.node in nodes) if first.sources else ()
+        yield merged._replace(arguments=first_arguments, alias=alias, sources=sources)
 
 
 def _groups(findings: Sequence[Finding]) -> list[_Group]:

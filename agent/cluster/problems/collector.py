@@ -19,11 +19,12 @@ from msgspec import UNSET
 from agent.cluster.diagnosis.accepted_setups import Setups
 from agent.cluster.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.cluster.diagnosis.direct_use import DirectUses, single_path_uses
-from agent.cluster.diagnosis.grouped.listing import problem_list, with_problem_list
+from agent.cluster.diagnosis.grouped.listing import ProblemList, problem_list, with_problem_list
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.redundancy import with_rank
 from agent.cluster.problems.awaited_groups import AwaitedGroups
+from agent.cluster.problems.history import ProblemHistory, Sighting
 from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
 from agent.cluster.problems.starts import ProblemStarts
@@ -42,13 +43,16 @@ from store.codes.cluster import LEVEL_ABOVE
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import Finding, decode_note, encode_note
 from store.codes.host import ALERT_FAILED
-from store.codes.table import OUTDATES_VIEW
+from store.codes.table import HIDES_STATE, OUTDATES_VIEW
 from store.document import STORAGE_PREFIX
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE
 from store.health.matrix import Freshness, Row
+from store.limits import limit
 
 _MAX_PROBLEMS_PER_CHECK = 20
 """Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
+_HISTORY_SECONDS = 2.0
+"""The shortest pause between two updates of the history, each of which groups all findings. An alert takes longer to become due."""
 
 
 class OwnFindings(NamedTuple):
@@ -83,6 +87,10 @@ class Problems:
         self.own = own
         self.sources = list(sources)
         self.starts = ProblemStarts()
+        self.history = ProblemHistory()
+        self._in_history: list[object] = []
+        """A summary of the findings that the history has seen last."""
+        self._history_due = 0.0
         self._hosts = hosts
         self._awaited_groups = AwaitedGroups()
 
@@ -93,10 +101,24 @@ class Problems:
         )
 
     def diagnose(self, whole: Evidence) -> ClusterDiagnosis:
-        """Diagnose the whole evidence, and record when its findings began. The alerts call this after every change."""
-        diagnosis = diagnose_cluster(whole, problem_list(whole).resources)
-        self.starts.observe(diagnosis.findings, whole.outages.all_causes, whole.reporters, time.monotonic())
+        """Diagnose the whole evidence, and record its starts and its history. The alerts call this after every change."""
+        listed, now = problem_list(whole), time.monotonic()
+        diagnosis = diagnose_cluster(whole, listed.resources)
+        self.starts.observe(diagnosis.findings, whole.outages.all_causes, whole.reporters, now)
+        summary: list[object] = [(item.code, item.ids, item.nodes) for item in diagnosis.findings]
+        summary += [whole.reporters, *(cause.id for cause in whole.outages.all_causes)]
+        if summary != self._in_history and now >= self._history_due:
+            self.record_history(listed, whole.reporters)
+            self._in_history, self._history_due = summary, now + _HISTORY_SECONDS
         return diagnosis
+
+    def record_history(self, listed: ProblemList, reporters: Mapping[str, Freshness]) -> None:
+        """Record the whole list, so that `history` knows what has become of the earlier problems."""
+        unknown = {*self.view.maintenance(), *(name for name, freshness in reporters.items() if freshness is not Freshness.FRESH)}
+        unknown.update(node for problem in listed.problems if problem.code in HIDES_STATE for node in problem.nodes)
+        worst = listed.problems[: limit("past_problems")]
+        self.history.observe({problem.id: Sighting.of(problem) for problem in worst}, unknown, time.time())
+        self._in_history = []
 
     def watch_starts(self) -> None:
         """Record the starts of new findings, unless that was done recently. It stands in for the alerts on a node that has none."""

@@ -3,9 +3,11 @@
 import time
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
+from operator import attrgetter
 
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.cluster.diagnosis.grouped.listing import ProblemList, problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.reasons.lookup import UNKNOWN, ExplainedPaths
 from agent.cluster.diagnosis.reasons.steps import describe
@@ -16,12 +18,11 @@ from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.state_since import StateSince
 from agent.cluster.view.san.path_labels import path_labeller
 from agent.cluster.view.san.reasons import current_reasons
-from agent.responses.problems import ClusterProblemJson, ProblemDetailsJson, ProblemPathJson
+from agent.responses.problems import ClusterProblemJson, ListedProblemJson, ProblemDetailsJson, ProblemPathJson
 from apply.cells.multipath_map import MapDetail
 from apply.cells.path_reasons import Reason
 from apply.health.classify import USABLE
 from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, STOPS_IO
-from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import RollUp
 
@@ -29,16 +30,14 @@ _ABOUT_PATHS = FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | OVERRULES_PATHS | STOPS_IO
 _MAY_HAVE_A_REASON = ("failed", "suspect", "lost", "flapping")
 
 
-def find_problem(evidence: Evidence, problem_id: str) -> Problem:
-    """Return the problem with this ID, or raise `UsageError`."""
-    problem = problem_list(evidence).find(problem_id)
-    if problem is None:
-        hint = (
-            "The problem may have ended or changed. Run `pathmesh status` to list the current problems. "
-            "The audit has IDs of its own, which `pathmesh audit` lists"
-        )
-        raise UsageError(f"no problem has the ID {problem_id[:80]!r}", code="not-found", hint=hint)
-    return problem
+def problems_including(evidence: Evidence, in_maintenance: str) -> list[Problem]:
+    """Return the problems of the status, with those of a node in maintenance that the evidence includes, if one is named."""
+    problems = {problem.id: problem for problem in problem_list(evidence).problems}
+    for problem in ProblemList(replace(evidence, whole=None)).problems if in_maintenance else ():
+        if in_maintenance in problem.nodes:
+            problem.is_passing = True  # the paths may return after the maintenance, and `pathmesh accept` leaves the node out
+            problems[problem.id] = problem
+    return sorted(problems.values(), key=attrgetter("urgency"))
 
 
 def problem_json(problem: Problem, source: Problems) -> ClusterProblemJson:
@@ -46,9 +45,15 @@ def problem_json(problem: Problem, source: Problems) -> ClusterProblemJson:
     return problem.json(problem_since(problem, source).json())
 
 
+def listed_problem_json(problem: Problem, source: Problems) -> ListedProblemJson:
+    """Return a problem with its codes, for a report that has no other place for them."""
+    return {**problem_json(problem, source), "codes": list(problem.notable_codes)}
+
+
 def problem_details_json(problem: Problem, source: Problems) -> ProblemDetailsJson:
     """Return a problem in full."""
-    return {**problem_json(problem, source), "symptoms": [item.json() for item in problem.symptoms], "paths": _paths_json(problem, source)}
+    symptoms = [item.json() for item in problem.symptoms]
+    return {**problem_json(problem, source), "symptoms": symptoms, "paths": _paths_json(problem, source), "requested": None}
 
 
 def problem_since(problem: Problem, source: Problems) -> StateSince:

@@ -6,8 +6,9 @@
 | lost paths of an NVMe namespace | these paths |
 | a single point of failure, a single failure domain, or the direct use of a path | the weakness of the SAN |
 | another warning of the audit, or the problem that repeats it | that warning |
+| any other problem that the audit has as `host-problem` | that warning, which silences only the audit |
 
-The audit's `host-problem` repeats the status. If it is about paths, the problem itself is accepted or refused.
+A warning that repeats a problem is refused whenever that problem is.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -19,14 +20,15 @@ from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.outages import Link
 from agent.cluster.view.cluster_view import ClusterView
-from agent.features.audit.report.cluster import ClusterAudit, run_audit
+from agent.features.audit.check import Check
+from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
+from agent.features.audit.report.cluster import run_audit
+from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, is_unintended_error, needs_own_acceptance
 from agent.features.audit.results import FoldedWarning
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from agent.features.audit.san.weaknesses import Weakness
 from agent.features.audit.san_report import all_weaknesses
 from agent.features.audit.table import CHECKS
-from store.codes.audit.files import HOST_PROBLEM
-from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import (
@@ -36,10 +38,9 @@ from store.codes.maps import (
     PATH_FAILED,
     PATH_LOST,
     PATH_SUSPECT,
-    PRODUCT_DIFFERS,
     SINGLE_POINT_OF_FAILURE,
 )
-from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA
+from store.codes.table import NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA
 from store.errors import UsageError, quote_for_message
 from store.shell import shell_command
 
@@ -47,12 +48,7 @@ LOSS_CODES = frozenset({PATH_LOST, CONTROLLER_LOST})
 PATH_CODES = LOSS_CODES | PATH_COUNT_CODES | {NO_OPTIMIZED}
 """The warnings that end when the current paths are accepted."""
 _FAILURE_CODES = frozenset({PATH_FAILED, PATH_SUSPECT})
-_ABOUT_PATHS = PATH_CODES | FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | OVERRULES_PATHS
 _CHECK_CODES = frozenset(check.code for check in CHECKS) - {SINGLE_POINT_OF_FAILURE}
-_IN_STATUS = frozenset(check.code for check in CHECKS if check.in_status)
-"""The checks whose warnings the status repeats word for word."""
-_MAY_BE_INTENDED = frozenset({LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT, RUNNING_ON_COPY})
-"""The errors that only an admin can tell from a planned change."""
 
 
 class PathTarget(NamedTuple):
@@ -93,7 +89,7 @@ class _Resolver:
         self._evidence = evidence
         self._problems = problem_list(evidence)
         self._weaknesses = {weakness.id: weakness for weakness in weaknesses}
-        self._audit: ClusterAudit | None = None
+        self._links: ProblemLinks | None = None
 
     async def add(self, name: str) -> None:
         if (problem := self._problems.find(name)) is not None:
@@ -102,20 +98,21 @@ class _Resolver:
         if name in self._weaknesses:
             self._add_weakness(self._weaknesses[name])
             return
-        warnings = [(code, item) for code, item in await self._audit_warnings() if item.id == name]
+        links = await self._audit_links()
+        warnings = [(outcome.check, item) for outcome in links.outcomes for item in outcome.warnings if item.id == name]
         if not warnings:
-            hint = "It may have ended or changed. Run `pathmesh status` or `pathmesh audit` to list the current IDs"
+            hint = f"Run `{shell_command('pathmesh', 'status', name[:80])}` to see what became of it. Nodes in maintenance are left out"
             raise UsageError(f"no problem or warning has the ID {quote_for_message(name)}", code="not-found", hint=hint)
-        for code, item in warnings:
-            await self._add_warning(code, item)
+        for check, item in warnings:
+            await self._add_warning(check, item)
 
-    async def _audit_warnings(self) -> list[tuple[Code, FoldedWarning]]:
-        """Return the warnings of all checks. They run only for an ID that needs them, because that can take seconds."""
-        self._audit = self._audit or await run_audit(self._view, self._evidence)
-        return [(outcome.check.code, item) for outcome in self._audit.outcomes for item in outcome.warnings]
+    async def _audit_links(self) -> ProblemLinks:
+        """Return the warnings of all checks with their problems. They run only for an ID that needs them, because that can take seconds."""
+        self._links = self._links or (await run_audit(self._view, self._evidence)).links
+        return self._links
 
     async def _add_problem(self, problem: Problem) -> None:
-        if problem.code in _CHECK_CODES and await self._add_repeated_warnings(problem):
+        if await self._add_repeating_warnings(problem):
             return
         is_dangerous = not (RISKS_DATA | OVERRULES_PATHS).isdisjoint(problem.codes)
         is_unstable = problem.outage is not None and (problem.outage.sick or problem.outage.flapping)
@@ -137,29 +134,29 @@ class _Resolver:
         """Return the weaknesses that the findings report. A finding that follows from a fault has none."""
         found = []
         for item in findings:
-            if item.code == SINGLE_POINT_OF_FAILURE:
-                found += [weakness for weakness in self._weaknesses.values() if weakness.message == item.message]
-            names = (self._evidence.setups.ids.get((item.code, node, item.wwid), "") for node in item.nodes)
+            names = [self._evidence.setups.ids.get((item.code, node, item.wwid), "") for node in item.nodes]
+            names += [source.key for source in item.sources if item.code == SINGLE_POINT_OF_FAILURE]
             found += [self._weaknesses[name] for name in names if name in self._weaknesses]
         return found
 
-    async def _add_repeated_warnings(self, problem: Problem) -> bool:
-        """Add the audit's warnings that a problem repeats, and return whether there are any."""
-        places = {(node, name) for item in problem.group.leads for node in item.nodes for name in item.ids or [""]}
-        messages = [item.ungrouped_message or item.message for item in problem.group.leads]
-        repeated = []
-        for code, item in await self._audit_warnings():
-            own = {(node, name) for place in item.places for node in place.nodes for name in (*place.luns, "")}
-            has_text = code not in _IN_STATUS or any(message.endswith(item.warning.evidence) for message in messages)
-            if code == problem.code and item.acceptance is None and has_text and not own.isdisjoint(places):
-                repeated.append(item)
-        if repeated and problem.severity is Severity.ERROR and problem.code not in _MAY_BE_INTENDED:
-            command = shell_command("pathmesh", "audit", "accept", *(item.id for item in repeated), "--reason", "TEXT")
+    async def _add_repeating_warnings(self, problem: Problem) -> bool:
+        """Add the audit's warnings under which a problem is accepted, and return whether there are any."""
+        is_of_check = problem.code in _CHECK_CODES
+        if not is_of_check and (needs_own_acceptance(problem) or problem.code in SETUP_CODES | {SINGLE_POINT_OF_FAILURE}):
+            return False
+        links = await self._audit_links()
+        warnings = links.warnings_of(problem.id)
+        if is_of_check and warnings and is_unintended_error(problem):
+            command = shell_command("pathmesh", "audit", "accept", *(item.id for _, item in warnings), "--reason", "TEXT")
             raise _cannot_be_intended(problem, f"To silence the error although it may be true, run `{command}`")
-        if repeated:
-            self.targets.warnings |= {item.id: (problem.code, item) for item in repeated}
+        for check, item in warnings:
+            # The acceptance would also hide the warning's other problems.
+            if check is DOCTOR_CHECK and any(map(needs_own_acceptance, links.problems_of(check, item))):
+                return False
+        self.targets.warnings |= {item.id: (check.code, item) for check, item in warnings if item.acceptance is None}
+        if is_of_check and warnings:
             self.targets.problems.append(problem)
-        return bool(repeated)
+        return bool(warnings)
 
     def _add_weakness(self, weakness: Weakness) -> None:
         if weakness.remedy:
@@ -170,35 +167,16 @@ class _Resolver:
         else:
             self.targets.weaknesses[weakness.id] = weakness
 
-    async def _add_warning(self, code: Code, item: FoldedWarning) -> None:
+    async def _add_warning(self, check: Check, item: FoldedWarning) -> None:
         if item.acceptance is not None:
             return
-        repeated = self._problems_behind(item) if code == HOST_PROBLEM else []
-        if not any(map(_needs_own_acceptance, repeated)):
-            self.targets.warnings[item.id] = (code, item)
+        problems = (await self._audit_links()).problems_of(check, item)
+        needs_judgement = needs_own_acceptance if check is DOCTOR_CHECK else is_unintended_error
+        if not any(map(needs_judgement, problems)):
+            self.targets.warnings[item.id] = (check.code, item)
             return
-        for problem in repeated:
+        for problem in problems:
             await self._add_problem(problem)
-
-    def _problems_behind(self, item: FoldedWarning) -> list[Problem]:
-        """Return the problems that a warning of `host-problem` repeats. Its key is their code, followed by the names of storages."""
-        code, *storages = item.warning.key.split(" ")
-        places = {(node, name) for place in item.places for node in place.nodes for name in place.luns or storages or [""]}
-
-        def is_repeated(found: Finding) -> bool:
-            return found.code == code and any((node, name) in places for node in found.nodes for name in found.ids or [""])
-
-        def has_finding(problem: Problem) -> bool:
-            return any(map(is_repeated, [*problem.findings, *([problem.outage.finding()] if problem.outage else [])]))
-
-        return list(filter(has_finding, self._problems.problems))
-
-
-def _needs_own_acceptance(problem: Problem) -> bool:
-    """Return whether it would be wrong to hide a problem from the audit alone."""
-    is_about_paths = any(item.code in _ABOUT_PATHS and item.about is not Subject.STORAGE for item in problem.findings)
-    is_about_disk = PRODUCT_DIFFERS in problem.codes
-    return problem.severity is Severity.ERROR or problem.outage is not None or is_about_paths or is_about_disk
 
 
 def _cannot_be_intended(problem: Problem, alternative: str = "") -> UsageError:

@@ -18,6 +18,7 @@ from agent.cluster.diagnosis.impact.collect import impact_on_node
 from agent.cluster.problems.causes import affected_by
 from agent.cluster.problems.collector import Problems, storages_on
 from agent.cluster.problems.documents import problem_since
+from agent.cluster.problems.history import Sighting
 from agent.cluster.view.queries.display_names import display_names
 from agent.features.alerts.delivery_state import AGENT_CELL, DESTINATION_KIND, AgentFindings, DeliveryReport, SentAlert, decode_sent
 from agent.features.alerts.destinations import DeliveryError, Destination, Shortened, configured_destinations
@@ -26,6 +27,7 @@ from agent.features.alerts.message import Origin, compose, compose_large_test
 from agent.features.alerts.problem_tracker import ProblemSnapshot, ProblemTracker
 from agent.features.alerts.schedule import AlertKind, DueAlert, Schedule
 from agent.responses.cells import ImpactJson
+from agent.responses.problems import ClusterProblemJson
 from agent.responses.service import DeliveryJson
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -196,8 +198,10 @@ class Alerts:
         label = channel.destination.label
         outcome: DeliveryError | Shortened | None
         async with channel.sending:
-            origin = self._origin(await self._problems.current())
+            evidence = await self._problems.current()
+            origin = self._origin(evidence)
             message = compose_large_test(origin.cluster, origin.node, time.time()) if large else compose(due, origin, time.time())
+            self._remember(evidence, [] if large else message["problems"])
             try:
                 outcome = await channel.destination.send(message)
             except DeliveryError as error:
@@ -211,6 +215,13 @@ class Alerts:
         self._debouncer.trigger()
         await self._save()
         return outcome
+
+    def _remember(self, evidence: Evidence, alerted: Sequence[ClusterProblemJson]) -> None:
+        """Make sure that `pathmesh status ID` knows each ID of an alert, even if its problem ends a moment later."""
+        self._problems.record_history(problem_list(evidence), evidence.reporters)
+        for problem in alerted:
+            places = dict.fromkeys(problem["nodes"], problem["ids"])
+            self._problems.history.add_alerted(problem["id"], Sighting(problem["message"], problem["code"], problem["nodes"], places))
 
     def _origin(self, evidence: Evidence) -> Origin:
         identity, view = self._identity, self._view

@@ -1,5 +1,6 @@
 """Formatting of an alert as text and as JSON. It has the problems of the status, in their order and with their words and IDs."""
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -22,7 +23,7 @@ from store.codes.finding import Finding, Subject
 from store.codes.finding import finding as make_finding
 from store.codes.finding_json import FindingJson
 from store.codes.maps import PATH_FAILED, SINGLE_PATH
-from store.codes.table import RISKS_DATA, worst_first
+from store.codes.table import worst_first
 from store.errors import abbreviate_list
 from store.limits import limit
 
@@ -30,6 +31,7 @@ ALERT_SCHEMA_VERSION = 1
 GENERAL_HINT = "Run `pathmesh doctor` for details"
 _MAX_LISTED_NAMES = 8
 _EXAMPLE_LUNS = 24
+_SENTENCE_END = re.compile(r"\. (?=[A-Z\d])")
 _OPENINGS = {
     AlertKind.PROBLEM: "Pathmesh has detected a problem.",
     AlertKind.CHANGE: "Status changed. Current problems:",
@@ -94,7 +96,7 @@ def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
         "passed": _findings(due.transient, origin)[:max_lines],
         "duration": _duration_json(due, origin),
     }
-    subject = _printable(_subject(message, due, origin))
+    subject = _printable(_subject(message, due, problems, origin))
     return {
         **message,
         "subject": subject,
@@ -203,51 +205,37 @@ def _luns(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, An
     ]
 
 
-def _subject(message: AlertMessage, due: DueAlert, origin: Origin) -> str:
+def _subject(message: AlertMessage, due: DueAlert, problems: Sequence[Problem], origin: Origin) -> str:
     if due.kind is AlertKind.TEST:
         return plain_subject(origin.cluster, f"test from {origin.node}")
-    if not due.problems:
+    if not problems:
         in_maintenance = origin.maintenance or origin.outages.maintenance
         return plain_subject(origin.cluster, "no problems outside maintenance" if in_maintenance else "all problems resolved")
     still = "improved, but still " if due.improved else "still " if due.kind is AlertKind.REMINDER else ""
-    status = still + message["severity"].upper()
-    more = max(0, len(message["problems"]) + message["more_problems"] - 1)
-    if message["severity"] != Severity.ERROR and _explaining_outages(due.problems, origin):
-        return _cause_subject(status, due.problems, origin, more)
-    first, description = _headline(due.problems, message["severity"], origin)
-    names = [origin.short_name_of(name) if first.about is Subject.LUN else name for name in first.ids]
-    if names and first.about is Subject.STORAGE:
-        names[0] = f"storage {names[0]}"
-    return problem_subject(origin.cluster, status, description, names, first.nodes, more, origin.node_count)
+    worst = problems[0]
+    outage = worst.outage.for_reason(worst.reason_step.reason if worst.reason_step else "") if worst.outage else None
+    sentence, harm = _first_sentence(worst.message, outage), _harm(worst, due.problems)
+    if outage is not None and outage.unconfirmed and worst.severity is not Severity.ERROR:
+        # The first sentence alone would blame one of two parts that may be the cause.
+        sentence, harm = f"{harm.lower() or 'paths are down'}: {outage.unconfirmed} or {outage.name}", ""
+    return problem_subject(origin.cluster, still + message["severity"].upper(), sentence, harm, len(problems) - 1)
 
 
-def _cause_subject(status: str, problems: Sequence[AlertProblem], origin: Origin, more: int) -> str:
-    outage = min(_explaining_outages(problems, origin), key=lambda item: (item.planned, item.paths_left))
-    if step := _reason_step(outage, origin):
-        outage = outage.for_reason(step.reason)
-    last = any(problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable) for problem in problems)
-    if outage.unconfirmed:
-        text = f"{LAST_PATH_LABEL if last else 'paths are down'}: {outage.unconfirmed} or {outage.name}"
-        return problem_subject(origin.cluster, status, text, (), (), more)
-    text = outage.summary
-    text = f"{LAST_PATH_LABEL}, {text[:1].lower()}{text[1:]}" if last else text
-    return problem_subject(origin.cluster, status, text, (), (), more)
+def _first_sentence(message: str, outage: Outage | None) -> str:
+    if outage is not None and outage.summary and message.startswith(outage.summary):  # a label may contain a full stop
+        return outage.summary
+    return _SENTENCE_END.split(message, maxsplit=1)[0].removesuffix(".")
 
 
-def _headline(problems: Sequence[AlertProblem], severity: str, origin: Origin) -> tuple[Finding, str]:
-    """Return the most urgent problem of this severity, and its description.
-
-    "I/O fails" and "one path left" list only the LUNs and nodes to which they apply.
-    """
-    worst = [problem for problem in problems if problem.finding.severity.value == severity]
-    failing = [problem for problem in worst if problem.io_fails]
-    if failing and min(worst, key=_urgency).finding.code not in RISKS_DATA:
-        first = _grouped(failing, origin)[0]
-        return first, f"I/O fails, {first.ungrouped_message}"
-    on_last_path = [problem for problem in worst if problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable)]
-    last = bool(on_last_path) and min(worst, key=_urgency) in on_last_path
-    first = _grouped(on_last_path if last else worst, origin)[0]
-    return first, f"{LAST_PATH_LABEL}, {first.ungrouped_message}" if last else first.ungrouped_message
+def _harm(problem: Problem, alerted: Iterable[AlertProblem]) -> str:
+    """Return the few words that say whether a problem makes I/O fail, or leaves a LUN with one path."""
+    places = {node: set(names) for node, names in problem.places.items()}
+    own = [item for item in alerted if item.finding.code in problem.codes and item.finding.wwid in places.get(item.node, ())]
+    failing = {(item.node, item.finding.wwid) for item in own if item.io_fails}
+    if failing:
+        return "I/O fails" if len(failing) == sum(map(len, places.values())) else "Some I/O fails"
+    has_last_path = any(item.paths is not None and is_last_path(item.paths.state, item.paths.usable) for item in own)
+    return LAST_PATH_LABEL.capitalize() if has_last_path and problem.severity is not Severity.ERROR else ""
 
 
 def _describe_paths(paths: PathSummary) -> str:

@@ -16,7 +16,7 @@ from agent.features.audit.results import own_results
 from agent.features.audit.san_report import audit_findings, current_setups
 from agent.features.audit.table import CHECKS
 from store.codes.entry import Code
-from store.codes.finding import Finding, Subject, finding
+from store.codes.finding import Finding, Source, Subject, finding
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Row
@@ -73,10 +73,11 @@ def _findings(problem: Finding, warning: Warn, rows: Mapping[str, Row]) -> Itera
     without_row = []
     for lun in sorted(warning.luns):
         if lun in rows and warning.node in rows[lun].nodes:
-            yield problem._replace(about=Subject.LUN, ids=(lun,))
+            yield problem._replace(about=Subject.LUN, ids=(lun,), sources=(Source(warning.node, warning.key, lun),))
         else:
             without_row.append(lun)
     if without_row:
-        yield problem._replace(message=f"{abbreviate_list(without_row, 3)}: {problem.message}")
+        sources = tuple(Source(warning.node, warning.key, lun) for lun in without_row)
+        yield problem._replace(message=f"{abbreviate_list(without_row, 3)}: {problem.message}", sources=sources)
     elif not warning.luns:
-        yield problem
+        yield problem._replace(sources=(Source(warning.node, warning.key),))

@@ -17,7 +17,7 @@ from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Audit, Weakness
 from agent.responses.san import AuditFindingJson, AuditJson
 from apply.cells.multipath_map import MapDetail
 from store.codes.entry import Code, Severity
-from store.codes.finding import Finding, finding
+from store.codes.finding import Finding, Source, finding
 from store.codes.maps import BELOW_EXPECTED, RECOVERING, SINGLE_FAILURE_DOMAIN, SINGLE_POINT_OF_FAILURE
 from store.health.matrix import EffectiveCell
 from store.shell import shell_command
@@ -45,7 +45,8 @@ def audit_findings(view: ClusterView, nodes: Collection[str]) -> Iterator[Findin
     for weakness in current_audit(view).weaknesses:
         affected = [name for name in weakness.unlike_peers if name in nodes]
         if affected and weakness.accepted_reason(view.config.san) is None and not all(is_retired(view, lun) for lun in weakness.luns):
-            yield finding(SINGLE_POINT_OF_FAILURE, weakness.message, nodes=affected)
+            sources = tuple(Source(name, weakness.id) for name in affected)
+            yield finding(SINGLE_POINT_OF_FAILURE, weakness.message, nodes=affected)._replace(sources=sources)
 
 
 def current_setups(view: ClusterView, rows: Rows, uses: DirectUses) -> Setups:
@@ -114,6 +115,8 @@ def _weakness_json(weakness: Weakness, reason: str | None) -> AuditFindingJson:
         "parts": [part.id for part in weakness.parts],
         "nodes": list(weakness.nodes),
         "luns": sorted(weakness.luns),
+        "code": weakness.code or SINGLE_POINT_OF_FAILURE,
+        "without_map": weakness.without_map,
         "in_status": bool(weakness.unlike_peers or weakness.code) and reason is None,
         "accepted": None if reason is None else {"reason": reason},
     }

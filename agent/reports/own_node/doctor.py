@@ -1,21 +1,24 @@
-"""The report for `pathmesh doctor`: this node's findings from the status, plus checks of connections, disk, clocks and settings."""
+"""The report for `pathmesh doctor`: this node's problems from the status, plus checks of connections, disk, clocks and settings."""
 
 import shutil
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from ipaddress import ip_address
 
 from agent.base.settings.file import DEFAULT_PATH, load_settings
 from agent.base.settings.notify_file import notify_findings
 from agent.base.settings.warnings import settings_findings
 from agent.base.statedir.bootstrap import advertised_endpoint
-from agent.cluster.diagnosis.cluster import diagnose_cluster
+from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.outages import cause_finding
+from agent.cluster.problems.documents import listed_problem_json, problems_including
 from agent.cluster.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
 from agent.cluster.view.connectivity import describe_broken_links, read_connectivity
 from agent.cluster.view.time_format import approximate_duration
 from agent.node import Node
 from agent.reports.own_node.node_findings import list_names
+from agent.responses.service import DoctorFindingJson, DoctorJson
 from apply.config import recheck_wwid
 from apply.config.expected_portals import is_enabled_on
 from apply.host.sandbox import ISCSI_DIRECTORIES, KEYS_DIRECTORY, LVM_DIRECTORIES, blocked_directories, describe_blocked
@@ -45,26 +48,67 @@ MIN_FREE_DISK_BYTES = 256 * 2**20
 _SEVERITY_ORDER = [*Severity]
 
 
-def doctor_findings(node: Node) -> list[Finding]:
-    """Return all findings for this node, worst first. A cause in the SAN comes before the warnings that it explains.
+def doctor_json(node: Node, recommended: Iterable[Finding] = ()) -> DoctorJson:
+    """Return the report. What a planned maintenance explains is no finding, because any finding makes the command exit with status 1."""
+    name = node.identity.name
+    evidence, is_relevant = node.problems.snapshot(including=name), _relevance(node)
+    listed = problems_including(evidence, name if name in node.view.maintenance() else "")
+    problems, others = [], 0
+    for problem in (problem for problem in listed if problem.code != RETIRED_PATHS_BACK):  # see `recommendations`
+        if name in problem.nodes or any(map(is_relevant, problem.findings)):
+            problems.append(listed_problem_json(problem, node.problems))
+        elif problem.severity is not Severity.INFO:
+            others += 1
+    findings: list[DoctorFindingJson] = [{**item.json(), "listed": True} for item in _listed_findings(node, evidence)]
+    advice = list(recommended)
+    for item in _own_checks(node):
+        if item.code == NOT_CONNECTED and item.severity is Severity.INFO:  # the peer is in maintenance
+            advice.append(item)
+        else:
+            findings.append({**item.json(), "listed": False})
+    findings.sort(key=lambda item: _SEVERITY_ORDER.index(Severity(item["severity"])))
+    body: DoctorJson = {"node": name, "findings": findings, "problems": problems, "other_problems": others}
+    return {**body, "recommendations": [item.json() for item in advice]} if advice else body
 
-    Two kinds of finding on other nodes are included if this node has the resource too: those about a storage, because a node
-    without it cannot take over, and those about a LUN whose data is at risk.
+
+def doctor_findings(node: Node) -> list[Finding]:
+    """Return all findings for this node, worst first."""
+    findings = [*_listed_findings(node, node.problems.snapshot(including=node.identity.name)), *_own_checks(node)]
+    return sorted(findings, key=lambda item: _SEVERITY_ORDER.index(item.severity))
+
+
+def _listed_findings(node: Node, evidence: Evidence) -> list[Finding]:
+    """Return this node's findings from the status. A cause in the SAN comes before the warnings that it explains."""
+    name, outages, is_relevant = node.identity.name, evidence.outages, _relevance(node)
+    unplanned = replace(evidence, rows=outages.without_planned(evidence.rows, evidence.reporters))
+    relevant = [item for item in diagnose_cluster(unplanned).findings if item.code != RETIRED_PATHS_BACK and is_relevant(item)]
+    of_luns = [cause_finding(outage, relevant) for outage in outages.lun_causes if name in outage.nodes]
+    causes = [item for item in of_luns if item.severity is not Severity.INFO]  # an unused LUN must not change the exit status
+    explaining = {item.cause for item in relevant}
+    causes += [outage.finding() for outage in outages.causes if name in outage.nodes and (not outage.planned or outage.id in explaining)]
+    return problem_list(evidence).with_reasons([*causes, *relevant])
+
+
+def _relevance(node: Node) -> Callable[[Finding], bool]:
+    """Return a test of whether a finding concerns this node.
+
+    Two kinds of finding on other nodes do if this node has the resource too: those about a storage, because a node without it
+    cannot take over, and those about a LUN whose data is at risk.
     """
     name = node.identity.name
     local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.view.matrix.rows(kind).values() if name in row.nodes}
-    evidence = node.problems.snapshot(including=name)
-    cluster_findings = [item for item in diagnose_cluster(evidence).findings if item.code != RETIRED_PATHS_BACK]  # see `recommendations`
-    relevant = [item for item in cluster_findings if name in item.nodes or not item.nodes or _affects_local_resource(item, local_ids)]
-    outages = node.view.outages()
-    of_luns = [cause_finding(outage, relevant) for outage in outages.lun_causes if name in outage.nodes]
-    causes = [item for item in of_luns if item.severity is not Severity.INFO]  # an unused LUN must not change the exit status
-    causes += [outage.finding() for outage in outages.causes if name in outage.nodes]
-    findings = problem_list(evidence).with_reasons([*causes, *relevant])
-    findings += [*_check_connections(node), *_check_resources(node), *_check_clocks(node), *_check_endpoint(node)]
-    findings += notify_findings(node.settings)
-    findings += _check_directories(node)
-    return sorted(findings, key=lambda item: _SEVERITY_ORDER.index(item.severity))
+
+    def is_relevant(item: Finding) -> bool:
+        if name in item.nodes or not item.nodes:
+            return True
+        return (item.about is Subject.STORAGE or item.code in RISKS_DATA) and not local_ids.isdisjoint(item.ids)
+
+    return is_relevant
+
+
+def _own_checks(node: Node) -> list[Finding]:
+    findings = [*_check_connections(node), *_check_resources(node), *_check_clocks(node), *_check_endpoint(node)]
+    return [*findings, *notify_findings(node.settings), *_check_directories(node)]
 
 
 def recommendations(node: Node) -> list[Finding]:
@@ -119,10 +163,6 @@ def _multipath_recommendations(node: Node) -> list[Finding]:
             return [finding(RECHECK_WWID_OFF, hint=hint)]
         return [finding(RECHECK_WWID_OFF)]
     return []
-
-
-def _affects_local_resource(problem: Finding, local_ids: Collection[str]) -> bool:
-    return (problem.about is Subject.STORAGE or problem.code in RISKS_DATA) and not set(local_ids).isdisjoint(problem.ids)
 
 
 def _check_connections(node: Node) -> Iterator[Finding]:

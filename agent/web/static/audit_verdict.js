@@ -12,11 +12,18 @@ export const translated = (item, field) => item[language === "de" ? `${field}_de
 export const allWarnings = ({ checks }) => checks.flatMap((check) => check.warnings.map((warning) => ({ ...warning, code: check.code })));
 
 /** Return the warnings that are not accepted, the worst first. */
-export const openWarnings = (report) => allWarnings(report).filter(({ accepted }) => !accepted).sort((a, b) => rank(a) - rank(b));
+const openWarnings = (report) => allWarnings(report).filter(({ accepted }) => !accepted).sort((a, b) => rank(a) - rank(b));
+
+/** Return the problems of the status that open warnings repeat, each with these `warnings`, and then the other open warnings. */
+export function openFindings(report) {
+  const open = openWarnings(report);
+  const problems = report.problems.map((problem) => ({ ...problem, broken: true, warnings: open.filter(({ problems }) => problems.includes(problem.id)) }));
+  return [...problems.filter(({ warnings }) => warnings.length > 0), ...open.filter(({ problems }) => problems.length === 0)].sort((a, b) => rank(a) - rank(b));
+}
 
 /** Return the verdict as `{words, style}`. `style` is the state whose icon and colour it uses. */
 export function auditVerdict(report) {
-  const open = openWarnings(report);
+  const open = openFindings(report);
   const words = t(`audit.verdict.${report.verdict}`, { n: open.length || report.summary.not_checked });
   if (open.length > 0) return { words, style: open[0].severity === "error" ? "failed" : "degraded" };
   return { words, style: report.verdict === "passed" ? "healthy" : "unknown" };

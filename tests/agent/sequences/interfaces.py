@@ -25,7 +25,7 @@ from agent.features.incidents.observation import Observation
 from agent.features.trials.evidence import health_snapshot
 from agent.reports.check import check_document
 from agent.reports.metrics import metrics_text
-from agent.reports.own_node.doctor import doctor_findings
+from agent.reports.own_node.doctor import doctor_json
 from agent.reports.san.ok_to_stop import StopRequest, ok_to_stop_json
 from agent.reports.status import status_body
 from store.codes.finding import Finding
@@ -109,6 +109,8 @@ class Answers(NamedTuple):
     own_checks: dict[str, int]
     doctor: set[Entry]
     doctor_json: list[Json]
+    doctor_report: Json
+    problem_metrics: str
     cluster_metric: int
     own_status_metrics: dict[str, int]
     own_usable_metrics: dict[str, int]
@@ -158,12 +160,14 @@ async def ask(agent: Any, now: float) -> Answers:
     check = await check_document(agent, lun=None, on=None, storage=None, per_lun=True)
     own_check = await check_document(agent, lun=None, on=name, storage=None, per_lun=True)
     wanted = ("pathmesh_cluster_status", "pathmesh_lun_status", "pathmesh_lun_paths_usable", "pathmesh_node_findings{")
-    lines = [line for line in (await metrics_text(agent)).decode().splitlines() if line.startswith(wanted)]  # parsing is slow
+    scraped = (await metrics_text(agent)).decode().splitlines()
+    lines = [line for line in scraped if line.startswith(wanted)]  # parsing is slow
     samples = defaultdict(list)
     for family in text_string_to_metric_families("\n".join(lines)):
         samples[family.name.removeprefix("pathmesh_")] += family.samples
     metrics = {metric: {each.labels.get("wwid", ""): int(each.value) for each in listed} for metric, listed in samples.items()}
-    doctor = [finding.json() for finding in doctor_findings(agent)]
+    doctor_report = json.loads(json.dumps(doctor_json(agent)))
+    doctor = doctor_report["findings"]
     own_guests = [guest for guest in (await _get(get_guests, agent))["guests"] if guest["node"] == name]
     scan, observation = await agent.alerts._collector.collect(), Observation(agent.problems)
     agent.incident_tracker.update(observation, now, after_gap=False)
@@ -180,6 +184,8 @@ async def ask(agent: Any, now: float) -> Answers:
         own_checks={lun["id"]: STATUSES[lun["status"]] for lun in own_check["luns"]},
         doctor=entries(doctor),
         doctor_json=doctor,
+        doctor_report=doctor_report,
+        problem_metrics="\n".join(line for line in scraped if line.startswith("pathmesh_problem")),
         cluster_metric=metrics["cluster_status"][""],
         own_status_metrics=metrics.get("lun_status", {}),
         own_usable_metrics=metrics.get("lun_paths_usable", {}),

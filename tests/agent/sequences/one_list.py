@@ -8,6 +8,7 @@ from collections.abc import Iterable
 
 from store.codes.finding import Finding
 from store.codes.hints import with_problem_ids
+from tests.agent.sequences import same_problems
 from tests.agent.sequences.interfaces import SEVERITIES, STATUSES, UNKNOWN, Answers, Entry, Json, TheList, entries, worst
 from tests.agent.sequences.truth import AUDIT_FAULTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, Level, Truth
 
@@ -20,7 +21,7 @@ _OWN_AUDIT_CHECKS = {*AUDIT_FAULTS, *_PATH_COUNTS, "single-failure-domain", "sin
 
 
 def every_interface_shows_the_list(truth: Truth, answers: Answers) -> None:
-    for compare in (_status, _luns, _guests, _doctor, _check, _metrics, _headlines, _alerts, _incidents, _trials, _audit):
+    for compare in (_status, _luns, _guests, _doctor, _check, _metrics, _headlines, _alerts, _incidents, _trials, _audit, _problems):
         compare(truth, answers)
 
 
@@ -197,8 +198,15 @@ def _audit(truth: Truth, answers: Answers) -> None:
         by_code.setdefault(warning["evidence"].rpartition("(")[2].removesuffix(")"), []).append(warning)
     for code, shown in by_code.items():
         _same_extent("the audit's host-problem", shown, {entry for entry in current if entry.code == code})
-        hints = {finding["hint"] for finding in answers.status_json["findings"] if finding["code"] == code}
-        _holds("the audit's host-problem", hints >= {warning["cure"] for warning in shown}, ("the hint", shown, hints))
+
+
+def _problems(truth: Truth, answers: Answers) -> None:
+    """The audit, `doctor` and the metrics have the grouped problems too. In maintenance, `doctor` has more than the status."""
+    problems = answers.status_json["problems"]
+    same_problems.in_audit(problems, answers.audit)
+    same_problems.in_metrics(problems, answers.problem_metrics)
+    if answers.name not in truth.maintenance:
+        same_problems.in_doctor(problems, answers.doctor_report)
 
 
 def _same_extent(interface: str, warnings: list[Json], expected: set[Entry]) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.features.alerts.message import AlertMessage
+from tests.agent.sequences import same_problems
 from tests.agent.sequences.interfaces import SEVERITIES, UNKNOWN, Answers, Entry, Json, TheList, entries, worst
 from tests.agent.sequences.one_list import same_hints
 from tests.agent.sequences.truth import GUESTS, LUNS, RISKS_DATA, WAITING_RETIREMENT, PathState, Truth
@@ -123,3 +124,5 @@ def an_alert_has_the_problems_of_the_status(alert: AlertMessage, evidence: Evide
     if alerted == listed.entries:
         same_hints("an alert", (finding for finding in alert["findings"] if "pathmesh doctor` for details" not in finding["hint"]), listed)
     _hints_have_ids(json.dumps(alert), set(shown))
+    if shown:
+        same_problems.in_subject(alert["problems"][0], alert["subject"])

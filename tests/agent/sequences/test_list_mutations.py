@@ -49,7 +49,7 @@ GROUPED = "cluster.diagnosis.grouped"
 
 MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
     ("reports.status.with_cause_findings", OTHER_HINTS, PATH, "status disagrees"),
-    ("api.operations.monitoring.problem_details_json", returning(lambda body: body | {"hint": ""}), PATH, "status ID disagrees"),
+    ("reports.problem_lookup.problem_details_json", returning(lambda body: body | {"hint": ""}), PATH, "status ID disagrees"),
     ("api.operations.luns.resource_findings", NOTHING, FACTS, "lun show disagrees with the list:"),
     ("api.operations.luns.group_findings", OTHER_HINTS, PATH, "lun show disagrees with the list about the hint"),
     ("cli.commands.lun._worst_errors", returning(lambda _: {}), FACTS, "lun ls disagrees"),
@@ -67,7 +67,12 @@ MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
     ("features.incidents.observation.NO_INCIDENT", lambda _: set(), RETIREMENT, "incidents disagrees"),
     ("features.trials.evidence._NO_HARM", lambda codes: codes | {IO_FAILING}, FACTS, "a trial disagrees"),
     ("features.audit.report.cluster._host_problems", NOTHING, PATH, "host-problem disagrees with the list:"),
-    ("features.audit.report.cluster._host_problems", OTHER_HINTS, PATH, "host-problem disagrees.*the hint"),
+    ("features.audit.report.linked_problems._describe_as_problems", lambda _: lambda *_: None, RETIREMENT, "the audit has another step"),
+    ("features.audit.report.linked_problems._sources", NOTHING, FACTS, "the audit has a warning beside its problem"),
+    ("features.audit.report.cluster.problems_including", NOTHING, PATH, "the audit has other problems"),
+    ("reports.own_node.doctor.problems_including", NOTHING, PATH, "doctor has other problems"),
+    ("reports.metrics.problem_samples", NOTHING, PATH, "the metrics have other problems"),
+    ("features.alerts.message._first_sentence", returning(str.upper), PATH, "the subject is not"),
     ("features.audit.results.own_results", NOTHING, FACTS, "io-failing disagrees"),
     ("features.audit.problems.Acceptances", lambda original: lambda _: original({}), FACTS, "the list differs from the truth"),
     ("features.tasks.findings._dead_lun_findings", NOTHING, RETIREMENT, "the list differs from the truth"),

@@ -3,20 +3,33 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from agent.cluster.diagnosis.grouped.text import impact_lines
 from agent.responses.audit import AuditCheckJson, AuditNoteJson, AuditPlaceJson, AuditReportJson, AuditWarningJson
+from agent.responses.problems import ListedProblemJson
 from store.errors import amount
 
 CANNOT_SEE = "What the audit cannot see"
+OTHER_PROBLEMS = "Other problems of the status, which do not affect the result"
+_MAX_LISTED_GUESTS = 20
 _NOUNS = {"nodes": "node", "arrays": "array", "luns": "LUN", "maps": "map", "paths": "path", "sessions": "iSCSI session", "guests": "guest"}
 
 
 class Fault(NamedTuple):
-    """The warnings of one check that have the same title. `label` is `error`, `warning` or `accepted`."""
+    """A `problem` of the status with the warnings that repeat it, or else the warnings of one check that have the same title.
+
+    `label` is the severity, or `accepted`.
+    """
 
     label: str
     title: str
     code: str
     warnings: list[AuditWarningJson]
+    problem: ListedProblemJson | None = None
+
+    @property
+    def findings(self) -> int:
+        """The number of findings as a person counts them."""
+        return 1 if self.problem else len(self.warnings)
 
 
 class Gap(NamedTuple):
@@ -46,7 +59,7 @@ def blocking_checks(report: AuditReportJson) -> list[str]:
 
 def verdict(report: AuditReportJson) -> str:
     """Return the verdict as a sentence."""
-    if count := sum(len(fault.warnings) for fault in faults(report, accepted=False)):
+    if count := sum(fault.findings for fault in faults(report, accepted=False)):
         return f"{amount(count, 'finding')} {'needs' if count == 1 else 'need'} attention."
     if blocking_checks(report):
         return "No warnings, but the reboot could not be checked completely."
@@ -76,9 +89,38 @@ def faults(report: AuditReportJson, *, accepted: bool) -> list[Fault]:
     warnings.sort(key=lambda item: (item[1].get("severity") != "error", not item[1].get("broken")))
     grouped: dict[tuple[str, str, str], list[AuditWarningJson]] = {}
     for check, warning in warnings:
+        if warning.get("problems") and not accepted:
+            continue
         label = "accepted" if accepted else warning.get("severity", "warning")
         grouped.setdefault((label, warning.get("title", warning["evidence"]), check["code"]), []).append(warning)
-    return [Fault(*key, members) for key, members in grouped.items()]
+    of_status = [] if accepted else [fault for fault in _problems(report) if fault.warnings]
+    return sorted([*of_status, *(Fault(*key, members) for key, members in grouped.items())], key=lambda fault: fault.label != "error")
+
+
+def other_problems(report: AuditReportJson) -> list[Fault]:
+    """Return the problems of the status that no open warning repeats, such as an unreachable node or a planned maintenance."""
+    return [fault for fault in _problems(report) if not fault.warnings]
+
+
+def _problems(report: AuditReportJson) -> Iterator[Fault]:
+    repeating: dict[str, list[AuditWarningJson]] = {}
+    for warning in (warning for check in report["checks"] for warning in check["warnings"] if not warning["accepted"]):
+        for name in warning.get("problems", ()):
+            repeating.setdefault(name, []).append(warning)
+    for problem in report.get("problems", ()):
+        codes = ", ".join(problem["codes"]) or problem["code"]
+        yield Fault(problem["severity"], problem["message"], codes, repeating.get(problem["id"], []), problem)
+
+
+def problem_texts(problem: ListedProblemJson, report: AuditReportJson) -> list[tuple[str, str]]:
+    """Return the labelled texts of a problem. The check that has found it may know its consequence."""
+    texts = [(label, names) for label, _, names in (line.partition(": ") for line in impact_lines(problem, _MAX_LISTED_GUESTS))]
+    warnings = (warning for check in report["checks"] if check["code"] == problem["code"] for warning in check["warnings"])
+    consequences = dict.fromkeys(warning["consequence"] for warning in warnings if problem["id"] in warning.get("problems", ()))
+    texts += [("Consequence", consequence) for consequence in consequences]
+    texts.append(("Since", f"{'before ' if problem['since_before'] else ''}{problem['since']}"))
+    texts += [("Next step", problem["hint"])] if problem["hint"] else []
+    return [*((label[:1].lower() + label[1:], text) for label, text in texts), ("ID", problem["id"])]
 
 
 def warning_texts(warning: AuditWarningJson, where: str) -> list[tuple[str, str]]:

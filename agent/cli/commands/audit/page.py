@@ -37,9 +37,11 @@ svg { width: 100%; font-size: 12px; } svg rect { fill: #f6f8fa; stroke: #57606a;
 svg path { fill: none; stroke: #1a7332; stroke-width: 1.2; }
 svg .down { stroke: #b3141e; stroke-width: 2.2; stroke-dasharray: 7 4; } svg .unknown { stroke: #57606a; stroke-dasharray: 2 3; }
 .error { --colour: #b3141e; } .warning { --colour: #9a4d00; } .accepted { --colour: #0a58ad; } .passed { --colour: #1a7332; }
-.not-checked, .nothing-to-check { --colour: #57606a; }
+.not-checked, .nothing-to-check, .info { --colour: #57606a; }
 @media print { body { font-size: 9.5pt; max-width: none; margin: 0; padding: 0; } svg { max-height: 220mm; } }
 """
+_AGENTS_TEXTS = ("evidence", "consequence", "cure", "next step")
+"""The texts whose backticks mark commands. The others are names or reasons, which users have written."""
 _TIMES_CODE = "outage-tolerance"
 _MAX_LISTED_NODES = 8
 _MAX_LISTED_LUNS = 40
@@ -59,10 +61,11 @@ def report_page(report: AuditReportJson) -> str:
         f"<title>{title}</title>\n<style>{_STYLE}</style>\n<h1>{title}</h1>",
         f'<p class="muted">Will failover and a reboot work? Created on {created} by Pathmesh {_markup(report["version"])}.{age}</p>',
         *_verdict(report),
-        *_chapter("Findings", _faults(report, names, accepted=False)),
+        *_chapter("Findings", _faults(report, outline.faults(report, accepted=False), names)),
+        *_chapter(outline.OTHER_PROBLEMS, _faults(report, outline.other_problems(report), names)),
         *_chapter("Not checked", _table(("Reason", "Checks"), ((gap.text, ", ".join(gap.codes)) for gap in outline.gaps(report)))),
         *_chapter("Notes", _table(("Where", "Note"), ((note["where"], note["text"]) for _, note in outline.notes(report, detail=False)))),
-        *_chapter("Accepted findings", _faults(report, names, accepted=True)),
+        *_chapter("Accepted findings", _faults(report, outline.faults(report, accepted=True), names)),
         *(_chapter("SAN", _diagram(inventory)) if inventory else ()),
         *_details(report, names),
         *(_chapter("Inventory", _inventory(inventory)) if inventory else ()),
@@ -87,14 +90,21 @@ def _verdict(report: AuditReportJson) -> Iterator[str]:
     yield "</section>"
 
 
-def _faults(report: AuditReportJson, names: Mapping[str, str], *, accepted: bool) -> Iterator[str]:
-    for fault in outline.faults(report, accepted=accepted):
+def _faults(report: AuditReportJson, faults: Iterable[outline.Fault], names: Mapping[str, str]) -> Iterator[str]:
+    for fault in faults:
         yield f'<section class="{escape(fault.label)}">'
         yield f"<h3><b>{_markup(fault.label)}</b>{_markup(fault.title)} <small>{_markup(fault.code)}</small></h3>"
-        for warning in fault.warnings:
-            texts = [*outline.warning_texts(warning, warning["where"]), *_unnamed_luns(warning, names)]
-            yield f"<dl>{''.join(f'<dt>{label}</dt><dd>{_markup(text)}</dd>' for label, text in texts)}</dl>"
+        if fault.problem is not None:
+            luns = sorted(names[name] for name in fault.problem["ids"] if name in names)
+            yield _definitions([*outline.problem_texts(fault.problem, report), *[("LUNs", ", ".join(luns))] * bool(luns)])
+        for warning in fault.warnings if fault.problem is None else ():
+            yield _definitions([*outline.warning_texts(warning, warning["where"]), *_unnamed_luns(warning, names)])
         yield "</section>"
+
+
+def _definitions(texts: Iterable[tuple[str, str]]) -> str:
+    entries = (f"<dt>{_plain(label)}</dt><dd>{_markup(text) if label in _AGENTS_TEXTS else _plain(text)}</dd>" for label, text in texts)
+    return f"<dl>{''.join(entries)}</dl>"
 
 
 def _unnamed_luns(place: AuditPlaceJson, names: Mapping[str, str]) -> Iterator[tuple[str, str]]:
@@ -135,13 +145,13 @@ def _inventory(inventory: AuditInventoryJson) -> Iterator[str]:
         members = [part for part in parts if part["array"] == array["id"]]
         controllers = ", ".join(part["name"] for part in members if part["kind"] == "controller") or "unknown"
         arrays.append((array["name"], controllers, sum(part["kind"] == "array-port" for part in members), array["luns"], array["nodes"]))
-    yield from _table(("Array", "Controllers", "Ports", "LUNs", "Nodes"), arrays)
+    yield from _table(("Array", "Controllers", "Ports", "LUNs", "Nodes"), arrays, has_names=True)
     luns = []
     for lun in inventory["luns"]:
         name = "-" if lun["wwid"].endswith(lun["name"].lstrip("…")) else lun["name"]
         size = format_precise_size(lun["size_bytes"]) if lun["size_bytes"] else "-"
         luns.append((name, lun["wwid"], lun["model"] or "-", size, _paths(lun["paths"], len(inventory["nodes"]))))
-    yield from _table(("LUN", "WWID", "Model", "Size", "Paths"), luns)
+    yield from _table(("LUN", "WWID", "Model", "Size", "Paths"), luns, has_names=True)
 
 
 def _paths(by_node: Mapping[str, int], node_count: int) -> str:
@@ -157,8 +167,9 @@ def _passed(report: AuditReportJson) -> Iterator[str]:
         yield f'<p class="muted">Not applicable, because there was nothing to examine: {_markup(", ".join(idle))}.</p>'
 
 
-def _table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> Iterator[str]:
-    lines = ["<tr>" + "".join(f"<td>{_markup(str(cell))}</td>" for cell in row) + "</tr>" for row in rows]
+def _table(header: Sequence[str], rows: Iterable[Sequence[object]], *, has_names: bool = False) -> Iterator[str]:
+    show = _plain if has_names else _markup
+    lines = ["<tr>" + "".join(f"<td>{show(str(cell))}</td>" for cell in row) + "</tr>" for row in rows]
     if lines:
         yield f"<table><thead><tr>{''.join(f'<th>{name}</th>' for name in header)}</tr></thead>"
         yield from (*lines, "</table>")
@@ -169,5 +180,9 @@ def _list(texts: Iterable[str]) -> list[str]:
     return ["<ul>", *items, "</ul>"] if items else []
 
 
+def _plain(text: str) -> str:
+    return escape(printable_line(text))
+
+
 def _markup(text: str) -> str:
-    return re.sub("`([^`]+)`", r"<code>\1</code>", escape(printable_line(text)))
+    return re.sub("`([^`]+)`", r"<code>\1</code>", _plain(text))

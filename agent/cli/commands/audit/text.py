@@ -23,6 +23,7 @@ def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
         yield f"Not checked for the reboot of {report['strict']['node']}: {', '.join(blocking)}"
     sections = (
         *(_fault_lines(fault, report, console) for fault in outline.faults(report, accepted=False)),
+        _other_problem_lines(report, console),
         _gap_lines(report, console),
         _note_lines(report, console),
         *(_fault_lines(fault, report, console) for fault in outline.faults(report, accepted=True)),
@@ -41,12 +42,26 @@ def _labelled(console: Console, label: str, text: str) -> str:
 
 def _fault_lines(fault: outline.Fault, report: AuditReportJson, console: Console) -> Iterator[str]:
     yield _labelled(console, fault.label, f"{fault.title} ({fault.code})")
+    if fault.problem is not None:
+        yield from _entry_lines(outline.problem_texts(fault.problem, report))
+        return
     for warning in fault.warnings:
         texts = outline.warning_texts(warning, warning["where"])
         if report["cluster"] is not None:
             texts.append(("ID", warning["id"]))
-        for index, (label, text) in enumerate(texts):
-            yield f"  {' ' if index else '-'} {label}: {printable_line(text)}"
+        yield from _entry_lines(texts)
+
+
+def _entry_lines(texts: list[tuple[str, str]]) -> Iterator[str]:
+    for index, (label, text) in enumerate(texts):
+        yield f"  {' ' if index else '-'} {printable_line(label)}: {printable_line(text)}"
+
+
+def _other_problem_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
+    if faults := outline.other_problems(report):
+        yield f"{outline.OTHER_PROBLEMS}:"
+    for fault in faults:
+        yield from _fault_lines(fault, report, console)
 
 
 def _gap_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
@@ -83,7 +98,10 @@ def _advice_lines(report: AuditReportJson) -> Iterator[str]:
         yield printable_line(f"accepted, but not present now: {unused['id']}: {unused['message']}")
     if not report["refreshed"]:
         yield "Some facts can be several minutes old. To read them again, run `pathmesh audit --refresh`."
-    if report["cluster"] is not None and report["summary"]["warning"]:
+    faults = outline.faults(report, accepted=False)
+    if any(fault.problem for fault in faults):
+        yield "Run `pathmesh status ID` for the symptoms and paths of a problem."
+    if report["cluster"] is not None and any(warning["accept_command"] for fault in faults for warning in fault.warnings):
         yield "If a warning describes an intended setup, run `pathmesh accept ID --reason TEXT`."
 
 

@@ -150,18 +150,36 @@ class Problem:
         if self._is_arriving:
             return ARRIVING_HINT
         if self.outage is None and self.reason_step is not None:
-            may_be_removed = self.code in (PATH_LOST, CONTROLLER_LOST) and not self.is_passing
-            return with_problem_ids(". ".join([self.reason_step.text, *[REMOVED_ON_PURPOSE] * may_be_removed]), [self.id])
+            return self._with_removal(self.reason_step.text)
         if self.outage is None:
             return first_step(self._lead.instructions())
         if not self.outage.parts and self._without_access and not self.reason_step:  # the LUN's own hint may warn against the usual steps
             return f"Other LUNs work through the same ports. {first_step(self._grouped(self._without_access)[0].instructions())}"
         step = self.reason_step.text if self.reason_step else self.outage._replace(planned=False).finding().hint
+        return self._with_removal(step)
+
+    @property
+    def offers_acceptance(self) -> bool:
+        """Whether the next step offers `pathmesh accept`."""
+        if self.is_passing:
+            return False
+        if self.outage is None and self.reason_step is None:
+            return needs_problem_id(self.group.leads[0].hint)
+        return self._removal == REMOVED_ON_PURPOSE
+
+    def _with_removal(self, step: str) -> str:
+        return f"{step}. {with_problem_ids(self._removal, [self.id])}" if self._removal else step
+
+    @cached_property
+    def _removal(self) -> str:
+        """What to run if the lost paths were removed on purpose, or "" if no command applies."""
+        if self.is_passing:
+            return ""
+        if self.outage is None:
+            return REMOVED_ON_PURPOSE if self.code in (PATH_LOST, CONTROLLER_LOST) else ""
         may_be_intended = self.severity is Severity.WARNING and not (self.outage.sick or self.outage.flapping)
         has_lost_paths = PATH_LOST in self.codes or CONTROLLER_LOST in self.codes
-        may_be_removed = may_be_intended and has_lost_paths and not self.is_passing
-        removal = removal_hint(self.outage, self.places, self._evidence.rows) if may_be_removed else ""
-        return with_problem_ids(f"{step}. {removal}", [self.id]) if removal else step
+        return removal_hint(self.outage, self.places, self._evidence.rows) if may_be_intended and has_lost_paths else ""
 
     @cached_property
     def is_passing(self) -> bool:
@@ -188,6 +206,7 @@ class Problem:
             "code": self.code,
             "message": self.message,
             "hint": self.next_step,
+            "acceptable": self.offers_acceptance,
             **since,
             "cause": self.outage.id if self.outage else None,
             "reason": (self.reason_step.reason or None) if self.reason_step else None,

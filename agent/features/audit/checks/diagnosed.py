@@ -8,10 +8,11 @@ from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.objects import attached_luns
 from store.codes.audit.files import HOST_PROBLEM
-from store.codes.entry import Severity
+from store.codes.entry import Code, Severity
 from store.codes.finding import Subject
 from store.codes.host import ALERT_FAILED
 from store.codes.maps import SINGLE_POINT_OF_FAILURE
+from store.codes.table import HANGS_IO, LACKS_DEVICE, RISKS_DATA, STOPS_IO
 
 
 def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
@@ -22,12 +23,23 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
         luns, key = problem.ids, str(problem.code)
         if problem.about is Subject.STORAGE:
             luns, key, text = (), " ".join([key, *problem.ids]), f"storage {', '.join(problem.ids)}: {text}"
-        consequence = "You may not learn of the next failure" if problem.code == ALERT_FAILED else ""
+        consequence = _consequence(problem.code)
         for node in problem.nodes:
             if not is_initramfs_warning(evidence, node, problem.code):
                 yield Warn(node, text, cure, luns, key, broken=True, consequence=consequence, cause=problem.code)
     for node in evidence.nodes:
         yield Examined(node, 1)
+
+
+def _consequence(code: Code) -> str:
+    """Return the harm of a problem, or "" if it is only a risk. With an agent, the report has the problem's own words instead."""
+    if code in HANGS_IO:
+        return "I/O to the LUNs is waiting"
+    if code in STOPS_IO | LACKS_DEVICE:
+        return "The host has no access to the LUNs"
+    if code in RISKS_DATA:
+        return "A write can damage data"
+    return "You may not learn of the next failure" if code == ALERT_FAILED else ""
 
 
 def _attachments(evidence: AuditEvidence) -> Iterator[Result]:

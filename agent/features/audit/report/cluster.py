@@ -8,6 +8,7 @@ from typing import NamedTuple
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.nagios import diagnose_current
 from agent.cluster.problems.collector import Problems, stale_view_reason
+from agent.cluster.problems.documents import problems_including
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import CellsSnapshot
 from agent.cluster.view.san.path_labels import port_labeller
@@ -17,18 +18,18 @@ from agent.features.audit.check import Warn
 from agent.features.audit.checks.diagnosed import SAN_CHECK
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json
+from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, add_problems
 from agent.features.audit.report.refresh import await_facts
 from agent.features.audit.results import FoldedWarning, Outcome, run_check
 from agent.features.audit.san.accept import accept_weaknesses
-from agent.features.audit.san.setups import PATH_COUNT_CODES
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, WITHOUT_MAP
+from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.features.audit.san_report import all_weaknesses, audit_json
 from agent.features.audit.table import CHECKS
 from agent.host.loops import Host
 from agent.responses.audit import AuditReportJson
 from agent.responses.san import AuditJson
+from store.codes.entry import Code, MaybeCode
 from store.codes.finding import Finding
-from store.codes.maps import PATH_USED_DIRECTLY, SINGLE_FAILURE_DOMAIN
 from store.errors import UsageError, quote_for_message
 from store.health.matrix import Freshness
 from store.replica.clocks import Dot
@@ -38,7 +39,7 @@ MAX_REFRESHED_MAPS = 2000
 """Up to this many maps in the cluster, the nodes read their facts again by default. With more, that takes seconds."""
 _LATE = "the node did not read its facts again in time, or runs an older version of Pathmesh, so its warnings may be out of date"
 _IN_MAINTENANCE = "the node is in maintenance"
-_REPORTED_ELSEWHERE = frozenset({SINGLE_FAILURE_DOMAIN, PATH_USED_DIRECTLY, *PATH_COUNT_CODES, *(check.code for check in CHECKS)})
+_REPORTED_ELSEWHERE = SETUP_CODES.union(check.code for check in CHECKS)
 """The codes of the status that another check of the audit reports."""
 
 
@@ -48,6 +49,7 @@ class ClusterAudit(NamedTuple):
     outcomes: list[Outcome]
     evidence: AuditEvidence
     san: AuditJson
+    links: ProblemLinks
 
 
 async def audit_report_json(
@@ -65,6 +67,7 @@ async def audit_report_json(
     audit = await run_audit(view, await problems.copy(including=strict_node), facts.late if facts else (), strict_node)
     build = partial(report_json, cluster=cluster, refreshed=facts is not None, strict_node=strict_node, with_inventory=inventory)
     report = await run_in_thread(partial(build, audit.outcomes, audit.evidence, san=await view.prepare_san()))
+    add_problems(report, audit.links, problems)
     if facts is not None:
         report["refresh"] = {"request": facts.request, "waiting": facts.waiting}
     used = {item.id for outcome in audit.outcomes for item in outcome.warnings}
@@ -92,17 +95,17 @@ async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] =
         cells, nodes, skipped, view.config, status.name_of, label_ports=port_labeller(view), cluster_san=lambda: snapshot
     )
     is_included = including in view.maintenance()
-    audit = await run_in_thread(_run_checks, evidence, status, Acceptances(view.config.san), san)
+    audit = await run_in_thread(_run_checks, evidence, status, Acceptances(view.config.san), san, including if is_included else "")
     if is_included:  # the weaknesses of the SAN never cover a node in maintenance
         audit.outcomes[CHECKS.index(SAN_CHECK)].not_checked.setdefault(_IN_MAINTENANCE, []).append(Place((including,), ()))
     return audit
 
 
-def _run_checks(evidence: AuditEvidence, status: Evidence, acceptances: Acceptances, san: AuditJson) -> ClusterAudit:
+def _run_checks(evidence: AuditEvidence, status: Evidence, acceptances: Acceptances, san: AuditJson, in_maintenance: str) -> ClusterAudit:
     evidence = replace(evidence, problems=_host_problems(status, evidence.nodes))
     outcomes = [run_check(check, evidence, acceptances) for check in CHECKS]
     _add_san_findings(outcomes[CHECKS.index(SAN_CHECK)], san)
-    return ClusterAudit(outcomes, evidence, san)
+    return ClusterAudit(outcomes, evidence, san, ProblemLinks(problems_including(status, in_maintenance), outcomes))
 
 
 def _host_problems(status: Evidence, nodes: Collection[str]) -> list[Finding]:
@@ -121,9 +124,10 @@ def _add_san_findings(outcome: Outcome, san: AuditJson) -> None:
         acceptance = Acceptance(item["id"], item["accepted"]["reason"]) if item["accepted"] else None
         if acceptance or item["severity"] == "warning":
             cure = item["hint"] or "Add paths that avoid it"
-            if item["message"].endswith(WITHOUT_MAP):
+            if item["without_map"]:
                 cure = "Stop using the path device, and use the LUN through a multipath map. If the LUN has only one path, add another"
-            outcome.warnings.append(FoldedWarning(item["id"], Warn("", item["message"], cure), places, acceptance))
+            cause: MaybeCode = Code(item["code"]) if item["code"] in SETUP_CODES else ""
+            outcome.warnings.append(FoldedWarning(item["id"], Warn("", item["message"], cure, cause=cause), places, acceptance))
         else:
             outcome.notes.setdefault(item["message"], places)
     outcome.not_checked.update({text: [] for text in san["not_checked"]})

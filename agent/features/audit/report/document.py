@@ -118,7 +118,7 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
         "title": check.title,
         "title_de": check.german,
         "status": status_of(outcome),
-        "warnings": [_warning_json(check, item, evidence) for item in outcome.warnings],
+        "warnings": [warning_json(check, item, evidence) for item in outcome.warnings],
         "not_checked": [
             {"reason": evidence.label_ports(text), **_place_json(places, evidence)} for text, places in outcome.not_checked.items()
         ],
@@ -131,7 +131,8 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
     }
 
 
-def _warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> AuditWarningJson:
+def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> AuditWarningJson:
+    """Return one warning with its completed texts."""
     nodes = [node for place in item.places for node in place.nodes]
     advice = finding(check.code, hint=item.warning.cure, about=Subject.LUN, ids=item.places[0].luns, nodes=nodes)
     cure = with_problem_ids(advice.instructions(), [item.id])
@@ -149,6 +150,7 @@ def _warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) ->
         "cure": item.warning.cure if check.code == HOST_PROBLEM else cure,  # the list has completed its own hints
         "accept_command": shell_command("pathmesh", "accept", item.id, "--reason", "TEXT"),
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
+        "problems": [],
     }
 
 

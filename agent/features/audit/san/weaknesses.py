@@ -16,8 +16,6 @@ from store.errors import abbreviate_list, amount, list_nodes
 
 ACCEPTED_PREFIX = f"{SAN_PREFIX}accepted/"
 """The prefix of the keys that store the acceptances, by the ID of the weakness."""
-WITHOUT_MAP = " (used without a multipath map)"
-"""The end of the message if all affected LUNs are used through a path device."""
 _AUDITED_KINDS = (PartKind.HOST_PORT, PartKind.ARRAY_PORT, PartKind.ADAPTER, PartKind.CONTROLLER, PartKind.FABRIC)
 _MAX_STORED_MESSAGE_CHARS = 400
 _WIDE_KINDS = (PartKind.CONTROLLER, PartKind.FABRIC)
@@ -42,6 +40,8 @@ class Weakness(NamedTuple):
     remedy: str = ""
     former_id: str = ""
     """The ID under which earlier versions stored an acceptance, if it differs."""
+    without_map: bool = False
+    """Whether all affected LUNs are used through a path device."""
 
     @property
     def keys(self) -> list[str]:
@@ -176,10 +176,13 @@ def _weakness(parts: list[Part], dependents: Sequence[_Use], peers: Mapping[Part
     message = f"{subject} on {', and on '.join(part.title for part in reversed(parts))} for {amount(len(luns), 'LUN')}"
     if any(unlike.values()):
         message += ", while other nodes have an alternative"
-    if all(use.group.pattern.attachment is Attachment.DIRECT for use in dependents):
-        message += WITHOUT_MAP
+    without_map = all(use.group.pattern.attachment is Attachment.DIRECT for use in dependents)
+    if without_map:
+        message += " (used without a multipath map)"
         is_warning = True
-    weakness = Weakness(identify(parts[-1].id, nodes), tuple(parts), nodes, luns, is_warning, unlike_peers, message)
+    weakness = Weakness(
+        identify(parts[-1].id, nodes), tuple(parts), nodes, luns, is_warning, unlike_peers, message, without_map=without_map
+    )
     former = _former_subject(parts)
     return weakness._replace(former_id=identify(former, nodes)) if former else weakness
 

@@ -1,7 +1,7 @@
 // The parts of the Overview that load after the verdict: open work, the SAN, the audit and the incidents.
 
 import { get } from "../api.js";
-import { auditVerdict, openWarnings, translated } from "../audit_verdict.js";
+import { auditVerdict, openFindings, translated } from "../audit_verdict.js";
 import { attr, fill, h, stateIcon, text } from "../dom.js";
 import { createLoader, throttle } from "../loaders.js";
 import { SanModel } from "../san/model.js";
@@ -79,8 +79,8 @@ export class Cards {
     const [icon, sentence] = this.verdict.children;
     attr(icon, "data-state", style);
     text(sentence, words);
-    // The check `host-problem` repeats the problems, which the Overview already shows.
-    const warnings = openWarnings(report).filter(({ code }) => code !== "host-problem");
+    // The Overview already shows the problems of the status.
+    const warnings = openFindings(report).filter((finding) => !finding.warnings);
     const titles = [...new Set(warnings.map((warning) => translated(warning, "title")))].slice(0, MAX_FINDINGS);
     if (JSON.stringify(titles) === this.#findings) return;
     this.#findings = JSON.stringify(titles);

@@ -1,10 +1,12 @@
 // The Audit panel: the report of `pathmesh audit`, with the verdict first and then the worst findings.
 
 import { get } from "../api.js";
-import { allWarnings, auditVerdict, openWarnings, translated } from "../audit_verdict.js";
+import { allWarnings, auditVerdict, openFindings, translated } from "../audit_verdict.js";
 import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
-import { formatTime, t } from "../strings.js";
+import { guestLabel } from "../multipath/guests.js";
+import { abbreviate, describeProblem, nextStep, userTexts } from "../problems/text.js";
+import { formatTime, language, t } from "../strings.js";
 import { command, messageView } from "../widgets/command.js";
 
 /** The state whose icon and colour each status uses. */
@@ -71,16 +73,17 @@ class Audit {
 
   #paint(report) {
     const { verdict, examined, checks, cannot_see: blindSpots } = report;
-    const encoded = JSON.stringify([verdict, examined, checks, blindSpots]);
+    const [warnings, open] = [allWarnings(report), openFindings(report)];
+    const encoded = JSON.stringify([verdict, examined, checks, blindSpots, open.map(({ message, hint, guests }) => [message, hint, guests])]);
     if (encoded === this.#painted) return;
     this.#painted = encoded;
-    const [warnings, open] = [allWarnings(report), openWarnings(report)];
     text(this.summary, auditVerdict(report).words);
     const counts = Object.entries(examined).filter(([kind, n]) => n || kind === "nodes");
     text(this.examined, t("audit.examined", { list: counts.map(([kind, n]) => t(`audit.count.${kind}`, { n })).join(", ") }));
 
     const gaps = verdict === "nothing-to-check" ? [] : gapItems(checks);
-    const items = [...open.map(warningItem), ...gaps, ...noteItems(checks, false), ...warnings.filter(({ accepted }) => accepted).map(warningItem)];
+    const findings = open.map((finding) => (finding.warnings ? problemItem(finding, this.#app.headlines) : warningItem(finding)));
+    const items = [...findings, ...gaps, ...noteItems(checks, false), ...warnings.filter(({ accepted }) => accepted).map(warningItem)];
     fill(this.list, ...items);
     this.list.hidden = !items.length;
 
@@ -104,6 +107,31 @@ function item(status, code, title, ...content) {
 
 function warningItem(warning) {
   return item(warning.accepted ? "accepted" : warning.severity, warning.code, messageView(translated(warning, "title"), {}, { copy: false }), warningDetails(warning));
+}
+
+/** Show a problem as the Overview does. Only the `headlines` have the facts from which it is translated. */
+function problemItem(problem, headlines) {
+  const headline = headlines.problems.find(({ id, message }) => id === problem.id && message === problem.message);
+  const title = headline ? describeProblem(headline, headlines.causes.find(({ id }) => id === problem.cause)) : { words: problem.message };
+  const step = nextStep(headline ?? { hint: problem.hint, standard_step: null });
+  const view = ({ words, localized }, copy = true) => messageView(words, { lang: localized ? language : "en" }, { literals: userTexts({ ...problem, names: [] }), copy });
+  const consequences = new Set(problem.warnings.filter(({ code }) => code === problem.code).map(({ consequence }) => consequence));
+  const acceptCommands = problem.acceptable ? [] : problem.warnings.map((warning) => warning.accept_command).filter(Boolean);
+  return item(problem.severity, problem.code, view(title, false), details(
+    ...guestEntries(problem),
+    ...[...consequences].map((consequence) => [t("audit.consequence"), messageView(consequence)]),
+    ...(problem.hint ? [[t("problem.row.step"), view(step)]] : []),
+    ["ID", h("code", { class: "problem-id" }, problem.id)],
+    ...acceptCommands.map((acceptCommand) => [t("audit.accept"), command(acceptCommand)])));
+}
+
+function guestEntries({ guests, more_guests: omitted, guests_without_disk: withoutDisk }) {
+  const names = (list) => list.map((guest) => `${guestLabel(guest)} ${t("search.on", { nodes: guest.node })}`);
+  const rows = [
+    ["no-disk", guests.filter(({ harm }) => harm === "no-disk"), withoutDisk],
+    [withoutDisk > 0 ? "also-affected" : "guests", guests.filter(({ harm }) => harm !== "no-disk"), guests.length + omitted - withoutDisk],
+  ];
+  return rows.filter(([, , count]) => count > 0).map(([key, list, count]) => [t(`problem.row.${key}`), isolated(abbreviate(names(list), count), { lang: language })]);
 }
 
 function checkItem(check) {
@@ -132,7 +160,8 @@ const inEnglish = (message) => messageView(message, { lang: "en" });
 function warningDetails({ accept_command: acceptCommand, evidence, where, consequence, cure, accepted }) {
   const facts = [[t("audit.evidence"), messageView(evidence)], [t("audit.where"), isolated(where)]];
   if (accepted) return details(...facts, [t("audit.accepted"), isolated(accepted.reason)]);
-  return details(...facts, [t("audit.consequence"), messageView(consequence)], [t("audit.cure"), messageView(cure)], [t("audit.accept"), command(acceptCommand)]);
+  const acceptance = acceptCommand ? [[t("audit.accept"), command(acceptCommand)]] : [];
+  return details(...facts, [t("audit.consequence"), messageView(consequence)], [t("audit.cure"), messageView(cure)], ...acceptance);
 }
 
 function details(...entries) {

@@ -9,8 +9,8 @@ import { dialog } from "../widgets/dialog.js";
 
 const PATH = "/v1/acceptances";
 
-/** Return whether the agent's next step offers to accept the problem. It does so only for a problem that can be intended. */
-export const canAccept = ({ hint }) => hint.includes("`pathmesh accept ");
+/** Return whether the agent offers to accept the problem. It does so only for a problem that can be intended. */
+export const canAccept = ({ acceptable }) => acceptable === true;
 
 /** Ask for a reason and accept the problem. Return whether it was accepted. Throw a Problem if the agent refuses the dry run. */
 export async function acceptProblem(id) {

@@ -1,5 +1,6 @@
 """The subject and the text of an alert."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -8,7 +9,7 @@ from agent.features.alerts.problem_tracker import AlertProblem, PathSummary
 from agent.features.alerts.schedule import AlertKind, DueAlert
 from agent.features.alerts.subject import problem_subject
 from store.codes.finding import Subject, finding
-from store.codes.maps import PATH_FAILED, PATH_LOST
+from store.codes.maps import MORE_THAN_PEERS, PATH_FAILED
 
 WWID = "3600140500000000a0000000000000001"
 ORIGIN = Origin("demo", "n1", name_of=lambda wwid: f"vm-01 ({wwid})", short_name_of=lambda _: "vm-01")
@@ -22,16 +23,16 @@ def alert(*problems: AlertProblem) -> AlertMessage:
     return compose(DueAlert(AlertKind.PROBLEM, {}, problems), ORIGIN, 0)
 
 
-def test_the_subject_has_the_problem_first_and_the_alias_without_the_wwid() -> None:
+def test_the_subject_is_the_sentence_of_the_problem() -> None:
     message = alert(failed(PathSummary(3, 4, ("a",))))
-    assert message["subject"] == "[pathmesh demo] WARNING: a path has failed: vm-01 on n3"
+    assert message["subject"] == "[pathmesh demo] WARNING: vm-01 on n3: a path has failed"
     assert f"warning {message['problems'][0]['id']}: vm-01 on n3: a path has failed (path-failed)\n" in message["text"]
 
 
 def test_the_subject_reports_the_last_path_and_counts_the_other_problems() -> None:
-    other = AlertProblem(finding(PATH_LOST, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
+    other = AlertProblem(finding(MORE_THAN_PEERS, about=Subject.LUN, ids=[WWID], nodes=["n2"]), PathSummary(3, 4))
     subject = alert(other, failed(PathSummary(1, 2)))["subject"]
-    assert subject == "[pathmesh demo] WARNING: one path left, a path has failed: vm-01 on n3 (and 1 more problem)"
+    assert subject == "[pathmesh demo] WARNING: vm-01 on n3: a path has failed. One path left (and 1 more problem)"
 
 
 def test_the_text_distinguishes_failed_from_lost_paths_and_the_json_lists_both() -> None:
@@ -53,14 +54,24 @@ def test_the_text_distinguishes_failed_from_lost_paths_and_the_json_lists_both()
     ]
 
 
-def test_a_long_subject_keeps_the_problem_the_node_and_the_counts() -> None:
-    subject = problem_subject("demo", "ERROR", "all paths have failed", [f"{n}" * 63 for n in range(5)], ["n3"], 12)
-    assert subject == f"[pathmesh demo] ERROR: all paths have failed: {'0' * 36}... +4 on n3 (+12)"
-
-
-def test_long_names_leave_room_for_the_first_words_of_the_problem():
-    subject = problem_subject("c" * 40, "improved, but still WARNING", "one path left (1 of 4)", ["v" * 40], [], 1)
-    assert subject.endswith("WARNING: one path left...: vvvvvvvvv... (+1)")
+@pytest.mark.parametrize(
+    ("sentence", "expected"),
+    [
+        (
+            "All 9 paths to array port CT0.FC0 are down (3 LUNs)",
+            "All 9 paths to array port CT0.FC0 are down (3 LUNs). One path left (+12)",
+        ),
+        (
+            "All 9 paths to array port CT0.FC0 are down (3 LUNs on 3 nodes)",
+            "All 9 paths to array port CT0.FC0 are down. One path left (+12)",
+        ),
+        (f"{'v' * 40} on n3: a path has failed", f"{'v' * 40} on n3: a path has failed (+12)"),
+        (f"{'v' * 99} on n3: all paths have failed", f"{'v' * 18}...{'v' * 4} on n3: all paths have failed. One path left (+12)"),
+        (f"All paths to {'v' * 99}", f"All paths to {'v' * 38}... One path left (+12)"),
+    ],
+)
+def test_a_long_subject_gives_up_the_counts_then_the_harm_then_the_names(sentence, expected) -> None:
+    assert problem_subject("demo", "WARNING", sentence, "One path left", 12) == f"[pathmesh demo] WARNING: {expected}"
 
 
 names = st.text(min_size=1, max_size=5) | st.text(min_size=40, max_size=130)
@@ -83,4 +94,4 @@ def test_every_subject_is_one_line_of_at_most_100_characters(
     subject = compose(DueAlert(kind, {}, problems, improved=improved), Origin(cluster, node), 0)["subject"]
     assert len(subject) <= 100 and subject.isprintable()
     if problems and kind is not AlertKind.TEST:
-        assert "WARNING: fault" in subject or "WARNING: one path left" in subject
+        assert "WARNING: " in subject and "fault" in subject

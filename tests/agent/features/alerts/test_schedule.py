@@ -165,7 +165,7 @@ def test_luns_with_the_fewest_usable_paths_come_first_and_the_message_is_bounded
     many = [lun(f"a{number}", 3, f"{number:063}") for number in range(600)]
     assert len(world.run(600, *many, lun("y", 2), lun("z\nBcc: x", 1), step=200)) == 1
     assert [each["usable"] for each in world.last["luns"][:3]] == [1, 2, 3] and world.last["more_luns"] == 552
-    assert "WARNING: one path left, a path has failed: z Bcc: x on n3 (and " in world.last["subject"]
+    assert re.search(r"WARNING: .+: a path has failed \(\+600\)$", world.last["subject"])
     assert len(msgspec.msgpack.encode(world.nodes["n1"][1].report)) < limit("cell_bytes")
 
 
@@ -208,7 +208,7 @@ def paths(world: World) -> list[tuple[str, int]]:
 def test_a_flapping_lun_that_gets_worse_is_reported(world: World) -> None:
     world.run(10, *flapping(3))
     assert world.run(200, *flapping(1)) == [(112, "n1", "change")]
-    assert paths(world) == [("n3", 1)] and "one path left" in world.last["subject"]
+    assert paths(world) == [("n3", 1)] and "One path left" in world.last["subject"]
 
 
 @pytest.mark.slow
@@ -256,7 +256,7 @@ def test_a_recovery_path_by_path_and_node_by_node_sends_only_the_end(world: Worl
 
 def test_a_recovery_that_stops_halfway_is_reported_as_an_improvement(world: World) -> None:
     world.run(200, down(node="n1"), down())
-    assert world.run(200, down()) == [(30, "n1", "change")] and re.search("improved, but still ERROR: .+: a on n3$", world.last["subject"])
+    assert world.run(200, down()) == [(30, "n1", "change")] and re.search("improved, but still ERROR: a on n3: ", world.last["subject"])
 
 
 def test_an_outage_that_is_already_recovering_is_reported_as_passed(world: World) -> None:
@@ -332,7 +332,7 @@ def test_a_failure_after_a_restart_is_not_ended_by_an_earlier_success(world: Wor
 
 def test_the_subject_names_a_problem_of_the_severity_that_it_claims(world: World) -> None:
     world.run(10, lun("a"), AlertProblem(finding(LUN_SHRUNK, about=Subject.LUN, ids=["b"], nodes=["n1"])))
-    assert re.search(r"ERROR: data at risk.*: b on n1 \((and 1 more problem|\+1)\)$", world.last["subject"])
+    assert re.search(r"ERROR: b on n1: data at risk.* \((and 1 more problem|\+1)\)$", world.last["subject"])
 
 
 def test_a_step_up_to_an_error_is_no_recovery_although_more_paths_are_usable(world: World) -> None:

@@ -58,7 +58,7 @@ def test_no_change_for_the_worse_is_called_an_improvement(restarted: bool) -> No
             restart(world)
         prompt = world.run(20, *STATES[after], step=10)
         if after.endswith("fails") and not before.endswith("fails"):
-            assert prompt and "ERROR: I/O fails" in world.last["subject"], (before, after)
+            assert prompt and "ERROR: " in world.last["subject"] and "I/O fails" in world.last["subject"], (before, after)
         assert prompt or world.run(2100, *STATES[after], step=700), (before, after)
         assert ("I/O to a on n3 now fails" in world.last["text"]) == after.endswith("fails")
         if "improved" in world.last["subject"] + world.last["text"]:

@@ -19,7 +19,6 @@ from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.checks.peers.presence import is_orchestrated
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.objects import NO_WORKING_PATH
-from agent.features.audit.san.weaknesses import WITHOUT_MAP
 from agent.features.audit.san_report import audit_of
 from apply.cells.audit.boot import BootLunFacts
 from apply.cells.guests import Guests
@@ -150,7 +149,7 @@ class Exemptions:
         if config is None:
             return accepted
         for weakness in audit_of(self._evidence.san).weaknesses:
-            if weakness.message.endswith(WITHOUT_MAP) and weakness.accepted_reason(config.san) is not None:
+            if weakness.without_map and weakness.accepted_reason(config.san) is not None:
                 accepted.update((node, lun) for node in weakness.nodes for lun in weakness.luns)
         return accepted
 
