@@ -19,6 +19,8 @@ AGENT_CELL = (ALERT_AGENT, "agent")
 
 Fingerprints = Mapping[str, str]
 """A summary of a set of problems: maps each key (`NODE CODE`) to a hash of the problems under that key."""
+DownPorts = Mapping[str, str]
+"""By node, the hashes of the ports of its down paths, separated by spaces."""
 _Count = Annotated[int, msgspec.Meta(ge=0, le=2**53)]
 _ShortText = Annotated[str, msgspec.Meta(max_length=112, pattern="^[ -~]*$")]
 
@@ -27,13 +29,14 @@ class SentAlert(Detail, frozen=True):
     """The last alert that a destination received.
 
     `number` is its sequence number at that destination, `by` the sending node and `at` the sender's wall time. `marks` are the
-    fingerprints of the problems at that time.
+    fingerprints of the problems at that time. Older versions record no `ports`.
     """
 
     number: _Count = 0
     by: _ShortText = ""
     at: _Count = 0
     marks: Mapping[str, _ShortText] = {}
+    ports: DownPorts | msgspec.UnsetType = msgspec.UNSET
 
 
 class DeliveryReport(Detail, frozen=True):

@@ -27,7 +27,8 @@ from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from enum import Enum, auto
 from math import inf
 
-from agent.features.alerts.delivery_state import Fingerprints
+from agent.features.alerts.delivery_state import SentAlert
+from agent.features.alerts.down_ports import has_unreported_port
 from agent.features.alerts.problem_tracker import AlertProblem, PathSummary, ProblemId, ProblemLocation, ProblemSnapshot
 from agent.features.alerts.spreading import SPREAD_SECONDS, is_same_outage
 from store.codes.entry import Severity
@@ -163,16 +164,16 @@ class PendingChanges:
         self._reported_flaps |= {problem.id: problem for problem in passed}
         self._unreported, self._timers, self.change = {}, {}, None
 
-    def update(self, snapshot: ProblemSnapshot, last_marks: Fingerprints, now: float, *, remember: bool) -> None:
+    def update(self, snapshot: ProblemSnapshot, last: SentAlert, now: float, *, remember: bool) -> None:
         """Compare the snapshot with the last alert. With `remember`, record new problems so that they are reported even if they end."""
+        last_marks = last.marks
         marks = snapshot.marks(last_marks, snapshot.alertable)
         keys = [key for key in snapshot.problems if key in snapshot.alertable or key in last_marks]
         self.current = {problem.id: problem for key in keys for problem in snapshot.problems[key]}
         reported_keys = {key for key, _ in self._reported}
         for key in keys:
-            if key not in reported_keys and (
-                last_marks.get(key) == snapshot.hashes[key] or (key not in last_marks and marks == last_marks)
-            ):
+            is_unchanged = last_marks.get(key) == snapshot.hashes[key] or (key not in last_marks and marks == last_marks)
+            if key not in reported_keys and is_unchanged and not has_unreported_port(snapshot.problems[key], last.ports or {}):
                 self._reported |= {problem.id: problem for problem in snapshot.problems[key]}
                 reported_keys.add(key)
         frozen = {key for key in (*last_marks, *reported_keys) if snapshot.is_frozen(key)}

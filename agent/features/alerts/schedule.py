@@ -16,6 +16,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from agent.features.alerts.delivery_state import DeliveryReport, Fingerprints, SentAlert
+from agent.features.alerts.down_ports import down_ports
 from agent.features.alerts.durations import Duration, Durations
 from agent.features.alerts.pending import ChangeKind, PendingChanges
 from agent.features.alerts.problem_tracker import UNREACHABLE_KEY, AlertProblem, ProblemSnapshot
@@ -130,7 +131,7 @@ class Schedule:
         reports = {**peer_reports, self._name: self.report}
         candidates = {name: report for name, report in reports.items() if name in reachable} or {self._name: self.report}
         chosen, healing = elect_sender(candidates), now - self._healed_at < PARTITION_HEAL_SECONDS
-        self._pending.update(snapshot, self.report.sent.marks, now, remember=not healing)
+        self._pending.update(snapshot, self.report.sent, now, remember=not healing)
         self._durations.update(snapshot, self.report.sent.marks, self._sent_at, now)
         if not self.waiting:
             self._durations.forget_ended()
@@ -146,8 +147,10 @@ class Schedule:
         """Count the current problems as reported by the last alert. The peers learn of this as of any other alert."""
         last = self.report.sent
         listed = [key for key in snapshot.problems if key in snapshot.alertable or key in last.marks]
-        self.report = replace(self.report, sent=SentAlert(last.number + 1, self._name, last.at, snapshot.marks(last.marks, listed)))
-        self._pending.mark_sent([problem for key in listed for problem in snapshot.problems[key]])
+        problems = [problem for key in listed for problem in snapshot.problems[key]]
+        sent = SentAlert(last.number + 1, self._name, last.at, snapshot.marks(last.marks, listed), down_ports(problems) or UNSET)
+        self.report = replace(self.report, sent=sent)
+        self._pending.mark_sent(problems)
 
     def _merge_failures(self, reports: Collection[DeliveryReport], now: float) -> None:
         cleared = max(report.cleared or 0 for report in reports)
@@ -198,7 +201,7 @@ class Schedule:
         """Record a successful delivery. A test alert does not change which problems count as reported."""
         sent, is_test = self.report.sent, due.kind is AlertKind.TEST
         if not is_test:
-            sent, self._sent_at = SentAlert(sent.number + 1, self._name, int(wall), due.marks), now
+            sent, self._sent_at = SentAlert(sent.number + 1, self._name, int(wall), due.marks, down_ports(due.problems) or UNSET), now
             self._pending.mark_sent(due.problems, due.transient)
             self._durations.forget_ended()
         # Delivering the very message that another node could not deliver points to a fault of that node, which must stay visible.
