@@ -13,11 +13,13 @@ from apply.config.model import Model, Storage
 from apply.options.option import Scope
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from store.codes.entry import Code, MaybeCode
+from store.codes.maps import IO_HANGS
 from store.codes.storages import (
     COPIED_LUN,
     DUPLICATE_PV,
     DUPLICATE_VG,
     LV_ON_PATH,
+    LVM_BLOCKED,
     LVM_IGNORES_MAP,
     LVM_NOT_ASKED,
     PV_MISSING,
@@ -62,7 +64,7 @@ class LvmState:
     `active` and `direct` are keyed by group UUID. They contain the active logical volumes, and the disks (name, WWID) that those
     use without a map. `readable` contains the LUNs whose maps were readable during the query, or is None if that is unknown.
     `at_boot` contains the UUIDs of the shared groups that LVM autoactivates when this host boots. `locks` is keyed by group name,
-    and `history` by the UUID of a physical volume.
+    and `history` by the UUID of a physical volume. `hanging` has the LUNs that block the query, if the failure is `io-hangs`.
     """
 
     report: LvmReport | None = None
@@ -73,6 +75,11 @@ class LvmState:
     at_boot: frozenset[str] = frozenset()
     locks: Mapping[str, StorageLock] = field(default_factory=dict)
     history: Mapping[str, VolumeHistory] = field(default_factory=dict)
+    hanging: frozenset[str] = frozenset()
+
+    def is_blocked_by_other_than(self, luns: Iterable[str]) -> bool:
+        """Return whether a hanging map blocks the query, and none of these LUNs hangs."""
+        return self.failure == IO_HANGS and bool(self.hanging) and self.hanging.isdisjoint(luns)
 
 
 def group_cell(
@@ -81,15 +88,10 @@ def group_cell(
     """Return the health cell of an `lvm` storage. `remote_luns` contains the group's LUNs on each other node that has it."""
     name = storage.options.get("vgname", "")
     if lvm_state.report is None:
-        return Cell(
-            STORAGE,
-            storage.id,
-            "unknown",
-            (lvm_state.failure or LVM_NOT_ASKED,),
-            BaseVolumeGroupDetail(storage.type, name).to_plain(),
-            {},
-            wall,
-        )
+        unknown = BaseVolumeGroupDetail(storage.type, name).to_plain()
+        if lvm_state.is_blocked_by_other_than(_expected_luns(storage, model, remote_luns)):
+            unknown["flags"] = [LVM_BLOCKED]
+        return Cell(STORAGE, storage.id, "unknown", (lvm_state.failure or LVM_NOT_ASKED,), unknown, {}, wall)
     groups = lvm_state.report.named(name)
     if len(groups) > 1:
         return Cell(STORAGE, storage.id, "failed", (DUPLICATE_VG,), BaseVolumeGroupDetail(storage.type, name).to_plain(), {}, wall)
@@ -110,6 +112,9 @@ def group_cell(
     reasons = [*codes, *([lvm_state.failure] if lvm_state.failure else [])]
     active = sorted(lvm_state.active.get(group.uuid, ()))
     backing = sorted({device.wwid or device.name for device in genuine})[:_MAX_LISTED]
+    flags = [SHARED_AUTOACTIVATION] if group.uuid in lvm_state.at_boot else []
+    if lvm_state.is_blocked_by_other_than(device.wwid for device in members if device.wwid):
+        flags.append(LVM_BLOCKED)  # the reason stays `io-hangs`, because older nodes would alert about a code that they do not know
     detail = VolumeGroupDetail(
         type=storage.type,
         vg=name,
@@ -121,7 +126,7 @@ def group_cell(
         missing_pvs=group.missing,
         on=backing,
         names=active[: limit("active_volumes")],
-        flags=[SHARED_AUTOACTIVATION] if group.uuid in lvm_state.at_boot else [],
+        flags=flags,
         lock=lvm_state.locks.get(name, UNSET),
     )
     state = "failed" if copies and not active else "degraded" if reasons else "healthy"

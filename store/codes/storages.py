@@ -113,6 +113,13 @@ MAP_UNKNOWN = STORAGE_CODES.warning(
     "Check that multipathd is running. Run `pathmesh matrix --state unknown` to list the affected LUNs",
     follows_lun=True,
 )
+LVM_BLOCKED = STORAGE_CODES.warning(
+    "lvm-blocked",
+    "the state is unknown, because LVM cannot be queried while I/O hangs on another LUN of the node",
+    "der Zustand ist unbekannt, weil LVM nicht abgefragt werden kann, solange I/O auf einer anderen LUN des Knotens hängt",
+    "Run `pathmesh status` to find that LUN, and repair it",
+    follows_lun=True,
+)
 STORAGES_NOT_LOOKED_AT = STORAGE_CODES.error(
     "storages-not-looked-at",
     "the node could not check its storage devices recently",

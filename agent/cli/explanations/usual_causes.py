@@ -175,6 +175,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "duplicate-vg": "A local disk or another LUN contains a different volume group that was created with the same name.",
     "lvm-failed": "An LVM command exited with an error. The message contains LVM's own error text.",
     "lvm-garbage": "LVM printed invalid JSON, or a report without the expected fields.",
+    "lvm-blocked": "LVM reads every LUN, so one map that queues I/O or is suspended blocks the query for all volume groups.",
     "map-unknown": "The agent has just started, or has not been able to query multipathd since it started.",
     "task-timeout": "A device or a program does not respond, usually because I/O hangs on a LUN that has no working path.",
     "task-journal": "The disk with the state directory is full, read-only or damaged.",

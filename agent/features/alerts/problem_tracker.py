@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from agent.features.alerts.delivery_state import Fingerprints
+from store.codes.entry import Severity
 from store.codes.finding import Finding
-from store.codes.maps import FLAPPING
+from store.codes.maps import FLAPPING, IO_HANGS
+from store.codes.storages import LVM_BLOCKED
 from store.codes.table import DESCRIBES_MAP, FOLLOWS_RESTART, LACKS_DEVICE, STOPS_IO
 from store.health.matrix import CellState
 from store.limits import limit
@@ -69,9 +71,14 @@ class AlertProblem(NamedTuple):
         return self.paths is not None and self.paths.io_fails and self.finding.code in _HANGS_OR_FAILS
 
     @property
+    def marked_finding(self) -> Finding:
+        """The finding as it is fingerprinted. Older versions show `lvm-blocked` as `io-hangs`, and all versions must agree."""
+        return self.finding._replace(code=IO_HANGS, severity=Severity.ERROR) if self.finding.code == LVM_BLOCKED else self.finding
+
+    @property
     def key(self) -> str:
         """The problem's key in `Fingerprints`. All codes for an unreachable node share one key."""
-        code = self.finding.code
+        code = self.marked_finding.code
         return f"{self.node} {UNREACHABLE_KEY if code.startswith('reporter-') else code[:40]}"
 
     @property
@@ -189,7 +196,7 @@ def _fingerprint_fields(problem: AlertProblem) -> tuple[str, ...]:
 
     The hashes are stored and shared, so an upgrade repeats an alert if it changes these fields, or the traits that they depend on.
     """
-    finding, paths = problem.finding, problem.paths
+    finding, paths = problem.marked_finding, problem.paths
     usable = str(paths.usable) if paths is not None and finding.code in DESCRIBES_MAP and finding.code != FLAPPING else ""
     fields = (finding.severity.value, usable, *finding.ids, *sorted(problem.namespaces))
     return (*fields, "io-fails") if problem.io_fails else fields

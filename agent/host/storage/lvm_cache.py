@@ -60,6 +60,8 @@ class MapSummary:
     has_unknown: bool = False
     readable: frozenset[str] = frozenset()
     has_new_block: bool = False
+    hanging: frozenset[str] = frozenset()
+    """The LUNs whose maps block I/O."""
     cache: Mapping[str, tuple[Cell, _MapFacts]] = field(default_factory=dict, compare=False, repr=False)
     """Each map's cell and facts. They are cached because most are unchanged at the next poll."""
 
@@ -74,9 +76,11 @@ class MapSummary:
             cell.id: old if (old := self.cache.get(cell.id)) and is_repeated(cell, old[0]) else (cell, _facts_of(cell)) for cell in maps
         }
         entries = cached.values()
+        hanging = frozenset(cell.id for cell, facts in entries if facts.codes and blocks_io(facts.codes))
         return MapSummary(
             polled=True,
-            blocks_io=any(blocks_io(facts.codes) for _, facts in entries if facts.codes),
+            blocks_io=bool(hanging),
+            hanging=hanging,
             has_unknown=any(facts.codes is None for _, facts in entries),
             has_new_block=any(facts.has_new_block for _, facts in entries),
             readable=frozenset(
@@ -131,7 +135,7 @@ class LvmCache:
         if inputs == self._last_inputs and self._polls_since_query < refresh_polls(len(usage.uses), has_storage=bool(wanted)):
             return
         if maps.blocks_io or maps.has_unknown:
-            self.state = replace(self.state, failure=IO_HANGS if maps.blocks_io else MAP_UNKNOWN)
+            self.state = replace(self.state, failure=IO_HANGS if maps.blocks_io else MAP_UNKNOWN, hanging=maps.hanging)
             # Only a query clears the failure, and after the outage the inputs are usually the same as before it.
             self.invalidate()
             return

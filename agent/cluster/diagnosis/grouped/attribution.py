@@ -8,14 +8,16 @@ The findings about the paths of one LUN on one node stay together. They belong t
 4. the failed parts that have taken all of its paths, or the part through which its paths are sick;
 5. the finding among them that names the fault best.
 
-A storage that only repeats the state of its LUNs joins their problem. Every other finding is a problem of its own, so a risk to data or
-a warning against a step is never a symptom. Equal problems of several LUNs or nodes are then merged, as far as `group_findings` does.
+A storage that only repeats the state of its LUNs joins their problem. One that LVM cannot report joins that of the map that hangs.
+Every other finding is a problem of its own, so a risk to data or a warning against a step is never a symptom. Equal problems of several
+LUNs or nodes are then merged, as far as `group_findings` does.
 """
 
 import hashlib
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouping import group_findings
@@ -24,10 +26,12 @@ from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.codes.maps import CONTROLLER_LOST, DIRECT_PATH_DOWN, FLAPPING, IO_HANGS, NAMESPACE_LOST, PATH_LEFT_OUT, SUSPENDED
+from store.codes.storages import LVM_BLOCKED
 from store.codes.table import (
     FOLLOWS_LUN,
     FOLLOWS_PATH_LOSS,
     FOLLOWS_SICK_PATH,
+    HANGS_IO,
     HIDES_STATE,
     LACKS_DEVICE,
     NAMES_PATH_FAULT,
@@ -120,6 +124,8 @@ class _Attribution:
         self._of_cause = {outage.id: Group(outage=outage, planned=outage.planned) for outage in outages.all_causes}
         self._bundles: list[_Bundle] = []
         self._placed_luns: list[_PlacedLun] = []
+        self._hanging: dict[str, dict[_Owner, None]] = defaultdict(dict)
+        """By node, the problems in which I/O hangs."""
 
     def groups(self, findings: Iterable[Finding]) -> list[Group]:
         """Apply the rules. Hosts come before LUNs, and LUNs before storages, because each can explain the findings of the next."""
@@ -224,13 +230,16 @@ class _Attribution:
     def _place_paths(self, alike: _AlikeNodes) -> None:
         """Add the findings to their owners. Without an owner, apply rule 5."""
         worst, *others = (on_nodes(item, alike.nodes) for item in alike.findings)
-        for owner in alike.owners:
+        owners = alike.owners
+        for owner in owners:
             owner.symptoms += [worst, *others]
-            self._placed_luns.append(_PlacedLun(worst, owner))
-        if not alike.owners:
-            bundle = _Bundle(worst, others)
-            self._bundles.append(bundle)
-            self._placed_luns.append(_PlacedLun(worst, bundle))
+        if not owners:
+            self._bundles.append(_Bundle(worst, others))
+            owners = self._bundles[-1:]
+        self._placed_luns += [_PlacedLun(worst, owner) for owner in owners]
+        if any(item.code in HANGS_IO for item in alike.findings):
+            for node in alike.nodes:
+                self._hanging[node].update(dict.fromkeys(owners))
 
     # -- storages -----------------------------------------------------------------------------------------------------
 
@@ -249,6 +258,9 @@ class _Attribution:
         nodes_by_owner: dict[_Owner, list[str]] = defaultdict(list)
         for node in item.nodes:
             owners = _owners_of_storage(item, luns.get((item.ids[0], node), ()))
+            if item.code == LVM_BLOCKED or (item.code == IO_HANGS and not owners):
+                # One is enough: equal problems of many LUNs are merged later, and would repeat the finding.
+                owners = list(islice(self._hanging[node], 1))
             if not owners:
                 unexplained.append(node)
             for owner in dict.fromkeys(owners):  # several LUNs can be in one problem

@@ -16,6 +16,7 @@ from agent.cluster.diagnosis.outages import Outage, Rows
 from store.codes.finding import Finding
 from store.codes.hints import needs_problem_id, with_problem_ids
 from store.codes.maps import COMMON_CAUSE
+from store.codes.storages import LVM_BLOCKED
 
 
 class _Member(NamedTuple):
@@ -87,7 +88,7 @@ class ProblemList:
                     parts[member.group] = replace(member.group, leads=[], symptoms=[])
                 (parts[member.group].leads if member.is_lead else parts[member.group].symptoms).append(member.finding)
             unlisted += missing
-        groups = [replace(part, leads=part.leads or whole.leads) for whole, part in parts.items()]
+        groups = [_with_leads(part, whole) for whole, part in parts.items()]
         further = attribute([item._replace(cause="") for item in unlisted if item.nodes], [item for item in unlisted if not item.nodes])
         return [*groups, *further]
 
@@ -170,6 +171,15 @@ class ProblemList:
 
     def _described(self, groups: Iterable[Group], selected: Rows | None = None) -> list[Problem]:
         return sorted((Problem(group, self._evidence, selected) for group in groups), key=attrgetter("urgency"))
+
+
+def _with_leads(part: Group, whole: Group) -> Group:
+    """Return a part of a group with findings that name it. A storage that is only unknown does not get the harm of another LUN."""
+    if part.leads or not whole.leads:
+        return part
+    if all(item.code == LVM_BLOCKED for item in part.symptoms):
+        return replace(part, leads=part.symptoms, symptoms=[])
+    return replace(part, leads=whole.leads)
 
 
 def _with_cause_within(group: Group, nodes: Set[str], ids: Set[str] | None = None) -> Group:

@@ -29,6 +29,7 @@ from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
 from store.codes.hints import first_step, needs_problem_id, with_problem_ids
 from store.codes.maps import COMMON_CAUSE, CONTROLLER_LOST, DIRECT_PATH_DOWN, PATH_LOST, RECOVERING
+from store.codes.storages import LVM_BLOCKED
 from store.codes.table import FOLLOWS_PATH_LOSS, HANGS_IO, NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA, STOPS_IO, worst_first
 from store.errors import abbreviate_list, amount, list_nodes
 from store.health.cells import MULTIPATH_MAP
@@ -227,7 +228,7 @@ class Problem:
         silent_nodes = sorted({node for item in self._last_errors for node in item.nodes})
         guests.add("unknown", {node: last_guests(self._selected, node, self._last_errors) for node in silent_nodes})
         storages = [storage for impact in affects for storage in impact["storages"]]
-        storages += [name for item in self.group.symptoms if item.about is Subject.STORAGE for name in item.ids]
+        storages += [name for item in self.group.symptoms if _harms_storage(item) for name in item.ids]
         return {
             "guests": guests.listed,
             "more_guests": guests.omitted,
@@ -389,6 +390,10 @@ class Problem:
         if evidence.direct and self.outage is None and FOLLOWS_PATH_LOSS.isdisjoint(self.codes):
             disks += [disk for wwid in wwids for disk in evidence.direct.get((wwid, node), ())]
         return disks
+
+
+def _harms_storage(item: Finding) -> bool:
+    return item.about is Subject.STORAGE and item.code != LVM_BLOCKED
 
 
 def _takes_disk(item: Finding) -> bool:

@@ -9,7 +9,8 @@ from apply.cells.storage import SessionsDetail, VolumeGroupDetail
 from apply.volumes.vg_messages import change_hint, describe_vg_problem
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
-from store.codes.storages import CHAP_FILE_REFUSED, LOGIN_FAILED, SESSION_MISSING, VG_ELSEWHERE, VG_MISSING
+from store.codes.maps import IO_HANGS
+from store.codes.storages import CHAP_FILE_REFUSED, LOGIN_FAILED, LVM_BLOCKED, SESSION_MISSING, VG_ELSEWHERE, VG_MISSING
 from store.codes.table import hint_for, lookup_condition
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
 
@@ -18,7 +19,9 @@ def diagnose_storage(name: str, cells: Mapping[str, EffectiveCell], expectation:
     """Diagnose one storage."""
     groups = {node: cell.cell.read(VolumeGroupDetail) for node, cell in cells.items() if cell.cell is not None}
     findings: list[Finding] = []
-    problems = cell_findings(Subject.STORAGE, name, cells, expectation, excluded, {node: group.flags for node, group in groups.items()})
+    cells = {node: _with_blocked_query(cell, groups.get(node)) for node, cell in cells.items()}
+    flags = {node: [code for code in group.flags if code != LVM_BLOCKED] for node, group in groups.items()}
+    problems = cell_findings(Subject.STORAGE, name, cells, expectation, excluded, flags)
     if VG_MISSING in problems and VG_ELSEWHERE in problems and any(group.size_bytes for group in groups.values()):
         # The nodes learn of a new volume group one after the other. It is the same problem on all of them.
         informed, uninformed = problems[VG_ELSEWHERE].nodes, problems.pop(VG_MISSING).nodes
@@ -29,7 +32,17 @@ def diagnose_storage(name: str, cells: Mapping[str, EffectiveCell], expectation:
             findings += _session_findings(name, cells, expectation, excluded)
         elif code == CHAP_FILE_REFUSED or SESSION_MISSING not in {reason for node in problem.nodes for reason in cells[node].reasons}:
             findings += _volume_group_findings(problem, groups)
-    return RowDiagnosis(cells, tuple(findings))
+    unknown = {
+        node: msgspec.structs.replace(cell, state=CellState.UNKNOWN) for node, cell in cells.items() if cell.reasons == (LVM_BLOCKED,)
+    }
+    return RowDiagnosis({**cells, **unknown}, tuple(findings))
+
+
+def _with_blocked_query(cell: EffectiveCell, group: VolumeGroupDetail | None) -> EffectiveCell:
+    """Replace the reason `io-hangs` if the node reports that the hanging map is none of the group's own."""
+    if group is None or LVM_BLOCKED not in group.flags:
+        return cell
+    return msgspec.structs.replace(cell, reasons=tuple(LVM_BLOCKED if code == IO_HANGS else code for code in cell.reasons))
 
 
 def _volume_group_findings(problem: Finding, groups: Mapping[str, VolumeGroupDetail]) -> Iterator[Finding]:

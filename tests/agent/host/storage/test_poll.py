@@ -436,6 +436,7 @@ async def test_lvm_is_left_alone_while_io_hangs(rig: Rig) -> None:
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
     assert rig.loop.maps.blocks_io
     await rig.until("queued I/O is reported", lambda: rig.loop._cells[0].reasons == ("io-hangs",))
+    assert rig.loop._cells[0].detail["flags"] == ["lvm-blocked"]
     asked = len(rig.calls("lvm"))
     await rig.wait_for_scans(3 * LVM_REFRESH_POLLS)
     assert len(rig.calls("lvm")) == asked
@@ -456,6 +457,7 @@ async def test_the_end_of_an_outage_is_reported_before_the_periodic_query(rig: R
 
     await rig.until("LVM was asked", lambda: reasons() == [()])
     await rig.until("queued I/O is reported", lambda: reasons("io-hangs") == [("io-hangs",)])
+    assert rig.cells()["vm"].detail["flags"] == []
     await rig.until("the storage has recovered", lambda: reasons() == [()])
 
 
