@@ -76,6 +76,8 @@ class Outage(NamedTuple):
     """If the first part is a host port: the sentences for the case that the array ports have left the fabric."""
     remainder: Remainder = Remainder()
     """The paths that are left. Its text is a part of the messages."""
+    is_unplugged: bool = False
+    """Whether a host port of the links reports that it has no link."""
     is_in_maintenance: bool = False
     """Whether the links are down and belong to parts in maintenance. That is not `planned` if a LUN has no path left."""
     first_part: str = ""

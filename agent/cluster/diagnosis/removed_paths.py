@@ -58,6 +58,8 @@ def removal_hint(outage: Outage, places: Mapping[str, Sequence[str]], rows: Rows
             return ""
         ports.update(path_ends(path)[1] for path in detail.missing_paths if is_on_links(outage.links, node, path))
     if dead := dead_array_ports(rows, ports):
+        if outage.is_unplugged:  # nothing suggests that the array ports are gone, and `accept` would refuse
+            return ""
         return f"If the {'port was' if len(dead) == 1 else 'ports were'} removed permanently, run `{forget_command(dead)}`"
     return REMOVED_ON_PURPOSE if ports else ""
 

@@ -6,11 +6,11 @@ absent                it appears on any other node, or after a long pause     pr
 present               it is missing from an observation                       absent
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.problem import Problem
-from agent.cluster.diagnosis.outages import Outage
+from agent.cluster.diagnosis.outages import Link, Outage
 from store.codes.finding import Finding
 from store.health.matrix import Freshness
 
@@ -37,6 +37,8 @@ class ProblemStarts:
         self._of_findings: dict[tuple[str, str], dict[str, Start]] = {}
         """By code and node, then by resource."""
         self._of_causes: dict[str, Start] = {}
+        self._of_links: dict[Link, Start] = {}
+        """The links that are down. They keep the start of a part while a wider cause contains it."""
         self._watched_since: dict[str, float] = {}
         self._observed_at: float | None = None
 
@@ -51,9 +53,19 @@ class ProblemStarts:
                 known, new = self._of_findings.get((item.code, node), {}), self._new_start((node,), now)
                 of_findings.setdefault((item.code, node), {}).update({name: known.get(name, new) for name in item.ids or _NONE})
         self._of_findings = of_findings
-        self._of_causes = {cause.id: self._of_causes.get(cause.id) or self._new_start(cause.nodes, now) for cause in causes}
+        self._observe_causes(list(causes), now)
         watched = ["", *(node for node, freshness in reporters.items() if freshness in _WATCHED)]
         self._watched_since = {node: self._watched_since.get(node, now) for node in watched}
+
+    def _observe_causes(self, causes: Sequence[Outage], now: float) -> None:
+        """A new cause began when the last of its links went down."""
+        of_causes, of_links = dict[str, Start](), dict[Link, Start]()
+        for cause in causes:
+            new = self._new_start(cause.nodes, now)
+            links = {} if cause.sick else {link: self._of_links.get(link, new) for link in cause.links}
+            of_causes[cause.id] = self._of_causes.get(cause.id) or max(links.values(), default=new)
+            of_links |= links
+        self._of_causes, self._of_links = of_causes, of_links
 
     def is_due(self, now: float) -> bool:
         """Return whether the last observation is so old that a new finding would get a late start."""

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.outages import Link
 from agent.cluster.diagnosis.removed_paths import dead_array_ports, forget_command, is_on_links, unusable_paths
+from agent.cluster.san.faults.direct_paths import unplugged_ports
 from agent.cluster.san.graph import San
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.cluster_view import ClusterView
@@ -126,6 +127,10 @@ def _require_same_answers(view: ClusterView, evidence: Evidence, changes: Iterab
     if dead := dead_array_ports(evidence.rows, (path_ends(path)[1] for _, path in lost)):
         names = abbreviate_list([san.port_name(port) for port in dead], 4)
         message = f"no node has a working path to array port {names}, so accepting the paths would forget the port"
+        if not unplugged_ports(san).isdisjoint((node, path_ends(path)[0]) for node, path in lost):
+            raise refusal(
+                message, "Restore the link of the host port. If it was removed permanently, use `pathmesh lun accept` for each LUN"
+            )
         raise refusal(message, f"Restore the port. If it was removed permanently, run `{forget_command(dead)}`")
     for node, path in sorted(lost):
         if may_be_in_use(san, node, path):

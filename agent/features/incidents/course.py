@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence, Set
 
 from msgspec.structs import replace
 
-from agent.features.incidents.faults import Fault
+from agent.features.incidents.faults import NO_LINKS, Fault
 from agent.features.incidents.model import ACCESS, SILENT, Episode, Incident, Level, Step, fewest
 from agent.features.incidents.observation import MAX_NAMED, Observation
 from agent.features.incidents.reasons import KnownReason, current_reason
@@ -49,15 +49,15 @@ class Course:
             self._described.clear()
             self._described_seconds = 0.0
 
-    def record(self, faults: Sequence[Fault], seen: Observation, now: float) -> bool:
-        """Add the episode's current faults, and return whether they are a new step."""
+    def record(self, faults: Sequence[Fault], seen: Observation, now: float, down_before: Set[tuple[str, str, str]] = NO_LINKS) -> bool:
+        """Add the episode's current faults, and return whether they are a new step. `down_before` are the links of earlier incidents."""
         incident = self._episode.incident
         main = max(faults, key=lambda fault: fault.headline.rank)
         relapsed = self._update_headline(main, seen, now)
         self.nodes = {node for fault in faults for node in fault.affected}
         incident.nodes |= self.nodes
         for fault in faults:
-            self._add(fault, seen, now)
+            self._add(fault, seen, now, down_before)
         paths_left = fewest(fault.paths_left for fault in faults)
         incident.fewest_paths = fewest([incident.fewest_paths, paths_left])
         self._note_suspects(main, now - incident.start)
@@ -186,7 +186,7 @@ class Course:
             return False
         return bool(former.alternative) if current.id == former.id else former.id not in current.suspects
 
-    def _add(self, fault: Fault, seen: Observation, now: float) -> None:
+    def _add(self, fault: Fault, seen: Observation, now: float, down_before: Set[tuple[str, str, str]]) -> None:
         episode, incident = self._episode, self._episode.incident
         episode.minor &= fault.minor
         incident.is_error |= fault.is_error
@@ -194,7 +194,7 @@ class Course:
             episode.links |= fault.links
             episode.grew_at = now
         if fault.headline.level is Level.PART and fault.headline is incident.headline:
-            incident.parts.update(seen.part_names(fault.part_links), seen.part_names(fault.links))
+            incident.parts.update(seen.part_names(fault.part_links, down_before), seen.part_names(fault.links, down_before))
         elif fault.headline.level is Level.PROBLEM:
             for link in new_links:
                 incident.parts.update(seen.part_names(frozenset({link})))

@@ -13,7 +13,7 @@ from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import Reasons
 from agent.cluster.problems.collector import Problems
-from agent.cluster.san.faults.causes import CauseKind
+from agent.cluster.san.faults.causes import Cause, CauseKind
 from agent.cluster.san.faults.direct_paths import lost_direct_paths
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import NAMED_KINDS, Link, PartKind
@@ -53,6 +53,11 @@ _SILENT_CODES = {
 _Problems = dict[tuple[str, Code, str], set[str]]
 
 
+def _is_fault_of_part(cause: Cause) -> bool:
+    """Return whether a part is down or sick. One through which LUNs return after a boot works, so their lost paths are their own."""
+    return cause.kind is CauseKind.SICK or (bool(cause.links or cause.failing_links) and not cause.only_missing)
+
+
 class Observation:
     """The cluster at one moment. Use it without yielding to the event loop."""
 
@@ -65,7 +70,7 @@ class Observation:
         self._freshness = {node: state for node, state in view.freshness_by_node().items() if node not in left}
         self.node_count = len(self._freshness)
         self._watched = {node for node, state in self._freshness.items() if state is Freshness.FRESH and node not in self._maintenance}
-        self._causes = [cause for cause in view.san_causes() if cause.links or cause.failing_links or cause.kind is CauseKind.SICK]
+        self._causes = list(filter(_is_fault_of_part, view.san_causes()))
         self.down_links = NO_LINKS.union(*(cause.links | cause.failing_links for cause in self._causes))
         """The links that belong to a cause."""
         self.queued: dict[str, set[str]] = defaultdict(set)
@@ -165,10 +170,10 @@ class Observation:
         incident.luns_complete &= not omits_maps and not has_nvme
         return disks, is_complete
 
-    def part_names(self, links: frozenset[Link]) -> Iterator[str]:
-        """Yield the IDs and names of the parts that consist of these links, or contain all of them."""
+    def part_names(self, links: frozenset[Link], down_before: Set[tuple[str, str, str]] = NO_LINKS) -> Iterator[str]:
+        """Yield the IDs and names of the parts that contain all of these links, or consist of them and were not `down_before`."""
         for part in self._san.parts:
-            if part.links <= links or links <= part.links:
+            if links <= part.links or (part.links <= links and not part.links <= down_before):
                 yield part.id
                 if part.kind in NAMED_KINDS:
                     yield from filter(None, (part.name, port_name(part.port), part.node and f"{part.node}/{part.name}"))

@@ -36,7 +36,7 @@ JOIN_SECONDS = 600.0
 RECENT_SECONDS = 2 * JOIN_SECONDS
 """How long an ended incident stays in memory. It must outlast the `flapping` problems that it has caused."""
 GATHER_SECONDS = 60.0
-"""LUNs that get the same problem within this time share an incident."""
+"""LUNs that get the same problem within this time share an incident. The path checkers need as long to find all paths of a part."""
 NOTICE_SECONDS = 30.0
 """Within this time, all nodes notice that a part has returned."""
 MINOR_SECONDS = 30.0
@@ -98,7 +98,7 @@ class Tracker:
             incident.partly_observed |= after_gap
             faults = [fault.without(dead) if fault.part_shares else fault for fault in self._assigned.get(episode, ())]
             if faults:
-                self.has_news |= course.record(faults, seen, now)
+                self.has_news |= course.record(faults, seen, now, self._down_before(episode))
             has_ended = not faults and not self._is_hidden(episode, seen, now)
             course.record_harm(faults, seen, now, lambda node: after_gap or node in silent)
             if has_ended:
@@ -115,6 +115,16 @@ class Tracker:
 
     def _level(self, episode: Episode) -> Level:
         return max([episode.incident.headline.level, *(fault.headline.level for fault in self._assigned.get(episode, ()))])
+
+    def _down_before(self, episode: Episode) -> set[tuple[str, str, str]]:
+        """Return the links of the parts that were already down when this episode began, and still have an incident of their own."""
+        links: set[tuple[str, str, str]] = set()
+        for other in self.state.episodes:
+            headline = other.incident.headline
+            is_failed_part = headline.level is Level.PART and headline.family == ACCESS and other.narrowed_at is None
+            if is_failed_part and other.incident.start < episode.incident.start:
+                links |= other.links
+        return links
 
     def _resume(self, now: float, downtime: float) -> None:
         self.gaps.resume(now, downtime)
@@ -160,10 +170,18 @@ class Tracker:
                 taken = (episode for episode in family if episode not in owners and self._level(episode) is Level.UNUSABLE)
                 free = set(unusable).difference(*map(self._resources, taken))
                 others = [episode for episode in others if episode.incident.luns.keys() <= free]
-            for episode in others:
-                if _has_spread(episode, fault, self._courses[episode].suspected_since(fault.headline.id, now)):
-                    owners.append(episode)
+            owners += self._precursors(fault, others, now)
         self._assigned[self._merge(owners, now) if owners else self._begin(fault, now)].append(fault)
+
+    def _precursors(self, fault: Fault, episodes: Sequence[Episode], now: float) -> list[Episode]:
+        """Return the episodes of which the fault is a wider form. A part can fail in several steps, each soon after the one before."""
+        precursors, next_step = [], now
+        for episode in sorted(episodes, key=lambda episode: episode.grew_at, reverse=True):
+            if _has_spread(episode, fault, min(next_step, self._courses[episode].suspected_since(fault.headline.id, now))):
+                precursors.append(episode)
+                if fault.headline.level is Level.PART:
+                    next_step = episode.grew_at
+        return precursors
 
     def _resources(self, episode: Episode) -> set[str]:
         """Return an episode's resources, with those that this observation has added."""
@@ -338,13 +356,10 @@ def _has_spread(episode: Episode, fault: Fault, now: float) -> bool:
 def _spread_seconds(episode: Episode, fault: Fault) -> float:
     """Return for how long after its last growth an episode can become part of a wider fault.
 
-    A part was working while other LUNs or other nodes kept using it, so its incident does not begin with their earlier failure.
+    A part was working while other ports, LUNs or nodes kept using it, so its incident does not begin with their earlier failure.
     """
-    headline = episode.incident.headline
-    if fault.headline.level is not Level.PART or fault.headline.family != ACCESS or headline.kind == "storage":
-        return JOIN_SECONDS
-    reaches_other_nodes = len({link[0] for link in episode.links}) == 1 and len(fault.affected) > 1
-    return GATHER_SECONDS if headline.level < Level.PART or reaches_other_nodes else JOIN_SECONDS
+    is_failed_part = fault.headline.level is Level.PART and fault.headline.family == ACCESS
+    return GATHER_SECONDS if is_failed_part and episode.incident.headline.kind != "storage" else JOIN_SECONDS
 
 
 def _is_relapse(earlier: Incident, later: Incident) -> bool:

@@ -49,7 +49,7 @@ def print_summary(console: Console, body: "IncidentSummaryJson") -> None:
         times = [_total_time(total, total.get("down_seconds")), _total_time(total, total.get("stopped_seconds"))]
         counts = [str(total["incidents"]), str(total["planned"]), str(total["failures"])]
         rows.append([name, *counts, *([_duration(total["seconds"])] if shows_open_time else times)])
-    time_columns = ("TOTAL TIME",) if shows_open_time else ("DOWN TIME", "I/O STOPPED")
+    time_columns = ("TOTAL TIME",) if shows_open_time else ("PATHS DOWN", "I/O STOPPED")
     console.table(("SUBJECT", "INCIDENTS", "PLANNED", "FAILURES", *time_columns), rows, empty=_none_recorded(body))
     if not shows_open_time and any(total.get("estimated") for total in totals):
         console.info(_ESTIMATED)

@@ -97,6 +97,8 @@ class Cause(NamedTuple):
     array_side_message: str = ""
     array_side_summary: str = ""
     """If the first part is a host port: the sentences for the case that the port has a link, and its array ports have left the fabric."""
+    only_missing: bool = False
+    """Whether a `failing` part has no failed path, but lacks the devices of some LUNs, as it does while they return after a boot."""
     remainder: Remainder = Remainder()
     """The paths that are left, whose sentences end the messages of a part that is down."""
 
@@ -177,8 +179,25 @@ def _down_causes(san: San, lun_name: Callable[[str], str]) -> list[Cause]:
     builder = _PartCauses(san, losses, frozenset(partly_down), lun_name, down, failing)
     parts = [_without_links_of_other_fabrics(san, part, good) if part.kind is PartKind.FABRIC else part for part in san.parts]
     causes = [builder.build(explanation) for explanation in explain_links(parts, down | failing, good)]
+    causes = _without_guesses_about_one_lun(causes, losses, unplugged_ports(san))
     causes += _lun_causes(unmapped, good, lun_name)
     return sorted((cause for cause in causes if cause.paths > 1), key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
+
+
+def _without_guesses_about_one_lun(causes: Sequence[Cause], losses: Sequence[_Loss], unplugged: Set[tuple[str, str]]) -> list[Cause]:
+    """Return the causes without several that one dead LUN explains as well.
+
+    No other LUN can clear the ports of an array that has only one. The LUN's own problem is then the shorter explanation.
+    """
+    dead = _by_node(loss for loss in losses if not _paths_left(loss.group.pattern))
+    by_lun = defaultdict(list)
+    for cause in causes:
+        if cause.luns != 1 or cause.direct or any((link.node, link.host_port) in unplugged for link in cause.links):
+            continue
+        if all(luns <= dead.get(node, frozenset()) for node, luns in cause.affected.items()):
+            by_lun[frozenset().union(*cause.affected.values())].append(cause.id)
+    guesses = {cause_id for ids in by_lun.values() if len(ids) > 1 for cause_id in ids}
+    return [cause for cause in causes if cause.id not in guesses]
 
 
 def _without_links_of_other_fabrics(san: San, fabric: Part, good: Set[Link]) -> Part:
@@ -245,6 +264,12 @@ def _paths_left(pattern: Pattern) -> int:
     return max(pattern.paths_up, 1) if pattern.truncated else pattern.paths_up
 
 
+def _has_failed_path(loss: _Loss, links: Set[Link]) -> bool:
+    """Return whether a down path over one of these links still has its device."""
+    existing = (path for path in loss.group.pattern.paths if path.state in DOWN_STATES and path.state is not PathState.LOST)
+    return any(Link(loss.node, path.host_port, path.array_port) in links for path in existing)
+
+
 def _looks_unmapped(loss: _Loss, down: Set[Link]) -> bool:
     """Return whether LUNs have no path left for a reason of their own. If links are down, one more failed path does not show that."""
     return not _paths_left(loss.group.pattern) and (down.isdisjoint(loss.links) or len(set(loss.links) - down) > 1)
@@ -306,13 +331,15 @@ class _PartCauses:
         paths += sum(len(path.luns - mapped.get(path.link.node, frozenset())) for path in direct)  # a map has counted the others
         truncated = any(loss.group.pattern.truncated for loss in losses)
         extent = f"{amount(len(luns), 'LUN')}, {amount(len(affected), 'node')}"
+        only_missing = bool(failing) and not direct and not any(_has_failed_path(loss, links) for loss in losses)
 
         def summary_of(place: str) -> str:
             if truncated:
                 return f"At least {paths} paths {place} are down ({extent})"
             if failing:
                 total = paths + sum(self._san.links[link].paths_up for link in links)
-                return f"Paths {place} are failing: {paths} of {total} are down ({extent})"
+                condition = f"missing: {paths} of {total}" if only_missing else f"failing: {paths} of {total} are down"
+                return f"Paths {place} are {condition} ({extent})"
             return f"{paths_of(paths)} {place} are down ({extent})"
 
         alternatives = tuple(tuple(self._likely_parts(other)[0] for other in cover) for cover in explanation.alternatives)
@@ -353,6 +380,7 @@ class _PartCauses:
             link=only_link,
             array_side_message=array_side_message,
             array_side_summary=array_side_summary,
+            only_missing=only_missing,
             remainder=remainder,
             flapping=flapping,
             own=Harm(_by_node(own, direct), own_left) if dead_anyway else None,

@@ -11,6 +11,7 @@ from agent.cluster.diagnosis.symptoms import Blame, explain_rows
 from agent.cluster.san.checks.dependence import Dependence
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.faults.causes import Cause, CauseKind, failed_on_working_links, fully_explained
+from agent.cluster.san.faults.direct_paths import unplugged_ports
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import NAMED_KINDS, Link, Part
 from agent.cluster.san.ports import normalize_port, path_ends
@@ -155,6 +156,7 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         tuple(sorted(cause.affected)),
         links,
         planned=not sick and (cause.paths_left > 0 or cause.others_unmapped) and links <= blames.planned,
+        is_unplugged=not unplugged_ports(san).isdisjoint((link.node, link.host_port) for link in links),
         is_in_maintenance=not sick and links <= blames.planned,
         remainder=cause.remainder,
         sick=sick,

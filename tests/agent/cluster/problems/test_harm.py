@@ -60,3 +60,18 @@ def test_an_offline_node_keeps_the_errors_and_guests_of_its_last_report():
             assert "Last reported: vm-02 on n2" in screen and "Guest at the last report: VM 102" in screen
             assert "VM 102" in night.cluster.run("check", "--lun", "vm-02", check=False).stdout
             assert "VM 102" not in night.cluster.run("check", "--lun", "vm-04", check=False).stdout
+
+
+def test_the_only_lun_of_a_stretched_pair_is_one_problem():
+    with running_night("stretched", luns=1) as night:
+        night.fail("vm-01", seconds=3 * POLL_SECONDS)
+        [problem] = problems(night)
+        assert (problem["severity"], problem["nodes"], harms(problem)) == ("error", ["n1", "n2"], {101: "no-disk"})
+
+
+def test_no_array_port_is_forgotten_for_an_unplugged_host_port():
+    with running_night("pure-fc", nodes=1) as night:
+        night.fail("n1-hba0", vanish=True, seconds=3 * POLL_SECONDS)
+        [problem] = problems(night)
+        refused = night.cluster.run("accept", problem["id"], "--reason", "known", check=False)
+        assert "forget" not in problem["hint"] and "host port" in refused.stderr and "san forget" not in refused.stderr

@@ -96,11 +96,11 @@ class Night:
 
 
 @contextlib.contextmanager
-def running_night(setup="", nodes=2):
+def running_night(setup="", nodes=2, luns=4):
     """Yield a healthy cluster. The guests 101 to 104 use the LUNs vm-01 to vm-04, on the nodes in turn."""
     with tempfile.TemporaryDirectory(prefix="san-") as directory:
         cluster = VirtualCluster(Path(directory), nodes)
-        hosts = NightHosts(cluster.directory, nodes, 4, guests=True, setup=setup)
+        hosts = NightHosts(cluster.directory, nodes, luns, guests=True, setup=setup)
         hosts.write()
         with cluster.running():
             configure(cluster.run, hosts)
