@@ -135,7 +135,7 @@ def test_responses_match_their_schemas(busy: Any, map_cell: Any) -> None:
     ask("POST", "/v1/san/audit/accept", {"ids": [ask("GET", "/v1/san/audit")["findings"][0]["id"]], "reason": "intended"})
     incident_id = seed_incident(busy.settings.node.state_dir, queued_seconds=5)
     problem_ids = [problem["id"] for problem in ask("GET", "/v1/status")["problems"]]
-    for problem_id in problem_ids:
+    for problem_id in (*problem_ids, ask("GET", "/v1/san/audit")["findings"][0]["id"]):
         ask("GET", "/v1/problems/{id}", id=problem_id)
     for route in (operation.path for operation in READS):
         other_id = incident_id if "incidents" in route else problem_ids[0] if "problems" in route else "san"
