@@ -12,6 +12,7 @@ from agent.cluster.view.queries.display_names import display_names
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.repairs.ended import accepted_in_effect
 from agent.features.audit.results import own_results
 from agent.features.audit.san_report import audit_findings, current_setups
 from agent.features.audit.table import CHECKS
@@ -48,7 +49,7 @@ def san_problems(scope: Scope) -> Contribution:
 
 def _find_problems(view: ClusterView, nodes: list[str], rows: Mapping[str, Row]) -> Contribution:
     evidence = AuditEvidence(view, nodes, config=view.config, name_of=display_names(view).short, cluster_san=view.san)
-    acceptances = Acceptances(view.config.san)
+    acceptances = Acceptances(accepted_in_effect(view))
     problems: list[Finding] = []
     accepted: dict[tuple[Code, str, str], str] = {}  # an acceptance also ends a row's own finding with the check's code
     undecided: set[str] = set()

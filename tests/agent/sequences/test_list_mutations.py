@@ -66,7 +66,7 @@ MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
     ("features.incidents.observation.NO_INCIDENT", lambda codes: codes | {IO_FAILING}, FACTS, "incidents disagrees"),
     ("features.incidents.observation.NO_INCIDENT", lambda _: set(), RETIREMENT, "incidents disagrees"),
     ("features.trials.evidence._NO_HARM", lambda codes: codes | {IO_FAILING}, FACTS, "a trial disagrees"),
-    ("features.audit.report.cluster._host_problems", NOTHING, PATH, "host-problem disagrees with the list:"),
+    ("features.audit.report.cluster.host_problems", NOTHING, PATH, "host-problem disagrees with the list:"),
     ("features.audit.report.linked_problems._describe_as_problems", lambda _: lambda *_: None, RETIREMENT, "the audit has another step"),
     ("features.audit.report.linked_problems._sources", NOTHING, FACTS, "the audit has a warning beside its problem"),
     ("features.audit.report.cluster.problems_including", NOTHING, PATH, "the audit has other problems"),

@@ -139,7 +139,7 @@ class RepairReader:
         self._diagnosed_at = now
         if not any(value[CHECK_OPTION] == DOCTOR_CHECK.code for value in self._accepted_faults().values()):
             return {}
-        from agent.features.audit.report.cluster import _host_problems  # imported lazily, like all code of the report
+        from agent.features.audit.report.cluster import host_problems  # imported lazily, like all code of the report
 
         status = await self._problems.current()
         # Some problems come from a comparison with the other nodes.
@@ -147,7 +147,7 @@ class RepairReader:
         cells = (cell for kind in (STORAGE, MULTIPATH_APPLY) for cell in view.cells_of(node, kind).values())
         if lacks_reports or view.maintenance() or view.san_maintenance() or any(cell.state in ("unknown", "pending") for cell in cells):
             return {}
-        observation = observe(DOCTOR_CHECK, AuditEvidence(view, [node], config=view.config, problems=_host_problems(status, [node])))
+        observation = observe(DOCTOR_CHECK, AuditEvidence(view, [node], config=view.config, problems=host_problems(status, [node])))
         return {} if observation is None else {DOCTOR_CHECK.code: observation}
 
     def _accepted_faults(self) -> dict[str, Options]:

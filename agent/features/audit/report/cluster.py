@@ -17,6 +17,7 @@ from agent.features.audit.acceptances import Acceptance, Acceptances, Place, acc
 from agent.features.audit.check import Warn
 from agent.features.audit.checks.diagnosed import SAN_CHECK
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.repairs.ended import accepted_in_effect
 from agent.features.audit.report.document import report_json
 from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, add_problems
 from agent.features.audit.report.refresh import await_facts
@@ -72,7 +73,7 @@ async def audit_report_json(
         report["refresh"] = {"request": facts.request, "waiting": facts.waiting}
     used = {item.id for outcome in audit.outcomes for item in outcome.warnings}
     report["unused_acceptances"] += audit.san["unused_acceptances"]
-    for name, value in Acceptances(view.config.san).values.items():
+    for name, value in Acceptances(accepted_in_effect(view)).values.items():
         if name not in used:
             report["unused_acceptances"].append({"id": name, "message": value.get("message", ""), "reason": value.get("reason", "")})
     return report
@@ -95,20 +96,20 @@ async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] =
         cells, nodes, skipped, view.config, status.name_of, label_ports=port_labeller(view), cluster_san=lambda: snapshot
     )
     is_included = including in view.maintenance()
-    audit = await run_in_thread(_run_checks, evidence, status, Acceptances(view.config.san), san, including if is_included else "")
+    audit = await run_in_thread(_run_checks, evidence, status, Acceptances(accepted_in_effect(view)), san, including if is_included else "")
     if is_included:  # the weaknesses of the SAN never cover a node in maintenance
         audit.outcomes[CHECKS.index(SAN_CHECK)].not_checked.setdefault(_IN_MAINTENANCE, []).append(Place((including,), ()))
     return audit
 
 
 def _run_checks(evidence: AuditEvidence, status: Evidence, acceptances: Acceptances, san: AuditJson, in_maintenance: str) -> ClusterAudit:
-    evidence = replace(evidence, problems=_host_problems(status, evidence.nodes))
+    evidence = replace(evidence, problems=host_problems(status, evidence.nodes))
     outcomes = [run_check(check, evidence, acceptances) for check in CHECKS]
     _add_san_findings(outcomes[CHECKS.index(SAN_CHECK)], san)
     return ClusterAudit(outcomes, evidence, san, ProblemLinks(problems_including(status, in_maintenance), outcomes))
 
 
-def _host_problems(status: Evidence, nodes: Collection[str]) -> list[Finding]:
+def host_problems(status: Evidence, nodes: Collection[str]) -> list[Finding]:
     """Return the findings that `pathmesh doctor` has on these nodes, without those about the agents and the configuration."""
     findings = diagnose_current(replace(status, own=(), problems=(), conflicts=())).findings
     return [
@@ -144,10 +145,11 @@ async def accept_warnings(
     audit = await run_audit(view, await problems.copy())
     current = {item.id: (outcome.check.code, item) for outcome in audit.outcomes for item in outcome.warnings}
     of_san = {item["id"] for item in audit.san["findings"]}
+    values = view.config.san if revoke else accepted_in_effect(view)  # a new reason must not bring back what a repair has ended
     changes: dict[str, dict[str, str] | None] = {}
     for name in (name for name in ids if name not in of_san):
         key = ACCEPTED_PREFIX + name
-        if (stored := view.config.san.get(key)) is not None:
+        if (stored := values.get(key)) is not None:
             if revoke or stored.get("reason") != reason:
                 changes[key] = None if revoke else {**stored, "reason": reason}
         elif name not in current:
