@@ -30,6 +30,7 @@ from agent.host.health.path_reasons import ReasonReader
 from agent.host.health.periodic_checks import Check, PeriodicChecks, clock_check
 from agent.host.health.poll import PollLoop
 from agent.host.monitor_loop import MonitorLoop
+from agent.host.readers.connections import CONNECTIONS
 from agent.host.readers.runner import Job, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost, Source
@@ -134,7 +135,7 @@ class Host:
         # Slow readers.
         self._direct_disks = self._create_direct_disk_reader()
         audit_host = self._create_audit_host(records)
-        self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in readers]
+        self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in (*readers, CONNECTIONS)]
         self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
         initiators = DuplicateIqnCheck(name, view) if self._access.has_tools else None
         self._checks = PeriodicChecks(_periodic_checks(self._access, initiators, clock_skew), self._state.poll.set)

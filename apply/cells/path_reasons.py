@@ -6,6 +6,9 @@ The reasons are not part of the maps' cells, so they never split a group of maps
 from collections.abc import Sequence
 from enum import StrEnum
 
+from msgspec import UNSET, UnsetType
+
+from apply.cells.connections import ConnectionSettings
 from store.health.cells import SAN_LINKS
 from store.health.detail import Detail
 from store.limits import limit
@@ -15,6 +18,8 @@ PATH_REASONS_CELL = (SAN_LINKS, "reasons")
 MAX_ENTRIES = limit("path_reasons")
 MAX_LISTED_LUNS = 8
 """How many LUNs an entry lists. With the longest WWIDs, the entries then still fit into a cell."""
+MAX_CONNECTIONS = 16
+"""For how many lost sessions and controllers a node lists the settings. The others follow when these are connected."""
 
 
 class Reason(StrEnum):
@@ -24,6 +29,7 @@ class Reason(StrEnum):
     INTERFACE_DISABLED = "interface-disabled"
     NO_LINK = "no-link"
     NO_ROUTE = "no-route"
+    NOT_CONNECTED = "not-connected"
     ROUTER_SILENT = "router-silent"
     PORTAL_SILENT = "portal-silent"
     TCP_DROPPED = "tcp-dropped"
@@ -36,11 +42,15 @@ class Reason(StrEnum):
 
 
 class Remedy(StrEnum):
-    """The change to a device that its node has found to be safe. Without one, no command is advised."""
+    """The change to a device or a connection that its node has found to be safe. Without one, no command is advised."""
 
     SET_RUNNING = "set-running"
     DELETE = "delete"
     RAISE_LIMIT = "raise-limit"
+    CONNECT = "connect"
+    LEAVE_TO_PLUGIN = "plugin"
+    AWAIT_MAINTENANCE = "maintenance"
+    """No node reports this. It replaces `CONNECT` for a link through a part in maintenance."""
 
 
 class ListedDevice(Detail, frozen=True, omit_defaults=True):
@@ -78,3 +88,5 @@ class PathReasons(Detail, frozen=True):
     """The reasons of one node. A down path that no entry covers has no known reason."""
 
     paths: Sequence[DownPaths] = ()
+    connections: Sequence[ConnectionSettings] | UnsetType = UNSET
+    """The lost sessions and controllers of the paths whose remedy is `CONNECT`."""

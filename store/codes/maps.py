@@ -230,7 +230,7 @@ CONTROLLER_LOST = MAP_CODES.warning(
     "controller-lost",
     "the connection to an NVMe controller is lost",
     "die Verbindung zu einem NVMe-Controller ist verloren",
-    "Check the links and the array's ports, then run `nvme connect-all`. With `ctrl_loss_tmo -1` the kernel keeps reconnecting. "
+    "Check the links and the array's ports. After `ctrl_loss_tmo`, the controller must also be connected again. "
     "If the connection is no longer needed, disconnect its controller and then run `pathmesh accept ID --reason TEXT`",
     follows_path_loss=True,
     names_path_fault=True,

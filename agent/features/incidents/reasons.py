@@ -9,6 +9,7 @@ from agent.cluster.diagnosis.reasons.steps import reason_step
 from agent.features.incidents.faults import Fault
 from agent.features.incidents.model import ACCESS
 from agent.responses.incidents import IncidentDetailJson
+from apply.cells.path_reasons import Reason
 
 
 class KnownReason(NamedTuple):
@@ -27,9 +28,13 @@ def current_reason(faults: Sequence[Fault], reasons: Reasons, failed_links: Set[
     for fault in faults if reasons else ():
         if fault.headline.family == ACCESS:
             paths += [item for item in reasons.of_problem(fault.affected) if item.link in fault.links and item not in paths]
+    # The kernel deletes a connection that stays down. That is a consequence, so it neither replaces an earlier reason nor counts beside it.
+    paths = [item for item in paths if item.entry.reason != Reason.NOT_CONNECTED] or paths
     step = reason_step(paths, reasons, "")
     if step is None or not step.reason:
         return KnownReason()
+    if step.reason == Reason.NOT_CONNECTED:
+        return KnownReason(step.fact, step.reason, luns=frozenset[str]().union(*(item.luns for item in paths)))
     links = {item.link for item in paths if item.entry.reason == step.reason}
     nodes, ports = {link.node for link in links}, {link.array_port for link in links}
     if step.key.endswith(".alone") and any(port in ports and node not in nodes for node, _, port in failed_links):

@@ -1,5 +1,6 @@
 """The reader of the reasons why this host's paths are down. While all paths work, it reads nothing."""
 
+import contextlib
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from math import inf
@@ -12,10 +13,14 @@ from agent.host.readers.runner import Job
 from agent.host.readers.source import AuditHost, root_of
 from apply.cells.path_reasons import PATH_REASONS_CELL, PathReasons, Reason
 from apply.config import recheck_wwid
+from apply.health.reasons.connections import load_known
 from apply.health.reasons.examiner import ExaminedHost, Examiner, Permissions
+from apply.health.reasons.reconnection import HostRecords
 from apply.health.reasons.suspects import Examined, Suspect, path_reasons, suspects_of
 from apply.host.network.state import KernelNetwork, SimulatedNetwork
 from apply.reconcile.maps.disabled_queueing import array_setting
+from apply.volumes.boot.iscsi_settings import read_iscsi_settings
+from apply.volumes.usage import can_run_guests
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.threads import run_in_thread
@@ -42,6 +47,9 @@ class ReasonReader:
         self._host = host
         self._retiring = retiring
         self._publish = publish
+        self._programs = host.access.programs.sibling()
+        self._storage_cfg = ""
+        """The last text that could be read, so that a plugin keeps its paths while pmxcfs hangs."""
         self._examiner = Examiner(_examined_host(host))
         self._suspects_by_cell: dict[int, tuple[Cell, list[Suspect]]] = {}
         self._suspects: list[Suspect] = []
@@ -92,17 +100,40 @@ class ReasonReader:
         if not suspects:
             self._examiner.forget()
             return
-        offline = _offline(suspects, self._results)
-        results = await self._examine(suspects, await self._permissions(offline) if offline else Permissions())
-        if not offline and (offline := _offline(suspects, results)):  # the first step must already have its remedy
-            results = await self._examine(suspects, await self._permissions(offline))
+        before = self._results
+        results = await self._examine(suspects, before)
+        if not _reasons_with_remedies(results) <= _reasons_with_remedies(before):  # the first step must already have its remedy
+            results = await self._examine(suspects, results)
         self._read_at = time.monotonic()
         self._store(self._still_valid(results))
 
-    async def _examine(self, suspects: Sequence[Suspect], permissions: Permissions) -> _Results:
+    async def _examine(self, suspects: Sequence[Suspect], before: _Results) -> _Results:
+        """Examine the paths. What a remedy depends on is read only for the reasons that were found `before`."""
+        offline = _offline(suspects, before)
+        permissions = await self._permissions(offline) if offline else Permissions()
+        if any(not suspect.dev for suspect in suspects):
+            permissions = permissions._replace(known=await load_known(self._host.records))
+        if Reason.NOT_CONNECTED in _reasons_with_remedies(before):
+            with contextlib.suppress(PathmeshError):  # without the retirements, no command is advised
+                permissions = permissions._replace(retiring=await self._retiring(), records=await self._records(suspects))
         ports = self._host.cells.port_facts(self._host.node)
         results = await run_in_thread(self._examiner.examine, suspects, ports, permissions, time.monotonic())
         return {suspect.key: result for suspect, result in zip(suspects, results, strict=True) if result is not None}
+
+    async def _records(self, suspects: Sequence[Suspect]) -> HostRecords:
+        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
+
+        host, root = self._host, root_of(self._host)
+        try:
+            iscsi = await read_iscsi_settings(root, self._programs)
+        except PathmeshError:
+            iscsi = None
+        if host.settings.storage_cfg is not None and await run_in_thread(can_run_guests, root):
+            facts = await Hypervisors(root, self._programs, storage_cfg=host.settings.storage_cfg, follow_links=False).read()
+            self._storage_cfg = self._storage_cfg if facts.unknown else facts.storage_cfg
+        maps = host.cells.maps(host.node).cells
+        luns = {suspect.map.id for suspect in suspects if not suspect.dev}.intersection(maps)
+        return HostRecords(iscsi, self._storage_cfg, {wwid for wwid in luns if maps[wwid].situation.detail.allowed})
 
     async def _permissions(self, offline: Sequence[Suspect]) -> Permissions:
         arrays, (read_at, rechecks) = {suspect.map.array for suspect in offline}, self._rechecks
@@ -132,6 +163,10 @@ class ReasonReader:
         before, self._results = self._published[2], results
         if (cells := self.cells()) is not before:
             self._publish(cells)
+
+
+def _reasons_with_remedies(results: _Results) -> set[str]:
+    return {result.verdict.reason for result in results.values()} & {Reason.DEVICE_OFFLINE, Reason.NOT_CONNECTED}
 
 
 def _offline(suspects: Sequence[Suspect], results: _Results) -> list[Suspect]:

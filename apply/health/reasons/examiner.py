@@ -9,16 +9,20 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.cells.connections import ConnectionSettings
+from apply.cells.path_reasons import Reason
 from apply.cells.ports import HostPort, PortFacts
+from apply.health.reasons.connections import HostConnections
 from apply.health.reasons.history import Attempt, ConnectionHistory, DeviceHistory
+from apply.health.reasons.reconnection import HostRecords, Reconnection
 from apply.health.reasons.suspects import Examined, Suspect
 from apply.health.reasons.table import DeviceEvidence, NetworkEvidence, TransportEvidence, find_reason
 from apply.host.daemon_process import DaemonProcess
-from apply.host.identity.path_identity import parse_path_identity
+from apply.host.identity.path_identity import UNKNOWN_ENDPOINT, parse_path_identity
 from apply.host.identity.transports import Medium, is_in_session, is_nvme, medium_of
 from apply.host.kernel import disks, fc, net, nvme
 from apply.host.kernel.attachment import attachment_of
-from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SOFTWARE_DRIVER, Connection, SessionDetail, session_details
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SOFTWARE_DRIVER, Connection, SessionDetail
 from apply.host.kernel.nvme_records import RECONNECTING_STATES
 from apply.host.network.state import NetworkState
 from apply.host.path_facts import Bus
@@ -36,13 +40,17 @@ class ExaminedHost(NamedTuple):
 
 
 class Permissions(NamedTuple):
-    """What the agent knows about the offline devices that may be revived."""
+    """What the agent knows about the offline devices that may be revived, and the connections that may be made again."""
 
     retiring: Collection[str] = ()
     used_directly: Collection[str] | None = None
     """The devices that are in use beside their map, or None if that is unknown."""
     rechecks_wwid: Mapping[tuple[str, str], bool] = {}
     """By vendor and product."""
+    known: Sequence[ConnectionSettings] = ()
+    """The sessions and controllers that the host has had."""
+    records: HostRecords | None = None
+    """None until a path has turned out not to be connected."""
 
 
 class Examiner:
@@ -59,11 +67,17 @@ class Examiner:
 
     def examine(self, suspects: Sequence[Suspect], ports: PortFacts, permissions: Permissions, now: float) -> list[Examined | None]:
         """Read the evidence once, and return the result for each path. The history of any other path is forgotten."""
-        transports = _TransportReading(self._host, ports, self._iscsid, self._connections, now)
+        connections = HostConnections(self._sysfs, self._host.ends, permissions.known)
+        transports = _TransportReading(self._host, ports, self._iscsid, connections, self._connections, now)
         self._devices = {suspect.key: self._devices.get(suspect.key) or DeviceHistory() for suspect in suspects}
         self.is_sampling = False
         results = [self._examine(suspect, transports.of(suspect), permissions, now) for suspect in suspects]
         self._connections = transports.histories
+        reconnection = Reconnection(self._host.root, connections, permissions.records or HostRecords())
+        for index, (suspect, result) in enumerate(zip(suspects, results, strict=True)):
+            if result is not None and result.verdict.reason == Reason.NOT_CONNECTED and permissions.records is not None:
+                is_protected = suspect.map.is_doubted or suspect.map.id in permissions.retiring
+                results[index] = None if is_protected else reconnection.complete(suspect, result)
         return results
 
     def forget(self) -> None:
@@ -130,13 +144,20 @@ class _TransportReading:
     """One reading of the sessions, remote ports and controllers. `histories` has those that are down."""
 
     def __init__(
-        self, host: ExaminedHost, ports: PortFacts, iscsid: DaemonProcess, before: Mapping[object, ConnectionHistory], now: float
+        self,
+        host: ExaminedHost,
+        ports: PortFacts,
+        iscsid: DaemonProcess,
+        connections: HostConnections,
+        before: Mapping[object, ConnectionHistory],
+        now: float,
     ) -> None:
         self._host = host
         self._sysfs = host.root / "sys"
         self._host_ports = {port.id: port for port in ports.host_ports}
         self._sources = {port.id: port.via for port in ports.array_ports}
         self._iscsid = iscsid
+        self._connections = connections
         self._before = before
         self._now = now
         self._read: dict[object, TransportEvidence] = {}
@@ -166,6 +187,8 @@ class _TransportReading:
             state = self._controller_state(suspect.dev)
             if (works := nvme.controller_works(state)) or state in RECONNECTING_STATES:
                 evidence = evidence._replace(is_up=works, state=state, uses_tcp=True)
+        if not suspect.dev and self._connections.is_absent(suspect):
+            return self._without_connection(evidence, suspect.path, port, array_port)
         if evidence.is_up is not False:
             return evidence
         history = self.histories[key] = self._before.get(key) or ConnectionHistory(self._now)
@@ -178,6 +201,11 @@ class _TransportReading:
         network, attempt = self._network(port, array_port, session.device if session is not None else "")
         answers, connects = history.record(attempt if may_connect else None, self._now)
         return evidence._replace(network=network and network._replace(next_hop_answers=answers, connects=connects))
+
+    def _without_connection(self, evidence: TransportEvidence, path: str, port: HostPort, array_port: str) -> TransportEvidence:
+        needs_its_address = medium_of(path) is Medium.IP and parse_path_identity(path).initiator != UNKNOWN_ENDPOINT
+        network = self._network(port, array_port, "")[0] if needs_its_address else None
+        return evidence._replace(is_absent=True, is_iscsi=is_in_session(path), network=network)
 
     def _interface(self, name: str) -> TransportEvidence:
         if not name:
@@ -235,7 +263,7 @@ class _TransportReading:
 
     @cached_property
     def _sessions(self) -> dict[str, SessionDetail]:
-        return {f"session{session.number}": session for session in session_details(self._sysfs, with_disks=False)}
+        return {f"session{session.number}": session for session in self._connections.sessions}
 
     @cached_property
     def _iscsid_runs(self) -> bool | None:

@@ -4,13 +4,16 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from msgspec import UNSET
+
+from apply.cells.connections import ConnectionSettings
 from apply.cells.multipath_map import MapDetail, MapMeasures
-from apply.cells.path_reasons import MAX_ENTRIES, MAX_LISTED_LUNS, DownPaths, ListedDevice, PathReasons
+from apply.cells.path_reasons import MAX_CONNECTIONS, MAX_ENTRIES, MAX_LISTED_LUNS, DownPaths, ListedDevice, PathReasons
 from apply.health.classify import USABLE, PathClass
 from apply.health.reasons.table import FoundReason
 from store.codes.maps import PATHS_UNVERIFIED
 from store.codes.table import OVERRULES_PATHS, RISKS_DATA
-from store.health.cells import Cell
+from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.detail import read_detail
 
 _DOWN = (PathClass.FAILED, PathClass.SUSPECT)
@@ -29,6 +32,7 @@ class SuspectMap(NamedTuple):
     """Whether a path may lead to another disk."""
     has_equal_paths: bool = False
     """Whether several paths have the same ends, such as two sessions to one portal."""
+    is_subsystem: bool = False
 
 
 class Suspect(NamedTuple):
@@ -50,6 +54,8 @@ class Examined(NamedTuple):
 
     verdict: FoundReason
     address: str = ""
+    connections: tuple[ConnectionSettings, ...] = ()
+    """The settings that connect the path again."""
 
 
 def suspects_of(cell: Cell) -> Iterator[Suspect]:
@@ -63,6 +69,7 @@ def suspects_of(cell: Cell) -> Iterator[Suspect]:
         failed_devices=tuple(measures.devs.get(path.id, "") for path in detail.path_list if path.cls not in USABLE),
         is_doubted=bool(detail.wrong_devices) or not _DOUBTS_THE_DISK.isdisjoint((*cell.reasons, *detail.flags)),
         has_equal_paths=any("#" in path.id for path in detail.path_list),
+        is_subsystem=cell.kind == NVME_SUBSYSTEM,
     )
     for path in detail.path_list:
         if path.cls in _DOWN or path.id in (detail.flapping_paths or ()):
@@ -73,14 +80,17 @@ def suspects_of(cell: Cell) -> Iterator[Suspect]:
 def path_reasons(findings: Iterable[tuple[Suspect, Examined | None]], ends: Callable[[str], tuple[str, str]]) -> PathReasons:
     """Return one entry for each link and verdict. `ends` returns the two ports of a path."""
     links: dict[tuple[str, str], dict[FoundReason | None, list[ListedDevice]]] = defaultdict(lambda: defaultdict(list))
+    connections: dict[tuple[str, str, str], ConnectionSettings] = {}
     for suspect, found in findings:
+        for settings in found.connections if found else ():
+            connections.setdefault((settings.path, settings.nqn, settings.interface), settings)
         device = ListedDevice(suspect.map.id, suspect.dev, found.address) if found and found.address else ListedDevice(suspect.map.id)
         links[ends(suspect.path)][found.verdict if found else None].append(device)
     entries = [entry for link in sorted(links) for entry in _entries(link, links[link])]
     if len(entries) > MAX_ENTRIES:  # a link that has lost an entry would give its `rest` a wrong reason
         first_omitted = entries[MAX_ENTRIES]
         entries = [entry for entry in entries if (entry.host_port, entry.array_port) < (first_omitted.host_port, first_omitted.array_port)]
-    return PathReasons(entries)
+    return PathReasons(entries, [connections[key] for key in sorted(connections)[:MAX_CONNECTIONS]] or UNSET)
 
 
 def _entries(link: tuple[str, str], groups: Mapping[FoundReason | None, list[ListedDevice]]) -> Iterator[DownPaths]:

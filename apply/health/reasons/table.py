@@ -52,6 +52,8 @@ class TransportEvidence(NamedTuple):
     network: NetworkEvidence | None = None
     """None unless the kernel's own routes and sockets carry the connection."""
     lasting: bool = False
+    is_absent: bool = False
+    """Whether the session or controller is known not to exist. `network` then says only whether the path's address and route do."""
 
 
 class DeviceEvidence(NamedTuple):
@@ -107,7 +109,7 @@ def _transport_verdict(transport: TransportEvidence) -> FoundReason | None:
     if transport.has_link is False:
         return FoundReason(Reason.NO_LINK, evidence=(*known, f"{transport.interface or 'the host port'} has no link"))
     if transport.is_up is None:
-        return None
+        return _absence_verdict(transport) if transport.is_absent else None
     if transport.has_link:
         known += (f"{transport.interface or 'the host port'} has a link",)
     if transport.uses_tcp:
@@ -118,6 +120,17 @@ def _transport_verdict(transport: TransportEvidence) -> FoundReason | None:
     if transport.has_link:
         return FoundReason(Reason.LEFT_FABRIC, evidence=known)
     return FoundReason(candidates=(Reason.NO_LINK, Reason.LEFT_FABRIC), evidence=known)
+
+
+def _absence_verdict(transport: TransportEvidence) -> FoundReason | None:
+    known = "no iSCSI session exists" if transport.is_iscsi else "no NVMe controller exists, for example because ctrl_loss_tmo has expired"
+    network = transport.network or NetworkEvidence()
+    if network.has_other_address:  # the host may have been renumbered, and then this path cannot return
+        return None
+    if not network.has_address or not network.has_route:
+        verdict = _network_verdict(transport)
+        return verdict._replace(evidence=(known, *verdict.evidence))
+    return FoundReason(Reason.NOT_CONNECTED, evidence=(known,))
 
 
 def _network_verdict(transport: TransportEvidence) -> FoundReason:

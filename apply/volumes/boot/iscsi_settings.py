@@ -25,11 +25,12 @@ _READ_SECONDS = 5.0
 _INITIATOR, _DAEMON_COMMAND, _DISCOVERY = "InitiatorName", "iscsid.startup", "discovery.sendtargets.use_discoveryd"
 _TARGET, _ADDRESS, _PORT, _LEADING = "node.name", "node.conn[0].address", "node.conn[0].port", "node.leading_login"
 _INTERFACE, _INTERFACE_INITIATOR = "iface.iscsi_ifacename", "iface.initiatorname"
+_AUTHENTICATION = "node.session.auth.authmethod"
 DEVICE_SETTING = "iface.net_ifacename"
 STARTUP_SETTINGS = ("node.startup", "node.conn[0].startup")
 """`iscsiadm --loginall` selects a record if either has the wanted value."""
 _NAMES = (_INITIATOR, _DAEMON_COMMAND, _DISCOVERY, _TARGET, _ADDRESS, _PORT, _LEADING, _INTERFACE, _INTERFACE_INITIATOR, *STARTUP_SETTINGS)
-_WANTED_LINE = rf"^\s*({'|'.join(map(re.escape, (*_NAMES, DEVICE_SETTING)))})\s*="
+_WANTED_LINE = rf"^\s*({'|'.join(map(re.escape, (*_NAMES, DEVICE_SETTING, _AUTHENTICATION)))})\s*="
 NO_MULTIPATH_OPTIONS = ("nompath", "multipath=off")
 ISCSI_BOOT_OPTIONS = ("netroot=iscsi", "root=iscsi", "iscsi_target_name", "iscsi_auto", "rd.iscsi.firmware")
 
@@ -42,6 +43,9 @@ class NodeRecord(NamedTuple):
     interface: str
     startup: frozenset[str]
     leading: bool
+    uses_chap: bool = False
+    has_group: bool = True
+    """False for a record that was created without a portal group. It is a file in the place of the portal's directory."""
 
 
 class IscsiSettings(NamedTuple):
@@ -125,7 +129,9 @@ def _parse(lines: Sequence[str]) -> IscsiSettings:
         if _TARGET in values and "/nodes/" in file:
             portal = portal_text(values.get(_ADDRESS, ""), values.get(_PORT, ""))
             startup = frozenset(values.get(name, "manual") for name in STARTUP_SETTINGS)
-            records.append(NodeRecord(values[_TARGET], portal, interface, startup, values.get(_LEADING) == "Yes"))
+            record = NodeRecord(values[_TARGET], portal, interface, startup, values.get(_LEADING) == "Yes")
+            has_group = Path(file).parents[1].name != "nodes"
+            records.append(record._replace(uses_chap="CHAP" in values.get(_AUTHENTICATION, ""), has_group=has_group))
     discovers = any(values.get(_DISCOVERY) == "Yes" for values in files.values())
     initiator = re.split(r"\s", general.get(_INITIATOR, ""))[0]
     return IscsiSettings(records, initiator, initiators, general.get(_DAEMON_COMMAND, ""), discovers, devices)

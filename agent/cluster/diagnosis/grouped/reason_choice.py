@@ -10,12 +10,13 @@ from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
 from agent.cluster.diagnosis.reasons.steps import LOGGED_IN, ReasonStep, reason_step
 from apply.cells.path_reasons import DownPaths, Reason
-from store.codes.finding import Finding
+from store.codes.finding import Finding, Subject
 from store.codes.maps import (
     ALL_PATHS_FAILED,
     CONTROLLER_LOST,
     FLAPPING,
     IO_HANGS,
+    NAMESPACE_LOST,
     NO_PATHS,
     NOT_VISIBLE,
     PATH_FAILED,
@@ -38,9 +39,10 @@ def choose_step(
 ) -> ReasonStep | None:
     """Return the step for a problem that harms these LUNs on each node, or None if its usual step applies. `maps` are all rows."""
     outage = group.outage
-    if not reasons or not _is_about_down_paths(group):
+    is_about_paths = bool(reasons) and _is_about_down_paths(group)
+    if not is_about_paths and not (reasons and _may_lack_connections(group)):
         return None
-    paths = list(reasons.of_problem(places))
+    paths = [item for item in reasons.of_problem(places) if is_about_paths or item.entry.reason == Reason.NOT_CONNECTED]
     if outage is not None and outage.parts:
         paths = [item for item in paths if item.link in outage.links]
     else:  # a failed part is another problem, and has its own step
@@ -87,6 +89,18 @@ def _is_about_down_paths(group: Group) -> bool:
     if outage.parts:
         return outage.flapping or not outage.sick
     return all(_has_usual_hint(item) for item in group.findings if item.code in DOWN_PATHS)
+
+
+def _may_lack_connections(group: Group) -> bool:
+    """Return whether a new connection may end a problem that other reasons leave alone. A disk vanishes with its last connection."""
+    codes = {item.code for item in group.findings}
+    if not codes.isdisjoint(_NEEDS_ITS_OWN_STEP) or (group.outage is not None and group.outage.sick):
+        return False
+    if NAMESPACE_LOST in codes and ALL_PATHS_FAILED not in codes:  # a live controller lacks the namespace too
+        return False
+    losses = [item for item in group.findings if item.code in DOWN_PATHS or item.code in (NOT_VISIBLE, NAMESPACE_LOST)]
+    is_led_by_a_loss = group.outage is not None or all(lead in losses for lead in group.leads)
+    return is_led_by_a_loss and all(item.about is Subject.SUBSYSTEM or _has_usual_hint(item) for item in losses)
 
 
 def _has_usual_hint(item: Finding) -> bool:

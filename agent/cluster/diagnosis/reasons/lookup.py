@@ -8,7 +8,9 @@ from msgspec.structs import replace
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import DOWN_STATES, PathState
-from apply.cells.path_reasons import MAX_ENTRIES, MAX_LISTED_LUNS, DownPaths, PathReasons
+from agent.cluster.san.ports import path_ends
+from apply.cells.connections import ConnectionSettings
+from apply.cells.path_reasons import MAX_CONNECTIONS, MAX_ENTRIES, MAX_LISTED_LUNS, DownPaths, PathReasons, Remedy
 from apply.host.identity.transports import is_nvme
 
 UNKNOWN = DownPaths()
@@ -26,8 +28,10 @@ class ExplainedPaths(NamedTuple):
 class Reasons:
     """An immutable snapshot. `reports` has only nodes whose reports are current."""
 
-    def __init__(self, san: San, reports: Mapping[str, PathReasons]) -> None:
+    def __init__(self, san: San, reports: Mapping[str, PathReasons], in_maintenance: Set[Link] = frozenset()) -> None:
         self.san = san
+        self._in_maintenance = in_maintenance
+        self._connections = {node: (report.connections or ())[:MAX_CONNECTIONS] for node, report in reports.items()}
         self._entries: dict[Link, list[DownPaths]] = {}
         for node, report in reports.items():
             for entry in report.paths[:MAX_ENTRIES]:
@@ -64,9 +68,26 @@ class Reasons:
             if entry.rest:
                 covered, rest = covered | rest, set()
             if covered:
-                yield ExplainedPaths(link, covered, replace(entry, devices=devices))
+                must_wait = entry.remedy == Remedy.CONNECT and self._is_in_maintenance(link)
+                remedy = Remedy.AWAIT_MAINTENANCE if must_wait else entry.remedy
+                yield ExplainedPaths(link, covered, replace(entry, devices=devices, remedy=remedy))
         if rest:
             yield ExplainedPaths(link, rest, UNKNOWN)
+
+    def lost_connections(self, paths: ExplainedPaths) -> list[ConnectionSettings]:
+        """Return the sessions and controllers that an admin may connect to restore these paths."""
+        if paths.entry.remedy != Remedy.CONNECT:
+            return []
+        ends = (paths.entry.host_port, paths.entry.array_port)
+        on_link = [settings for settings in self._connections.get(paths.link.node, ()) if path_ends(settings.path) == ends]
+        own = [settings for settings in on_link if settings.lun in paths.luns]
+        # A connection names only one of its LUNs, which may belong to another problem. A native subsystem has its own controllers.
+        return own or [settings for settings in on_link if settings.lun != settings.nqn]
+
+    def _is_in_maintenance(self, link: Link) -> bool:
+        if link.host_port:
+            return link in self._in_maintenance
+        return any((other.node, other.array_port) == (link.node, link.array_port) for other in self._in_maintenance)
 
     def others_reach(self, array_port: str, nodes: Set[str]) -> bool:
         """Return whether a node besides these has a working path to an array port."""

@@ -5,8 +5,10 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from agent.cluster.diagnosis.reasons.connect import connect_commands
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
 from agent.cluster.diagnosis.reasons.wording import NAMES, STEPS
+from apply.cells.connections import ConnectionSettings, Key
 from apply.cells.path_reasons import DownPaths, ListedDevice, Reason, Remedy
 from apply.host.identity.transports import Medium, is_in_session, medium_of
 from apply.host.scsi.devices import attribute_file
@@ -15,6 +17,7 @@ from store.shell import shell_command
 LOGGED_IN = "logged-in"
 """The beginning of the keys of the steps for paths of which only this is known."""
 _MAX_LISTED = 3
+_MAX_CONNECTIONS = 4
 _ORDER = {reason.value: index for index, reason in enumerate(Reason)}
 _NAMES_A_DEVICE = (Reason.DEVICE_OFFLINE, Reason.REQUESTS_TOO_LARGE)
 _DEVICE = re.compile(r"sd[a-z]+ [0-9]+(:[0-9]+){3}")
@@ -59,6 +62,8 @@ def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: s
         is_logged_in = bool(paths) and all(item.entry.evidence and not (item.entry.reason or item.entry.candidates) for item in paths)
         return ReasonStep(_for_medium(LOGGED_IN, paths), "", _values(paths, LOGGED_IN, reasons)) if is_logged_in else None
     reason = min(by_reason, key=lambda name: (not name, -sum(len(item.luns) for item in by_reason[name]), _ORDER.get(name, 0)))
+    if reason == Reason.NOT_CONNECTED:
+        return _connect_step(by_reason[reason], len(paths), reasons, problem_id)
     chosen = _for_one_command(by_reason[reason])
     candidates = sorted({name for item in chosen for name in item.entry.candidates}, key=_ORDER.__getitem__) if not reason else []
     key = _key(chosen, candidates, reasons)
@@ -66,6 +71,40 @@ def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: s
     has_others |= reason in _NAMES_A_DEVICE and (len(chosen[0].luns) > 1 or len(chosen[0].entry.devices) > 1)
     values = {**_values(chosen, key, reasons), "details": shell_command("pathmesh", "status", problem_id)}
     return ReasonStep(_for_medium(key, chosen), reason, values, candidates, has_others and key != "candidates")
+
+
+def _connect_step(paths: Sequence[ExplainedPaths], total: int, reasons: Reasons, problem_id: str) -> ReasonStep:
+    """Return the step for the paths that are not connected, out of `total`. It has one node's commands, and all nodes that need them."""
+    details = {"details": shell_command("pathmesh", "status", problem_id)}
+    lost = [(item, settings) for item in paths for settings in reasons.lost_connections(item) if connect_commands(settings)]
+    if not lost:
+        remedy = paths[0].entry.remedy
+        key = f"{Reason.NOT_CONNECTED}.{remedy}" if remedy in (Remedy.LEAVE_TO_PLUGIN, Remedy.AWAIT_MAINTENANCE) else Reason.NOT_CONNECTED
+        alike = [item for item in paths if item.entry.remedy == remedy]
+        return ReasonStep(str(key), Reason.NOT_CONNECTED.value, _values(alike, "", reasons) | details, has_others=len(alike) < total)
+    # A command that can work now comes before one that must wait for its port.
+    lost.sort(key=lambda pair: not reasons.others_reach(pair[0].link.array_port, set()))
+    key = _connect_key(*lost[0], reasons)
+    by_node: dict[str, list[tuple[ExplainedPaths, list[str]]]] = defaultdict(list)
+    for item, settings in lost:
+        if _connect_key(item, settings, reasons) == key and len(by_node[item.link.node]) < _MAX_CONNECTIONS:
+            by_node[item.link.node].append((item, connect_commands(settings)))
+    commands = [of_path for _, of_path in by_node[lost[0][0].link.node]]
+    chosen = [item for pairs in by_node.values() if [of_path for _, of_path in pairs] == commands for item, _ in pairs]
+    values = _values(chosen, "", reasons) | details
+    if "chap" in key:  # the admin adds the credentials between the two commands
+        values["prepare"] = "; ".join(of_path[0] for of_path in commands)
+        commands = [of_path[-1:] for of_path in commands]
+    values["command"] = "; ".join(" && ".join(of_path) for of_path in commands)
+    has_others = len(chosen) < len(lost) or sum(item in chosen for item in paths) < total
+    return ReasonStep(key, Reason.NOT_CONNECTED.value, values, has_others=has_others)
+
+
+def _connect_key(paths: ExplainedPaths, settings: ConnectionSettings, reasons: Reasons) -> str:
+    secret = "chap" if is_in_session(settings.path) else "key"
+    variants: dict[str, str] = {Key.NEEDED: secret, Key.UNKNOWN: f"maybe-{secret}"}
+    key = f"{Reason.NOT_CONNECTED}.{variants.get(settings.key, 'connect')}"
+    return key if reasons.others_reach(paths.link.array_port, set()) else f"{key}.port"
 
 
 def _for_medium(key: str, paths: Sequence[ExplainedPaths]) -> str:

@@ -7,6 +7,7 @@ NAMES: dict[str, str] = {
     Reason.INTERFACE_DISABLED: "the interface is disabled",
     Reason.NO_LINK: "the host port has no link",
     Reason.NO_ROUTE: "there is no route",
+    Reason.NOT_CONNECTED: "the path is not connected",
     Reason.ROUTER_SILENT: "the router does not answer",
     Reason.PORTAL_SILENT: "the portal does not answer",
     Reason.TCP_DROPPED: "TCP is dropped",
@@ -25,6 +26,15 @@ _OTHERS = "although other nodes reach it"
 _DOWN_ALONE = f"The connection from {{nodes}} to {{ports}} is down, {_OTHERS}. Possible reasons: {{candidates}}"
 _LOGGED_IN = "The connection from {nodes} to {ports} is logged in, and no reason for the failure is known yet"
 _READ_LOG = "After a brief interruption, the path returns automatically. Otherwise read `journalctl -k` there"
+_NOT_CONNECTED = "The path from {nodes} to {ports} is not connected"
+_PORT_FIRST = "No node reaches {ports}, so the array port must work first. Then run"
+_CONNECT = {
+    "not-connected.connect": "`{command}` on {nodes}",
+    "not-connected.key": "`{command}` on {nodes}. The path needs a key, so add it with `--dhchap-secret`",
+    "not-connected.maybe-key": "`{command}` on {nodes}. If the array requires a key, add it with `--dhchap-secret`",
+    "not-connected.chap": "`{prepare}` on {nodes}, add the CHAP credentials that the path needs to the record, and run `{command}`",
+    "not-connected.maybe-chap": "`{prepare}` on {nodes}, add CHAP credentials to the record if the target has any, and run `{command}`",
+}
 
 STEPS: dict[str, tuple[str, str]] = {
     "iscsid-stopped": ("iscsid is not running on {nodes}, so no session can log in again", "Run `systemctl start iscsid` there"),
@@ -32,6 +42,20 @@ STEPS: dict[str, tuple[str, str]] = {
     "no-link": ("The host port {host_ports} on {nodes} has no link", "Check its cable, and the port at the other end"),
     "no-link.several": ("Several host ports have no link on {nodes}", "Check their adapters, and the switch or array that they lead to"),
     "no-route": ("There is no route from {host_ports} on {nodes} to {ports}", "Restore the address, the VLAN or the route there"),
+    "not-connected": (
+        _NOT_CONNECTED,
+        "Its settings are not known, so connect it in the way in which it was set up. The array port must work first",
+    ),
+    **{key: (_NOT_CONNECTED, f"Run {action}") for key, action in _CONNECT.items()},
+    **{f"{key}.port": (_NOT_CONNECTED, f"{_PORT_FIRST} {action}") for key, action in _CONNECT.items()},
+    "not-connected.plugin": (
+        _NOT_CONNECTED,
+        "A storage plugin manages the connection, so check the array port and the plugin's log. `{details}` names the plugin",
+    ),
+    "not-connected.maintenance": (
+        _NOT_CONNECTED,
+        "It leads through a part in maintenance. When the maintenance has ended, this step shows how to connect it",
+    ),
     "router-silent": ("The router between {nodes} and {ports} does not answer", "Check the router, and the VLAN and the cables to it"),
     "portal-silent": ("The portal {ports} does not answer {nodes}", "Check the array port, and the VLAN and the cables that lead to it"),
     "portal-silent.alone": (
@@ -110,6 +134,7 @@ STEPS: dict[str, tuple[str, str]] = {
     "others": ("", "`{details}` lists the other paths"),
 }
 """What is known, and what to do. A key is a reason, followed by a remedy or by `alone` if other nodes reach the array port.
+The suffix `port` means that no node reaches it.
 
 A step that any transport can have must not name things of IP, such as the MTU. Its variant with the suffix `ip` does.
 """

@@ -14,7 +14,7 @@ from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagno
 
 _LOST = frozenset({PathClass.FAILED, PathClass.SUSPECT})
 _MAX_LISTED = 4
-_RECONNECT = "Check the links and the array's ports, then run `nvme connect-all`"
+_RECONNECT = "Check the links and the array's ports. After `ctrl_loss_tmo`, the controller must also be connected again"
 _SUBSYSTEM_LOST = f"{_RECONNECT}. If the subsystem was disconnected on purpose, run `pathmesh lun accept LUN --node NODE`"
 """The loss of all controllers is an error, which `pathmesh accept` refuses."""
 _CHECK_ARRAY = "Check on the array that the namespace is online and attached to all controllers of this host"

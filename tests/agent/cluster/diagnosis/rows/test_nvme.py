@@ -17,7 +17,7 @@ def test_a_node_that_lost_all_connections_gets_a_hint_to_reconnect(diagnose_row:
     found = {each.code: each for each in row.findings}
     assert found.keys() == {CONTROLLER_LOST, ALL_PATHS_FAILED} and "nvme:a, nvme:b" in found[CONTROLLER_LOST].message
     [hint] = {each.hint for each in found.values()}
-    assert "nvme connect-all" in hint and "pathmesh lun accept" in hint
+    assert "ctrl_loss_tmo" in hint and "pathmesh lun accept" in hint
 
 
 def test_each_node_is_named_only_with_the_namespaces_that_it_lost(diagnose_row: Any) -> None:

@@ -168,7 +168,7 @@ def test_the_lost_connections_of_a_subsystem_are_named(diagnose_row: Any) -> Non
     listed = [{"id": "c1", "class": "active"}, {"id": "c2", "class": "failed"}]
     cell = Cell(NVME_SUBSYSTEM, NQN, "degraded", (Code("controller-lost"),), {"missing_paths": ["c3"], "path_list": listed})
     [found] = diagnose_row({"n1": cell}).findings
-    assert found.message.endswith(": c2, c3") and "`nvme connect-all`" in found.hint
+    assert found.message.endswith(": c2, c3") and "`ctrl_loss_tmo`" in found.hint
 
 
 def test_a_subsystem_that_a_node_has_lost_counts(diagnose_row: Any) -> None:

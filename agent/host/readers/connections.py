@@ -1,0 +1,74 @@
+"""The reader of the array ports that this host reaches. It also remembers how each connection was made, for when it is lost."""
+
+import re
+from collections import defaultdict
+from pathlib import Path
+
+from agent.cluster.san.ports import normalize_port, path_ends
+from agent.host.readers.source import AuditHost, Source, root_of
+from apply.cells.connections import ConnectionFacts, ReachedPort
+from apply.cells.ports import MAX_ARRAY_PORTS, MAX_HOST_PORTS
+from apply.health.reasons.connections import HostConnections, load_known, save_known, session_path
+from apply.host.kernel import fc
+from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.system import shows_devices
+from apply.multipathd.topology import sanitize
+from store.threads import run_in_thread
+
+READ_SECONDS = 60.0
+"""A connection that leads to no disk changes no map, so only this interval finds it."""
+MAX_TARGETS = 128
+"""How many targets and subsystems a node lists for all its ports together."""
+_INITIATOR_NAME = re.compile(r"^\s*InitiatorName\s*=\s*(\S+)", re.MULTILINE)
+
+
+class ConnectionReader:
+    """The reader of the sessions, remote ports and controllers."""
+
+    def __init__(self, host: AuditHost) -> None:
+        self._host = host
+
+    async def read(self, requested: bool) -> ConnectionFacts:
+        """Return the current facts, after storing the settings of new connections."""
+        root, known = root_of(self._host), await load_known(self._host.records)
+        connections = HostConnections(root / "sys", path_ends, known)
+        current = await run_in_thread(connections.to_remember)
+        if current != known:
+            await save_known(self._host.records, current)
+        return await run_in_thread(connection_facts, root, connections)
+
+
+def connection_facts(root: Path, connections: HostConnections) -> ConnectionFacts:
+    """Return the facts of the host below `root`. This call blocks."""
+    sysfs = root / "sys"
+    targets: dict[str, set[str]] = defaultdict(set)
+    for session in connections.sessions:
+        if session.logged_in:
+            targets[path_ends(session_path(session))[1]].add(session.target.lower())
+    for controller in connections.controllers:
+        if controller.works:
+            targets[path_ends(controller.path)[1]].add(controller.nqn.lower())
+    for port in fc.remote_ports(sysfs):
+        if port.works and port.is_target:
+            targets[normalize_port(port.wwpn)] = set()
+    has_unreadable_port = targets.pop("", None) is not None
+    lists_targets = sum(map(len, targets.values())) <= MAX_TARGETS
+    ports = [ReachedPort(sanitize(port), sorted(map(sanitize, targets[port])) if lists_targets else ()) for port in sorted(targets)]
+    # Without a connection, the files have the names that the first one will use.
+    iscsi_names = {session.initiator for session in connections.sessions} - {""}
+    iscsi_names = iscsi_names or set(_INITIATOR_NAME.findall(read_or_empty(root / "etc/iscsi/initiatorname.iscsi"))[-1:])
+    host_nqns = {controller.host_nqn for controller in connections.controllers} - {""} or {read_or_empty(root / "etc/nvme/hostnqn")}
+    return ConnectionFacts(
+        ports[:MAX_ARRAY_PORTS],
+        complete=len(ports) <= MAX_ARRAY_PORTS and not has_unreadable_port and shows_devices(root),
+        iscsi_names=_names(iscsi_names),
+        wwpns=_names({port.wwpn for port in fc.host_ports(sysfs)}),
+        host_nqns=_names(host_nqns),
+    )
+
+
+def _names(names: set[str]) -> list[str]:
+    return sorted(sanitize(name) for name in names if name)[:MAX_HOST_PORTS]
+
+
+CONNECTIONS = Source(ConnectionFacts, ConnectionReader, interval=READ_SECONDS, follows_maps=True)

@@ -1,0 +1,94 @@
+"""The settings with which the NVMe controllers of a fabric were connected (drivers/nvme/host/{sysfs,fabrics}.c)."""
+
+import os
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import NamedTuple
+
+from apply.host.identity.path_identity import nvme_identity
+from apply.host.kernel import disks
+from apply.host.kernel.files import list_names, read_attribute
+from apply.host.kernel.nvme import CONTROLLER_NAME, controller_works
+from apply.host.path_facts import nvme_address
+
+FABRIC_TRANSPORTS = frozenset({"tcp", "rdma", "fc"})
+TIMEOUT_OPTIONS = {"ctrl-loss-tmo": ("ctrl_loss_tmo", 600), "reconnect-delay": ("reconnect_delay", 10), "keep-alive-tmo": ("kato", 5)}
+"""The options of `nvme connect`, each with its attribute and its default. nvme-cli 2.8 has none for `fast_io_fail_tmo`."""
+_KEY_PREFIX = b"DHHC"
+"""The beginning of every key in the notation of the NVMe specification. Without a key, the attribute reads `none`."""
+
+
+class FabricController(NamedTuple):
+    """A controller in any state. `path` is its identity without a count."""
+
+    path: str
+    nqn: str
+    works: bool
+    interface: str
+    host_nqn: str
+    host_id: str
+    has_key: bool
+    has_tls: bool
+    timeouts: Mapping[str, int]
+
+
+def fabric_controllers(sysfs: Path) -> Iterator[FabricController]:
+    """Yield the controllers of all subsystems except those for discovery, with or without native multipath."""
+    for subsystem, nqn in _subsystems(sysfs):
+        for name in filter(CONTROLLER_NAME.fullmatch, list_names(subsystem)):
+            directory = f"{subsystem}/{name}"
+            transport, address = read_attribute(f"{directory}/transport"), read_attribute(f"{directory}/address")
+            if transport not in FABRIC_TRANSPORTS:
+                continue
+            yield FabricController(
+                path=nvme_identity(nvme_address(transport, address)).text(),
+                nqn=nqn,
+                works=controller_works(read_attribute(f"{directory}/state")) is True,
+                interface=address.partition("host_iface=")[2].partition(",")[0],
+                host_nqn=read_attribute(f"{directory}/hostnqn"),
+                host_id=read_attribute(f"{directory}/hostid"),
+                has_key=_has_key(directory),
+                has_tls=bool(read_attribute(f"{directory}/tls_key")),  # the serial number of the key in the kernel's keyring
+                timeouts=dict(_changed_timeouts(directory)),
+            )
+
+
+def namespace_devices(sysfs: Path, nqn: str) -> list[str]:
+    """Return the block devices of a subsystem with native multipath."""
+    names = (name for subsystem, own in _subsystems(sysfs) if own == nqn for name in list_names(subsystem, "nvme"))
+    return [name for name in names if not CONTROLLER_NAME.fullmatch(name)]
+
+
+def subsystem_of_map(sysfs: Path, dev: str) -> str:
+    """Return the NQN of the namespaces below a multipath map, such as `dm-0`, or an empty string."""
+    names = (read_attribute(f"{sysfs}/block/{path}/device/subsysnqn") for path in disks.below(sysfs, dev))
+    return next(filter(None, names), "")
+
+
+def _subsystems(sysfs: Path) -> Iterator[tuple[str, str]]:
+    """Yield the directory and the NQN of each subsystem that can have namespaces."""
+    for name in list_names(f"{sysfs}/class/nvme-subsystem"):
+        directory = f"{sysfs}/class/nvme-subsystem/{name}"
+        if read_attribute(f"{directory}/subsystype") != "discovery":
+            yield directory, read_attribute(f"{directory}/subsysnqn")
+
+
+def _changed_timeouts(directory: str) -> Iterator[tuple[str, int]]:
+    for option, (attribute, default) in TIMEOUT_OPTIONS.items():
+        text = read_attribute(f"{directory}/{attribute}")
+        if text == "off" and attribute == "ctrl_loss_tmo":
+            yield option, -1
+        elif text.isdecimal() and int(text) != default:
+            yield option, int(text)
+
+
+def _has_key(directory: str) -> bool:
+    """Return whether the controller authenticates. Only the constant prefix is read, so that the key never enters this process."""
+    try:
+        file = os.open(f"{directory}/dhchap_secret", os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            return os.read(file, len(_KEY_PREFIX)) == _KEY_PREFIX
+        finally:
+            os.close(file)
+    except OSError:
+        return False

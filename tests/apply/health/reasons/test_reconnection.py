@@ -1,0 +1,207 @@
+"""From the recorded trees of a real kernel to the command that connects a lost path again."""
+
+import json
+import os
+import shutil
+
+import pytest
+from msgspec.structs import replace
+
+from agent.cluster.diagnosis.reasons.connect import connect_commands
+from agent.cluster.san.ports import path_ends
+from apply.cells.ports import HostPort, PortFacts
+from apply.health.reasons.connections import HostConnections, session_path
+from apply.health.reasons.examiner import ExaminedHost, Examiner, Permissions
+from apply.health.reasons.reconnection import HostRecords
+from apply.health.reasons.suspects import Suspect, SuspectMap, path_reasons
+from apply.host.kernel.iscsi import session_details
+from apply.host.network.state import SimulatedNetwork
+from apply.host.port_sysfs import PortSysfs
+from apply.host.run_command import HostProgramRunner
+from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord, read_iscsi_settings
+from tests.apply.host.captures import write_capture
+
+NQN, HOST_NQN, SECRET = "nqn.2001-05.com.example:lab", "nqn.2014-08.org.nvmexpress:uuid:1", "DHHC-1:00:c2VjcmV0:"
+LOST = Suspect(SuspectMap(NQN, is_subsystem=True), "nvme:tcp:->127.0.1.1:4420")
+CONNECT = f"nvme connect --transport=tcp --traddr=127.0.1.1 --trsvcid=4420 --nqn={NQN}"
+CONTROLLERS = "sys/devices/virtual/nvme-fabrics/ctl"
+PORTAL = "10.91.1.2:3260"
+
+
+class Host:
+    """A host whose paths work `before`, and one of which is gone in `root`."""
+
+    def __init__(self, directory, transport):
+        self.before = write_capture(directory / "before", transport, "working")
+        self.root = write_capture(directory / "after", transport, "removed")
+        self.ports, self.addresses = PortFacts(), []
+
+    def write(self, files, root=None):
+        for name, text in files.items():
+            file = (root or self.root) / name
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_text(text)
+
+    def known(self):
+        return HostConnections(self.before / "sys", path_ends).to_remember()
+
+    def examine(self, suspect, *, remembers=True, retiring=(), **records):
+        ports = PortSysfs(self.root / "sys", lambda: self.addresses)
+        examiner = Examiner(ExaminedHost(self.root, ports, lambda: SimulatedNetwork(self.root / "network"), path_ends))
+        permissions = Permissions(retiring, known=self.known() if remembers else (), records=HostRecords(**records))
+        return examiner.examine([suspect], self.ports, permissions, 0)[0]
+
+    def commands(self, suspect, **options):
+        result = self.examine(suspect, **options)
+        assert result.verdict.reason == "not-connected"
+        return [command for settings in result.connections for command in connect_commands(settings)]
+
+
+@pytest.fixture
+def nvme(tmp_path):
+    return Host(tmp_path, "nvme")
+
+
+@pytest.fixture
+def iscsi(tmp_path):
+    host = Host(tmp_path, "iscsi")
+    [session] = [session for session in session_details(host.before / "sys") if session.portal == PORTAL]
+    host.target, host.source = session.target, session.connection.source
+    host.lost = Suspect(SuspectMap("a"), session_path(session).replace(",0,", ",1,"))
+    host.login = f"iscsiadm -m node -T {host.target} -p {PORTAL} -I default --login"
+    host.records = lambda *changes: IscsiSettings(
+        [NodeRecord(host.target, PORTAL, "default", frozenset(), leading=False)._replace(**change) for change in changes]
+    )
+    return host
+
+
+def test_a_controller_that_exists_is_connected(nvme):
+    assert nvme.examine(LOST._replace(path="nvme:tcp:->127.0.2.1:4420")) is None
+    assert nvme.commands(LOST) == [f"{CONNECT} --ctrl-loss-tmo=60"]
+
+
+def test_the_command_keeps_the_interface_the_address_and_the_names_and_has_no_secret(nvme, monkeypatch):
+    address = "traddr=127.0.1.1,trsvcid=4420,host_traddr=127.0.1.9,host_iface=eth1,src_addr=127.0.1.9"
+    files = {"address": address, "hostnqn": HOST_NQN, "hostid": "7", "ctrl_loss_tmo": "off", "dhchap_secret": SECRET, "tls_key": "1f"}
+    nvme.write({f"{CONTROLLERS}/nvme0/{name}": text for name, text in files.items()}, nvme.before)
+    read, chunks = os.read, []
+    monkeypatch.setattr(os, "read", lambda *arguments: chunks.append(read(*arguments)) or chunks[-1])
+    result = nvme.examine(lost := LOST._replace(path="nvme:tcp:127.0.1.9>127.0.1.1:4420"))
+    [settings] = path_reasons([(lost, result)], path_ends).connections
+    options = f"--host-traddr=127.0.1.9 --host-iface=eth1 --hostnqn={HOST_NQN} --hostid=7 --ctrl-loss-tmo=-1 --tls"
+    assert (connect_commands(settings), settings.key) == ([f"{CONNECT} {options}"], "needed")
+    assert not any(b"c2VjcmV0" in chunk for chunk in chunks)
+
+
+def test_a_controller_without_a_key_needs_none(nvme):
+    nvme.write({f"{CONTROLLERS}/nvme0/dhchap_secret": "none\n"}, nvme.before)
+    assert [settings.key for settings in nvme.examine(LOST).connections] == [""]
+
+
+def stored(application="", **port):
+    ports = [{"transport": "tcp", "traddr": "127.0.1.1", **port}]
+    hosts = [{"hostnqn": HOST_NQN, "subsystems": [{"nqn": NQN, "application": application, "ports": ports}]}]
+    return {"etc/nvme/config.json": json.dumps(hosts)}
+
+
+def test_a_stored_entry_provides_the_settings_and_the_key(nvme):
+    nvme.write(stored(host_iface="eth1", hdr_digest=True, dhchap_key=SECRET))
+    options = f"--host-iface=eth1 --hostnqn={HOST_NQN} --config=/etc/nvme/config.json --hdr-digest"
+    assert nvme.commands(LOST, remembers=False) == [f"{CONNECT} {options}"]
+
+
+@pytest.mark.parametrize("files", [stored(traddr="127.0.3.1", dhchap_key=SECRET), {"etc/nvme/config.json": "[{"}])
+def test_the_entry_of_another_path_is_not_used(nvme, files):
+    nvme.write(files)
+    assert nvme.commands(LOST, remembers=False) == [CONNECT]
+
+
+def test_without_a_memory_the_interface_is_not_guessed(nvme):
+    nvme.write({f"{CONTROLLERS}/nvme1/address": "traddr=127.0.2.1,trsvcid=4420,host_iface=eth2"})
+    assert nvme.commands(LOST, remembers=False) == []
+
+
+def test_of_two_controllers_to_one_portal_the_lost_one_is_connected(nvme):
+    for root, names in ((nvme.before, ("nvme0", "nvme1")), (nvme.root, ("nvme1",))):
+        nvme.write({f"{CONTROLLERS}/{name}/address": f"traddr=127.0.1.1,trsvcid=4420,host_iface=eth{name[-1]}" for name in names}, root)
+    assert nvme.examine(LOST) is None
+    assert nvme.commands(LOST._replace(path=f"{LOST.path}#2")) == [f"{CONNECT} --host-iface=eth0 --ctrl-loss-tmo=60"]
+
+
+def test_a_lost_connection_is_remembered_until_another_one_replaces_it(nvme):
+    known = nvme.known()
+    after = HostConnections(nvme.root / "sys", path_ends, known).to_remember()
+    assert len(known) == 2 and after == known[::-1]
+    outdated = [replace(settings, interface="old") for settings in known]
+    assert HostConnections(nvme.before / "sys", path_ends, outdated).to_remember() == known
+
+
+@pytest.mark.parametrize(
+    ("files", "records", "owner"),
+    [
+        (stored("nvme-stas"), {}, "nvme-stas"),
+        ({"var/lib/kubelet/x": ""}, {}, "Kubernetes"),
+        ({"var/lib/kubelet/x": ""}, {"configured": [NQN]}, ""),
+        ({}, {"storage_cfg": f"nasplugin: nas\n\tsubsystem_nqn {NQN}\n"}, "the Proxmox VE storage nas"),
+        ({}, {"storage_cfg": f"nasplugin: nas\n\tsubsystem_nqn {NQN}2\n\niscsi: san\n\ttarget {NQN}\n"}, ""),
+        ({"proc/self/mountinfo": "1 0 0:0 / /var/lib/docker/plugins/v rw - ext4 /dev/nvme0n1 rw"}, {}, "a storage plugin"),
+        ({"proc/self/mountinfo": "1 0 0:0 / /srv rw - ext4 /dev/nvme0n1 rw", "var/lib/kubelet/x": ""}, {}, ""),
+    ],
+)
+def test_the_path_of_a_plugin_gets_no_command(nvme, files, records, owner):
+    nvme.write(files | {"dev/nvme0n1": ""})
+    result = nvme.examine(LOST, **records)
+    assert (result.verdict.remedy, bool(result.connections)) == ("plugin" if owner else "connect", not owner)
+    assert not owner or f"{owner} manages the connection" in result.verdict.evidence
+
+
+def test_a_session_that_exists_is_connected_even_if_it_lacks_the_lun(iscsi, tmp_path):
+    assert iscsi.commands(iscsi.lost, iscsi=iscsi.records({})) == [iscsi.login]
+    for phase in ("working", "failed"):
+        iscsi.root = write_capture(tmp_path / phase, "iscsi", phase)
+        assert iscsi.examine(iscsi.lost) is None and iscsi.examine(iscsi.lost, remembers=False) is None
+
+
+def test_the_login_uses_the_interface_that_the_session_had(iscsi):
+    for file in iscsi.before.glob("sys/class/iscsi_session/*/ifacename"):
+        file.write_text("san1")
+    records = iscsi.records({}, {"interface": "san1"})
+    assert iscsi.commands(iscsi.lost, iscsi=records) == [iscsi.login.replace("default", "san1")]
+    assert iscsi.commands(iscsi.lost, iscsi=records, remembers=False) == []
+
+
+@pytest.mark.parametrize(
+    ("others", "key"),
+    [([], "unknown"), ([{"portal": "10.91.2.2:3260"}], ""), ([{"portal": "10.91.2.2:3260", "uses_chap": True}], "needed")],
+)
+def test_a_missing_record_is_created_without_a_discovery(iscsi, others, key):
+    [settings] = iscsi.examine(iscsi.lost, iscsi=iscsi.records(*others)).connections
+    create = f"iscsiadm -m node -T {iscsi.target} -p {PORTAL},1 -I default -o new"
+    assert (connect_commands(settings), settings.key) == ([create, iscsi.login], key)
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(("name", "commands"), [("10.91.1.2,3260", 0), ("10.91.1.2,3260,1/san2", 2)])
+async def test_no_new_record_replaces_that_of_another_interface(iscsi, name, commands):
+    lines = {"name": iscsi.target, "conn[0].address": "10.91.1.2", "conn[0].port": 3260, "session.auth.authmethod": "CHAP"}
+    record = "".join(f"node.{name} = {value}\n" for name, value in lines.items()) + "iface.iscsi_ifacename = san2\n"
+    iscsi.write({f"etc/iscsi/nodes/{iscsi.target}/{name}": record})
+    settings = await read_iscsi_settings(iscsi.root, HostProgramRunner(read_only=True))
+    assert settings.records[0].uses_chap and len(iscsi.commands(iscsi.lost, iscsi=settings)) == commands
+
+
+def test_no_command_without_the_records_or_for_a_lun_in_doubt(iscsi):
+    assert iscsi.commands(iscsi.lost, iscsi=None) == []
+    assert iscsi.examine(iscsi.lost, retiring=["a"]) is None
+    assert iscsi.examine(iscsi.lost._replace(map=SuspectMap("a", is_doubted=True))) is None
+
+
+def test_a_fault_of_the_host_comes_before_the_login(iscsi):
+    shutil.rmtree(iscsi.root / "sys/class/net")
+    iscsi.ports = PortFacts([HostPort(f"iscsi:{iscsi.source}", interface="eth1")])
+    for state, addresses, reason in (("down", [], "no-link"), ("up", [], "no-route"), ("up", [iscsi.source], "not-connected")):
+        iscsi.write({"sys/class/net/eth1/operstate": state, "sys/class/net/eth1/flags": "0x1003"})
+        iscsi.addresses = [(address, "eth1") for address in addresses]
+        assert iscsi.examine(iscsi.lost).verdict.reason == reason
+    iscsi.addresses = [("10.91.1.99", "eth1")]
+    assert iscsi.examine(iscsi.lost) is None, "the host was renumbered"
