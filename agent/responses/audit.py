@@ -42,10 +42,20 @@ class AuditWarningJson(AuditPlaceJson):
     problems: NotRequired[list[str]]
 
 
+class AuditDoubtJson(TypedDict):
+    """One layer on one node that was not checked. `command` accepts it by its `id`."""
+
+    node: str
+    id: str
+    command: str
+
+
 class AuditGapJson(AuditPlaceJson):
-    """The reason why something was not checked."""
+    """The reason why something was not checked. `cure` would settle it, and `accept` has the layers for which an admin can vouch."""
 
     reason: str
+    cure: NotRequired[str]
+    accept: NotRequired[list[AuditDoubtJson]]
 
 
 class AuditNoteJson(AuditPlaceJson):
@@ -152,6 +162,38 @@ class AuditStrictJson(TypedDict):
     not_checked: list[str]
 
 
+class AuditLayerJson(TypedDict):
+    """`count` equal layers, of which `names` has the first. `result` is `returns`, `does-not-return` or `not-checked`.
+
+    Unless they return, `code` is the check that reports them, and `cure` is their cure or would settle them.
+    """
+
+    kind: str
+    names: list[str]
+    count: int
+    result: str
+    evidence: str
+    cure: str
+    code: str
+    accepted: bool
+
+
+class AuditStackJson(TypedDict):
+    """Mounts, swap areas, guests or storages with equal layers, or maps, sessions or controllers that nothing uses.
+
+    `layers` begins with these objects, and leads down to the wire. `result` is the worst of their results, accepted or not.
+    On a node with hundreds of layers, `luns` has only the first of those that return.
+    """
+
+    nodes: list[str]
+    kind: str
+    names: list[str]
+    count: int
+    luns: list[str]
+    result: str
+    layers: list[AuditLayerJson]
+
+
 class AuditReportJson(TypedDict):
     """The audit. `refreshed` is whether the nodes were asked to read their facts again. `cluster` is null without an agent.
 
@@ -172,4 +214,5 @@ class AuditReportJson(TypedDict):
     refresh: NotRequired[AuditRefreshJson]
     strict: NotRequired[AuditStrictJson]
     inventory: NotRequired[AuditInventoryJson]
+    layers: NotRequired[list[AuditStackJson]]
     cannot_see: NotRequired[list[AuditBlindSpotJson]]

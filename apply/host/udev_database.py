@@ -29,6 +29,24 @@ def _properties(record: str) -> dict[str, str]:
     return dict(line[2:].split("=", 1) for line in record.splitlines() if line.startswith("E:") and "=" in line)
 
 
+def udev_record(number: str, root: Path) -> str:
+    """Return the record of the block device with this number, or an empty string."""
+    return read_or_empty(root / "run/udev/data" / f"b{number}")
+
+
+def udev_links(number: str, root: Path) -> list[str]:
+    """Return the paths of the links that udev has created for a block device."""
+    return [f"/dev/{line[2:]}" for line in udev_record(number, root).splitlines() if line.startswith("S:")]
+
+
+def udev_record_time(number: str, root: Path) -> float:
+    """Return the wall-clock time at which udev last ran its rules for a block device, or 0."""
+    try:
+        return (root / "run/udev/data" / f"b{number}").stat().st_mtime
+    except OSError:
+        return 0.0
+
+
 def handled_at(record: str) -> float | None:
     """Return when udev first saw the device of a record (monotonic seconds, or 0 if unknown), or None unless it has finished with it.
 

@@ -66,6 +66,7 @@ from scripts.golden.host.attachments import attachment_files
 from scripts.golden.host.audit import audit_files
 from scripts.golden.host.audit_boot import boot_fact_files
 from scripts.golden.host.audit_failover import failover_fact_files
+from scripts.golden.host.audit_layers import layer_fact_files
 from scripts.golden.host.audit_mounts import mount_fact_files
 from scripts.golden.host.audit_names import name_fact_files
 from scripts.golden.host.audit_paths import path_fact_files
@@ -179,6 +180,7 @@ def main(arguments: Sequence[str]) -> None:
             create_files(
                 directory, {"audit_names-1": name_fact_files, "audit_mounts-1": mount_fact_files, "after_boot-1": after_boot_files}
             )
+            create_files(directory, {"audit_layers-1": layer_fact_files})
         case ["health"] | ["health", _]:
             create_files(directory, {"health-1": health_row_files, "grouped-1": grouped_map_files, "placeholders-1": placeholder_files})
         case ["namespaces"] | ["namespaces", _]:

@@ -99,7 +99,7 @@ class _Resolver:
             self._add_weakness(self._weaknesses[name])
             return
         links = await self._audit_links()
-        warnings = [(outcome.check, item) for outcome in links.outcomes for item in outcome.warnings if item.id == name]
+        warnings = [(outcome.check, item) for outcome in links.outcomes for item in outcome.acceptable if item.id == name]
         if not warnings:
             hint = f"Run `{shell_command('pathmesh', 'status', name[:80])}` to see what became of it. Nodes in maintenance are left out"
             raise UsageError(f"no problem or warning has the ID {quote_for_message(name)}", code="not-found", hint=hint)

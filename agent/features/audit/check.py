@@ -34,6 +34,12 @@ class NotChecked(NamedTuple):
     luns: Collection[str] = ()
     pending: bool = False
     """Whether the answer follows within minutes, and may be `broken`. Until then, no alert reports the node's problems as resolved."""
+    layer: str = ""
+    """The name of the one layer that it is about, if any. It must be stable, like `Warn.key`."""
+    settle: str = ""
+    """The step that would settle it."""
+    can_accept: bool = False
+    """Whether an admin can vouch for the `layer`. That never applies to a fact that could not be read."""
 
 
 class Note(NamedTuple):

@@ -78,6 +78,7 @@ OBJECTS: Mapping[Code, Objects] = {
     boot.DISK_CLAIMED_AT_BOOT: Objects("disk", _maps, are_maps=True),
     boot.INITRAMFS_NOT_READY: HOSTS,
     boot.INTERFACE_NOT_STARTED: SESSIONS,
+    boot.LAYER_NOT_PERSISTENT: Objects("layer"),
     boot.SESSIONS_WITHOUT_ISCSID: SESSIONS,
     failover.SLOW_FAILOVER: ATTACHMENTS,
     boot.OUTAGE_TOLERANCE: ATTACHMENTS,

@@ -1,7 +1,7 @@
 """The run of one check: its results on all nodes, with equal ones folded into one."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeVar
 
 import structlog
@@ -9,6 +9,7 @@ import structlog
 from agent.features.audit.acceptances import Acceptance, Acceptances, Place, warning_id
 from agent.features.audit.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.layer_results import layer_results
 from agent.features.audit.objects import unchecked_luns
 
 NEEDS_CLUSTER = "this check needs the agents of a cluster"
@@ -26,6 +27,13 @@ class FoldedWarning(NamedTuple):
     acceptance: Acceptance | None
 
 
+class Objection(NamedTuple):
+    """A result that is no pass, before it is folded."""
+
+    result: Warn | NotChecked
+    is_accepted: bool
+
+
 class Outcome(NamedTuple):
     """The results of one check. The mappings have the places of each text."""
 
@@ -37,6 +45,15 @@ class Outcome(NamedTuple):
     """The number of objects that the check has examined."""
     details: frozenset[str]
     """The texts of the notes that are a `DetailNote`."""
+    doubts: Sequence[FoldedWarning] = ()
+    """The entries of `not_checked` that an admin can accept, each for one layer on one node. An accepted one is among the `warnings`."""
+    objections: Sequence[Objection] = ()
+    """They are kept only for the checks of the next boot."""
+
+    @property
+    def acceptable(self) -> list[FoldedWarning]:
+        """Everything that has an ID."""
+        return [*self.warnings, *self.doubts]
 
 
 def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -> Outcome:
@@ -46,28 +63,50 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
     results = [*own_results(check, evidence), *unchecked]
     if _can_run(check, evidence):
         results += [gap for gap in unchecked_luns(check, evidence, results) if gap.node not in unchecked_nodes]
-    parts = (part for result in results if isinstance(result, Warn) for part in acceptances.split(check.code, result))
+    parts = [part for result in results if isinstance(result, Warn) for part in acceptances.split(check.code, result)]
     folded = _fold(((part._replace(node="", luns=()), acceptance), part.node, part.luns) for part, acceptance in parts)
     warnings = [
         FoldedWarning(acceptance.id if acceptance else warning_id(check.code, warning, places), warning, places, acceptance)
         for (warning, acceptance), places in folded.items()
     ]
+    objections = [Objection(part, acceptance is not None) for part, acceptance in parts]
+    gaps, doubts = list[NotChecked](), list[FoldedWarning]()
+    for gap in (result for result in results if isinstance(result, NotChecked)):
+        doubt = _as_doubt(check, gap, acceptances) if gap.can_accept else None
+        is_accepted = doubt is not None and doubt.acceptance is not None
+        objections.append(Objection(gap, is_accepted))
+        if doubt is not None:
+            (warnings if is_accepted else doubts).append(doubt)
+        if not is_accepted:
+            gaps.append(gap)
     return Outcome(
         check,
         sorted(warnings, key=lambda item: item.acceptance is not None),
-        _fold((result.reason, result.node, result.luns) for result in results if isinstance(result, NotChecked)),
+        _fold((gap.reason, gap.node, gap.luns) for gap in gaps),
         _fold((result.text, result.node, result.luns) for result in results if isinstance(result, Note)),
         sum(result.objects for result in results if isinstance(result, Examined) and result.node not in unchecked_nodes),
         frozenset(result.text for result in results if isinstance(result, DetailNote)),
+        doubts,
+        objections if check.about_boot else (),
     )
 
 
+def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> FoldedWarning:
+    """Return a layer that is not checked in the form of a warning. Its acceptance does not cover a real warning about the layer."""
+    warning = Warn(gap.node, gap.reason, gap.settle, key=f"not checked: {gap.layer}")
+    [(_, acceptance)] = acceptances.split(check.code, warning)
+    places = [Place((gap.node,), tuple(sorted(gap.luns)))]
+    name = acceptance.id if acceptance else warning_id(check.code, warning, places)
+    return FoldedWarning(name, warning._replace(node=""), places, acceptance)
+
+
 def own_results(check: Check, evidence: AuditEvidence) -> list[Result]:
-    """Return the results that the check itself yields."""
+    """Return the results of the check's own rules, and of the layers that it reports."""
     if not _can_run(check, evidence):
         return [NotChecked(node, NEEDS_CLUSTER) for node in evidence.nodes]
     try:
-        return list(check.run(evidence))
+        results = list(check.run(evidence))
+        return [*results, *layer_results(check.code, evidence, results)]
     except Exception as error:  # the input comes from peers, and one check must not prevent the report or the status
         log.error("failed to run a check of the audit", code=check.code, exc_info=True)
         return [NotChecked(node, f"internal error: {type(error).__name__}") for node in evidence.nodes]

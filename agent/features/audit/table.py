@@ -1,7 +1,7 @@
 """The table of all checks, in the order of the report."""
 
 from agent.features.audit.check import Check
-from agent.features.audit.checks import boot, boot_disks, boot_network, files, iscsid, mounts, paths, usable
+from agent.features.audit.checks import boot, boot_disks, boot_network, files, iscsid, layers, mounts, paths, usable
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK, SAN_CHECK
 from agent.features.audit.checks.failover import table as failover
 from agent.features.audit.checks.peers import table as peers
@@ -13,6 +13,7 @@ CHECKS: tuple[Check, ...] = (
     *mounts.CHECKS,
     *boot_disks.CHECKS,
     *boot_network.CHECKS,
+    *layers.CHECKS,
     *iscsid.CHECKS,
     *failover.CHECKS,
     *paths.CHECKS,

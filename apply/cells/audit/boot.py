@@ -15,6 +15,8 @@ NOT_ALLOWED = "wwids"
 RENAMED = "renamed"
 NO_PARTITIONS = "skip_kpartx"
 FIRMWARE, PROXMOX, LIBVIRT = "firmware", "proxmox", "libvirt"
+BY_INITRAMFS, BY_DISCOVERY = OTHER_LOGINS = ("the initramfs may log in", "iscsid may log in after a discovery")
+"""The values of `BootFacts.owner_unknown` that do not stand for an unreadable fact."""
 
 
 class Start(StrEnum):
@@ -61,6 +63,19 @@ class Login(StrEnum):
     IDLE_MANUAL = "idle-manual"
 
 
+class RecordFault(StrEnum):
+    """A setting of a record with which the next login does not give the same session."""
+
+    CHAP = "chap"
+    SCAN = "scan"
+    PINGS = "pings"
+    SESSION_COUNT = "session-count"
+    LOGIN_TIMEOUT = "login-timeout"
+    DIGEST = "digest"
+    INITIATOR = "initiator"
+    INTERFACE = "interface"
+
+
 class Logins(Detail, frozen=True):
     """The targets that have the same state at one portal and interface. `portal_group` is set only if a record must be created."""
 
@@ -75,6 +90,8 @@ class Logins(Detail, frozen=True):
     """Whether /etc/fstab mounts a LUN of the sessions before the `owner` starts."""
     guests: Sequence[str] = ()
     """The first guests that start at boot and need a LUN that has only late sessions, such as these."""
+    faults: Sequence[str] = ()
+    """Each `RecordFault` of the sessions' records."""
 
     @property
     def has_session(self) -> bool:

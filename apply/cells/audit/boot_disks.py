@@ -21,6 +21,8 @@ class DiskClaimFacts(Facts, frozen=True):
     strict: bool = True
     """Whether only the wwids file decides which disks get a map."""
     unknown: str = ""
+    unlisted: Sequence[str] = ()
+    """Those of `claimed` and `moving` that are not in the wwids file, and are claimed because of `find_multipaths greedy`."""
 
 
 class InitramfsFacts(Facts, frozen=True):

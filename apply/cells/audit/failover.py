@@ -7,6 +7,8 @@ from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
 
 ISCSI, FC, NVME, NVME_FC, OTHER_TRANSPORT = "iscsi", "fc", "nvme", "nvme-fc", "other"
+MAX_STALL_SECONDS = 30
+"""The default timeout of a SCSI disk, and thus of a Linux guest's disk."""
 UNIFORM, ASYMMETRIC = "uniform", "asymmetric"
 """The paths are in several ALUA port groups, whose access states are known to be equal, or may differ."""
 

@@ -9,6 +9,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+from apply.cells.audit.boot import UNLIMITED
 from apply.cells.audit.failover import ISCSI, PathTimeouts, longest, total
 from apply.host.kernel import net, scsi_hosts
 from apply.host.kernel.files import device_location, list_names, read_attribute, read_number, read_timeout
@@ -56,6 +57,28 @@ class SessionDetail(NamedTuple):
     portal_group: str = ""
     device: str = ""
     """Like `Connection.device`, but also known without a connection."""
+
+
+class LoginValues(NamedTuple):
+    """The values that a session has from its record. They contain no secret, but the user names must not be published."""
+
+    user: str
+    target_user: str
+    """The user names of CHAP and of mutual CHAP."""
+    ping_seconds: int
+    """How long the pings take to detect a silent target. It is `UNLIMITED` if they are off."""
+    recovery_seconds: int
+    digests: tuple[bool, bool]
+    """Whether the headers and the data have a digest."""
+
+
+def login_values(sysfs: Path, number: int) -> LoginValues:
+    """Return the values of a session. Only root can read the user names."""
+    session, connection = f"session{number}", f"{sysfs}/class/iscsi_connection/connection{number}:0"
+    idle, answer, header, data = (read_number(f"{connection}/{name}") for name in ("recv_tmo", "ping_tmo", "header_digest", "data_digest"))
+    recovery = read_number(f"{sysfs}/class/iscsi_session/{session}/recovery_tmo") or 0
+    users = (_of_session(sysfs, session, "username"), _of_session(sysfs, session, "username_in"))
+    return LoginValues(*users, UNLIMITED if idle == 0 else (idle or 0) + (answer or 0), max(recovery, UNLIMITED), (header != 0, data != 0))
 
 
 def session_works(state: str) -> bool | None:

@@ -47,6 +47,21 @@ def is_native_over_fabric(sysfs: Path, dev: str) -> bool:
     return any(read_attribute(file) != PCIE for file in transports)
 
 
+def subsystem_controllers(sysfs: Path, dev: str) -> list[str]:
+    """Return the controllers of a namespace of native multipath."""
+    return list(filter(CONTROLLER_NAME.fullmatch, list_names(f"{sysfs}/block/{dev}/device")))
+
+
+def fabric_controllers(sysfs: Path) -> Iterator[tuple[str, str, str]]:
+    """Yield the name, the subsystem's NQN and the target's address of each I/O controller that is not local."""
+    for name in list_names(f"{sysfs}/class/nvme"):
+        transport, kind, nqn, address = (
+            read_attribute(f"{sysfs}/class/nvme/{name}/{attribute}") for attribute in ("transport", "cntrltype", "subsysnqn", "address")
+        )
+        if transport not in (PCIE, "") and kind != "discovery" and not nqn.endswith(".discovery"):
+            yield name, nqn, address.partition(",")[0].removeprefix("traddr=")
+
+
 def chosen_sources(sysfs: Path) -> Iterator[tuple[NvmeAddress, str]]:
     """Yield each TCP connection that was made without a host address, with the address that the kernel chose, if it is known."""
     for controller in list_names(f"{sysfs}/class/nvme"):

@@ -12,6 +12,8 @@ from apply.config.checks.blacklist import blacklisted_unmanaged_maps
 from apply.config.host_facts import ReportedLun
 from apply.files.allow_list_file import read_allow_list
 from apply.files.host_paths import HostPaths
+from apply.host.kernel.attachment import attachment_of
+from apply.host.path_facts import Bus
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, sanitize
 from apply.reconcile.maps.persistence import map_obstacles, next_find_multipaths, read_files
 from apply.syntax.reader import read_conf
@@ -31,13 +33,16 @@ def disk_claims(
     statements = [statement for text in files.values() for statement in read_conf(text).children]
     examined, claimed, moving = list[str](), list[str](), list[str]()
     for wwid, lun in sorted(snapshot.lun_paths.items()):
-        used = [] if wwid in snapshot.maps else list(_used_devices(inventory, lun, with_processes=wwid in listed))
+        is_claimed = wwid in listed or (mode == "greedy" and _is_in_fabric(inventory, lun))
+        used = [] if wwid in snapshot.maps else list(_used_devices(inventory, lun, with_processes=is_claimed))
         if used:
             examined.append(wwid)
         report = ReportedLun("", lun.vendor, lun.product, tuple(lun.hcil))
-        if not used or wwid not in listed or blacklisted_unmanaged_maps(statements, {wwid: [report]}):
+        if not used or not is_claimed or blacklisted_unmanaged_maps(statements, {wwid: [report]}):
             continue
         places = {place for device in (*used, *inventory.above(used)) for place in inventory.mount_points(device)}
+        if wwid not in listed and not places.isdisjoint(system_mounts):
+            continue  # even `greedy` leaves a disk that is already in use
         # The initramfs opens the system's disk before multipathd can, and udev then hides the disk's other partitions.
         follows = places.isdisjoint(system_mounts) and all(_follows_map(inventory, device, found_by_content) for device in used)
         (moving if follows else claimed).append(sanitize(wwid))
@@ -46,7 +51,14 @@ def disk_claims(
     obstacles = map_obstacles(snapshot, paths) if unlisted else {}
     raced = sorted(sanitize(wwid) for wwid in unlisted if obstacles.get(wwid) != NOT_ALLOWED)  # that obstacle has its own warning
     unknown = ", ".join(describe_unread(inventory.unread))
-    return DiskClaimFacts(sorted(map(sanitize, {*examined, *with_groups})), claimed, moving, raced, mode == "strict", sanitize(unknown))
+    greedy = [wwid for wwid in (*claimed, *moving) if wwid not in listed]
+    return DiskClaimFacts(
+        sorted(map(sanitize, {*examined, *with_groups})), claimed, moving, raced, mode == "strict", sanitize(unknown), greedy
+    )
+
+
+def _is_in_fabric(inventory: Inventory, lun: LunPaths) -> bool:
+    return any(attachment_of(inventory.root / "sys", path).bus in (Bus.FC, Bus.ISCSI, Bus.NVME_FABRIC) for path in lun.hcil)
 
 
 def _used_devices(inventory: Inventory, lun: LunPaths, *, with_processes: bool) -> Iterator[BlockDevice]:

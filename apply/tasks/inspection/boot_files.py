@@ -39,6 +39,10 @@ class Reference(NamedTuple):
     """The name in /dev/mapper that the entry sets up."""
     entry: BootEntry | None = None
     """The entry whose source the device is."""
+    storage: str = ""
+    """The storage of Proxmox VE whose volume the device is."""
+    target: str = ""
+    """The lower-case iSCSI target to which that storage logs in when the guest starts."""
 
 
 @dataclass(frozen=True)

@@ -1,8 +1,8 @@
-"""The disks of the Proxmox VE and libvirt guests that start when the host boots."""
+"""The disks of the Proxmox VE and libvirt guests that start when the host boots, or are running."""
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, read_storage_cfg
@@ -13,15 +13,24 @@ PROXMOX_LINE = r"^(\[|(onboot|(ide|sata|scsi|virtio|efidisk|tpmstate|mp|dev)[0-9
 _GUEST_LINE = re.compile(r"/local/(qemu-server|lxc)/([0-9]+)\.conf:(.*)")
 
 
-def libvirt_boot_disks(references: Sequence[Reference], root: Path) -> list[Reference]:
-    """Return the references of the domains with autostart. This call blocks."""
+def running_guests(root: Path) -> frozenset[str]:
+    """Return the virtual machines that have a pid file, named as in a `Reference`. This call blocks."""
+    of_libvirt = (f"libvirt guest {file.stem}" for file in root.glob("run/libvirt/qemu/*.pid"))
+    return frozenset({*of_libvirt, *(f"VM {file.stem}" for file in root.glob("run/qemu-server/*.pid"))})
+
+
+def libvirt_boot_disks(references: Sequence[Reference], root: Path, running: Collection[str] = ()) -> list[Reference]:
+    """Return the references of the domains with autostart, and as `on_demand` those of the other `running` ones. This call blocks."""
     links = root.glob("etc/libvirt/*/autostart/*.xml")
     guests = {f"libvirt guest {link.stem}" for link in links if link.parts[-3] != "storage"}
-    return [entry for entry in references if entry.guest in guests]
+    return [entry._replace(on_demand=entry.guest not in guests) for entry in references if entry.guest in guests or entry.guest in running]
 
 
-def proxmox_boot_disks(lines: str, storage_cfg: str) -> list[Reference]:
-    """Return the disks of this node's guests with `onboot`. `lines` is the output of grep for `PROXMOX_LINE`, with file names."""
+def proxmox_boot_disks(lines: str, storage_cfg: str, running: Collection[str] = ()) -> list[Reference]:
+    """Return the disks of this node's guests with `onboot`, and as `on_demand` those of the other `running` ones.
+
+    `lines` is the output of grep for `PROXMOX_LINE`, with file names.
+    """
     storages = {storage.id: storage for storage in read_storage_cfg(storage_cfg).storages}
     settings: dict[str, dict[str, str]] = defaultdict(dict)
     ended = set()
@@ -34,20 +43,28 @@ def proxmox_boot_disks(lines: str, storage_cfg: str) -> list[Reference]:
             settings[guest][key.strip()] = value.strip()
     references = []
     for guest, values in settings.items():
-        if values.get("onboot", "").lower() in ("1", "on", "yes", "true"):
-            references += [Reference(device, guest, guest=guest) for value in values.values() for device in _devices(value, storages)]
+        starts = values.get("onboot", "").lower() in ("1", "on", "yes", "true")
+        if starts or guest in running:
+            disks = (disk for value in values.values() for disk in _disks(value, storages))
+            references += [disk._replace(text=guest, guest=guest, on_demand=not starts) for disk in disks]
     return references
 
 
-def _devices(value: str, storages: Mapping[str, ProxmoxStorage]) -> Iterator[str]:
+def _disks(value: str, storages: Mapping[str, ProxmoxStorage]) -> Iterator[Reference]:
     for word in words_of(value):
         name, _, volume = word.partition(":")
         storage = storages.get(name)
         if word.startswith("/dev/"):
-            yield word
-        elif link := lun_link(word):
-            yield f"/dev/disk/by-id/{link}"
-        elif storage is not None and storage.vgname:
-            yield f"/dev/{storage.vgname}/{volume}"
-        elif storage is not None and storage.type == "zfspool":
-            yield f"/dev/zvol/{storage.pool}/{volume}"
+            yield Reference(word, "")
+        elif device := _device_of(word, volume, storage):
+            # A storage activates its base first.
+            base = storages.get(storage.base.partition(":")[0], storage) if storage is not None else None
+            yield Reference(device, "", storage=name, target=base.target.lower() if base is not None and base.type == "iscsi" else "")
+
+
+def _device_of(word: str, volume: str, storage: ProxmoxStorage | None) -> str:
+    if link := lun_link(word):
+        return f"/dev/disk/by-id/{link}"
+    if storage is not None and storage.vgname:
+        return f"/dev/{storage.vgname}/{volume}"
+    return f"/dev/zvol/{storage.pool}/{volume}" if storage is not None and storage.type == "zfspool" else ""

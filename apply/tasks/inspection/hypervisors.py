@@ -14,7 +14,7 @@ from apply.host.pmxcfs import run_reader
 from apply.host.run_command import ProgramRunner
 from apply.syntax.storage_cfg import lun_link, read_storage_cfg
 from apply.tasks.inspection.boot_files import Reference, words_of
-from apply.tasks.inspection.boot_guests import PROXMOX_LINE, libvirt_boot_disks, proxmox_boot_disks
+from apply.tasks.inspection.boot_guests import PROXMOX_LINE, libvirt_boot_disks, proxmox_boot_disks, running_guests
 from apply.tasks.inspection.libvirt import libvirt_references
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
@@ -42,6 +42,8 @@ class HypervisorFacts(NamedTuple):
     """Like `scanned_targets`, for the storages that give every LUN of their target a map on this host."""
     guest_nodes: Mapping[str, str] = {}
     """The node that has the guest, by the text of each reference that belongs to another node of Proxmox VE."""
+    images: Sequence[Reference] = ()
+    """The references of libvirt's guests to files outside /dev."""
 
 
 class Hypervisors(NamedTuple):
@@ -67,6 +69,7 @@ class Hypervisors(NamedTuple):
         try:
             of_libvirt = await run_in_thread(libvirt_references, self.root)
             references += [entry for entry in of_libvirt if entry.device.startswith("/dev/")]
+            images = [entry for entry in of_libvirt if not entry.device.startswith("/dev/")]
             if self.proxmox_dir is not None:
                 others = () if self.own_guests_only else (f"{self.proxmox_dir}/nodes",)
                 lines = await self._output(*_GREP, _DISK_LINE, *others, f"{self.proxmox_dir}/local/")
@@ -74,7 +77,7 @@ class Hypervisors(NamedTuple):
                 references += of_proxmox
             text = await self._output("cat", str(self.storage_cfg), optional=True) if self.storage_cfg is not None else ""
             if self.follow_links:
-                references += await self._linked_devices([entry for entry in of_libvirt if not entry.device.startswith("/dev/")])
+                references += await self._linked_devices(images)
         except UnavailableError as error:
             unknown = f"the configurations of guests cannot be read: {error.message}"
             return HypervisorFacts(references, unknown=unknown, guest_nodes=guest_nodes)
@@ -85,14 +88,19 @@ class Hypervisors(NamedTuple):
                 targets[storage.target.lower()] = storage.id
             if storage.target and storage.manages_maps_on(self.host_names):
                 managed[storage.target.lower()] = storage.id
-        return HypervisorFacts(references, targets, storage_cfg=text, managed_targets=managed, guest_nodes=guest_nodes)
+        return HypervisorFacts(references, targets, storage_cfg=text, managed_targets=managed, guest_nodes=guest_nodes, images=images)
 
-    async def boot_disks(self, facts: HypervisorFacts, proxmox_dir: Path | None) -> list[Reference]:
-        """Return the disks of this host's guests that start at boot, given the result of `read`. Raises UnavailableError."""
-        references = await run_in_thread(libvirt_boot_disks, facts.references, self.root)
+    async def boot_disks(self, facts: HypervisorFacts, proxmox_dir: Path | None, *, in_use: bool = False) -> list[Reference]:
+        """Return the disks of this host's guests that start at boot, given the result of `read`. Raises UnavailableError.
+
+        With `in_use`, the result also has the disks of the other running guests, and the image files.
+        """
+        running = await run_in_thread(running_guests, self.root) if in_use else frozenset[str]()
+        of_libvirt = [*facts.references, *(facts.images if in_use else ())]
+        references = await run_in_thread(libvirt_boot_disks, of_libvirt, self.root, running)
         if proxmox_dir is not None:
             lines = await self._output(*_GREP, PROXMOX_LINE, f"{proxmox_dir}/local/")
-            references += await run_in_thread(proxmox_boot_disks, lines, facts.storage_cfg)
+            references += await run_in_thread(proxmox_boot_disks, lines, facts.storage_cfg, running)
         return references
 
     async def _linked_devices(self, files: Sequence[Reference]) -> list[Reference]:

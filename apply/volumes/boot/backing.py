@@ -55,6 +55,10 @@ class Backings:
         """Return the LUNs to which the host has a path, with or without a map. Raises OSError."""
         return {disk.wwid for disk in self._disks.possible_paths()}
 
+    def has_fabric_disk(self) -> bool:
+        """Return whether the host has a disk in a fabric. Raises OSError."""
+        return any(disk.in_fabric for disk in self._disks.possible_paths())
+
     @cached_property
     def mapped_luns(self) -> frozenset[str]:
         """The LUNs that have a map."""

@@ -10,10 +10,14 @@ from typing import NamedTuple
 
 from apply.cells.audit.boot import Start
 from apply.host.kernel.files import KernelFiles, kernel_name
+from apply.multipathd.topology import sanitize
 from apply.volumes.boot.units import Units
+from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.mounts import unescaped
 
 FSTAB, CRYPTTAB = "/etc/fstab", "/etc/crypttab"
+INITRAMFS_MOUNTS = ("/", "/usr")
+_KERNEL_NAME = re.compile(r"/dev/(?:sd[a-z]+[0-9]*|nvme[0-9]+n[0-9]+(?:p[0-9]+)?|dm-[0-9]+)")
 _UNIT_DIRECTORY = "etc/systemd/system"
 _UNIT_SETTING = re.compile(r"^[ \t]*(What|Where|Type|Options|DefaultDependencies)[ \t]*=(.*)", re.MULTILINE)
 _FALSE = frozenset({"0", "no", "false", "off"})
@@ -96,6 +100,18 @@ def present_device(path: str, root: Path) -> str:
     if link is None:
         return ""
     return kernel_name(link[1] + _ESCAPED_BY_UDEV.sub(lambda match: f"\\x{ord(match[0]):02x}", link[2]), root)
+
+
+def stable_name(device: BlockDevice) -> str:
+    """Return a name of a device of the device mapper that survives a reboot, or an empty string for any other device."""
+    if device.wwid:
+        return sanitize(f"/dev/disk/by-id/dm-uuid-{device.uuid}")
+    return sanitize(f"/dev/mapper/{device.name}") if device.name else ""
+
+
+def is_unstable_name(device: str) -> bool:
+    """Return whether a path in /dev can lead to another disk after a boot."""
+    return _KERNEL_NAME.fullmatch(device) is not None
 
 
 def _fstab_entries(files: KernelFiles) -> Iterator[BootEntry]:

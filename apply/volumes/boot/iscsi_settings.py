@@ -15,7 +15,8 @@ from apply.host.iscsi.records import ISCSI_RECORD_DIRS
 from apply.host.kernel.files import read_bytes_or_empty
 from apply.host.kernel.iscsi import portal_text
 from apply.host.run_command import ProgramRunner
-from apply.options.portals import DEFAULT_INTERFACE
+from apply.options.portals import DEFAULT_INTERFACE, DEFAULT_PORT
+from apply.volumes.boot.record_values import METHOD, RecordValues, parse_values, wanted_text
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
 from store.limits import limit
@@ -25,12 +26,10 @@ _READ_SECONDS = 5.0
 _INITIATOR, _DAEMON_COMMAND, _DISCOVERY = "InitiatorName", "iscsid.startup", "discovery.sendtargets.use_discoveryd"
 _TARGET, _ADDRESS, _PORT, _LEADING = "node.name", "node.conn[0].address", "node.conn[0].port", "node.leading_login"
 _INTERFACE, _INTERFACE_INITIATOR = "iface.iscsi_ifacename", "iface.initiatorname"
-_AUTHENTICATION = "node.session.auth.authmethod"
 DEVICE_SETTING = "iface.net_ifacename"
 STARTUP_SETTINGS = ("node.startup", "node.conn[0].startup")
 """`iscsiadm --loginall` selects a record if either has the wanted value."""
 _NAMES = (_INITIATOR, _DAEMON_COMMAND, _DISCOVERY, _TARGET, _ADDRESS, _PORT, _LEADING, _INTERFACE, _INTERFACE_INITIATOR, *STARTUP_SETTINGS)
-_WANTED_LINE = rf"^\s*({'|'.join(map(re.escape, (*_NAMES, DEVICE_SETTING, _AUTHENTICATION)))})\s*="
 NO_MULTIPATH_OPTIONS = ("nompath", "multipath=off")
 ISCSI_BOOT_OPTIONS = ("netroot=iscsi", "root=iscsi", "iscsi_target_name", "iscsi_auto", "rd.iscsi.firmware")
 
@@ -61,6 +60,7 @@ class IscsiSettings(NamedTuple):
     """Whether iscsid logs in to the targets that it discovers."""
     interface_devices: Mapping[str, str] = {}
     """The network interfaces to which the interface records are bound."""
+    values: RecordValues = RecordValues()
 
 
 async def read_iscsi_settings(root: Path, programs: ProgramRunner) -> IscsiSettings:
@@ -68,7 +68,9 @@ async def read_iscsi_settings(root: Path, programs: ProgramRunner) -> IscsiSetti
     sources = await run_in_thread(_sources, root)
     if not sources:
         return IscsiSettings()
-    lines = await grep_lines(programs, "--recursive", "--with-filename", "--null", _WANTED_LINE, *map(str, sources))
+    lines = await grep_lines(
+        programs, "--recursive", "--with-filename", "--null", "--only-matching", wanted_text(_NAMES), *map(str, sources)
+    )
     return await run_in_thread(_parse, lines)
 
 
@@ -127,11 +129,11 @@ def _parse(lines: Sequence[str]) -> IscsiSettings:
         if DEVICE_SETTING in values and "/ifaces/" in file:  # takes precedence over the copy in a node record
             devices[interface] = values[DEVICE_SETTING]
         if _TARGET in values and "/nodes/" in file:
-            portal = portal_text(values.get(_ADDRESS, ""), values.get(_PORT, ""))
+            portal = portal_text(values.get(_ADDRESS, ""), values.get(_PORT, str(DEFAULT_PORT)))
             startup = frozenset(values.get(name, "manual") for name in STARTUP_SETTINGS)
             record = NodeRecord(values[_TARGET], portal, interface, startup, values.get(_LEADING) == "Yes")
             has_group = Path(file).parents[1].name != "nodes"
-            records.append(record._replace(uses_chap="CHAP" in values.get(_AUTHENTICATION, ""), has_group=has_group))
+            records.append(record._replace(uses_chap="CHAP" in values.get(METHOD, ""), has_group=has_group))
     discovers = any(values.get(_DISCOVERY) == "Yes" for values in files.values())
     initiator = re.split(r"\s", general.get(_INITIATOR, ""))[0]
-    return IscsiSettings(records, initiator, initiators, general.get(_DAEMON_COMMAND, ""), discovers, devices)
+    return IscsiSettings(records, initiator, initiators, general.get(_DAEMON_COMMAND, ""), discovers, devices, parse_values(lines))

@@ -1,4 +1,4 @@
-"""The iSCSI logins that the boot firmware and libvirt's storage pools make without an automatic record. All calls block."""
+"""The iSCSI logins of the boot firmware, and what the storage pools of libvirt set up by themselves. All calls block."""
 
 import re
 from collections import defaultdict
@@ -33,12 +33,30 @@ def firmware_portals(root: Path) -> dict[str, set[str]]:
 def libvirt_pools(root: Path) -> dict[str, set[Pool]]:
     """Return the pools by lower-case target. A pool of the type `iscsi-direct` creates no session."""
     pools = defaultdict(set)
-    for file in root.glob("etc/libvirt/storage/autostart/*.xml"):
-        text = _COMMENT.sub("", read_or_empty(file))
-        if _attribute(text, "pool", "type") == "iscsi":
-            portal = portal_text(_attribute(text, "host", "name"), _attribute(text, "host", "port") or str(DEFAULT_PORT))
-            pools[_attribute(text, "device", "path").lower()].add(Pool(portal.lower(), bool(_attribute(text, "iqn", "name"))))
+    for text in _pools_with_autostart(root, "iscsi"):
+        portal = portal_text(_attribute(text, "host", "name"), _attribute(text, "host", "port") or str(DEFAULT_PORT))
+        pools[_attribute(text, "device", "path").lower()].add(Pool(portal.lower(), bool(_attribute(text, "iqn", "name"))))
     return dict(pools)
+
+
+def pool_groups(root: Path) -> set[str]:
+    """Return the volume groups that libvirt activates when it starts its pools."""
+    return {_content(_content(text, "source"), "name") or _content(text, "name") for text in _pools_with_autostart(root, "logical")}
+
+
+def pool_mount_points(root: Path) -> set[str]:
+    """Return the places at which libvirt mounts a device when it starts its pools."""
+    return {_content(_content(text, "target"), "path").rstrip("/") for text in _pools_with_autostart(root, "fs")}
+
+
+def _pools_with_autostart(root: Path, kind: str) -> list[str]:
+    texts = (_COMMENT.sub("", read_or_empty(file)) for file in root.glob("etc/libvirt/storage/autostart/*.xml"))
+    return [text for text in texts if _attribute(text, "pool", "type") == kind]
+
+
+def _content(xml: str, element: str) -> str:
+    match = re.search(rf"<{element}>(.*?)</{element}>", xml, re.DOTALL)
+    return match[1].strip() if match else ""
 
 
 def pool_logs_in(pools: Collection[Pool], session: SessionDetail, portals: Collection[str]) -> bool:

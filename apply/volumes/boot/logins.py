@@ -9,13 +9,14 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, Login, Logins
+from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, Login, Logins, RecordFault
 from apply.host.kernel import net
-from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SOFTWARE_DRIVER, SessionDetail
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SOFTWARE_DRIVER, SessionDetail, login_values
 from apply.multipathd.topology import sanitize
 from apply.options.portals import DEFAULT_INTERFACE
 from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord
 from apply.volumes.boot.login_owners import firmware_portals, libvirt_pools, pool_logs_in
+from apply.volumes.boot.record_faults import has_credentials, record_faults
 from apply.volumes.boot.session_stacks import NamedDevices, session_devices
 from apply.volumes.inventory.reader import Inventory
 
@@ -50,21 +51,25 @@ class BootUsers(NamedTuple):
     """The lower-case targets of the host's Proxmox VE storages."""
     fstab_devices: Collection[str] = ()
     guests_by_device: Mapping[str, str] = {}
+    guest_targets: Collection[tuple[str, str]] = ()
+    """Each guest of Proxmox VE with each lower-case target to which its start logs in."""
 
 
 class LoginScan:
-    """One comparison. `has_login_service` is whether the automatic records are logged in at boot. All calls block."""
+    """One comparison. `startups` are the values of `node.startup` whose records are logged in at boot. All calls block."""
 
     def __init__(
-        self, root: Path, sessions: Sequence[SessionDetail], settings: IscsiSettings, users: BootUsers, *, has_login_service: bool
+        self, root: Path, sessions: Sequence[SessionDetail], settings: IscsiSettings, users: BootUsers, startups: Collection[str]
     ) -> None:
         self.platform = volume_platform(root)
         self._root = root
         self._inventory = Inventory(root)
         self._sessions = sessions
         self._settings = settings
+        self._values = settings.values
         self._users = users
-        self._has_login_service = has_login_service
+        self._has_login_service = bool(startups)
+        self._startups = {"automatic", *startups}
         self._records = {_key(record): record for record in settings.records}
         self._firmware_portals = firmware_portals(root)
         self._pools = libvirt_pools(root)
@@ -105,7 +110,18 @@ class LoginScan:
             else:
                 state = self._record_state(session)
             group = session.portal_group if state is Login.NO_RECORD else ""
-            yield session, Logins(sanitize(session.portal), sanitize(session.interface), state, group, owner=owner, in_fstab=in_fstab)
+            logins = Logins(sanitize(session.portal), sanitize(session.interface), state, group, owner=owner, in_fstab=in_fstab)
+            yield session, replace(logins, faults=tuple(fault.value for fault in self._faults(session, state, owner)))
+
+    def _faults(self, session: SessionDetail, state: Login, owner: str) -> Iterator[RecordFault]:
+        record, sysfs = self._values.records.get(_key(session)), self._root / "sys"
+        if state is Login.MANAGED and owner == PROXMOX:  # its discovery makes the records from iscsid.conf
+            running = login_values(sysfs, session.number)
+            if not any(has_credentials(values, running) for values in (self._values.defaults, record or {})):
+                yield RecordFault.CHAP
+        elif record is not None and state not in (Login.MANAGED, Login.NO_DEVICE):
+            count = sum(_key(other) == _key(session) for other in self._sessions_by_target[session.target.lower()])
+            yield from record_faults(sysfs, session, {**record, **self._values.interfaces.get(session.interface, {})}, count)
 
     def _owner(self, session: SessionDetail) -> str:
         target = session.target.lower()
@@ -128,26 +144,37 @@ class LoginScan:
         record = self._records.get(_key(session))
         if record is None:
             return Login.NO_RECORD
-        if "automatic" in record.startup:
+        if not self._startups.isdisjoint(record.startup):
             # Leading logins try only the named interfaces, and skip a target that already has a session.
             can_lead = session.interface != DEFAULT_INTERFACE and len(self._sessions_by_target[session.target.lower()]) == 1
             return Login.LEADING if record.leading and not can_lead else Login.AUTOMATIC
         return Login.ON_BOOT if "onboot" in record.startup else Login.MANUAL
 
     def _with_guests(self, entries: Sequence[tuple[SessionDetail, Logins]]) -> Iterator[tuple[SessionDetail, Logins]]:
-        """Add the guests whose disks no session provides before the guests start. A hypervisor logs in before it starts them."""
+        """Add the guests whose disks no session provides before the guests start.
 
-        def is_early(logins: Logins) -> bool:
-            return bool(logins.owner) or (logins.state is Login.AUTOMATIC and self._has_login_service)
-
-        if all(is_early(logins) for _, logins in entries):
+        libvirt starts its pools first. Proxmox VE's status daemon logs in too late, but the start of a guest activates its storages.
+        """
+        early = {session.number for session, logins in entries if self._is_early(session, logins)}
+        if len(early) == len(entries):
             yield from entries
             return
-        disks = NamedDevices(self._inventory, self._users.guests_by_device)
-        provided = {disk for session, logins in entries if is_early(logins) for disk in disks.on(session)}
+        disks, guests_by_device = NamedDevices(self._inventory, self._users.guests_by_device), self._users.guests_by_device
+        provided = set()
         for session, logins in entries:
-            guests = {sanitize(self._users.guests_by_device[disk]) for disk in disks.on(session) - provided}
+            for disk in disks.on(session):
+                logs_in = logins.owner == PROXMOX and (guests_by_device[disk], session.target.lower()) in self._users.guest_targets
+                if session.number in early or logs_in:
+                    provided.add(disk)
+        for session, logins in entries:
+            guests = {sanitize(guests_by_device[disk]) for disk in disks.on(session) - provided}
             yield session, replace(logins, guests=tuple(sorted(guests)[:_MAX_GUESTS]))
+
+    def _is_early(self, session: SessionDetail, logins: Logins) -> bool:
+        if logins.owner in (FIRMWARE, LIBVIRT):
+            return True
+        state = self._record_state(session) if logins.state is Login.MANAGED else logins.state
+        return state is Login.AUTOMATIC and self._has_login_service
 
     def _idle_records(self) -> Iterator[tuple[NodeRecord, Login]]:
         connected = {_key(session) for session in self._sessions}

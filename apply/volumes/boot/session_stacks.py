@@ -23,7 +23,7 @@ class NamedDevices:
     def __init__(self, inventory: Inventory, paths: Iterable[str]) -> None:
         self._inventory = inventory
         self._kernel_names = {path: kernel_name(path, inventory.root) for path in paths}
-        self._groups_by_number = _online_groups(KernelFiles(inventory.root)) if self._kernel_names else {}
+        self._groups_by_number = online_groups(KernelFiles(inventory.root)) if self._kernel_names else {}
 
     def on(self, session: SessionDetail) -> set[str]:
         """Return the paths whose devices lie on the session's disks."""
@@ -39,7 +39,8 @@ class NamedDevices:
         return {path for path, kernel in self._kernel_names.items() if kernel in names or path.startswith(tuple(directories))}
 
 
-def _online_groups(files: KernelFiles) -> dict[str, str]:
+def online_groups(files: KernelFiles) -> dict[str, str]:
+    """Return the group of each physical volume that LVM has seen in this boot, by device number."""
     groups = {}
     for name in files.names(_ONLINE_VOLUMES):
         number, *lines = files.text(f"{_ONLINE_VOLUMES}/{name}").split("\n")

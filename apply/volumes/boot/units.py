@@ -72,6 +72,10 @@ class Units:
         """Return whether a generator's version of the unit is in effect."""
         return unit in self._generated.texts and self._file(unit) is None
 
+    def generated_parents(self, unit: str) -> list[str]:
+        """Return the units to which a generator has linked this one."""
+        return sorted(parent for parent, wanted in self._generated.wants.items() if unit in wanted)
+
     def files(self, unit: str) -> list[Path]:
         """Return the unit's file, unless it is generated, and then its drop-ins in the order in which they apply."""
         file, drop_ins = self._file(unit), dict[str, Path]()

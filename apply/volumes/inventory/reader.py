@@ -19,7 +19,7 @@ from apply.host.zfs_pools import imported_pools
 from apply.volumes.inventory.claims import kernel_claims
 from apply.volumes.inventory.device_cache import DeviceCache, DeviceFacts
 from apply.volumes.inventory.ext4 import Ext4Mounts
-from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind
+from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind, whole_disk
 from apply.volumes.inventory.mounts import Mount, parse_mounts, unescaped
 from apply.volumes.inventory.processes import Processes
 
@@ -62,6 +62,11 @@ class Inventory:
             if device.number and self._is_complete:
                 facts.device = device
         return self._devices[kernel]
+
+    def device_or_partition(self, kernel: str) -> BlockDevice:
+        """Like `device`, but also for a partition that the kernel has created."""
+        partitions = self.with_partitions(whole_disk(kernel)) if whole_disk(kernel) != kernel else ()
+        return next((device for device in partitions if device.kernel == kernel), None) or self.device(kernel)
 
     def mapper_devices(self) -> list[BlockDevice]:
         """Return all device-mapper devices."""
@@ -114,6 +119,11 @@ class Inventory:
         if self._is_complete:
             facts.below = below
         return below
+
+    def below_loop(self, loop: str) -> list[str]:
+        """Return the kernel name of the block device that a loop device uses, if it does not use a file."""
+        backing = self._files.text(f"sys/block/{loop}/loop/backing_file")
+        return [name] if (name := kernel_name(backing, self.root)) else []
 
     def writes_and_reads(self, device: BlockDevice) -> tuple[int, int]:
         """Return the numbers of completed writes and reads (Documentation/block/stat.rst)."""
@@ -179,6 +189,17 @@ class Inventory:
         pool = self.pool(device)
         datasets = [mount.where for mount in self._mounts if mount.kind == "zfs" and mount.source.partition("/")[0] == pool]
         return [*self._own_mount_points(device), *datasets]
+
+    @property
+    def mounts(self) -> Sequence[Mount]:
+        """The mount table of the agent's namespace."""
+        return self._mounts
+
+    @cached_property
+    def swap_areas(self) -> list[str]:
+        """The active swap areas: the path of each file, and the kernel's own node of each device."""
+        areas = [unescaped(line.split()[0]) for line in self._files.text("proc/swaps").split("\n") if line.startswith("/")]
+        return [f"/dev/{kernel_name(area, self.root) or area.rpartition('/')[2]}" if area.startswith("/dev/") else area for area in areas]
 
     @property
     def all_mount_points(self) -> frozenset[str]:
@@ -271,8 +292,7 @@ class Inventory:
 
     @cached_property
     def _swaps(self) -> set[str]:
-        nodes = (unescaped(line.split()[0]) for line in self._files.text("proc/swaps").split("\n") if line.startswith("/dev/"))
-        return {kernel_name(node, self.root) or node.rpartition("/")[2] for node in nodes}
+        return {area.removeprefix("/dev/") for area in self.swap_areas if area.startswith("/dev/")}
 
     @cached_property
     def _claims(self) -> dict[str, list[Use]]:

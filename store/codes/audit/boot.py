@@ -84,3 +84,9 @@ INITRAMFS_NOT_READY = AUDIT_BOOT_CODES.warning(
     "der Host bootet von einer LUN, und sein initramfs passt nicht zu seinen Multipath-Dateien",
     f"{RUN_UPDATE_INITRAMFS} before the next reboot. See docs/how-to/boot-from-san.md",
 )
+LAYER_NOT_PERSISTENT = AUDIT_BOOT_CODES.warning(
+    "layer-not-persistent",
+    "the next boot would not restore a layer between a LUN and its user",
+    "das nächste Booten würde eine Schicht zwischen einer LUN und ihrem Nutzer nicht wiederherstellen",
+    "Follow the cure that `pathmesh audit` shows for the layer. If your own script or a cluster manager sets it up, accept the warning",
+)

@@ -9,6 +9,7 @@ CAUSES: dict[str, str] = {
     "interface-not-started": "The interface was brought up with `ifup`, and its stanza lacks the `auto` line.",
     "disk-claimed-at-boot": "The wwids file was edited, restored or copied from another host while the disk was in use.",
     "initramfs-not-ready": "LUNs were added or renamed after the initramfs had been built.",
+    "layer-not-persistent": "Something was set up by hand, or a file, a unit or a package was changed while its result kept running.",
     "map-not-persistent": "The allow-list, the blacklist or the settings for map names were changed after the map had been created.",
     "guest-vg-active": "The guest uses LVM on a LUN that is passed through, and the host's LVM activated the group automatically.",
     "proxmox-autoactivation": "The volumes were created manually, or before Proxmox VE 9, which turns it off for each new volume.",

@@ -14,6 +14,7 @@ from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 from store.shell import shell_command
 
 _CLAIMED = "the disk is used without a map, but its WWID is in /etc/multipath/wwids"
+_GREEDY = "the disk is used without a map, but `find_multipaths greedy` claims every disk that is not blacklisted"
 _USE_THE_MAP = "make its users name it by its UUID or by the map"
 
 
@@ -25,9 +26,13 @@ def _claims(evidence: AuditEvidence) -> Iterator[Result]:
             yield from examined_luns(evidence, node, facts.examined)
         configured = evidence.config.for_node(node).model.enabled_wwids if evidence.config is not None and facts.claimed else frozenset()
         for wwid in facts.claimed:
-            yield Warn(node, _CLAIMED, _release(wwid, facts, is_configured=wwid in configured), [wwid])
-        if facts.moving:
-            yield Note(node, f"{_CLAIMED}. After a reboot, its file systems and volume groups will use a map", facts.moving)
+            if wwid in facts.unlisted:
+                yield Warn(node, _GREEDY, f"If the disk needs no map, blacklist its WWID. Otherwise, {_USE_THE_MAP}", [wwid])
+            else:
+                yield Warn(node, _CLAIMED, _release(wwid, facts, is_configured=wwid in configured), [wwid])
+        for wwid in facts.moving:
+            problem = _GREEDY if wwid in facts.unlisted else _CLAIMED
+            yield Note(node, f"{problem}. After a reboot, its file systems and volume groups will use a map", [wwid])
         for wwid in facts.raced:
             yield Warn(
                 node,

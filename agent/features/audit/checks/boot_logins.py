@@ -8,8 +8,9 @@ from collections.abc import Iterator, Sequence
 from agent.features.audit.check import NotChecked, Note, Result, Warn
 from agent.features.audit.checks.examined import examined
 from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.layers.next_boot import describe_stop
-from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, Service, Start
+from agent.features.audit.layers.next_boot import OTHER_INIT, describe_stop
+from agent.features.audit.layers.wires import RESTORE_CHAP
+from apply.cells.audit.boot import FIRMWARE, LIBVIRT, OTHER_LOGINS, PROXMOX, BootFacts, Login, Logins, RecordFault, Service, Start
 from apply.cells.audit.layers import session_name
 from apply.cells.audit.mounts import MountFacts
 from apply.config.expected_portals import is_enabled_on, target_of
@@ -28,7 +29,7 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
         checked = 0
         for daemon in facts.daemons:
             if daemon.start is Start.UNKNOWN:
-                yield NotChecked(node, f"the host has no systemd unit {daemon.unit}")
+                yield NotChecked(node, f"the host has no systemd unit {daemon.unit}", layer=daemon.unit, settle=OTHER_INIT, can_accept=True)
                 continue
             if daemon.start is Start.DISABLED and daemon.unit == "iscsid.service" and facts.iscsi_unknown:
                 yield NotChecked(node, facts.iscsi_unknown)
@@ -86,6 +87,8 @@ class _NodeLogins:
                 yield NotChecked(node, _OLDER_VERSION)
             elif facts.fstab_unknown and logins.owner != FIRMWARE:
                 yield NotChecked(node, facts.fstab_unknown)
+            elif logins.guests:
+                yield _late_for_guests(node, logins, target, facts)
             elif logins.owner == LIBVIRT and not is_configured and target.lower() in self._configured_targets:
                 name = _describe(logins, target)
                 problem = f"libvirt does not log in to {name} if Pathmesh has logged in at another portal first"
@@ -97,11 +100,16 @@ class _NodeLogins:
         elif is_configured:
             yield self._agent_login(logins, target)
         elif self._unknown:
-            yield NotChecked(node, f"open-iscsi does not log in to all sessions at boot, and {self._unknown}")
+            reason = f"open-iscsi does not log in to all sessions at boot, and {self._unknown}"
+            yield self._doubt(reason, logins, target) if self._unknown in OTHER_LOGINS else NotChecked(node, reason)
         else:
             yield from self._obstacles(logins, target)
             if facts.login_service.start is Start.UNKNOWN:
-                yield NotChecked(node, "the host has no systemd unit that logs in to the automatic records")
+                yield self._doubt("the host has no systemd unit that logs in to the automatic records", logins, target)
+
+    def _doubt(self, reason: str, logins: Logins, target: str) -> NotChecked:
+        settle = "Check that the session came up by itself at the last boot"
+        return NotChecked(self._node, reason, layer=_describe(logins, target), settle=settle, can_accept=True)
 
     def _agent_login(self, logins: Logins, target: str) -> Result:
         """Return the result of a session that only the agent logs in. No unit waits for that login."""
@@ -123,6 +131,16 @@ class _NodeLogins:
             yield _with_owner(_manual_session(self._node, logins, target), logins, target, self._facts.logins)
         if self._facts.login_service.stays_stopped:
             yield service_warning(self._node, self._facts.login_service, ", which logs in to the automatic records,")
+
+
+def _late_for_guests(node: str, logins: Logins, target: str, facts: BootFacts) -> Warn:
+    name = _describe(logins, target)
+    problem = f"only the status daemon of Proxmox VE logs in to {name}, which is too late for the start of {', '.join(logins.guests)}"
+    cure = f"Run `{_make_automatic(logins, target)}`, and set node.startup to automatic in /etc/iscsi/iscsid.conf for later discoveries"
+    if facts.login_service.stays_stopped:
+        cure += f". {describe_stop(facts.login_service)[1]}"
+    cure += ". A guest also starts if its `lvm` storage has the LUN as its `base`"
+    return Warn(node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests do not start")
 
 
 def _with_owner(warning: Warn, logins: Logins, target: str, all_logins: Sequence[Logins]) -> Warn:
@@ -165,7 +183,8 @@ def _manual_session(node: str, logins: Logins, target: str) -> Warn:
     if logins.state is Login.NO_RECORD:
         cure = f"Run `{_iscsiadm(logins, target, '-o', 'new')}` and `{update}`. If the target requires CHAP, add the credentials too"
         return Warn(node, f"the session to {name} has no record", cure, key=name)
-    return Warn(node, f"the session to {name} has node.startup = {logins.state}", f"Run `{update}`", key=name)
+    cure = f"{RESTORE_CHAP}. Then run `{update}`" if RecordFault.CHAP in logins.faults else f"Run `{update}`"
+    return Warn(node, f"the session to {name} has node.startup = {logins.state}", cure, key=name)
 
 
 def records(evidence: AuditEvidence) -> Iterator[Result]:

@@ -10,15 +10,21 @@ from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_sourc
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.objects import NO_WORKING_PATH
 from apply.cells.audit.mounts import (
+    ABSENT_SOURCE,
     EARLY_SWAP,
     ELSEWHERE,
+    INITRAMFS,
     KERNEL_NAME,
     MISSING,
+    NATIVE_NVME,
     NO_NETDEV,
     NOT_OPENED,
+    ON_ACCESS,
     OTHER_TYPE,
+    OWN_ORDER,
     PATH_DEVICE,
     STARTING,
+    UNKNOWN_SYSTEMD,
     AbsentLun,
     MountEntry,
     MountFacts,
@@ -39,6 +45,19 @@ _SOURCE_FAULTS = {
     OTHER_TYPE: "has another type of file system than the entry names",
     NOT_OPENED: "needs an encrypted volume that has no line in /etc/crypttab",
 }
+_SETTLED_BY_ADMIN = {
+    NATIVE_NVME: "Check that the entry has a lasting source, and `_netdev` if the namespace is on a network",
+    ABSENT_SOURCE: "Restore the source or correct the entry, unless the source is no LUN",
+    ON_ACCESS: "Check that the first access sets the source up",
+    INITRAMFS: "Add `_netdev` to the entry, unless the initramfs logs in to its target",
+    OWN_ORDER: "Add `_netdev` to the entry, or check that it starts after the iSCSI login",
+    UNKNOWN_SYSTEMD: "Check that the swap area is enabled after the iSCSI login",
+}
+
+
+def _doubt(node: str, entry: MountEntry, reason: str) -> NotChecked:
+    settle = _SETTLED_BY_ADMIN.get(reason, "")
+    return NotChecked(node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=bool(settle))
 
 
 def _lacks_paths(evidence: AuditEvidence, node: str, luns: Iterable[str]) -> bool:
@@ -60,7 +79,7 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
             elif entry.order_fault == NO_NETDEV:
                 yield Warn(node, problem, _edit("Add `_netdev` to the entry's options", add_netdev(entry)), entry.luns, entry.target)
             elif entry.order_doubt:
-                yield NotChecked(node, f"{entry.target}: {entry.order_doubt}", entry.luns)
+                yield _doubt(node, entry, entry.order_doubt)
                 continue
             elif not entry.is_iscsi and not entry.depends_on:
                 continue
@@ -82,13 +101,13 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
             if entry.depends_on:
                 continue
             if entry.source in without_map:
-                yield NotChecked(node, f"{entry.target}: see the warning name-without-map", entry.luns)
+                yield _doubt(node, entry, "see the warning name-without-map")
             elif entry.source_fault:
                 problem = f"the source of {entry.target} in {entry.file}, {entry.source}, {_describe_fault(entry)}"
                 yield Warn(node, problem, _source_cure(entry), entry.luns, f"{entry.target} {entry.source_fault}")
                 examined += 1
             elif entry.source_doubt:
-                yield NotChecked(node, f"{entry.target}: {entry.source_doubt}", entry.luns)
+                yield _doubt(node, entry, entry.source_doubt)
             elif _lacks_paths(evidence, node, entry.luns):
                 yield NotChecked(node, NO_WORKING_PATH, entry.luns)
             else:

@@ -5,14 +5,13 @@ from collections.abc import Iterator
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.layers.volumes import describe_obstacles
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
 from apply.volumes.lvm import EARLY_FILTER, SKIP_FLAG, VOLUME_FLAG
 from apply.volumes.vg_commands import allow_autoactivation, change_advice, stop_skipping
-from apply.volumes.vg_report import AUTOACTIVATION
 from store.codes.audit import mounts as codes
 from store.shell import shell_command
 
-_FLAGS = {SKIP_FLAG: "its activation skip flag", VOLUME_FLAG: "its autoactivation flag", AUTOACTIVATION: "its group's autoactivation flag"}
 _REJECT_INSTEAD = (
     "make `filter` and `global_filter` in /etc/lvm/lvm.conf and lvmlocal.conf reject only the unwanted devices, such as the disks of "
     "guests. At boot, this version of LVM sees a map only by a name such as /dev/dm-1, so a pattern that accepts its link has no effect"
@@ -24,7 +23,7 @@ def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(NeededGroupFacts).items():
         for group in facts.groups:
             if group.doubt:
-                yield NotChecked(node, f"volume group {group.name}: {group.doubt}", group.luns)
+                yield NotChecked(node, f"volume group {group.name}: {group.doubt}", group.luns, layer=group.name)
             elif group.hidden:
                 problem = f"volume group {group.name} is active, but LVM does not find all of its devices"
                 yield Warn(node, problem, _visibility_cure(group, misses_links=facts.misses_links), group.luns, group.name)
@@ -52,11 +51,11 @@ def _inactive_volumes(evidence: AuditEvidence) -> Iterator[Result]:
         for group, volume in needed:
             name = f"{group.name}/{volume.name}"
             if doubt := group.doubt or volume.doubt or ("see the warning vg-hidden" if group.hidden else ""):
-                yield NotChecked(node, f"logical volume {name}: {doubt}", group.luns)
+                yield NotChecked(node, f"logical volume {name}: {doubt}", group.luns, layer=name)
                 continue
             examined += 1
             if volume.obstacles:
-                causes = " and ".join(_FLAGS.get(obstacle, f"{obstacle} in lvm.conf") for obstacle in volume.obstacles)
+                causes = describe_obstacles(volume.obstacles)
                 problem = f"the boot needs the logical volume {name}, but LVM would not activate it because of {causes}"
                 yield Warn(node, problem, _activation_cure(node, group, volume), group.luns, name)
         yield from totals(node, examined, facts.unknown)

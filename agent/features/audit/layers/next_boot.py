@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatch
 from functools import cached_property
 from pathlib import Path
@@ -12,12 +12,14 @@ from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.layers import Kind, Verdict
 from apply.host.kernel.files import list_names, read_or_empty
 from apply.host.run_command import PROGRAM_SEARCH_PATH
+from apply.host.udev_database import handled_at, udev_record
 from apply.volumes.boot.last_boot import LastBoot
 from apply.volumes.boot.tools import Tools
 from apply.volumes.boot.units import Units, is_nulled
 from store.shell import shell_command
 
 TEST_BY_REBOOT = "Undo the change, or reboot once while the host is empty"
+OTHER_INIT = "Check that the host's init system starts the daemon"
 _RULE_DIRECTORIES = ("etc/udev/rules.d", "usr/local/lib/udev/rules.d", "usr/lib/udev/rules.d", "lib/udev/rules.d")
 """In order of precedence."""
 _MODULE_DIRECTORIES = ("etc/modprobe.d", "usr/lib/modprobe.d")
@@ -28,12 +30,15 @@ _DECIDES_START = re.compile(r"^\s*(?:ExecStart|ExecCondition|Condition|Assert|En
 class NextBoot:
     """One reading of the host below `root`. All methods block."""
 
-    def __init__(self, root: Path, tools: Tools, last: LastBoot, units: Units) -> None:
+    def __init__(self, root: Path, tools: Tools, last: LastBoot, units: Units, unread_tables: Mapping[str, str] | None = None) -> None:
         self.root = root
         self.tools = tools
         self.last = last
         self.units = units
+        self.unread_tables = unread_tables or {}
+        """The reason why `units` lacks the units of fstab or crypttab, by that file."""
         self._services: dict[str, Layer] = {}
+        self._software: dict[str, Layer] = {}
 
     def service(self, unit: str, *activators: str, code: str = "", state: Service | None = None) -> Layer:
         """Return the layer of a service that must start at boot, by itself or through one of the `activators`."""
@@ -43,6 +48,8 @@ class NextBoot:
         return self._services[unit]
 
     def _service_verdict(self, service: Service, activators: Sequence[str], code: str) -> Verdict:
+        if service.start is Start.UNKNOWN and not self.last.has_systemd:
+            return not_checked("the host has no such unit, and does not boot with systemd", OTHER_INIT, code)
         if service.start is Start.UNKNOWN:
             return fails("the unit is not installed", "Install its package again", code)
         if service.stays_stopped:
@@ -57,7 +64,8 @@ class NextBoot:
 
     def unit_obstacle(self, unit: str, code: str = "") -> Verdict | None:
         """Return the verdict on a unit that may fail although the boot starts it, or None if it has everything that it needs."""
-        if blocker := self.units.blocker(unit):
+        blocker = self.units.blocker(unit)
+        if blocker and (self.last.has_systemd or self.units.is_masked(blocker)):
             cure = f"Install {blocker} or run `{shell_command('systemctl', 'unmask', '--', blocker)}`, or remove the dependency"
             return fails(f"{unit} requires {blocker}, which is masked or does not exist", cure, code)
         for file in self.units.files(unit):
@@ -65,11 +73,30 @@ class NextBoot:
                 return not_checked(f"{self.shown(file)} was edited after the last boot", TEST_BY_REBOOT, code)
         return self._program_obstacle(self.units.programs(unit), code)
 
-    def software(self, name: str, *, programs: Sequence[str] = (), rules: Sequence[str] = (), modules: Sequence[str] = ()) -> Layer:
-        """Return the layer of a package. `rules` are patterns for the names of udev's files, with `|` between alternatives."""
-        obstacle = self._program_obstacle(programs, "") or self._rule_obstacle(rules) or self.module_obstacle(modules)
-        parts = [noun for noun, items in (("programs", programs), ("udev rules", rules and self.has_udev)) if items]
-        return Layer(Kind.SOFTWARE, name, obstacle or returns(f"its {' and '.join(parts) or 'files'} are installed"))
+    def software(
+        self, name: str, *, programs: Sequence[str] = (), rules: Sequence[str] = (), modules: Sequence[str] = (), files: Sequence[str] = ()
+    ) -> list[Layer]:
+        """Return the layer of a package, or none on a host without udev, whose devices are set up in other ways.
+
+        `rules` are patterns for the names of udev's files, with `|` between alternatives.
+        """
+        if not self.has_udev:
+            return []
+        if name not in self._software:
+            obstacle = self._program_obstacle(programs, "") or self._rule_obstacle(rules) or self.module_obstacle(modules)
+            if absent := [file for file in files if not (self.root / file.lstrip("/")).exists()]:
+                obstacle = fails(f"its file {absent[0]} does not exist", "Restore that file")
+            parts = [noun for noun, items in (("programs", programs), ("udev rules", rules)) if items]
+            self._software[name] = Layer(Kind.SOFTWARE, name, obstacle or returns(f"its {' and '.join(parts) or 'files'} are installed"))
+        return [self._software[name]]
+
+    def appeared_at(self, number: str) -> float | None:
+        """Return the uptime at which udev first saw the block device with this number, if that is known."""
+        return handled_at(udev_record(number, self.root))
+
+    def came_up(self, number: str, files: Iterable[str]) -> bool:
+        """Return whether a block device appeared during the last boot, and the files that decide that have not changed since."""
+        return self.last.includes(self.appeared_at(number)) and not self.last.changed(files)
 
     def program(self, name: str) -> Path | None:
         """Return the file of an installed program, given its name or its absolute path."""
@@ -95,13 +122,8 @@ class NextBoot:
         names = [name for name in sorted(self._rules) if any(fnmatch(name, f"{part}.rules") for part in pattern.split("|"))]
         return [self._rules[name] for name in names]
 
-    @property
-    def rule_directories(self) -> list[str]:
-        """The directories of udev's rules."""
-        return [f"/{directory}" for directory in _RULE_DIRECTORIES if (self.root / directory).is_dir()]
-
     def _rule_obstacle(self, patterns: Sequence[str]) -> Verdict | None:
-        for pattern in patterns if self.has_udev else ():
+        for pattern in patterns:
             files = self.rule_files(pattern)
             if not files:
                 return fails(f"udev has no file {pattern.partition('|')[0]}.rules", "Install the package again")

@@ -1,6 +1,7 @@
 """The readers for the checks that storage returns after a reboot and survives one failure."""
 
 import os
+import re
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
@@ -11,7 +12,19 @@ from msgspec.structs import replace
 from agent.features.audit.readers.boot_sessions import sessions_to_restore
 from agent.features.audit.readers.shared_groups import SharedGroupReader
 from agent.host.readers.source import AuditHost, Source, root_of
-from apply.cells.audit.boot import NO_PARTITIONS, BootFacts, BootLunFacts, GuestGroup, LunGroup, Service, SharedGroupFacts, Start, Uplink
+from apply.cells.audit.boot import (
+    BY_DISCOVERY,
+    BY_INITRAMFS,
+    NO_PARTITIONS,
+    BootFacts,
+    BootLunFacts,
+    GuestGroup,
+    LunGroup,
+    Service,
+    SharedGroupFacts,
+    Start,
+    Uplink,
+)
 from apply.files.allow_list_file import WwidsError
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
 from apply.host.names import host_names
@@ -88,10 +101,11 @@ class BootReader:
         if is_proxmox_host and proxmox_dir is None:
             guests_unknown = "the guests of Proxmox VE are not read, because the setting `multipath.storage_tools` is off"
         try:
-            guests = {disk.device: disk.guest for disk in await hypervisors.boot_disks(facts, proxmox_dir)}
+            disks = await hypervisors.boot_disks(facts, proxmox_dir)
         except UnavailableError as error:
-            guests, guests_unknown = {}, f"the configurations of guests cannot be read: {error.message}"
-        return _HypervisorUsers(BootUsers(targets, guests_by_device=guests), sanitize(facts.unknown), sanitize(guests_unknown))
+            disks, guests_unknown = [], f"the configurations of guests cannot be read: {error.message}"
+        users = BootUsers(targets, (), {disk.device: disk.guest for disk in disks}, {(disk.guest, disk.target) for disk in disks})
+        return _HypervisorUsers(users, sanitize(facts.unknown), sanitize(guests_unknown))
 
     def _fstab_devices(self) -> tuple[list[str], str]:
         """Return the devices that /etc/fstab mounts at boot, and the reason if they are unknown."""
@@ -110,7 +124,7 @@ class BootReader:
             login_service = units.service("iscsi.service", "iscsi-starter.service")
         fstab_devices, fstab_unknown = self._fstab_devices()
         users = hypervisors.users._replace(fstab_devices=fstab_devices)
-        scan = LoginScan(self._root, sessions, settings, users, has_login_service=not login_service.stays_stopped)
+        scan = LoginScan(self._root, sessions, settings, users, _startups(units, login_service))
         if scan.platform and not settings.initiator and not settings.records:
             return BootFacts(daemons, iscsi_unknown=f"open-iscsi seems to run in a container of {scan.platform}")
         is_node = not self._host.is_local or os.path.lexists(self._root / "var/lib/pathmesh/pathmesh.db")
@@ -129,8 +143,8 @@ class BootReader:
 
     def _other_owner(self, settings: IscsiSettings) -> str:
         if initramfs_may_log_in(self._root, self._kernel_options or ()):
-            return "the initramfs may log in"
-        return "iscsid may log in after a discovery" if settings.discovers else ""
+            return BY_INITRAMFS
+        return BY_DISCOVERY if settings.discovers else ""
 
     def _kernel_option(self, wanted: Collection[str]) -> str:
         return next((option for option in self._kernel_options or () if option in wanted), "")
@@ -156,6 +170,14 @@ class BootReader:
             return True
         wwids = Sysfs(self._root / "sys").disks_except(()).values()
         return len(set(wwids)) < len(wwids)
+
+
+def _startups(units: Units, login_service: Service) -> list[str]:
+    """Return the values of `node.startup` whose records the service logs in. SUSE's also logs in to `onboot`."""
+    if login_service.stays_stopped:
+        return []
+    commands = " ".join(units.values(login_service.unit, "Service.ExecStart"))
+    return ["automatic", "onboot"] if re.search(r"(?:--loginall[= ]|-L ?)onboot", commands) else ["automatic"]
 
 
 class BootLunReader:

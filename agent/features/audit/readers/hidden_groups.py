@@ -8,8 +8,7 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
-from agent.features.audit.readers.mount_order import INITRAMFS_MOUNTS
-from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts, stable_name
+from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts
 from agent.features.audit.readers.shared_groups import require_usable_lvm, storage_cfg_text
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
@@ -22,6 +21,7 @@ from apply.multipathd.topology import sanitize
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.storage_lock import storage_lock_in
 from apply.volumes.boot.backing import Backings
+from apply.volumes.boot.entries import INITRAMFS_MOUNTS, stable_name
 from apply.volumes.boot.guest_groups import active_groups
 from apply.volumes.inventory.model import BlockDevice, lv_in_dm_name, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread

@@ -4,12 +4,11 @@ import os
 import re
 from collections.abc import Collection, Iterable, Sequence
 
-from agent.features.audit.readers.mounts import is_unstable_name
 from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, OTHER_SOURCE, MissingMount
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS, Backings
 from apply.volumes.boot.boot_mounts import BootMount, MountState
-from apply.volumes.boot.entries import FSTAB, BootEntry, present_device
+from apply.volumes.boot.entries import FSTAB, BootEntry, is_unstable_name, present_device
 
 _PREPARES_MOUNT = re.compile(r"(?:e2)?fsck|mount|xfs_repair|quotacheck")
 

@@ -4,14 +4,11 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
-from apply.cells.audit.mounts import EARLY_SWAP, NO_NETDEV, OPTIONAL_NO_NETDEV
+from apply.cells.audit.mounts import EARLY_SWAP, NO_NETDEV, OPTIONAL_NO_NETDEV, OWN_ORDER, UNKNOWN_SYSTEMD
 from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS
-from apply.volumes.boot.entries import BootEntry
+from apply.volumes.boot.entries import INITRAMFS_MOUNTS, BootEntry
 
 SWAP = "swap"
-INITRAMFS_MOUNTS = ("/", "/usr")
-OWN_ORDER = "the entry sets its own place in the order of the boot"
-UNKNOWN_SYSTEMD = "it is unknown whether this version of systemd supports _netdev for swap"
 NETWORK_SWAP_VERSION = 261
 """The first version of systemd that can enable swap after the network has started."""
 _NETWORK_FILE_SYSTEMS = CLUSTER_FILE_SYSTEMS | {"afs", "ceph", "cifs", "davfs", "glusterfs", "nfs", "nfs4", "orangefs", "smb3", "sshfs"}

@@ -11,10 +11,23 @@ import msgspec
 from msgspec.structs import replace
 
 from agent.features.audit.readers.boot_guests import read_boot_guests
-from agent.features.audit.readers.mount_order import INITRAMFS_MOUNTS, SWAP, dependents, order_verdict, waits_for_network
+from agent.features.audit.readers.mount_order import SWAP, dependents, order_verdict, waits_for_network
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Service
-from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, NOT_OPENED, OTHER_TYPE, PATH_DEVICE, MountEntry, MountFacts
+from apply.cells.audit.mounts import (
+    ABSENT_SOURCE,
+    ELSEWHERE,
+    INITRAMFS,
+    KERNEL_NAME,
+    MISSING,
+    NATIVE_NVME,
+    NOT_OPENED,
+    ON_ACCESS,
+    OTHER_TYPE,
+    PATH_DEVICE,
+    MountEntry,
+    MountFacts,
+)
 from apply.health.identify_paths import identify_path
 from apply.host.kernel import nvme, system
 from apply.host.kernel.files import kernel_name
@@ -23,24 +36,19 @@ from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference, read_references
 from apply.volumes.boot.backing import Backing, Backings
-from apply.volumes.boot.entries import FSTAB, BootEntry, present_device
+from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, BootEntry, is_unstable_name, present_device, stable_name
 from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
 from apply.volumes.boot.units import Units
-from apply.volumes.inventory.model import BlockDevice, whole_disk
+from apply.volumes.inventory.model import whole_disk
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.limits import limit
 from store.threads import run_in_thread
 
 TOO_MANY = "there are more entries than the node can report"
-NATIVE_NVME = "this check does not cover native NVMe multipath"
 NO_PATH = "the LUN has no path"
-NO_SOURCE = "the source does not exist"
 UNSEEN = "udev has not read the mounted file system, so its UUID and its label are unknown"
-ON_ACCESS = "the source does not exist, but may be set up on the first access"
-INITRAMFS = "the initramfs may log in to the target"
-_KERNEL_NAME = re.compile(r"/dev/(?:sd[a-z]+[0-9]*|nvme[0-9]+n[0-9]+(?:p[0-9]+)?|dm-[0-9]+)")
 _BY_CONTENT = ("/dev/disk/by-uuid/", "/dev/disk/by-label/")
 _BY_PATH = "/dev/disk/by-path/"
 _FABRIC_PATH = re.compile(r"/dev/disk/by-path/.*-(?:iscsi|fc)-")
@@ -94,18 +102,6 @@ def read_boot_entries(root: Path) -> tuple[list[Reference], Sequence[str]]:
     """Return the references of the entries that name a block device and are no swap, and the unreadable files. This call blocks."""
     references, unread = read_references(root)
     return [item for item in references if item.entry and item.entry.kind != SWAP and item.device.startswith("/dev/")], unread
-
-
-def stable_name(device: BlockDevice) -> str:
-    """Return a name of a device of the device mapper that survives a reboot, or an empty string for any other device."""
-    if device.wwid:
-        return sanitize(f"/dev/disk/by-id/dm-uuid-{device.uuid}")
-    return sanitize(f"/dev/mapper/{device.name}") if device.name else ""
-
-
-def is_unstable_name(device: str) -> bool:
-    """Return whether a path in /dev can lead to another disk after a boot."""
-    return _KERNEL_NAME.fullmatch(device) is not None
 
 
 def is_name_of_content(device: str) -> bool:
@@ -227,14 +223,14 @@ class _EntryScan:
         luns = self._earlier_luns.get(device, set())
         if link := _MAP_LINK.fullmatch(device):
             luns = {sanitize(link[1])}
-        facts = replace(facts, luns=sorted(luns), order_doubt="" if "_netdev" in entry.options else NO_SOURCE)
+        facts = replace(facts, luns=sorted(luns), order_doubt="" if "_netdev" in entry.options else ABSENT_SOURCE)
         # multipathd's udev rules delete the partitions of a path.
         disk = kernel_name(re.sub(r"-part[0-9]+$", "", device) if device.startswith(_BY_PATH) else _whole_node(device), self._root)
         if disk and (mpath := self._backings.map_of_path(disk)):
             return replace(facts, luns=[sanitize(mpath.wwid)], source_fault=PATH_DEVICE)
         if not luns and not _FABRIC_PATH.match(device):
             delays_boot = "_netdev" in entry.options and "nofail" not in entry.options and not entry.is_automount
-            return replace(facts, source_doubt=NO_SOURCE) if delays_boot else None
+            return replace(facts, source_doubt=ABSENT_SOURCE) if delays_boot else None
         return replace(facts, source_doubt=ON_ACCESS) if entry.is_automount else replace(facts, source_fault=MISSING)
 
     def _fault_of_name(self, device: str, source: str) -> str:

@@ -143,7 +143,7 @@ async def accept_warnings(
     """
     view = problems.view
     audit = await run_audit(view, await problems.copy())
-    current = {item.id: (outcome.check.code, item) for outcome in audit.outcomes for item in outcome.warnings}
+    current = {item.id: (outcome.check.code, item) for outcome in audit.outcomes for item in outcome.acceptable}
     of_san = {item["id"] for item in audit.san["findings"]}
     values = view.config.san if revoke else accepted_in_effect(view)  # a new reason must not bring back what a repair has ended
     changes: dict[str, dict[str, str] | None] = {}

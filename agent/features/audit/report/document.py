@@ -3,19 +3,20 @@
 import re
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from agent import __version__
 from agent.cluster.san.graph import San
 from agent.cluster.san.listing import san_json
 from agent.features.audit.acceptances import Place
-from agent.features.audit.check import Check
+from agent.features.audit.check import Check, NotChecked
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.objects import objects_of
 from agent.features.audit.report.blind_spots import blind_spots_json
 from agent.features.audit.report.inventory import examined_json, has_storage, luns_json, may_hide_storage, node_json
+from agent.features.audit.report.layers import layers_json
 from agent.features.audit.results import FoldedWarning, Outcome
-from agent.responses.audit import AuditCheckJson, AuditPlaceJson, AuditReportJson, AuditVerdict, AuditWarningJson, CheckStatus
+from agent.responses.audit import AuditCheckJson, AuditGapJson, AuditPlaceJson, AuditReportJson, AuditVerdict, AuditWarningJson, CheckStatus
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity
 from store.codes.finding import Subject, finding
@@ -70,6 +71,7 @@ def report_json(
     if with_inventory:
         nodes = [node_json(evidence, san, node) for node in evidence.nodes]
         report["inventory"] = {"nodes": nodes, "luns": luns_json(evidence, san), "san": san_json(san, ())}
+    report["layers"] = layers_json(outcomes, evidence)
     report["cannot_see"] = blind_spots_json(evidence, has_guests=examined["guests"] > 0)
     return report
 
@@ -119,9 +121,7 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
         "title_de": check.german,
         "status": status_of(outcome),
         "warnings": [warning_json(check, item, evidence) for item in outcome.warnings],
-        "not_checked": [
-            {"reason": evidence.label_ports(text), **_place_json(places, evidence)} for text, places in outcome.not_checked.items()
-        ],
+        "not_checked": list(_gaps_json(outcome, evidence)),
         "notes": [
             {"text": evidence.label_ports(text), **_place_json(places, evidence), "detail": text in outcome.details}
             for text, places in outcome.notes.items()
@@ -152,6 +152,20 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
         "problems": [],
     }
+
+
+def _gaps_json(outcome: Outcome, evidence: AuditEvidence) -> Iterator[AuditGapJson]:
+    steps = {item.result.reason: item.result.settle for item in outcome.objections if isinstance(item.result, NotChecked)}
+    gaps: dict[str, AuditGapJson] = {}
+    for text, places in outcome.not_checked.items():
+        place = _place_json(places, evidence)
+        gaps[text] = {"reason": evidence.label_ports(text), "nodes": place["nodes"], "luns": place["luns"], "where": place["where"]}
+        if steps.get(text):
+            gaps[text]["cure"] = steps[text]
+    for doubt in outcome.doubts:
+        command = shell_command("pathmesh", "accept", doubt.id, "--reason", "TEXT")
+        gaps[doubt.warning.evidence].setdefault("accept", []).append({"node": doubt.places[0].nodes[0], "id": doubt.id, "command": command})
+    yield from gaps.values()
 
 
 def _as_title(description: str) -> str:

@@ -65,6 +65,22 @@ async def test_multipathd_claims_a_listed_disk(host, files, kinds):
     assert list(map(type, await host.found(files, CHECKS[:1]))) == kinds
 
 
+@pytest.mark.parametrize(
+    ("location", "place", "kinds"),
+    [("host3/rport-3:0-1", "/srv", [Examined, Warn]), ("host3/rport-3:0-1", "/", [Examined]), ("ata1/host3", "/srv", [Examined])],
+)
+async def test_greedy_also_claims_an_unlisted_lun(host, location, place, kinds):
+    device = f"sys/devices/pci0000:00/{location}/3:0:0:0"
+    files = {
+        f"{device}/state": "running",
+        "sys/block/sdc/device": Path(device),
+        "etc/multipath.conf": "defaults {\nfind_multipaths greedy\n}",
+    }
+    found = await host.found(files | {"proc/self/mountinfo": f"30 1 8:32 / {place} rw - ext4 /dev/sdc rw"}, CHECKS[:1])
+    assert list(map(type, found)) == kinds
+    assert all("blacklist" in result.cure and "multipath -w" not in result.cure for result in found if isinstance(result, Warn))
+
+
 @pytest.mark.parametrize(("place", "kind"), [("/srv", Note), ("/", Warn)])
 async def test_a_volume_group_moves_to_the_map_unless_the_host_boots_from_it(host, place, kind):
     host.device(1, "vg-lv", "LVM-a", "sdc")

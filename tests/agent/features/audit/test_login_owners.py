@@ -106,7 +106,7 @@ async def test_the_agents_login_can_make_the_pool_skip_its_own(host):
         ("manual manual", {VM: "onboot: 1\nscsi1: /dev/mapper/data"}, [Warn, Warn]),
         ("manual manual", {VM: "scsi1: /dev/mapper/data\n[old]\nonboot: 1"}, [Note, Note]),
         ("manual manual", {VM: "onboot: 1\nunused0: /dev/mapper/data"}, [Note, Note]),
-        ("manual manual", {VM: "onboot: 1\nscsi1: /dev/mapper/data"} | PROXMOX | FSTAB, [Note, Note]),
+        ("manual manual", {VM: "onboot: 1\nscsi1: /dev/mapper/data"} | PROXMOX | FSTAB, [Warn, Warn]),
         ("manual manual", LVM, [Note, Note]),
         ("manual manual", LVM | {"run/lvm/pvs_online/id": "253:0\nvg:vms\ndev:/dev/mapper/data"}, [Warn, Warn]),
         ("manual manual", {"etc/libvirt/qemu/db.xml": "<broken"}, [NotChecked]),

@@ -6,11 +6,9 @@ from agent.features.audit.check import DetailNote, Examined, NotChecked, Result,
 from agent.features.audit.checks.failover.groups import CheckableGroup, checkable_groups
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts
-from apply.cells.audit.failover import FC, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
+from apply.cells.audit.failover import FC, MAX_STALL_SECONDS, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
 from store.shell import shell_command
 
-MAX_STALL_SECONDS = 30
-"""The default timeout of a SCSI disk, and thus of a Linux guest's disk."""
 _UNREADABLE = "the timeouts of a path cannot be read"
 _SET_FAST_FAIL = (
     "Set `fast_io_fail_tmo` to 5 for the array, remove other values from `overrides`, and keep `dev_loss_tmo` above it. "

@@ -1,0 +1,27 @@
+"""The check that every layer below the users of LUNs returns after a reboot. `layer_results` adds the layers themselves."""
+
+from collections.abc import Iterator
+
+from agent.features.audit.check import Check, NotChecked, Result
+from agent.features.audit.evidence import AuditEvidence
+from apply.cells.audit.layers import LayerFacts
+from store.codes.audit.boot import LAYER_NOT_PERSISTENT
+
+
+def _omitted_layers(evidence: AuditEvidence) -> Iterator[Result]:
+    for node, facts in evidence.facts(LayerFacts).items():
+        if facts.unknown:
+            yield NotChecked(node, facts.unknown, settle="Remove that cause, and repeat the audit")
+
+
+CHECKS = (
+    Check(
+        LAYER_NOT_PERSISTENT,
+        "The boot restores every other layer between the users of LUNs and the wire",
+        "Das Booten stellt jede weitere Schicht zwischen den Nutzern der LUNs und der Leitung wieder her",
+        "After a reboot, this layer is missing or works differently, and so does everything that needs it",
+        _omitted_layers,
+        needs=(LayerFacts,),
+        about_boot=True,
+    ),
+)

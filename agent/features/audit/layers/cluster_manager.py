@@ -1,0 +1,46 @@
+"""The cluster manager of a host, which may mount file systems and activate volumes on whichever node it chooses."""
+
+import re
+from collections.abc import Collection
+from functools import cached_property
+from pathlib import Path
+
+from apply.host.daemon_process import DaemonProcess
+from apply.host.kernel.files import read_bytes_or_empty
+
+_DAEMONS = {
+    "pacemakerd": "Pacemaker",
+    "pacemaker-remot": "Pacemaker",
+    "had": "Veritas Cluster Server",
+    "cmcld": "Serviceguard",
+    "ohasd.bin": "Oracle Clusterware",
+}
+"""By the name of the process, which the kernel cuts to 15 characters."""
+_PARAMETER = re.compile(rb"<nvpair\b[^>]*>")
+_PARAMETERS = (b"directory", b"vgname", b"volgrpname", b"crypt_dev", b"md_dev", b"raiddev", b"pool")
+"""The parameters of Pacemaker's resource agents that name a mount point, a volume group, a LUKS volume, an array or a ZFS pool."""
+
+
+class ClusterManager:
+    """One reading of the host below `root`. All properties block."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+
+    @cached_property
+    def name(self) -> str:
+        """The name of the manager that is running, or an empty string."""
+        return next((name for daemon, name in _DAEMONS.items() if DaemonProcess(daemon, self._root).is_running()), "")
+
+    def manages(self, name: str) -> bool:
+        """Return whether a resource of the running manager has this mount point, group, mapping, array or pool."""
+        return bool(self.name) and name in self._values
+
+    @cached_property
+    def _values(self) -> Collection[str]:
+        values = set()
+        for element in _PARAMETER.findall(read_bytes_or_empty(self._root / "var/lib/pacemaker/cib/cib.xml")):
+            attributes = dict(re.findall(rb'(\w+)="([^"]*)"', element))
+            if attributes.get(b"name") in _PARAMETERS:
+                values.add(attributes.get(b"value", b"").decode("utf-8", "replace").rstrip("/"))
+        return values

@@ -1,0 +1,127 @@
+"""The layers of the guests that are running or start at boot, and of the storages, as far as they are on LUNs."""
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from functools import cached_property
+from typing import NamedTuple
+
+from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
+from agent.features.audit.layers.model import Layer, not_checked, returns
+from agent.features.audit.layers.mounts import Mounts
+from agent.features.audit.layers.wires import Wires
+from apply.cells.audit.layers import Kind
+from apply.multipathd.topology import sanitize
+from apply.syntax.storage_cfg import ProxmoxStorage
+from apply.tasks.inspection.boot_files import Reference
+from apply.volumes.boot.entries import present_device
+from apply.volumes.boot.login_owners import pool_groups
+from apply.volumes.inventory.model import lv_in_dm_name, vg_in_dm_name
+from store.codes.audit.mounts import GUEST_DISK_UNSTABLE
+
+_VOLUME = re.compile(r"/dev/([^/]+)/([^/]+)")
+_LIBVIRT_UNITS = ("virtqemud.service", "libvirtd.service")
+
+
+class Hypervisor(NamedTuple):
+    """The disks of a host's guests, its enabled storages of Proxmox VE, and the reason if there may be more."""
+
+    disks: Sequence[Reference] = ()
+    storages: Sequence[ProxmoxStorage] = ()
+    unknown: str = ""
+
+
+class Guests:
+    """The guests and storages of one host. All methods block."""
+
+    def __init__(self, devices: Devices, mounts: Mounts, wires: Wires, hypervisor: Hypervisor, platform: str) -> None:
+        self._devices = devices
+        self._boot = devices.boot
+        self._mounts = mounts
+        self._wires = wires
+        self._hypervisor = hypervisor
+        self._platform = platform
+
+    def guests(self) -> Iterator[Layer]:
+        """Yield the layer of each guest that has a disk on a LUN."""
+        by_guest: dict[str, list[Reference]] = defaultdict(list)
+        for disk in dict.fromkeys(self._hypervisor.disks):
+            by_guest[disk.guest].append(disk)
+        for guest, disks in sorted(by_guest.items()):
+            below = [layer for disk in disks if (layer := self._disk(disk)) is not None]
+            if not below:
+                continue
+            if disks[0].on_demand:
+                yield Layer(Kind.GUEST, sanitize(guest), returns("it does not start at boot, but when it is asked to"), below)
+            else:
+                # `session-not-persistent` warns of a login that comes too late for it.
+                verdict = returns("its hypervisor starts it at boot")
+                yield Layer(Kind.GUEST, sanitize(guest), verdict, [*self._starter(guest), *below])
+
+    def storages(self, own_groups: Collection[tuple[str, str]]) -> Iterator[Layer]:
+        """Yield the layer of each storage on a LUN. `own_groups` are the ID and the volume group of Pathmesh's storages."""
+        for storage in self._hypervisor.storages:
+            below: list[Layer | None] = []
+            if storage.type == "iscsi":
+                below += [layer for session, layer in self._wires.sessions if session.target.lower() == storage.target.lower()]
+            elif storage.vgname:
+                below.append(self._devices.group(storage.vgname, Setup()))
+            elif storage.type == "zfspool":
+                below.append(self._devices.pool(storage.pool.partition("/")[0], Setup(activates=PROXMOX_STORAGE)))
+            if layers := [layer for layer in below if layer is not None]:
+                yield Layer(Kind.STORAGE, sanitize(storage.id), returns("it is enabled for this node in storage.cfg"), layers)
+        listed = {storage.vgname for storage in self._hypervisor.storages}
+        for name, group in sorted(own_groups):
+            if group not in listed and (layer := self._devices.group(group, Setup())) is not None:
+                yield Layer(Kind.STORAGE, sanitize(name), returns("it is in the cluster's configuration"), [layer])
+
+    def _starter(self, guest: str) -> list[Layer]:
+        """Return the service that starts a guest at boot. A socket starts no guest."""
+        units = self._boot.units
+        names = _LIBVIRT_UNITS if guest.startswith("libvirt") else ("pve-guests.service",)
+        installed = [name for name in names if units.exists(name)]
+        was_running = guest.startswith("libvirt") and (self._boot.root / "run/libvirt").is_dir()
+        if not installed and not was_running:
+            return []
+        return [self._boot.service(next(filter(units.starts, installed), (installed or names)[-1]))]
+
+    def _disk(self, disk: Reference) -> Layer | None:
+        path, devices = disk.device, self._devices
+        if not path.startswith("/dev/"):
+            return self._mounts.holding(path)
+        if path.startswith("/dev/zvol/"):
+            return devices.pool(path.split("/")[3], Setup(activates=PROXMOX_STORAGE if self._has_storage(disk) else ""))
+        kernel = present_device(path, self._boot.root)
+        if disk.on_demand and self._platform in ("OpenStack", "oVirt"):  # they write the names again at each start
+            return devices.of(kernel, Setup(self._platform))
+        group, volume = self._volume_of(path, kernel)
+        setup = Setup()
+        if self._has_storage(disk):
+            setup = Setup(activates=PROXMOX_STORAGE)
+        elif disk.guest.startswith("libvirt") and group in self._pool_groups:
+            setup = Setup(activates="a pool of libvirt")
+        if kernel:
+            return devices.named(path, "", setup, key=f"{disk.guest} {path}", code=GUEST_DISK_UNSTABLE)
+        if group and (layer := devices.volume(group, volume, setup)) is not None:
+            return layer
+        if not disk.on_demand and path.startswith(("/dev/disk/", "/dev/mapper/")):
+            verdict = not_checked("it does not exist now", "Restore the device, or correct the guest's configuration")
+            return Layer(Kind.NAME, sanitize(path), verdict)
+        return None
+
+    def _has_storage(self, disk: Reference) -> bool:
+        return any(storage.id == disk.storage for storage in self._hypervisor.storages)
+
+    def _volume_of(self, path: str, kernel: str) -> tuple[str, str]:
+        """Return the group and the name of the logical volume that a path stands for, if any."""
+        if kernel:
+            device = self._devices.backings.inventory.device(kernel)
+            return vg_in_dm_name(device.name) if device.volume else "", device.volume
+        match = _VOLUME.fullmatch(path)
+        if match and match[1] == "mapper":
+            return vg_in_dm_name(match[2]), lv_in_dm_name(match[2])
+        return (match[1], match[2]) if match else ("", "")
+
+    @cached_property
+    def _pool_groups(self) -> Collection[str]:
+        return pool_groups(self._boot.root)

@@ -1,0 +1,233 @@
+"""The layers of the mounts and swap areas on LUNs, according to the units that the next boot starts."""
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+from functools import cached_property
+from pathlib import PurePosixPath
+
+from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
+from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
+from apply.cells.audit.layers import RETURNS, Kind, Verdict
+from apply.host.udev_database import udev_properties
+from apply.multipathd.topology import sanitize
+from apply.volumes.boot.backing import PLUGIN_MOUNT
+from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, present_device
+from apply.volumes.boot.generators import GENERATORS, generator_of
+from apply.volumes.boot.login_owners import pool_mount_points
+from apply.volumes.boot.units import unit_name
+from apply.volumes.inventory.mounts import Mount
+from store.codes.audit.boot import SERVICE_NOT_ENABLED
+from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
+from store.shell import shell_command
+
+_OF_SYSTEM_CONTAINERS = re.compile(r"/lib/(?:lxc|lxd|incus)/|/storage-pools/|^/mnt/vzsnap")
+"""The places of the runtimes that also activate their logical volumes."""
+_OF_RUNTIMES = re.compile(r"/lib/(?:docker|containers|containerd)/")
+"""The places where container runtimes mount on demand, in addition to `PLUGIN_MOUNT`."""
+_OF_VOLUME_DRIVERS = re.compile(r"/(?:kubelet|kubernetes\.io|csi)/")
+_ONLY_HERE = "An entry is wrong if a cluster manager or another node mounts this file system. Then accept this warning. Otherwise"
+_EXT = ("ext2", "ext3", "ext4")
+
+
+class Mounts:
+    """The mounts and swap areas that one host has now, or sets up at boot. All methods block."""
+
+    def __init__(self, devices: Devices, platform: str, pools_of_storages: Collection[str]) -> None:
+        self._devices = devices
+        self._boot = devices.boot
+        self._units = devices.boot.units
+        self._inventory = devices.backings.inventory
+        self._sources = devices.backings.mounts
+        self._platform = platform
+        self._pools_of_storages = pools_of_storages
+        self._layers: dict[str, Layer | None] = {}
+
+    def layers(self) -> list[Layer]:
+        """Return the layer of each that is on a LUN."""
+        places = {*self._mounted, *(self._place_of(unit) for unit in self._started(".mount"))}
+        swaps = dict.fromkeys(self._inventory.swap_areas, "")
+        for unit in self._started(".swap"):
+            source = self._units.value(unit, "Swap.What")
+            kernel = present_device(source, self._boot.root)
+            swaps[f"/dev/{kernel}" if kernel else source] = unit
+        layers = (*map(self._mount, sorted(places)), *map(self._swap, swaps, swaps.values()))
+        return [layer for layer in layers if layer is not None]
+
+    def holding(self, path: str) -> Layer | None:
+        """Return the layer of the mount that contains a path. Links are not followed, because a mount can hang."""
+        return self._mount(self._mount_of(PurePosixPath(path)))
+
+    def _started(self, suffix: str) -> list[str]:
+        return sorted(unit for unit in self._units.started if unit.endswith(suffix) and self._units.exists(unit))
+
+    def _place_of(self, unit: str) -> str:
+        name = unit.removesuffix(".mount").replace("-", "/").strip("/")
+        return "/" + re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes([int(match[1], 16)]), name.encode()).decode("utf-8", "replace")
+
+    @cached_property
+    def _mounted(self) -> dict[str, Mount]:
+        """The topmost mount at each place, without the directories that a sandbox has bound onto themselves."""
+        mounts: dict[str, Mount] = {}
+        real = (mount for mount in self._inventory.mounts if mount.kind != "autofs")
+        for mount in sorted(real, key=lambda mount: len(mount.where)):
+            above = next((mounts[str(place)] for place in PurePosixPath(mount.where).parents if str(place) in mounts), None)
+            if above is None or not _shows(mount, above, mount.where):
+                mounts[mount.where] = mount
+        return mounts
+
+    def _mount_of(self, path: PurePosixPath) -> str:
+        return next((str(place) for place in (path, *path.parents) if str(place) in self._mounted), "/")
+
+    def _mount(self, place: str) -> Layer | None:
+        if place not in self._layers:
+            self._layers[place] = None  # ends a cycle of bind mounts
+            self._layers[place] = self._build(place)
+        return self._layers[place]
+
+    def _build(self, place: str) -> Layer | None:
+        unit, mount, name = unit_name(place, "mount"), self._mounted.get(place), sanitize(place)
+        kernel = self._sources.get(place, "") if mount else ""
+        if place in INITRAMFS_MOUNTS:
+            below = self._below(mount, kernel, Setup("the initramfs"))
+            return Layer(Kind.MOUNT, name, returns("the initramfs mounts it"), below) if below else None
+        source = self._units.value(unit, "Mount.What")
+        if not self._units.starts(unit) or not self._units.exists(unit):
+            program, setup = self._program_of(place, mount)
+            if not (below := self._below(mount, kernel, setup)):
+                return None
+            verdict, starters = (returns(f"{program} mounts it"), []) if program else self._not_started(unit, place)
+            return Layer(Kind.MOUNT, name, verdict, [*starters, *below])
+        if source.startswith("/dev/"):
+            named = self._devices.named(source, kernel, Setup(), key=place, code=MOUNT_SOURCE_WRONG)
+            below, obstacle = [named] if named else [], self._type_obstacle(unit, source, mount)
+        else:
+            below, obstacle = self._other_source(unit, source, mount, kernel)
+        if not below:
+            return None
+        if (where := self._units.value(unit, "Mount.Where")) and unit_name(where, "mount") != unit:
+            obstacle = fails(f"systemd refuses {unit}, because its name does not match Where=", "Correct the setting")
+        return Layer(Kind.MOUNT, name, obstacle or self._started_verdict(unit), below)
+
+    def _below(self, mount: Mount | None, kernel: str, setup: Setup) -> list[Layer]:
+        if mount is not None and mount.kind == "zfs":
+            pool = self._devices.pool(mount.source.partition("/")[0], setup)
+            return [pool] if pool else []
+        return self._devices.all_of(self._inventory.members(self._inventory.device(kernel)), setup) if kernel else []
+
+    def _other_source(self, unit: str, source: str, mount: Mount | None, kernel: str) -> tuple[list[Layer], Verdict | None]:
+        """Return the layers below a unit whose source is no device, and the verdict unless that source is what is mounted."""
+        below = self._below(mount, kernel, Setup())
+        if mount is None or (mount.kind == "zfs" and source == mount.source):
+            return below, None
+        is_bind = not {"bind", "rbind"}.isdisjoint(self._units.value(unit, "Mount.Options").split(","))
+        if not is_bind or not source.startswith("/"):
+            return below, fails(
+                f"its source {sanitize(source)!r} is not the device that is mounted", "Correct the entry", MOUNT_SOURCE_WRONG
+            )
+        origin = self._mounted.get(self._mount_of(PurePosixPath(source)))
+        if origin is None or not _shows(mount, origin, source):
+            return below, not_checked(f"its source {sanitize(source)} is not known to be what is mounted", "Name the source without links")
+        layer = self._mount(origin.where)
+        return [layer] if layer else below, None
+
+    def _type_obstacle(self, unit: str, source: str, mount: Mount | None) -> Verdict | None:
+        device = self._inventory.device_or_partition(present_device(source, self._boot.root))
+        content = udev_properties(device.number, self._boot.root).get("ID_FS_TYPE") or (mount.kind if mount else "")
+        accepted = {"", "auto", content, mount.kind if mount else "", *(_EXT[_EXT.index(content) :] if content in _EXT else ())}
+        kinds = self._units.value(unit, "Mount.Type").split(",")
+        if not content or not accepted.isdisjoint(kinds) or (mount is not None and mount.kind.startswith("fuse")):
+            return None
+        problem = f"its entry has the type {sanitize(kinds[0])}, but the file system is {sanitize(content)}"
+        return fails(problem, "Correct the type, and run `systemctl daemon-reload`", MOUNT_SOURCE_WRONG)
+
+    def _started_verdict(self, unit: str) -> Verdict:
+        origin = "the unit that systemd generates from /etc/fstab" if self._units.is_generated(unit) else "its unit"
+        return self._boot.unit_obstacle(unit) or returns(f"the boot starts {origin}")
+
+    def _program_of(self, place: str, mount: Mount | None) -> tuple[str, Setup]:
+        """Return the program that makes a mount without a unit, if any, and the layers that it also sets up."""
+        if mount is not None and mount.kind == "zfs":
+            if mount.source.partition("/")[0] in self._pools_of_storages:
+                return PROXMOX_STORAGE, Setup(activates=PROXMOX_STORAGE)
+            return "ZFS" if self._units.starts("zfs-mount.service") else "", Setup()
+        if place.startswith("/rhev/"):
+            return "oVirt", Setup("oVirt")
+        if _OF_VOLUME_DRIVERS.search(place):
+            program = self._platform or "a volume plugin"
+            return program, Setup(opens=program, may_activate=program)
+        if _OF_SYSTEM_CONTAINERS.search(place):
+            return "a container runtime", Setup(activates="a container runtime")
+        if PLUGIN_MOUNT.search(place) or _OF_RUNTIMES.search(place):
+            return "a volume plugin or a container runtime", Setup(may_activate="a container runtime")
+        if place in self._pool_places:
+            return "a pool of libvirt", Setup()
+        if any(place == where or place.startswith(f"{where}/") for where in self._automounted):
+            return "the automounter", Setup()
+        return "", Setup()
+
+    def _not_started(self, unit: str, place: str) -> tuple[Verdict, Sequence[Layer]]:
+        """Return the verdict on a mount or a swap area whose unit the boot does not start, and the targets that should start it."""
+        boot, units = self._boot, self._units
+        if reason := boot.unread_tables.get(FSTAB):
+            return unreadable(reason), ()
+        targets = [boot.service(target, code=SERVICE_NOT_ENABLED) for target in self._linked_targets(unit)]
+        if units.is_masked(unit):
+            verdict = fails(f"{unit} is masked", f"{_ONLY_HERE}, run `{shell_command('systemctl', 'unmask', '--', unit)}`")
+        elif any(target.verdict.result != RETURNS for target in targets):
+            return returns("systemd generates a unit from /etc/fstab, and links it to a target"), targets
+        elif units.is_generated(unit):
+            verdict = fails("the boot does not start its entry in /etc/fstab", f"{_ONLY_HERE}, remove `noauto` from the entry")
+        elif units.exists(unit):
+            verdict = fails(f"{unit} is not enabled", f"{_ONLY_HERE}, run `{shell_command('systemctl', 'enable', '--', unit)}`")
+        elif generator_of(boot.root, FSTAB) is None and boot.last.has_systemd:
+            verdict = fails(f"the boot ignores /etc/fstab, because {GENERATORS[FSTAB]} is missing", "Install or unmask it")
+        elif generator_of(boot.root, FSTAB) is None:
+            verdict = not_checked("the host does not boot with systemd", "Check that its boot mounts the file system after the login")
+        else:
+            cure = f"{_ONLY_HERE}, add a line to /etc/fstab, with the option _netdev if the LUN is on a network"
+            verdict = fails("neither /etc/fstab nor a unit has an entry for it", cure)
+        return self._devices.unless_managed(verdict, place), ()
+
+    def _linked_targets(self, unit: str) -> Iterator[str]:
+        names = (unit, f"{unit.removesuffix('.mount')}.automount")
+        return (target for name in names for target in self._units.generated_parents(name) if not self._units.is_masked(name))
+
+    def _swap(self, area: str, unit: str) -> Layer | None:
+        """Return the layer of a swap area, given its file or its device's own node, and the unit that the boot starts for it."""
+        source = self._units.value(unit, "Swap.What") if unit else area
+        if not area.startswith("/dev/"):
+            lower = self.holding(area) if area.startswith("/") else None
+        elif unit:
+            lower = self._devices.named(source, "", Setup(), key=f"swap area {self._written(source)}", code=MOUNT_SOURCE_WRONG)
+        else:
+            lower = self._devices.of(area.removeprefix("/dev/"))
+        if lower is None:
+            return None
+        if unit:
+            name = sanitize(f"swap area {self._written(source)}")
+            return Layer(Kind.SWAP, name, self._started_verdict(unit), [lower])
+        name = f"swap area {lower.name if area.startswith('/dev/') else sanitize(area)}"
+        verdict = fails(
+            "the boot starts no entry for it", "If the host needs it, add it to /etc/fstab without `noauto`, and unmask its unit"
+        )
+        reason = self._boot.unread_tables.get(FSTAB)
+        return Layer(Kind.SWAP, name, unreadable(reason) if reason else verdict, [lower])
+
+    def _written(self, source: str) -> str:
+        """Return a source as fstab usually has it, because the rules of `mount-without-netdev` name a swap area that way."""
+        return re.sub(r"^/dev/disk/by-(uuid|label|partuuid|partlabel)/", lambda match: f"{match[1].upper()}=", source)
+
+    @cached_property
+    def _pool_places(self) -> Collection[str]:
+        return pool_mount_points(self._boot.root)
+
+    @cached_property
+    def _automounted(self) -> list[str]:
+        """The places of automount(8). Those of systemd have units."""
+        is_enabled = self._units.starts("autofs.service")
+        return [mount.where for mount in self._inventory.mounts if is_enabled and mount.kind == "autofs" and mount.source != "systemd-1"]
+
+
+def _shows(mount: Mount, other: Mount, path: str) -> bool:
+    """Return whether a mount shows the directory that `path` leads to through the `other` mount."""
+    return mount.number == other.number and PurePosixPath(mount.inside) == other.inside / PurePosixPath(path).relative_to(other.where)

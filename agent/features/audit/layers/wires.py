@@ -1,0 +1,139 @@
+"""The lowest layers of storage: the iSCSI session, the NVMe controller or the adapter through which a disk is attached."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+
+from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
+from agent.features.audit.layers.next_boot import NextBoot
+from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, RecordFault
+from apply.cells.audit.layers import Kind, Verdict, session_name
+from apply.host.kernel import disks, nvme, scsi_hosts
+from apply.host.kernel.attachment import attachment_of
+from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
+from apply.host.path_facts import Attachment, Bus
+from apply.multipathd.topology import sanitize
+from apply.volumes.boot import record_values as names
+from store.codes.audit.boot import SERVICE_NOT_ENABLED
+from store.shell import shell_command
+
+RESTORE_CHAP = (
+    f"Restore {names.METHOD} = CHAP, {names.USER} and {names.PASSWORD} in the record, and those of mutual CHAP. "
+    "Until the reboot, the session's directory in /sys/class/iscsi_session has them. A discovery without `-o new` removes them again"
+)
+_RECORD_FAULTS: Mapping[str, tuple[str, str | Mapping[str, str]]] = {
+    RecordFault.CHAP: ("lacks the CHAP credentials that the session uses", RESTORE_CHAP),
+    RecordFault.SCAN: (f"has {names.SCAN} = manual, so the login finds no disk", {names.SCAN: "auto"}),
+    RecordFault.PINGS: ("has no pings or slow ones, so a failover stalls I/O for too long", dict.fromkeys(names.PINGS, "5")),
+    RecordFault.SESSION_COUNT: ("makes fewer sessions than it has now", f"Set {names.SESSION_COUNT} in the record"),
+    RecordFault.LOGIN_TIMEOUT: ("allows no time for the login", {names.LOGIN_TIMEOUT: "15"}),
+    RecordFault.DIGEST: ("requires a digest that the session does not use", dict.fromkeys(names.DIGESTS, "None")),
+    RecordFault.INITIATOR: ("has another initiator name than the session", f"Correct {names.INITIATOR}"),
+    RecordFault.INTERFACE: (
+        "has another transport or network interface than the session",
+        f"Correct {names.TRANSPORT}, {names.DEVICE} and {names.HARDWARE_ADDRESS} in the record and in its interface record",
+    ),
+}
+"""Each fault as the rest of a sentence about the record, and its cure as a text or as the values to set."""
+_OWNERS = {FIRMWARE: "the firmware logs in", PROXMOX: "a storage of Proxmox VE logs in", LIBVIRT: "a pool of libvirt logs in"}
+_SET_UP_BY_SOFTWARE = {"fcoe": "/etc/fcoe", "bnx2fc": "/etc/fcoe", "zfcp": "/etc/udev/rules.d", "ib_srp": "/etc/srp_daemon.conf"}
+"""The drivers that find disks only after a program has configured them, each with that program's files."""
+_WITHOUT_HARDWARE = re.compile(r"/devices/(?:pseudo|virtual|tcm_loop)|/vport-")
+
+
+class Wires:
+    """The layers below the disks of one host. `network` has those below each session. All methods block."""
+
+    def __init__(self, boot: NextBoot, sessions: Sequence[SessionDetail], facts: BootFacts, network: Mapping[int, Sequence[Layer]]) -> None:
+        self._boot = boot
+        self._sysfs = boot.root / "sys"
+        self._facts = facts
+        self._network = network
+        self._logins = {(target, item.portal, item.interface): item for item in facts.logins if item.has_session for target in item.targets}
+        self.sessions = [(session, self._session(session)) for session in sessions]
+        self._by_disk = {disk: layer for session, layer in self.sessions for disk in session.disks}
+        self._adapters: dict[object, Layer] = {}
+
+    def of_disk(self, disk: str) -> list[Layer]:
+        """Return the layers directly below a path device, or below a namespace of native NVMe multipath."""
+        if disk in self._by_disk:
+            return [self._by_disk[disk]]
+        attachment = attachment_of(self._sysfs, disk)
+        if attachment.bus is Bus.NVME_FABRIC or disk.startswith("nvme"):
+            own = {attachment.endpoint, *nvme.subsystem_controllers(self._sysfs, disk)}
+            if controllers := [layer for name, layer in self.controllers.items() if name in own]:
+                return controllers
+        driver = sanitize(scsi_hosts.driver_of(self._sysfs, attachment.scsi_host)) or attachment.bus.name.lower()
+        verdict = self._adapter_verdict(disk, attachment, driver)
+        return [self._adapters.setdefault((driver, verdict), Layer(Kind.ADAPTER, driver, verdict))]
+
+    @cached_property
+    def controllers(self) -> dict[str, Layer]:
+        """The NVMe controllers in a fabric, by their kernel names."""
+        verdict = not_checked(
+            "the audit does not examine what connects NVMe controllers at boot",
+            "Check that an enabled service connects it, such as nvmf-autoconnect.service with an entry in /etc/nvme",
+        )
+        controllers = nvme.fabric_controllers(self._sysfs)
+        return {name: Layer(Kind.CONTROLLER, sanitize(f"{nqn} at {address}"), verdict) for name, nqn, address in controllers}
+
+    def daemon(self, unit: str, socket: str) -> Layer:
+        """Return the layer of multipathd or iscsid, which can also be started on demand or turned off by a kernel option."""
+        state = next((daemon for daemon in self._facts.daemons if daemon.unit == unit), None)
+        return self._boot.service(unit, socket, code=SERVICE_NOT_ENABLED, state=state)
+
+    def _adapter_verdict(self, disk: str, attachment: Attachment, driver: str) -> Verdict:
+        boot = self._boot
+        if attachment.bus in (Bus.UNKNOWN, Bus.ISCSI, Bus.NVME_FABRIC):
+            return unreadable("the kernel does not show how a path is attached", "Repeat the audit when the paths have settled")
+        if driver in _SET_UP_BY_SOFTWARE:
+            is_proven = boot.came_up(disks.number(self._sysfs, disk), [_SET_UP_BY_SOFTWARE[driver]])
+            if is_proven and (driver not in ("fcoe", "bnx2fc") or boot.units.starts("fcoe.service")):
+                return returns("its disks appeared during the last boot, and its files have not changed since")
+        elif not _WITHOUT_HARDWARE.search(attachment.location):
+            return boot.module_obstacle([driver]) or returns("the driver logs in and finds the disks by itself")
+        return not_checked("a program must set this adapter up", "Check that an enabled service does that at boot")
+
+    def _session(self, session: SessionDetail) -> Layer:
+        facts, key = self._facts, (sanitize(session.target), sanitize(session.portal), sanitize(session.interface))
+        name, logins, network = session_name(*key), self._logins.get(key), self._network.get(session.number, ())
+        if logins is None:
+            verdict = unreadable(facts.iscsi_unknown or "the session has just appeared")
+            if facts.platform:
+                verdict = returns(f"{facts.platform} logs in when it attaches a volume")
+            return Layer(Kind.SESSION, name, verdict, [*self._software(session), *network] if facts.platform else network)
+        keys = [session.initiator] if session.initiator in facts.other_initiators else []
+        below = [*self._software(session), *network]
+        if logins.state is Login.MANAGED:
+            evidence = _OWNERS.get(logins.owner, "a program logs in")
+        elif logins.state is Login.AUTOMATIC and not facts.login_service.stays_stopped:
+            evidence = "an automatic record logs in and scans, with the session's user name, interface and pings"
+            if self._boot.units.exists(facts.login_service.unit):
+                below.insert(0, self._boot.service(facts.login_service.unit, "iscsi-starter.service", code=SERVICE_NOT_ENABLED))
+        else:
+            # Only the cluster's configuration shows whether that is true. Otherwise `session-not-persistent` has one of these keys.
+            evidence = "the Pathmesh agent logs in"
+            keys += [logins.interface, facts.login_service.unit, "pathmesh.service"]
+        return Layer(Kind.SESSION, name, _record_verdict(logins, key[0]) or returns(evidence), below, keys=keys)
+
+    def _software(self, session: SessionDetail) -> Iterator[Layer]:
+        if session.driver == FIRMWARE_DRIVER:
+            return
+        yield self.daemon("iscsid.service", "iscsid.socket")
+        # Debian's check before the start of iscsid fails without this file.
+        is_checked = any(program.endswith("/startup-checks.sh") for program in self._boot.units.programs("iscsid.service"))
+        files = ["/etc/iscsi/iscsid.conf"] if is_checked else []
+        yield from self._boot.software("open-iscsi", programs=["iscsiadm"], modules=[session.driver], files=files)
+
+
+def _record_verdict(logins: Logins, target: str) -> Verdict | None:
+    problems, cures = [], []
+    for problem, cure in (_RECORD_FAULTS[fault] for fault in logins.faults):
+        problems.append(problem)
+        if isinstance(cure, str):
+            cures.append(cure)
+            continue
+        updates = [word for name, value in cure.items() for word in ("-n", name, "-v", value)]
+        record = ("-T", target, "-p", logins.portal, "-I", logins.interface)
+        cures.append(f"Run `{shell_command('iscsiadm', '-m', 'node', *record, '-o', 'update', *updates)}`")
+    return fails(f"its record {', and '.join(problems)}", ". ".join(cures)) if problems else None

@@ -1,0 +1,223 @@
+"""The reader of a host's layers. It asks the tools first, and then walks from each user of a LUN down to the wire in a thread.
+
+The other readers run their programs periodically. This one repeats a question only on request, or if its files, the devices or the
+facts of those readers have changed.
+"""
+
+import os
+from collections.abc import Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from agent.features.audit.layers.devices import Devices
+from agent.features.audit.layers.folding import layer_facts
+from agent.features.audit.layers.guests import Guests, Hypervisor
+from agent.features.audit.layers.maps import Maps, MapState
+from agent.features.audit.layers.model import Layer, returns
+from agent.features.audit.layers.mounts import Mounts
+from agent.features.audit.layers.network import network_layers
+from agent.features.audit.layers.next_boot import NextBoot
+from agent.features.audit.layers.volumes import LvmAnswer, Volumes
+from agent.features.audit.layers.wires import Wires
+from agent.features.audit.readers.boot import BootReader
+from agent.features.audit.readers.mounts import shows_mounts
+from agent.features.audit.readers.shared_groups import require_usable_lvm
+from agent.host.readers.source import AuditHost, Source, root_of
+from apply.cells.audit.boot import BootFacts
+from apply.cells.audit.facts import Facts
+from apply.cells.audit.layers import Kind, LayerFacts, Verdict
+from apply.cells.audit.mounts import MountFacts, NeededGroupFacts
+from apply.cells.multipath_map import MapDetail
+from apply.cells.storage import BaseVolumeGroupDetail
+from apply.health.identify_paths import identify_path
+from apply.host.kernel import nvme
+from apply.host.kernel.iscsi import SessionDetail, session_details
+from apply.host.names import host_names
+from apply.host.run_command import ProgramRunner
+from apply.multipathd.topology import sanitize
+from apply.reconcile.maps.persistence import map_obstacles
+from apply.syntax.storage_cfg import read_storage_cfg
+from apply.tasks.inspection.boot_guests import running_guests
+from apply.volumes.boot.backing import Backings
+from apply.volumes.boot.entries import CRYPTTAB, FSTAB
+from apply.volumes.boot.generators import generate_units
+from apply.volumes.boot.last_boot import read_last_boot
+from apply.volumes.boot.login_owners import firmware_portals
+from apply.volumes.boot.logins import is_from_firmware, volume_platform
+from apply.volumes.boot.tools import Tools
+from apply.volumes.boot.units import GeneratedUnits, Units
+from apply.volumes.inventory.reader import Inventory, describe_unread
+from apply.volumes.lvm import Lvm
+from apply.volumes.usage import can_run_guests
+from store.codes.host import PROGRAM_FAILED
+from store.errors import PathmeshError, UnavailableError
+from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP, STORAGE
+from store.threads import run_in_thread
+
+_SIMULATED = returns("the simulated host restores it from its LUN file")
+_ISCSI_FILES = ("/etc/iscsi", "/var/lib/iscsi")
+_LVM_FILES = ("/etc/lvm/lvm.conf", "/etc/lvm/lvmlocal.conf", "/etc/lvm/devices/system.devices", "/usr/sbin/lvm")
+
+
+class _Scan(NamedTuple):
+    """What runs on the host."""
+
+    backings: Backings
+    sessions: Sequence[SessionDetail]
+    device_uuids: frozenset[str]
+    has_storage: bool
+    is_simulated: bool
+    """Whether the host has no boot of its own, because it is simulated and was given no units."""
+
+
+class _Answers(NamedTuple):
+    """The answers that the walk needs, except for LVM's."""
+
+    boot: NextBoot
+    logins: BootFacts
+    network: Mapping[int, Sequence[Layer]]
+    maps: MapState
+    hypervisor: Hypervisor
+    own_groups: Sequence[tuple[str, str]]
+
+
+class LayerReader:
+    """The reader of the layers."""
+
+    def __init__(self, host: AuditHost) -> None:
+        self._host = host
+        self._root = root_of(host)
+        self._tools = Tools(self._root, host.access.programs)
+        self._logins = BootReader(host)
+
+    async def read(self, requested: bool) -> LayerFacts:
+        """Return the current facts."""
+        self._tools.begin(requested=requested)
+        scan = await run_in_thread(self._scan) if shows_mounts(self._host) else None
+        if scan is None or not scan.has_storage:
+            return LayerFacts()
+        answers = await self._ask(scan)
+        facts = await run_in_thread(_walk, scan, answers, LvmAnswer() if scan.is_simulated else None)
+        if facts is None:
+            facts = await run_in_thread(_walk, scan, answers, await self._ask_lvm(scan))
+        assert facts is not None
+        return facts
+
+    def _scan(self) -> _Scan:
+        root, backings = self._root, Backings(Inventory(self._root, self._host.devices), identify_path)
+        sessions = session_details(root / "sys")
+        has_storage = bool(sessions or backings.mapped_luns or any(nvme.fabric_controllers(root / "sys")) or backings.has_fabric_disk())
+        uuids = frozenset(device.uuid for device in backings.inventory.mapper_devices())
+        return _Scan(backings, sessions, uuids, has_storage, not self._host.access.is_real and not (root / "etc/systemd").is_dir())
+
+    async def _ask(self, scan: _Scan) -> _Answers:
+        host, root, tools = self._host, self._root, self._tools
+        boot, logins, network = await self._next_boot(scan), BootFacts(), {}
+        if not scan.is_simulated:
+            state = ([(session.number, session.target) for session in scan.sessions], self._published(BootFacts))
+            logins = await tools.ask("logins", lambda _: self._logins.read(True), files=_ISCSI_FILES, state=state)
+            firmware = await run_in_thread(firmware_portals, root)
+            if sessions := [session for session in scan.sessions if not is_from_firmware(session, firmware)]:
+                network = dict(await network_layers(host, boot, sessions))
+        hypervisor = Hypervisor()
+        if await run_in_thread(can_run_guests, root):
+            guests = (await run_in_thread(running_guests, root), self._published(BootFacts), self._published(MountFacts))
+            hypervisor = await tools.ask("hypervisor", self._read_hypervisor, files=["/etc/libvirt"], state=guests)
+        groups = [(name, cell.read(BaseVolumeGroupDetail).vg) for name, cell in host.cells.cells_of(host.node, STORAGE).items()]
+        return _Answers(boot, logins, network, await self._map_state(scan), hypervisor, [item for item in groups if item[1]])
+
+    def _published(self, facts: type[Facts]) -> object:
+        cell = self._host.cells.cell(self._host.node, AUDIT_FACTS, facts.SUBJECT)
+        return cell.detail.get("facts") if cell is not None else None
+
+    async def _next_boot(self, scan: _Scan) -> NextBoot:
+        texts, wants, unread = dict[str, str](), dict[str, set[str]](), {}
+        has_encrypted = any(uuid.startswith("CRYPT-") for uuid in scan.device_uuids)
+        for table in (FSTAB, CRYPTTAB) if has_encrypted else (FSTAB,):
+            try:
+                generated = await generate_units(self._root, self._tools, table)
+            except UnavailableError as error:
+                unread[table] = sanitize(error.message)
+                continue
+            texts |= generated.texts
+            for unit, wanted in generated.wants.items():
+                wants.setdefault(unit, set()).update(wanted)
+        units = await run_in_thread(Units, self._root, GeneratedUnits(texts, wants))
+        return NextBoot(self._root, self._tools, await read_last_boot(self._root, self._tools), units, unread)
+
+    async def _map_state(self, scan: _Scan) -> MapState:
+        platform = await run_in_thread(volume_platform, self._root)
+        if not scan.backings.mapped_luns:
+            return MapState(platform=platform)
+        try:
+            snapshot = await self._host.snapshot()
+            obstacles = await run_in_thread(map_obstacles, snapshot, self._host.access.paths)
+        except OSError as error:
+            return MapState(unknown=sanitize(f"{error.filename}: {error.strerror}"), platform=platform)
+        except PathmeshError as error:
+            return MapState(unknown=sanitize(error.message), platform=platform)
+        return MapState({wwid: obstacles.get(wwid, "") for wwid in snapshot.maps}, platform=platform)
+
+    async def _read_hypervisor(self, programs: ProgramRunner) -> Hypervisor:
+        from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
+
+        settings, names = self._host.settings, host_names(self._host.node)
+        hypervisors = Hypervisors(self._root, programs, None, settings.storage_cfg, follow_links=False)
+        facts = await hypervisors.read()
+        cfg = await run_in_thread(read_storage_cfg, facts.storage_cfg)
+        storages = [storage for storage in cfg.storages if storage.is_enabled_on(names)]
+        try:
+            return Hypervisor(await hypervisors.boot_disks(facts, settings.proxmox_dir, in_use=True), storages, facts.unknown)
+        except UnavailableError as error:
+            return Hypervisor((), storages, f"the configurations of guests cannot be read: {error.message}")
+
+    async def _ask_lvm(self, scan: _Scan) -> LvmAnswer:
+        host = self._host
+        cells = host.cells.cells_of(host.node, MULTIPATH_MAP)
+        dead = {wwid for wwid, cell in cells.items() if cell.state == "unknown" or not cell.read(MapDetail).paths["usable"]}
+        try:
+            require_usable_lvm(host)
+            if host.access.is_real and os.geteuid():
+                raise UnavailableError("LVM shows its volume groups only to root", code=PROGRAM_FAILED)
+            state = (scan.device_uuids, dead, self._published(NeededGroupFacts))
+            answer = await self._tools.ask("lvm", partial(_read_lvm, self._root), files=_LVM_FILES, state=state)
+        except UnavailableError as error:
+            return LvmAnswer(error=error)
+        return answer._replace(dead_luns=dead)
+
+
+async def _read_lvm(root: Path, programs: ProgramRunner) -> LvmAnswer:
+    lvm = Lvm(programs, root)
+    rows = await lvm.rows("vgs", ("vg_name", "vg_uuid", "vg_missing_pv_count"), "--readonly", "--foreign", "--shared", only=())
+    complete = [row for row in rows if row["vg_missing_pv_count"] == "0"]
+    return LvmAnswer({name for row in complete for name in (row["vg_name"], row["vg_uuid"].replace("-", ""))}, await lvm.boot_obstacles())
+
+
+def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer | None) -> LayerFacts | None:
+    """Return the facts, or None if they need LVM's answer. This call blocks."""
+    boot, inventory, hypervisor, platform = answers.boot, scan.backings.inventory, answers.hypervisor, answers.maps.platform
+    wires, volumes = Wires(boot, scan.sessions, answers.logins, answers.network), Volumes(boot, lvm)
+    devices = Devices(boot, scan.backings, Maps(boot, inventory, wires, answers.maps), volumes)
+    mounts = Mounts(devices, platform, {storage.pool.partition("/")[0] for storage in hypervisor.storages if storage.type == "zfspool"})
+    guests = Guests(devices, mounts, wires, hypervisor, platform)
+    tops = [*mounts.layers(), *guests.guests(), *guests.storages(answers.own_groups)]
+    if lvm is None and volumes.was_needed:
+        return None
+    # A host is emptied before its reboot, so what nothing uses now must return too.
+    maps = sorted((device for device in inventory.mapper_devices() if device.is_map), key=lambda device: device.name)
+    tops += [layer for device in maps if (layer := devices.of(device.kernel)) is not None]
+    tops += [*(layer for _, layer in wires.sessions), *wires.controllers.values()]
+    reasons = [hypervisor.unknown, *boot.unread_tables.values(), *describe_unread(inventory.unread)]
+    unknown = sanitize(next(filter(None, reasons), ""))
+    return layer_facts(tops, unknown, _judge_simulated) if scan.is_simulated else layer_facts(tops, unknown)
+
+
+def _judge_simulated(layer: Layer) -> Verdict | None:
+    """Return the verdict on a layer of a host without a boot. Only multipathd's files decide anything there."""
+    if layer.kind in (Kind.SERVICE, Kind.SOFTWARE):
+        return None
+    return layer.verdict if layer.kind is Kind.MAP else _SIMULATED
+
+
+SOURCES: tuple[Source, ...] = (Source(LayerFacts, LayerReader),)

@@ -1,0 +1,92 @@
+"""The units that systemd's own generators make of fstab and crypttab (systemd.generator(7)).
+
+No other generator runs, because some write below /run. The output goes into a temporary directory, and systemd is not reloaded.
+"""
+
+import os
+import shutil
+import tempfile
+from collections import defaultdict
+from functools import partial
+from pathlib import Path
+
+from apply.host.kernel.files import read_or_empty
+from apply.host.run_command import ProgramRunner
+from apply.volumes.boot.entries import CRYPTTAB, FSTAB
+from apply.volumes.boot.tools import Tools, run_tool
+from apply.volumes.boot.units import GeneratedUnits, is_nulled
+from store.codes.host import PROGRAM_FAILED
+from store.errors import UnavailableError
+from store.threads import run_in_thread
+
+GENERATORS = {FSTAB: "systemd-fstab-generator", CRYPTTAB: "systemd-cryptsetup-generator"}
+_DIRECTORIES = tuple(f"{prefix}/systemd/system-generators" for prefix in ("etc", "usr/local/lib", "usr/lib", "lib"))
+"""In order of precedence."""
+_IN_MEMORY = "/dev/shm"
+_ENVIRONMENT = {"SYSTEMD_LOG_TARGET": "null", "SYSTEMD_SYSFS_CHECK": "0"}
+"""A generator would write to the kernel's log, and skip all devices if a sandbox has made /sys read-only."""
+
+
+def generator_of(root: Path, table: str) -> Path | None:
+    """Return the generator of `FSTAB` or `CRYPTTAB`, or None if it is missing or masked. This call blocks."""
+    file = next((file for directory in _DIRECTORIES if (file := root / directory / GENERATORS[table]).exists()), None)
+    return file if file is not None and not is_nulled(file) and file.stat().st_mode & 0o111 else None
+
+
+async def generate_units(root: Path, tools: Tools, table: str) -> GeneratedUnits:
+    """Return the units of `FSTAB` or `CRYPTTAB`. There are none without the file or its generator. Raises UnavailableError."""
+    generator = await run_in_thread(generator_of, root, table)
+    if generator is None or not await run_in_thread((root / table.lstrip("/")).exists):
+        return GeneratedUnits()
+    files = (table, os.path.relpath(generator, root))
+    return await tools.ask(GENERATORS[table], partial(_run, root, generator, table), files=files)
+
+
+async def _run(root: Path, generator: Path, table: str, programs: ProgramRunner) -> GeneratedUnits:
+    try:
+        work = await run_in_thread(_temporary_directory)
+    except OSError as error:
+        raise UnavailableError(f"there is no temporary directory for {generator.name}: {error.strerror}", code=PROGRAM_FAILED) from None
+    try:
+        source, output = await run_in_thread(_prepare, root, table, work)
+        environment = {**_ENVIRONMENT, f"SYSTEMD_{Path(table).name.upper()}": str(source)}
+        # As at boot, the units of the other lines count even if the generator fails on one line.
+        await run_tool(programs, str(generator), *[str(output)] * 3, environment=environment)
+        return await run_in_thread(_read_units, output)
+    finally:
+        await run_in_thread(partial(shutil.rmtree, work, ignore_errors=True))
+
+
+def _temporary_directory() -> Path:
+    """Create a private directory, in memory if possible. Under the agent's unit, /tmp is read-only."""
+    parent = os.environ.get("RUNTIME_DIRECTORY") or _IN_MEMORY
+    return Path(tempfile.mkdtemp(prefix="pathmesh-", dir=parent if os.access(parent, os.W_OK) else None))
+
+
+def _prepare(root: Path, table: str, work: Path) -> tuple[Path, Path]:
+    """Return the generator's input file and its output directory."""
+    source, output = root / table.lstrip("/"), work / "units"
+    output.mkdir()
+    try:
+        lines = source.read_bytes().splitlines(keepends=True)
+    except OSError as error:
+        raise UnavailableError(f"cannot read {table}: {error.strerror}", code=PROGRAM_FAILED) from None
+    if table == CRYPTTAB:
+        source = work / "crypttab"
+        source.write_bytes(b"".join(line for line in lines if not mounts_key_device(os.fsdecode(line))))
+    return source, output
+
+
+def mounts_key_device(line: str) -> bool:
+    """Return whether a line of crypttab has its key or header on another device. The generator creates a directory in /run for that."""
+    return any(":" in field for field in line.split()[2:])
+
+
+def _read_units(output: Path) -> GeneratedUnits:
+    texts, wants = {}, defaultdict[str, set[str]](set)
+    for entry in output.iterdir():
+        if entry.suffix in (".wants", ".requires"):
+            wants[entry.stem].update(link.name for link in entry.iterdir())
+        elif entry.is_file():
+            texts[entry.name] = read_or_empty(entry)
+    return GeneratedUnits(texts, dict(wants))

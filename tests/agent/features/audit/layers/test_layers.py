@@ -1,0 +1,370 @@
+"""Each kind of layer returns on a sound host, and speaks after one change that a boot would not survive."""
+
+import os
+import socket
+from pathlib import Path
+
+import pytest
+
+from agent.features.audit.layers import cluster_manager
+from apply.host.kernel.files import read_or_empty
+from tests.agent.features.audit.boot_host import SECRET, UNITS, WANTS, WWID
+from tests.agent.features.audit.layers.layer_host import FSTAB_LINE, GENERATOR_DIRECTORY, RULES
+from tests.apply.host.iscsi_tree import TARGET
+
+pytestmark = pytest.mark.anyio
+
+NULL = Path("/dev/null")
+MOUNT_UNIT = "etc/systemd/system/srv-data.mount"
+UNIT_TEXT = "[Mount]\nWhat=/dev/mapper/data\nWhere=/srv/data\nOptions=_netdev"
+AS_UNIT = {"etc/fstab": "", MOUNT_UNIT: UNIT_TEXT, f"{WANTS}/srv-data.mount": Path(MOUNT_UNIT)}
+CHAP = ("node.session.auth.authmethod = CHAP", "node.session.auth.username = host1")
+MD_UUID = "11111111:22222222:33333333:44444444"
+
+
+def fstab(old, new):
+    return {"etc/fstab": FSTAB_LINE.replace(old, new)}
+
+
+def warnings_of(report):
+    return [(check["code"], warning) for check in report["checks"] for warning in check["warnings"]]
+
+
+async def test_a_sound_mount_shows_its_layers_from_top_to_bottom(host):
+    [stack] = (await host.report())["layers"]
+    assert (stack["kind"], stack["names"], stack["luns"], stack["result"]) == ("mount", ["/srv/data"], [WWID], "returns")
+    rows = [(layer["kind"], layer["count"]) for layer in stack["layers"]]
+    assert rows[:5] == [("mount", 1), ("device-name", 1), ("map", 1), ("iscsi-session", 2), ("interface", 1)]
+    assert {"multipathd.service", "open-iscsi.service", "udev"} <= {name for layer in stack["layers"] for name in layer["names"]}
+    assert await host.faults() == ""
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ({"etc/fstab": ""}, "mount!"),
+        (fstab("/srv/data", "/srv/datb"), "mount!"),
+        (fstab("_netdev", "_netdev,noauto"), "mount!"),
+        (fstab("_netdev", "_netdev,noauto,x-systemd.automount"), ""),
+        (fstab("_netdev", "defaults"), "mount!"),
+        (fstab("_netdev", "_netdev,x-systemd.requires=absent.service"), "mount!"),
+        (fstab("_netdev", "_netdev,x-systemd.wanted-by=absent.target"), "service!"),
+        (fstab("ext4", "ext5"), "mount!"),
+        (fstab("ext4", "ext3"), "mount!"),
+        (fstab("ext4", "auto"), ""),
+        (fstab("/dev/mapper/data", "UUID=u1"), ""),
+        (fstab("/dev/mapper/data", "UUID=u2"), "device-name!"),
+        (fstab("/dev/mapper/data", "UUIDx=u1"), "mount!"),
+        (fstab("/dev/mapper/data", "/dev/dm-0"), "device-name!"),
+        ({**fstab("/dev/mapper/data", "/dev/by-hand"), "dev/by-hand": Path("dev/dm-0")}, "device-name!"),
+        ({MOUNT_UNIT: NULL}, "mount!"),
+        ({"etc/systemd/system-generators/systemd-fstab-generator": NULL}, "mount!"),
+        (AS_UNIT, ""),
+        ({**AS_UNIT, f"{WANTS}/srv-data.mount": None}, "mount!"),
+        ({**AS_UNIT, MOUNT_UNIT: UNIT_TEXT.replace("[Mount]", "")}, "mount!"),
+        ({**AS_UNIT, MOUNT_UNIT: UNIT_TEXT.replace("/srv/data", "/srv/other")}, "mount!"),
+        ({**AS_UNIT, MOUNT_UNIT: f"[Unit]\nConditionHost=other\n{UNIT_TEXT}"}, "mount?"),
+        ({f"{WANTS}/remote-fs.target": None}, "service!"),
+        ({f"{WANTS}/multipathd.service": None}, "service!"),
+        ({f"{UNITS}/multipathd.service": None}, "service!"),
+        ({f"{WANTS}/multipathd.service": None, "etc/systemd/system/rescue.target.wants/multipathd.service": ""}, "service!"),
+        ({"usr/sbin/multipathd": None}, "service!"),
+        ({"etc/systemd/system/sysinit.target": NULL}, "service!"),
+        ({"etc/systemd/system/systemd-udev-trigger.service": NULL}, "service!"),
+        ({"etc/systemd/system/multipathd.service.d/a.conf": "[Service]\nExecStart=\nExecStart=/usr/sbin/lvm"}, "service?"),
+        ({"etc/systemd/system/multipathd.service.d/a.conf": "[Service]\nTimeoutStartSec=5"}, ""),
+        ({f"{UNITS}/open-iscsi.service": "[Unit]\n# edited"}, "service?"),
+        ({f"{RULES}/60-multipath.rules": None}, "software!"),
+        ({"etc/udev/rules.d/55-dm.rules": NULL}, "software!"),
+        ({f"{RULES}/55-dm.rules": "# edited"}, "software?"),
+        ({"etc/modprobe.d/a.conf": "blacklist iscsi-tcp"}, "software?"),
+        ({"etc/multipath/wwids": ""}, "map!"),
+    ],
+)
+async def test_one_change_below_a_mount(host, files, expected):
+    host.change(files)
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize("files", [fstab("/dev/mapper/data", "UUID=u2"), {"etc/multipath/wwids": ""}, {f"{WANTS}/remote-fs.target": None}])
+async def test_a_known_mistake_keeps_its_one_warning(host, files):
+    host.change(files)
+    [(code, _)] = warnings_of(await host.report())
+    assert code != "layer-not-persistent"
+
+
+async def test_a_map_that_nothing_uses_must_return_too(host):
+    host.use("", "")
+    assert await host.faults() == ""
+    host.change({"etc/multipath/wwids": ""})
+    [(code, warning)] = warnings_of(await host.report())
+    assert (code, warning["luns"]) == ("layer-not-persistent", [WWID])
+    host.change({"var/lib/kubelet/x": ""})
+    assert await host.faults() == ""
+
+
+@pytest.mark.parametrize("place", ["/var/lib/kubelet/plugins/kubernetes.io/csi/x", "/var/lib/docker/volumes/x", "/var/lib/containers/x"])
+async def test_a_program_is_the_source_of_its_mount_but_not_of_the_map(host, place):
+    host.use("dm-0", "", place)
+    assert await host.faults() == ""
+    host.change({"etc/multipath/wwids": ""})
+    assert await host.faults() == "map!"
+
+
+async def test_a_mount_without_an_entry_is_never_simply_added(host, monkeypatch):
+    host.change({"etc/fstab": ""})
+    [(_, warning)] = warnings_of(await host.report())
+    assert "cluster manager or another node" in warning["cure"] and not warning["broken"] and "`" not in warning["cure"]
+    monkeypatch.setattr(cluster_manager.DaemonProcess, "is_running", lambda self: True)
+    assert await host.faults() == "mount?"
+    host.change({"var/lib/pacemaker/cib/cib.xml": '<nvpair id="a" name="directory" value="/srv/data/"/>'})
+    assert await host.faults() == ""
+
+
+async def test_a_bind_mount_needs_an_entry_unless_a_sandbox_has_made_it(host):
+    table = read_or_empty(host.root / "proc/self/mountinfo")
+    host.change({"proc/self/mountinfo": f"{table}\n2 1 0:0 /a /srv/data/a rw - ext4 /dev/dm-0 rw"})
+    assert await host.faults() == ""
+    host.change({"proc/self/mountinfo": f"{table}\n2 1 0:0 /a /srv/a rw - ext4 /dev/dm-0 rw"})
+    for line, expected in (
+        ("", "mount!"),
+        ("/srv/data/a /srv/a none bind,_netdev", ""),
+        ("/srv/data/b /srv/a none bind,_netdev", "mount?"),
+    ):
+        host.change({"etc/fstab": f"{FSTAB_LINE}\n{line}"})
+        assert await host.faults() == expected
+
+
+async def test_swap_needs_a_unit_that_the_boot_starts(host):
+    host.use("", "")
+    host.change({"proc/swaps": "Filename Type\n/dev/dm-0 partition 1 0 -2"})
+    assert await host.faults() == "swap!"
+    host.enable("dev-mapper-data.swap", "[Swap]\nWhat=/dev/mapper/data")
+    assert await host.faults() == ""
+    host.enable("dev-mapper-data.swap", "[Swap]\nWhat=/dev/dm-0")
+    assert await host.faults() == "device-name!"
+
+
+async def test_a_link_of_the_admins_rule_needs_that_rule_unchanged(host):
+    host.change({**fstab("/dev/mapper/data", "/dev/db"), "dev/db": Path("dev/dm-0"), "etc/udev/rules.d/99-db.rules": "a rule"})
+    host.udev("253:0", "S:db")
+    record = host.root / "run/udev/data/b253:0"
+    for seconds, expected in ((10, ""), (-20, "device-name?")):
+        os.utime(record, (0, record.stat().st_mtime + seconds))
+        assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("name", "files", "expected"),
+    [
+        ("data-part1", {}, ""),
+        ("data1", {}, "device-name!"),
+        ("data-part1", {"usr/sbin/kpartx": None}, "software!"),
+        ("data-part1", {"etc/multipath.conf": "defaults {\nskip_kpartx yes\n}"}, "map! partition!"),
+    ],
+)
+async def test_a_partition(host, name, files, expected):
+    host.device(1, name, f"part1-mpath-{WWID}", "dm-0")
+    host.use("dm-1", FSTAB_LINE.replace("mapper/data", f"mapper/{name}"))
+    host.change(files)
+    assert await host.faults() == expected
+
+
+async def test_the_name_of_a_partition_is_the_one_that_udevs_rule_gives(host):
+    host.install({f"{RULES}/60-kpartx.rules": 'RUN+="/sbin/kpartx -un /dev/$name"'})
+    host.device(1, "data1", f"part1-mpath-{WWID}", "dm-0")
+    host.use("dm-1", FSTAB_LINE.replace("mapper/data", "mapper/data1"))
+    assert await host.faults() == ""
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ({}, ""),
+        ({"etc/crypttab": ""}, "luks!"),
+        ({"etc/key": None}, "luks!"),
+        ({"etc/key": "another key"}, "luks?"),
+        ({f"{GENERATOR_DIRECTORY}/systemd-cryptsetup-generator": None}, "luks!"),
+        ({"etc/systemd/system/systemd-cryptsetup@vault.service": NULL}, "luks!"),
+        ({"etc/crypttab": "vault /dev/mapper/data none luks,_netdev"}, "luks?"),
+        ({"etc/crypttab": "vault /dev/mapper/data /key:/dev/sdz1 luks,_netdev"}, "luks?"),
+        ({"etc/crypttab": "vault /dev/mapper/data /etc/key plain,_netdev"}, "luks!"),
+        ({"etc/crypttab": "vault /dev/mapper/data /etc/key luks"}, "luks!"),
+        ({"etc/crypttab": "vault UUID=u2 /etc/key luks,_netdev"}, "device-name!"),
+        ({"etc/fstab": "UUID=in /srv/data ext4 _netdev"}, "luks!"),
+        ({"etc/fstab": "UUID=in /srv/data ext4 _netdev", f"{WANTS}/remote-cryptsetup.target": Path(UNITS, "remote-cryptsetup.target")}, ""),
+    ],
+)
+async def test_an_encrypted_volume(host, files, expected):
+    host.device(1, "vault", "CRYPT-LUKS2-1-vault", "dm-0")
+    host.udev("253:1", "I:1000000", "S:disk/by-uuid/in", "E:ID_FS_TYPE=ext4")
+    host.install({"etc/key": "a key", f"{UNITS}/remote-cryptsetup.target": "[Unit]"})
+    host.change({"etc/crypttab": "vault /dev/mapper/data /etc/key luks,_netdev", "dev/disk/by-uuid/in": Path("dev/dm-1")})
+    host.use("dm-1", FSTAB_LINE.replace("mapper/data", "mapper/vault"))
+    host.change(files)
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("conf", "owner", "missing", "expected"),
+    [
+        (f"ARRAY /dev/md/0 metadata=1.2\n  UUID={MD_UUID}", "other", "", ""),
+        ("", socket.gethostname(), "", ""),
+        ("", "other", "", "device-name?"),
+        (f"ARRAY /dev/md0 UUID={MD_UUID[:-1]}5", socket.gethostname(), "", "device-name?"),
+        (f"ARRAY /dev/md1 UUID={MD_UUID}", "other", "", "device-name!"),
+        (f"ARRAY <ignore> UUID={MD_UUID}", "other", "", "device-name! md!"),
+        ("AUTO -all", socket.gethostname(), "", "md?"),
+        ("DEVICE /dev/sd*", socket.gethostname(), "", "md?"),
+        ("", socket.gethostname(), "usr/sbin/mdadm", "md!"),
+        ("", socket.gethostname(), f"{RULES}/64-md-raid-assembly.rules", "software!"),
+    ],
+)
+async def test_an_md_array(host, conf, owner, missing, expected):
+    host.change({"sys/block/md0/dev": "9:0", "sys/block/md0/slaves/dm-0": "", "sys/block/dm-0/holders/md0": "", "dev/md0": ""})
+    host.udev("9:0", f"E:MD_UUID={MD_UUID}", f"E:MD_NAME={owner}:0", "E:MD_METADATA=1.2")
+    host.use("md0", FSTAB_LINE.replace("mapper/data", "md0"))
+    host.change({"etc/mdadm/mdadm.conf": conf, missing or "nothing": None})
+    assert await host.faults() == expected
+
+
+async def test_a_device_of_an_unknown_kind_is_not_checked(host):
+    host.device(1, "cache", "OTHER-1", "dm-0")
+    host.use("dm-1", FSTAB_LINE.replace("mapper/data", "mapper/cache"))
+    assert await host.faults() == "unknown?"
+
+
+async def test_a_zfs_pool_needs_a_service_that_imports_it(host):
+    host.udev("253:0", "E:ID_FS_TYPE=zfs_member", "E:ID_FS_LABEL=tank", "E:ID_FS_UUID=7")
+    host.change({"proc/spl/kstat/zfs/tank/guid": "7", "proc/spl/kstat/zfs/tank/state": "ONLINE", "etc/fstab": ""})
+    host.change({"proc/self/mountinfo": "1 1 0:9 / /tank rw - zfs tank rw"})
+    host.enable("zfs-mount.service")
+    assert await host.faults() == "zfs-pool?"
+    host.enable("zfs-import-cache.service")
+    assert await host.faults() == ""
+
+
+async def test_a_mounted_volume_needs_lvms_rules(host):
+    host.add_group()
+    host.use("dm-2", FSTAB_LINE.replace("mapper/data", "vg/lv"))
+    assert await host.faults() == ""
+    host.change({f"{RULES}/69-lvm.rules": None})
+    assert await host.faults() == "software!"
+
+
+def add_guest(host, disk, *, autostart=True):
+    host.use("", "")
+    host.change({"etc/libvirt/qemu/db.xml": f"<domain><disk><source dev='{disk}'/></disk></domain>"})
+    host.change({"etc/libvirt/qemu/autostart/db.xml" if autostart else "run/libvirt/qemu/db.pid": ""})
+    host.enable("libvirtd.service")
+
+
+@pytest.mark.parametrize("autostart", [True, False])
+async def test_libvirt_activates_a_guests_volume_only_through_a_pool(host, autostart):
+    host.add_group()
+    add_guest(host, "/dev/vg/lv", autostart=autostart)
+    assert await host.faults() == ""
+    host.volumes[0]["vg_autoactivation"] = ""
+    assert await host.faults() == "logical-volume!"
+    host.change({"etc/libvirt/storage/autostart/p.xml": "<pool type='logical'><name>p</name><source><name>vg</name></source></pool>"})
+    assert await host.faults() == ""
+    host.groups = []
+    assert await host.faults() == "volume-group!"
+
+
+async def test_a_guest_needs_its_hypervisor_and_its_disk(host):
+    add_guest(host, "/dev/mapper/data")
+    assert await host.faults() == ""
+    host.change({f"{WANTS}/libvirtd.service": None})
+    assert await host.faults() == "service!"
+    add_guest(host, "/dev/disk/by-id/wwn-absent")
+    assert await host.faults() == "device-name?"
+
+
+@pytest.mark.parametrize(
+    ("startup", "base", "expected"),
+    [("automatic", "", ""), ("manual", f"\tbase san:0.0.1.scsi-{WWID}", ""), ("manual", "", "iscsi-session!")],
+)
+async def test_a_guest_of_proxmox_starts_after_the_login(host, startup, base, expected):
+    host.use("", "")
+    host.add_group(lv_autoactivation="")
+    for number in (1, 2):
+        host.record(number, startup)
+    storages = f"iscsi: san\n\tportal 10.0.1.10\n\ttarget {TARGET}\n\nlvm: vms\n\tvgname vg\n{base}"
+    host.change({"etc/pve/storage.cfg": storages, "etc/pve/local/qemu-server/101.conf": "onboot: 1\nscsi0: vms:lv,size=1G"})
+    assert await host.faults() == expected
+    users = {(stack["kind"], name) for stack in (await host.report())["layers"] for name in stack["names"]}
+    assert users == {("guest", "VM 101"), ("storage", "san"), ("storage", "vms")}
+
+
+@pytest.mark.parametrize(
+    ("lines", "returns"),
+    [
+        (CHAP, True),
+        ((), False),
+        (CHAP[:1], False),
+        (CHAP[1:], False),
+        ((CHAP[0], "node.session.auth.username = host2"), False),
+        ((*CHAP, "node.session.auth.username_in = array"), False),
+        ((*CHAP, "node.session.scan = manual"), False),
+        ((*CHAP, "node.session.scan = auto", "node.conn[0].timeo.noop_out_interval = 5", "iface.transport_name = tcp"), True),
+        ((*CHAP, "node.conn[0].timeo.noop_out_interval = 0"), False),
+        ((*CHAP, "node.conn[0].timeo.noop_out_interval = 10"), True),
+        ((*CHAP, "node.conn[0].timeo.noop_out_interval = 50"), False),
+        ((*CHAP, "node.session.timeo.replacement_timeout = 120"), True),
+        ((*CHAP, "node.session.nr_sessions = 0"), False),
+        ((*CHAP, "node.conn[0].timeo.login_timeout = 0"), False),
+        ((*CHAP, "node.conn[0].iscsi.DataDigest = CRC32C"), False),
+        ((*CHAP, "node.conn[0].iscsi.DataDigest = CRC32C,None"), True),
+        ((*CHAP, "iface.transport_name = tc"), False),
+        ((*CHAP, "iface.initiatorname = iqn.2001-05.com.example:other"), False),
+        ((*CHAP, "iface.net_ifacename = eth2"), False),
+    ],
+)
+async def test_a_record_must_give_the_same_session(host, lines, returns):
+    host.write("sys/class/iscsi_session/session1", username="host1", recovery_tmo="5")
+    host.write("sys/class/iscsi_connection/connection1:0", recv_tmo="5", ping_tmo="5", header_digest="0", data_digest="0")
+    host.record(1, "automatic", *lines)
+    assert await host.faults() == ("" if returns else "iscsi-session!")
+
+
+async def test_no_cure_for_a_rewritten_record_loses_chap_and_no_credential_is_published(host):
+    host.write("sys/class/iscsi_session/session1", username="host1")
+    host.record(1, "manual")
+    report = await host.report()
+    assert [("CHAP" in warning["cure"]) for _, warning in warnings_of(report)] == [True, True]
+    assert SECRET not in str(report) and "host1" not in str(report)
+
+    host.record(1, "automatic", *CHAP)
+    file = next(host.root.glob("etc/iscsi/nodes/*/10.0.1.10*/default"))
+    file.write_text(file.read_text().replace(f"node.session.auth.password = {SECRET}\n", ""))
+    assert await host.faults() == "iscsi-session!"
+
+
+async def test_onboot_records_return_if_the_service_logs_in_to_them(host):
+    host.record(1, "onboot")
+    assert await host.faults() == "iscsi-session!"
+    host.install({f"{UNITS}/open-iscsi.service": "[Service]\nExecStart=iscsiadm -m node --loginall=onboot -W"})
+    assert await host.faults() == ""
+
+
+@pytest.mark.parametrize(
+    ("driver", "location", "expected"),
+    [
+        ("qla2xxx", "pci0000:00/0000:01:00.0/host7/rport-7:0-1", ""),
+        ("mpt3sas", "pci0000:00/0000:01:00.0/host7/port-7:0/end_device-7:0", ""),
+        ("qla2xxx", "pci0000:00/0000:01:00.0/host6/vport-6:0-0/host7/rport-7:0-1", "adapter?"),
+        ("fcoe", "virtual/net/eth1/ctlr_0/host7/rport-7:0-1", "adapter?"),
+    ],
+)
+async def test_a_driver_logs_in_by_itself_unless_a_program_sets_it_up(host, driver, location, expected):
+    host.change({f"sys/devices/{location}/7:0:0:1/x": "", "sys/block/sdd/device": Path(f"sys/devices/{location}/7:0:0:1")})
+    host.change({"sys/block/dm-0/slaves/sdd": "", "sys/class/scsi_host/host7/proc_name": driver})
+    assert await host.faults() == expected
+
+
+async def test_an_nvme_controller_in_a_fabric_is_not_checked(host):
+    host.write("sys/class/nvme/nvme0", transport="pcie", subsysnqn="nqn.local")
+    assert await host.faults() == ""
+    host.write("sys/class/nvme/nvme1", transport="tcp", subsysnqn="nqn.array", address="traddr=10.0.1.10,trsvcid=4420")
+    assert await host.faults() == "nvme-controller?"
