@@ -94,3 +94,16 @@ def test_the_messages_of_a_node_have_the_severities_of_the_status(cluster: Clust
     messages = page.locator(".node .opened > .problems li")
     expect(messages).to_have_count(5)
     assert [item.get_attribute("data-state") for item in messages.all()] == ["failed", "degraded", "pending", "failed", "degraded"]
+
+
+def test_guests_without_a_disk_are_apart_from_those_with_fewer_paths(cluster: Cluster, visit: Any) -> None:
+    def guest(number: int, harm: str) -> dict[str, Any]:
+        return {"type": "vm", "id": number, "name": None, "node": f"n{number % 100}", "harm": harm}
+
+    counts = {"more_guests": 1, "guests_without_disk": 2, "guests_with_fewer_paths": 1, "nodes_without_disk": ["n2"]}
+    outage = problem(1, "error", guests=[guest(102, "no-disk"), guest(101, "fewer-paths")], **counts)
+    page = visit(cluster.nodes[0], "#/overview", loses=True).page
+    show_problems(page, [outage, problem(2, code="reporter-offline", guests=[guest(103, "unknown")])])
+    rows = page.locator(".problem-guests:visible, .problem-other-guests:visible")
+    expect(rows.locator("dt")).to_have_text(["Guests without a disk", "Guests with fewer paths", "Guests at the last report"])
+    expect(rows.locator("dd")).to_contain_text(["VM 102 on n2and 1 more", "VM 101 on n1", "VM 103 on n3"])
