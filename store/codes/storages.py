@@ -115,8 +115,8 @@ MAP_UNKNOWN = STORAGE_CODES.warning(
 )
 LVM_BLOCKED = STORAGE_CODES.warning(
     "lvm-blocked",
-    "the state is unknown, because LVM cannot be queried while I/O hangs on another LUN of the node",
-    "der Zustand ist unbekannt, weil LVM nicht abgefragt werden kann, solange I/O auf einer anderen LUN des Knotens hängt",
+    "the state is unknown, because I/O hangs on another LUN and would block LVM",
+    "der Zustand ist unbekannt, weil I/O auf einer anderen LUN hängt und LVM blockieren würde",
     "Run `pathmesh status` to find that LUN, and repair it",
     follows_lun=True,
 )

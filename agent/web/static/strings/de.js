@@ -421,7 +421,7 @@ export default {
   "san.unnamed": "von Port {port}",
   "san.count.lun": { one: "{n} LUN", other: "{n} LUNs" },
   "san.cause.down": "{part}: Alle {paths} Pfade sind ausgefallen ({luns}, {nodes}).",
-  "san.cause.failing": "{part}: Pfade fallen aus, bisher {paths} ({luns}, {nodes}).",
+  "san.cause.failing": "{part}: Ein Teil der Pfade ist nicht verfügbar, derzeit {paths} ({luns}, {nodes}).",
   "san.cause.sick": "{part}: {paths} Pfade sind langsam oder haben I/O-Fehler ({luns}, {nodes}).",
   "san.cause.flapping": "{part}: {paths} Pfade fallen wiederholt aus ({luns}, {nodes}). Im Moment funktionieren sie.",
   "san.cause.lun": { one: "{luns} hat auf {nodes} keinen Pfad mehr ({paths} Pfade ausgefallen). Andere LUNs funktionieren über dieselben Ports.", other: "{luns} haben auf {nodes} keinen Pfad mehr ({paths} Pfade ausgefallen). Andere LUNs funktionieren über dieselben Ports." },

@@ -421,7 +421,7 @@ export default {
   "san.unnamed": "of port {port}",
   "san.count.lun": { one: "{n} LUN", other: "{n} LUNs" },
   "san.cause.down": "{part}: all {paths} paths are down ({luns}, {nodes}).",
-  "san.cause.failing": "{part}: paths are failing, {paths} so far ({luns}, {nodes}).",
+  "san.cause.failing": "{part}: some paths are down, {paths} at the moment ({luns}, {nodes}).",
   "san.cause.sick": "{part}: {paths} paths are slow or have I/O errors ({luns}, {nodes}).",
   "san.cause.flapping": "{part}: {paths} paths are flapping ({luns}, {nodes}). They are up at the moment.",
   "san.cause.lun": { one: "{luns} has no path left on {nodes} ({paths} paths down). Other LUNs still work through the same ports.", other: "{luns} have no path left on {nodes} ({paths} paths down). Other LUNs still work through the same ports." },
