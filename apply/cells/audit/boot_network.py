@@ -1,4 +1,4 @@
-"""The facts that decide whether the network interfaces of a node's iSCSI sessions come up at boot."""
+"""The facts in which older agents report whether the interfaces of their iSCSI sessions come up at boot. Layers have replaced them."""
 
 from collections.abc import Sequence
 

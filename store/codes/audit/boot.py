@@ -70,7 +70,7 @@ INTERFACE_NOT_STARTED = AUDIT_BOOT_CODES.warning(
     "interface-not-started",
     "the network interface of an iSCSI session would not come up at boot",
     "die Netzwerkschnittstelle einer iSCSI-Sitzung würde beim Booten nicht gestartet",
-    "Add an `auto` line for the interface before its stanza in /etc/network/interfaces",
+    "Let the network manager start the interface at boot. With ifupdown, add an `auto` line before its stanza",
 )
 DISK_CLAIMED_AT_BOOT = AUDIT_BOOT_CODES.warning(
     "disk-claimed-at-boot",

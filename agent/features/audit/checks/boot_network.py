@@ -1,40 +1,54 @@
-"""The check that the network interface of each iSCSI session comes up at boot."""
+"""The check that the network interface of each iSCSI session comes up at boot.
 
-import re
+`layer_results` adds the verdicts on the layers. The rules here judge the facts of agents that report no layers.
+"""
+
 from collections.abc import Iterator
 
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.boot_logins import service_warning
 from agent.features.audit.checks.examined import examined
 from agent.features.audit.evidence import AuditEvidence
-from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
+from agent.features.audit.layer_results import NodeLayers
+from apply.cells.audit.boot_network import BootNetworkFacts
+from apply.cells.audit.layers import Kind, LayerFacts
+from apply.volumes.boot.network.interfaces_files import auto_cure
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
-from store.shell import shell_command
+from store.health.cells import AUDIT_FACTS
 
-_PLAIN_NAME = re.compile(r"[A-Za-z0-9_.:-]+")
-"""The names that cannot be a command for sed."""
+_NETWORK = frozenset({Kind.ROUTE, Kind.ADDRESS, Kind.INTERFACE})
 
 
 def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
-    for node, facts in evidence.facts(BootNetworkFacts).items():
-        checked = [source for source in facts.addresses if not source.unknown]
-        yield from (NotChecked(node, source.unknown) for source in facts.addresses if source.unknown)
-        yield from examined(node, sum(source.sessions for source in checked))
-        if facts.service.stays_stopped and any(source.file for source in checked):
-            yield service_warning(node, facts.service, ", which brings up the interfaces of the iSCSI sessions,")
-        for source in checked:
-            if not source.starts:
-                problem = f"iSCSI sessions use {source.interface}, which {source.file} defines, but nothing brings it up at boot"
-                yield Warn(node, problem, _cure(source), key=source.interface)
+    for node in evidence.nodes:
+        has_layers = evidence.cells.cell(node, AUDIT_FACTS, LayerFacts.SUBJECT) is not None
+        layers, older = evidence.reading(node, LayerFacts), evidence.reading(node, BootNetworkFacts)
+        if error := layers.error if has_layers else older.error:
+            yield NotChecked(node, error)
+        if layers.facts is not None:
+            yield from examined(node, _sessions_on_network(NodeLayers(layers.facts)))
+        elif older.facts is not None:
+            yield from _of_older_agent(node, older.facts)
 
 
-def _cure(source: SourceAddress) -> str:
-    if not _PLAIN_NAME.fullmatch(source.interface):
-        return ""
-    # ifupdown2 needs the line before the stanza.
-    name = source.interface.replace(".", r"\.")
-    script = rf"0,/^\s*(iface|interface)\s+{name}(\s|$)/s//auto {source.interface}\n&/"
-    return f"Run `{shell_command('sed', '-i', '-E', '--follow-symlinks', script, source.file)}`, which marks it for the next boot"
+def _sessions_on_network(layers: NodeLayers) -> int:
+    sessions = 0
+    for position, group in enumerate(layers.groups):
+        if group.kind == Kind.SESSION and any(layers.groups[lower].kind in _NETWORK for lower in layers.below(position)):
+            sessions += max(group.count, 0)
+    return sessions
+
+
+def _of_older_agent(node: str, facts: BootNetworkFacts) -> Iterator[Result]:
+    checked = [source for source in facts.addresses if not source.unknown]
+    yield from (NotChecked(node, source.unknown) for source in facts.addresses if source.unknown)
+    yield from examined(node, sum(source.sessions for source in checked))
+    if facts.service.stays_stopped and any(source.file for source in checked):
+        yield service_warning(node, facts.service, ", which brings up the interfaces of the iSCSI sessions,")
+    for source in checked:
+        if not source.starts:
+            problem = f"iSCSI sessions use {source.interface}, which {source.file} defines, but nothing brings it up at boot"
+            yield Warn(node, problem, auto_cure(source.interface, source.file), key=source.interface)
 
 
 CHECKS = (
@@ -44,7 +58,6 @@ CHECKS = (
         "Die Netzwerkschnittstelle jeder iSCSI-Sitzung wird beim Booten gestartet",
         "After a reboot, the sessions' paths are missing, and their logins delay all network mounts by minutes",
         _interfaces,
-        needs=(BootNetworkFacts,),
         about_boot=True,
     ),
 )

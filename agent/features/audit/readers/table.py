@@ -3,7 +3,6 @@
 from agent.features.audit.readers import (
     boot,
     boot_disks,
-    boot_network,
     failover,
     files,
     hidden_groups,
@@ -27,7 +26,6 @@ SOURCES: tuple[Source, ...] = (
     *hidden_groups.SOURCES,
     *needed.SOURCES,
     *boot_disks.SOURCES,
-    *boot_network.SOURCES,
     *layers.SOURCES,
     *iscsid.SOURCES,
     *failover.SOURCES,

@@ -52,8 +52,8 @@ BLIND_SPOTS = (
     BlindSpot(
         "firewall",
         [_IP],
-        "The firewall rules and routes that a host loads at its next boot, and whether the commands in its network files succeed.",
-        "Die Firewall-Regeln und Routen, die ein Host beim nächsten Start lädt, und ob die Befehle in seinen Netzwerkdateien gelingen.",
+        "The firewall rules that a host loads at its next boot, and whether the commands in its network files succeed.",
+        "Die Firewall-Regeln, die ein Host beim nächsten Start lädt, und ob die Befehle in seinen Netzwerkdateien gelingen.",
     ),
     BlindSpot(
         "mounts",
