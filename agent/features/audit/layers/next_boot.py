@@ -69,7 +69,8 @@ class NextBoot:
             cure = f"Install {blocker} or run `{shell_command('systemctl', 'unmask', '--', blocker)}`, or remove the dependency"
             return fails(f"{unit} requires {blocker}, which is masked or does not exist", cure, code)
         for file in self.units.files(unit):
-            if self._is_untested(file) and (not self._is_admins(file) or _DECIDES_START.search(read_or_empty(file))):
+            may_matter = self._is_untested(file) and (not self._is_admins(file) or _DECIDES_START.search(read_or_empty(file)))
+            if may_matter and not self._runs_with(unit, file):
                 return not_checked(f"{self.shown(file)} was edited after the last boot", TEST_BY_REBOOT, code)
         return self._program_obstacle(self.units.programs(unit), code)
 
@@ -155,6 +156,14 @@ class NextBoot:
 
     def _entries(self, directory: str) -> Iterator[tuple[str, Path]]:
         return ((name, self.root / directory / name) for name in list_names(self.root / directory))
+
+    def _runs_with(self, unit: str, file: Path) -> bool:
+        """Return whether a unit is active, and both its start and systemd's last reload came after the last change of its file."""
+        marks = (self.root / "run/systemd/units" / f"invocation:{unit}", self.root / "run/systemd/generator")
+        try:
+            return all(mark.lstat().st_mtime > file.stat().st_ctime for mark in marks)
+        except OSError:
+            return False
 
     def _is_admins(self, file: Path) -> bool:
         return self.shown(file).startswith("/etc/")

@@ -93,6 +93,15 @@ async def test_a_known_mistake_keeps_its_one_warning(host, files):
     assert code != "layer-not-persistent"
 
 
+@pytest.mark.parametrize(("reloaded", "started", "expected"), [(5, 5, ""), (-5, 5, "service?"), (5, -5, "service?")])
+async def test_an_edited_unit_is_proven_by_a_later_reload_and_start(host, reloaded, started, expected):
+    marks = {"run/systemd/generator": reloaded, "run/systemd/units/invocation:iscsid.service": started}
+    host.change({"etc/systemd/system/iscsid.service": "[Service]\nExecStart=/usr/sbin/iscsiadm", **dict.fromkeys(marks, "")})
+    for name, seconds in marks.items():
+        os.utime(host.root / name, (0, (host.root / name).stat().st_mtime + seconds))
+    assert await host.faults() == expected
+
+
 async def test_a_map_that_nothing_uses_must_return_too(host):
     host.use("", "")
     assert await host.faults() == ""
