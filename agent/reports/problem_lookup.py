@@ -10,18 +10,20 @@ from agent.cluster.problems.documents import problem_details_json, problems_incl
 from agent.cluster.problems.history import Fate
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.accept.stored import acceptance_json, stored_acceptances
+from agent.features.audit.acceptances import CHECK_OPTION
 from agent.features.audit.report.cluster import ClusterAudit, run_audit
 from agent.features.audit.report.document import warning_json
 from agent.node import Node
 from agent.responses.problems import ProblemDetailsJson
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
-from store.codes.maps import SINGLE_POINT_OF_FAILURE
+from store.codes.maps import LUN_SHRUNK, NAMESPACE_LOST, PATH_LOST, PRODUCT_DIFFERS, SINGLE_POINT_OF_FAILURE
 from store.errors import UsageError, abbreviate_list
 
 _MAX_NODES_IN_MAINTENANCE = 4
 """For how many nodes in maintenance an unknown ID is searched. Each needs its own list of problems and its own audit."""
 _MAX_LISTED = 6
+_ACCEPTED_CODES = {"paths": PATH_LOST, "namespaces": NAMESPACE_LOST, "disk": PRODUCT_DIFFERS, "size": LUN_SHRUNK}
 _LIST_HINT = "Run `pathmesh status` or `pathmesh audit` to list the current IDs, or `pathmesh incidents` for past outages"
 
 
@@ -94,7 +96,9 @@ def _of_acceptance(node: Node, name: str, evidence: Evidence) -> ProblemDetailsJ
     for acceptance in (acceptance for acceptance in stored_acceptances(node.view) if acceptance.id == name):
         text = acceptance_json(node.view, node.runner.engine.replica, acceptance)
         hint = "Run `pathmesh accept --list` for the details"
-        lead = Finding(Code("accepted"), text["message"], hint, Severity.INFO, nodes=tuple(text["nodes"]))
+        check = node.view.config.san.get(acceptance.keys[0], {}).get(CHECK_OPTION)
+        code = Code(check) if check else _ACCEPTED_CODES.get(acceptance.kind, SINGLE_POINT_OF_FAILURE)
+        lead = Finding(code, text["message"], hint, Severity.INFO, nodes=tuple(text["nodes"]))
         remark = f"This was accepted on {text['by']} at {text['since']}: {text['reason']}"
         return _unlisted(node, remark, _as_problem(name, lead, (), evidence))
     return None

@@ -48,7 +48,7 @@ def test_a_cure_names_the_node_that_must_run_it(cure):
 def test_a_lun_without_a_map_needs_a_map_before_more_paths():
     result = outcome()
     item = {"id": "1", "nodes": ["n1"], "luns": ["a"], "accepted": None, "severity": "warning", "hint": "Add paths"}
-    findings = [item | {"message": message} for message in ("x", "x (used without a multipath map)")]
+    findings = [item | {"message": "x", "code": "single-point-of-failure", "without_map": without_map} for without_map in (False, True)]
     _add_san_findings(result, {"findings": findings, "not_checked": []})
     assert ["multipath map" in item.warning.cure for item in result.warnings] == [False, True]
 
