@@ -9,13 +9,14 @@ from pathlib import Path
 from agent.cluster.san.patterns import may_have_down_paths
 from agent.cluster.san.ports import path_ends
 from agent.host.hba_ports import port_sysfs
+from agent.host.health.reconnection import HostRecords, Reconnection
 from agent.host.readers.runner import Job
 from agent.host.readers.source import AuditHost, root_of
+from apply.cells.connections import ConnectionSettings
 from apply.cells.path_reasons import PATH_REASONS_CELL, PathReasons, Reason
 from apply.config import recheck_wwid
-from apply.health.reasons.connections import load_known
+from apply.health.reasons.connections import HostConnections, load_known
 from apply.health.reasons.examiner import ExaminedHost, Examiner, Permissions
-from apply.health.reasons.reconnection import HostRecords
 from apply.health.reasons.suspects import Examined, Suspect, path_reasons, suspects_of
 from apply.host.network.state import KernelNetwork, SimulatedNetwork
 from apply.reconcile.maps.disabled_queueing import array_setting
@@ -100,25 +101,28 @@ class ReasonReader:
         if not suspects:
             self._examiner.forget()
             return
-        before = self._results
-        results = await self._examine(suspects, before)
-        if not _reasons_with_remedies(results) <= _reasons_with_remedies(before):  # the first step must already have its remedy
-            results = await self._examine(suspects, results)
+        known = await load_known(self._host.records) if any(not suspect.dev for suspect in suspects) else ()
+        offline = _offline(suspects, self._results)
+        results = await self._examine(suspects, (await self._permissions(offline) if offline else Permissions())._replace(known=known))
+        if not offline and (offline := _offline(suspects, results)):  # the first step must already have its remedy
+            results = await self._examine(suspects, (await self._permissions(offline))._replace(known=known))
+        if absent := _with_reason(suspects, results, Reason.NOT_CONNECTED):
+            with contextlib.suppress(PathmeshError):  # without the retirements, no command is advised
+                results = await self._with_commands(absent, results, known)
         self._read_at = time.monotonic()
         self._store(self._still_valid(results))
 
-    async def _examine(self, suspects: Sequence[Suspect], before: _Results) -> _Results:
-        """Examine the paths. What a remedy depends on is read only for the reasons that were found `before`."""
-        offline = _offline(suspects, before)
-        permissions = await self._permissions(offline) if offline else Permissions()
-        if any(not suspect.dev for suspect in suspects):
-            permissions = permissions._replace(known=await load_known(self._host.records))
-        if Reason.NOT_CONNECTED in _reasons_with_remedies(before):
-            with contextlib.suppress(PathmeshError):  # without the retirements, no command is advised
-                permissions = permissions._replace(retiring=await self._retiring(), records=await self._records(suspects))
+    async def _examine(self, suspects: Sequence[Suspect], permissions: Permissions) -> _Results:
         ports = self._host.cells.port_facts(self._host.node)
         results = await run_in_thread(self._examiner.examine, suspects, ports, permissions, time.monotonic())
         return {suspect.key: result for suspect, result in zip(suspects, results, strict=True) if result is not None}
+
+    async def _with_commands(self, absent: Sequence[Suspect], results: _Results, known: Sequence[ConnectionSettings]) -> _Results:
+        """Return the results with the remedies of the paths that are not connected. Raises PathmeshError."""
+        root = root_of(self._host)
+        reconnection = Reconnection(root, HostConnections(root / "sys", path_ends, known), await self._records(absent))
+        completed = await run_in_thread(lambda: {suspect.key: reconnection.complete(suspect, results[suspect.key]) for suspect in absent})
+        return {key: result for key, result in {**results, **completed}.items() if result is not None}
 
     async def _records(self, suspects: Sequence[Suspect]) -> HostRecords:
         from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
@@ -132,8 +136,9 @@ class ReasonReader:
             facts = await Hypervisors(root, self._programs, storage_cfg=host.settings.storage_cfg, follow_links=False).read()
             self._storage_cfg = self._storage_cfg if facts.unknown else facts.storage_cfg
         maps = host.cells.maps(host.node).cells
-        luns = {suspect.map.id for suspect in suspects if not suspect.dev}.intersection(maps)
-        return HostRecords(iscsi, self._storage_cfg, {wwid for wwid in luns if maps[wwid].situation.detail.allowed})
+        luns = {suspect.map.id for suspect in suspects}.intersection(maps)
+        configured = {wwid for wwid in luns if maps[wwid].situation.detail.allowed}
+        return HostRecords(iscsi, self._storage_cfg, configured, await self._retiring())
 
     async def _permissions(self, offline: Sequence[Suspect]) -> Permissions:
         arrays, (read_at, rechecks) = {suspect.map.array for suspect in offline}, self._rechecks
@@ -165,12 +170,12 @@ class ReasonReader:
             self._publish(cells)
 
 
-def _reasons_with_remedies(results: _Results) -> set[str]:
-    return {result.verdict.reason for result in results.values()} & {Reason.DEVICE_OFFLINE, Reason.NOT_CONNECTED}
-
-
 def _offline(suspects: Sequence[Suspect], results: _Results) -> list[Suspect]:
-    return [item for item in suspects if item.key in results and results[item.key].verdict.reason == Reason.DEVICE_OFFLINE]
+    return _with_reason(suspects, results, Reason.DEVICE_OFFLINE)
+
+
+def _with_reason(suspects: Sequence[Suspect], results: _Results, reason: Reason) -> list[Suspect]:
+    return [item for item in suspects if item.key in results and results[item.key].verdict.reason == reason]
 
 
 def _examined_host(host: AuditHost) -> ExaminedHost:

@@ -10,11 +10,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.cells.connections import ConnectionSettings
-from apply.cells.path_reasons import Reason
 from apply.cells.ports import HostPort, PortFacts
 from apply.health.reasons.connections import HostConnections
 from apply.health.reasons.history import Attempt, ConnectionHistory, DeviceHistory
-from apply.health.reasons.reconnection import HostRecords, Reconnection
 from apply.health.reasons.suspects import Examined, Suspect
 from apply.health.reasons.table import DeviceEvidence, NetworkEvidence, TransportEvidence, find_reason
 from apply.host.daemon_process import DaemonProcess
@@ -40,7 +38,7 @@ class ExaminedHost(NamedTuple):
 
 
 class Permissions(NamedTuple):
-    """What the agent knows about the offline devices that may be revived, and the connections that may be made again."""
+    """What the agent knows about the offline devices that may be revived, and about the connections that are lost."""
 
     retiring: Collection[str] = ()
     used_directly: Collection[str] | None = None
@@ -49,8 +47,6 @@ class Permissions(NamedTuple):
     """By vendor and product."""
     known: Sequence[ConnectionSettings] = ()
     """The sessions and controllers that the host has had."""
-    records: HostRecords | None = None
-    """None until a path has turned out not to be connected."""
 
 
 class Examiner:
@@ -73,11 +69,6 @@ class Examiner:
         self.is_sampling = False
         results = [self._examine(suspect, transports.of(suspect), permissions, now) for suspect in suspects]
         self._connections = transports.histories
-        reconnection = Reconnection(self._host.root, connections, permissions.records or HostRecords())
-        for index, (suspect, result) in enumerate(zip(suspects, results, strict=True)):
-            if result is not None and result.verdict.reason == Reason.NOT_CONNECTED and permissions.records is not None:
-                is_protected = suspect.map.is_doubted or suspect.map.id in permissions.retiring
-                results[index] = None if is_protected else reconnection.complete(suspect, result)
         return results
 
     def forget(self) -> None:

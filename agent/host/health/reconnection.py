@@ -34,6 +34,7 @@ class HostRecords(NamedTuple):
     storage_cfg: str = ""
     """The text of Proxmox VE's file. It can contain passwords, so never log or report it."""
     configured: Collection[str] = ()
+    retiring: Collection[str] = ()
 
 
 class Reconnection:
@@ -45,8 +46,13 @@ class Reconnection:
         self._records = records
         self._inventory = Inventory(root)
 
-    def complete(self, suspect: Suspect, found: Examined) -> Examined:
-        """Return the verdict with its remedy. It gets none if a command might make another path, or destroy a record."""
+    def complete(self, suspect: Suspect, found: Examined) -> Examined | None:
+        """Return the verdict with its remedy, or None if the path must stay away.
+
+        It gets no remedy if a command might make another path, or destroy a record.
+        """
+        if suspect.map.is_doubted or suspect.map.id in self._records.retiring:
+            return None
         identity = parse_path_identity(suspect.path)
         nqn = self._connections.nqn_of(suspect) if is_nvme(suspect.path) else ""
         if owner := self._owner(suspect, nqn or identity.target):

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from agent.cluster.diagnosis.reasons.connect import connect_commands
 from agent.cluster.san.ports import path_ends
+from agent.host.health.reconnection import HostRecords, Reconnection
 from apply.cells.ports import HostPort, PortFacts
 from apply.health.reasons.connections import HostConnections, session_path
 from apply.health.reasons.examiner import ExaminedHost, Examiner, Permissions
-from apply.health.reasons.reconnection import HostRecords
 from apply.health.reasons.suspects import Suspect, SuspectMap, path_reasons
 from apply.host.kernel.iscsi import session_details
 from apply.host.network.state import SimulatedNetwork
@@ -45,11 +45,16 @@ class Host:
     def known(self):
         return HostConnections(self.before / "sys", path_ends).to_remember()
 
-    def examine(self, suspect, *, remembers=True, retiring=(), **records):
+    def examine(self, suspect, *, remembers=True, **records):
         ports = PortSysfs(self.root / "sys", lambda: self.addresses)
         examiner = Examiner(ExaminedHost(self.root, ports, lambda: SimulatedNetwork(self.root / "network"), path_ends))
-        permissions = Permissions(retiring, known=self.known() if remembers else (), records=HostRecords(**records))
-        return examiner.examine([suspect], self.ports, permissions, 0)[0]
+        known = self.known() if remembers else ()
+        [result] = examiner.examine([suspect], self.ports, Permissions(known=known), 0)
+        if result is None or result.verdict.reason != "not-connected":
+            return result
+        return Reconnection(self.root, HostConnections(self.root / "sys", path_ends, known), HostRecords(**records)).complete(
+            suspect, result
+        )
 
     def commands(self, suspect, **options):
         result = self.examine(suspect, **options)
