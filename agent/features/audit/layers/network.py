@@ -17,7 +17,7 @@ from apply.volumes.boot.iscsi_settings import initramfs_may_log_in, read_kernel_
 from apply.volumes.boot.network.managers import read_plans, watched_paths
 from apply.volumes.boot.network.plan import NetworkHost
 from apply.volumes.boot.network.running import BOND, OPEN_VSWITCH, VLAN, Flow, Netlink, read_flows, read_links
-from apply.volumes.boot.tools import change_times
+from apply.volumes.boot.tools import change_times, run_tool
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 from store.threads import run_in_thread
 
@@ -56,12 +56,16 @@ class _Questions:
         """The managers' files and the running network."""
         self.is_cancelled = False
 
-    def __call__(self, *argv: str, stdin: Path | None = None, state: object = None) -> ProgramOutput:
+    def __call__(
+        self, *argv: str, stdin: Path | None = None, environment: Mapping[str, str] | None = None, state: object = None
+    ) -> ProgramOutput:
         if self.is_cancelled:
             raise asyncio.CancelledError
-        # A shell opens the file, so that one without an end cannot fill the agent's memory.
         command = argv if stdin is None else ("sh", "-c", 'exec "$@" < "$0"', str(stdin), *argv)
-        return asyncio.run_coroutine_threadsafe(self._tools.output(*command, state=(self.inputs, state)), self._loop).result()
+        answer = self._tools.ask(
+            argv[0], lambda programs: run_tool(programs, *command, environment=environment), key=command, state=(self.inputs, state)
+        )
+        return asyncio.run_coroutine_threadsafe(answer, self._loop).result()
 
 
 class _Reading:

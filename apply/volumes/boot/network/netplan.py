@@ -5,6 +5,7 @@ because it can reload udev and start units.
 """
 
 import json
+import os
 import re
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase
@@ -13,6 +14,8 @@ from typing import Any
 from apply.volumes.boot.network.files import entries_of, mentioning
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true, number
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, VLAN, Link
+from store.codes.host import PROGRAM_FAILED
+from store.errors import UnavailableError
 
 DIRECTORIES = ("etc/netplan", "lib/netplan")
 NETWORKD, NETWORK_MANAGER = "networkd", "NetworkManager"
@@ -26,6 +29,8 @@ _KNOWN_KEYS = re.compile(
 _KNOWN_PARAMETERS = re.compile(r"mode|stp|forward-delay|mii-monitor-interval|(up|down)-delay|lacp-rate|transmit-hash-policy|primary.*")
 _KNOWN_PASSTHROUGH = re.compile(r".*\.(_|timestamp|addr-gen-mode|ip6-privacy|dns.*|flags)|ipv6\.method")
 _ROUTE_KEYS = frozenset({"to", "via", "table", "metric", "on-link", "scope", "from"})
+_REJECTION = re.compile(r"^Command failed|LibNetplanException:", re.MULTILINE)
+"""The exit status does not show a rejection: it can be 0 then, and is 1 if netplan itself is broken."""
 _ENTRY = re.compile(r'("(?:[^"\\]|\\.)*"|[^"].*?):(?: (.*))?')
 
 Definition = Mapping[str, Any]
@@ -36,11 +41,15 @@ def fill_plans(host: NetworkHost, plans: Mapping[str, Plan]) -> dict[str, str]:
 
     Raises ValueError if the answer is not understood.
     """
-    output = host.ask("netplan", "get")
-    if output.status or "Command failed" in output.stderr:  # the exit status can be 0
+    # Older versions need temporary files, and under the agent's unit, /tmp is read-only.
+    writable = os.environ.get("RUNTIME_DIRECTORY")
+    output = host.ask("netplan", "get", environment={"TMPDIR": writable} if writable else None)
+    if _REJECTION.search(output.stderr):
         for plan in plans.values():
             plan.rejection = Obstacle("netplan rejects its files", "Run `netplan get`, and correct the line that it reports")
         return {}
+    if output.status:
+        raise UnavailableError(f"`netplan get` fails with the status {output.status}", code=PROGRAM_FAILED)
     definitions = {identifier: (kind, definition) for identifier, kind, definition in _definitions(parse_answer(output.stdout))}
     names = {identifier: _names(host, identifier, definition) for identifier, (_, definition) in definitions.items()}
     generated: dict[str, str] = {}
