@@ -76,6 +76,8 @@ class Evidence:
     """Why paths are down. It affects only the next steps, never a finding or an ID."""
     contributed: Sequence[Finding] = ()
     """The findings of features that belong to no row."""
+    last_findings: Sequence[Finding] = ()
+    """The findings of features in the last reports of nodes that no longer report. They are shown, but do not count."""
     distributions: Mapping[str, Distribution] = field(default_factory=dict)
     """The distributions of the nodes that need other hints than Debian."""
     san_errors: Sequence[SanError] = ()

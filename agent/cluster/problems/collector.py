@@ -178,7 +178,8 @@ class Problems:
         rows = view.matrix.rows_including(including) if including in in_maintenance else view.matrix.rows_by_kind()
         fresh = _fresh(reporters)
         direct = single_path_uses({name: view.direct_disks(name).disks for name in fresh})
-        contributions = [source(Scope(view, fresh, rows, direct)) for source in self.sources]
+        silent = [name for name, freshness in reporters.items() if freshness is not Freshness.FRESH]
+        contributions = [source(Scope(view, fresh, rows, direct, silent)) for source in self.sources]
         setups = Setups.union(contribution.accepted for contribution in contributions)
         maps, without_row = _merge(rows[MULTIPATH_MAP], contributions)
         accepted_rows = {kind: setups.rows(by_id) for kind, by_id in {**rows, MULTIPATH_MAP: maps}.items()}
@@ -199,6 +200,7 @@ class Problems:
             outages=view.outages(),
             reasons=current_reasons(view, _fresh(found.reporters)),
             contributed=found.without_row,
+            last_findings=[item for contribution in found.contributions for item in contribution.last_findings],
             san_errors=san_errors(view, _fresh(found.reporters)),
             distributions=other_distributions(view),
             learning_nodes=_learning_nodes(view),

@@ -17,6 +17,8 @@ class Scope(NamedTuple):
     nodes: Sequence[str]
     rows: Rows
     direct: DirectUses
+    silent: Sequence[str] = ()
+    """The nodes outside maintenance whose report is not current."""
 
 
 class Contribution(NamedTuple):
@@ -32,6 +34,8 @@ class Contribution(NamedTuple):
     """Returns lasting problems of the setup, which have no `ids`. It may be slow, because only the whole list includes them."""
     undecided_nodes: Collection[str] = ()
     """The nodes that may have a problem which the source cannot confirm yet."""
+    last_findings: Sequence[Finding] = ()
+    """The `findings` in the last reports of the `silent` nodes. Nobody knows whether they still apply."""
 
 
 ProblemSource = Callable[[Scope], Contribution]

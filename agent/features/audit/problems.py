@@ -27,16 +27,19 @@ class AuditProblems:
     """The `ProblemSource` of the checks. Its result is cached while the nodes, their reports and the configuration are the same."""
 
     def __init__(self) -> None:
-        self._nodes: list[str] = []
+        self._nodes: tuple[list[str], list[str]] = ([], [])
         self._inputs: list[object] = []
         self._cached = Contribution()
 
     def __call__(self, scope: Scope) -> Contribution:
         view = scope.view
-        nodes, inputs = sorted(scope.nodes), [view.config, *map(view.entries, view.node_names())]
+        fresh, silent = nodes = sorted(scope.nodes), sorted(scope.silent)
+        inputs = [view.config, *map(view.entries, view.node_names())]
         is_unchanged = nodes == self._nodes and len(inputs) == len(self._inputs) and all(map(is_, inputs, self._inputs))
         if not is_unchanged:
-            self._cached = _find_problems(view, nodes, scope.rows[MULTIPATH_MAP])
+            rows = scope.rows[MULTIPATH_MAP]
+            last_findings = _find_problems(view, silent, rows).findings if silent else ()
+            self._cached = _find_problems(view, fresh, rows)._replace(last_findings=last_findings)
             self._nodes, self._inputs = nodes, inputs
         return self._cached
 

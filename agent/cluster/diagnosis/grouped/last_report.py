@@ -22,8 +22,17 @@ NOT_REPORTING = frozenset({REPORTER_OFFLINE, REPORTER_STALE, REPORTER_SUSPECT, R
 _SUBJECTS = {MULTIPATH_MAP: Subject.LUN, NVME_SUBSYSTEM: Subject.SUBSYSTEM, STORAGE: Subject.STORAGE}
 
 
-def last_errors(rows: Rows, node: str) -> Iterator[Finding]:
-    """Yield one finding for each error in the node's last report, with all resources that had it as their worst."""
+def last_errors(rows: Rows, node: str, of_features: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield the errors in the node's last report: those of its cells, and those that features have found on the LUNs of these rows."""
+    yield from _errors_of_cells(rows, node)
+    for item in of_features:
+        is_selected = item.wwid in rows[MULTIPATH_MAP] if item.ids else True
+        if item.severity is Severity.ERROR and node in item.nodes and is_selected:
+            yield item._replace(nodes=(node,))
+
+
+def _errors_of_cells(rows: Rows, node: str) -> Iterator[Finding]:
+    """Yield one finding for each error, with all resources that had it as their worst."""
     for kind, about in _SUBJECTS.items():
         code_of: dict[Layout, Code | None] = {}
         ids: dict[Code, list[str]] = defaultdict(list)

@@ -264,7 +264,7 @@ class Problem:
         """The errors that the nodes had before they stopped reporting, if that is the problem."""
         if self.outage is not None or self.code not in NOT_REPORTING:
             return []
-        return [item for node in self.nodes for item in last_errors(self._selected, node)]
+        return [item for node in self.nodes for item in last_errors(self._selected, node, self._evidence.last_findings)]
 
     def _affects(self, places: Places) -> list[ImpactJson]:
         maps = self._evidence.rows[MULTIPATH_MAP]

@@ -1,7 +1,11 @@
 """A problem says who has lost access. A selection of nodes or LUNs has its own harm and severity."""
 
+from unittest.mock import patch
+
 import pytest
 
+from agent.features.audit.readers.usable import UsableReader
+from apply.cells.audit.usable import WRITES, UsableFacts
 from tests.agent.cluster.problems.test_grouped import problems
 from tests.agent.cluster.problems.test_one_list import running
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
@@ -59,6 +63,24 @@ def test_an_offline_node_keeps_the_errors_and_guests_of_its_last_report():
             screen = night.cluster.run("status").stdout
             assert "Last reported: vm-02 on n2" in screen and "Guest at the last report: VM 102" in screen
             assert "VM 102" in night.cluster.run("check", "--lun", "vm-02", check=False).stdout
+            assert "VM 102" not in night.cluster.run("check", "--lun", "vm-04", check=False).stdout
+
+
+def test_an_offline_node_keeps_its_failing_io():
+    failing = {}
+
+    async def read_failures(reader, requested):
+        return UsableFacts(failing_io=failing.get(reader._host.node, {}))
+
+    with patch.object(UsableReader, "_read_failures", read_failures), running(guests=True) as night:
+        failing["n2"] = {WRITES: [night.hosts.wwids["vm-02"]]}
+        night.cluster.wait(60)
+        assert [problem["code"] for problem in problems(night)] == ["io-failing"]
+        with night.stopped("n2"):
+            night.cluster.wait(6 * POLL_SECONDS)
+            [offline] = problems(night)
+            assert (offline["severity"], harms(offline)) == ("warning", {102: "unknown"})
+            assert [error["code"] for error in offline["last_reported"]] == ["io-failing"]
             assert "VM 102" not in night.cluster.run("check", "--lun", "vm-04", check=False).stdout
 
 
