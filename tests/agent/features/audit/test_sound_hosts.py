@@ -30,6 +30,8 @@ def test_the_san_of_the_demo_passes():
             configure(cluster.run, san)
             cluster.wait(3 * POLL_SECONDS)
             assert_passes(cluster)
+            report = cluster.get("/v1/audit?strict=1")
+            assert report["strict"]["not_checked"] == [] and {stack["result"] for stack in report["layers"]} == {"returns"}
 
 
 def test_hosts_that_show_no_devices_leave_no_check_open():
