@@ -70,11 +70,11 @@ def test_a_dead_lun_is_not_examined():
     assert [result for result in results((0, 1), cls="failed") if not isinstance(result, NotChecked)] == [Examined("n1", 1)]
 
 
-@pytest.mark.parametrize(("in_use", "configured", "warns"), [(False, (), False), (True, (), True), (False, ("own",), True)])
-def test_a_retired_lun_is_left_out_until_it_is_used_or_added_again(in_use, configured, warns):
+@pytest.mark.parametrize(("configured", "warns"), [((), False), (("own",), True)])
+def test_a_retired_lun_is_left_out_until_it_is_added_again(configured, warns):
     ports = PortFacts((), [ArrayPort(f"fc:{wwpn}", "ACME", "X", "a" * 16, [1 + index // 2]) for index, wwpn in enumerate(ANY_PORTS)])
     cells = [
-        lun("own", ANY_PORTS[:2], used_by=["mounted"] if in_use else []),
+        lun("own", ANY_PORTS[:2]),
         lun("other", ANY_PORTS),
         Cell(SAN_PORTS, "node", "healthy", (), ports.to_plain()),
         Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "visible": [{"wwid": "own", "paths": 2, "retired": True}]}),

@@ -30,7 +30,7 @@ def single_controllers(evidence: AuditEvidence) -> Iterator[Result]:
     configured = set(evidence.config.monitored.luns) if evidence.config is not None else set()
     for node in evidence.nodes:
         local = {lun.wwid for lun in evidence.cells.port_facts(node).local_luns or ()}
-        retired = retired_luns_on(evidence.cells, node) - configured
+        ignored = local | (retired_luns_on(evidence.cells, node) - configured)
         groups = {situation: luns for situation, luns in evidence.cells.maps(node).groups.items() if is_working(situation)}
         ports = {situation: _array_ports(situation) for situation in groups}
         by_array: dict[Array, set[_Ports]] = defaultdict(set)
@@ -38,7 +38,6 @@ def single_controllers(evidence: AuditEvidence) -> Iterator[Result]:
             for array in map(arrays.of, used):
                 by_array[array].add(used & array.ports)
         for situation, wwids in groups.items():
-            ignored = local if situation.fields.in_use else local | retired
             luns, own = [wwid for wwid in wwids if wwid not in ignored], ports[situation]
             if not luns or not own:
                 continue
