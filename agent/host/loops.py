@@ -50,6 +50,7 @@ from agent.host.tasks.journal import TaskStore
 from agent.host.tasks.loop import TaskLoop
 from agent.responses.host import ApplyEffectsJson, OwnRenderJson
 from apply.cells.direct_disks import DirectDiskReport
+from apply.cells.node_facts import VisibleLun
 from apply.cells.node_maps import NO_MAPS
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.config.model import Model
@@ -110,6 +111,7 @@ class Host:
         self._view = view
         self._state = HostState(name, multipath)
         self._own_maps = NO_MAPS
+        self._own_luns: Sequence[VisibleLun] = ()
         self._has_no_devices = False
 
         # Access to the host. Here and below, a lambda refers to a part that is created later.
@@ -202,6 +204,7 @@ class Host:
             trial=lambda: canary_token(view.config, name),
             devices=self._storage_loop.users.devices,
             san_entries=lambda: view.config.san,
+            retired=lambda: self._state.tasks.retiring | self._state.tasks.retired,
         )
 
     def _create_poll_loop(
@@ -362,7 +365,8 @@ class Host:
         self.tasks.on_change(change)
         if self._state.name in change.health:
             before, self._own_maps = self._own_maps, self._view.maps(self._state.name)
-            if before is not self._own_maps:
+            listed, self._own_luns = self._own_luns, self._view.node_facts(self._state.name).visible
+            if before is not self._own_maps or listed != self._own_luns:
                 self._readers.on_maps_changed()
         if not change.keys and not change.settled:
             return

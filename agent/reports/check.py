@@ -18,6 +18,7 @@ from agent.reports.storages import storages_json
 from agent.responses.check_services import ServicesCheckJson
 from agent.responses.service import CheckJson, CheckResultJson, LunCheckJson
 from agent.responses.storages import StorageJson
+from apply.host.identity.transports import Medium, medium_of
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, RollUp, Row
@@ -71,12 +72,13 @@ async def _check(node: Node, part: Evidence, *, lun: str | None, on: str | None,
     if lun is not None:
         part = _scope_to_lun(node, part, lun)
     notes = _silence_notes(node.view, whole_cluster=(lun, on, storage) == (None, None, None))
+    without_map = _used_without_map(node.view, part, only_rows=(lun, storage) != (None, None))
 
     def result_json(row: Row | None, scope: Evidence) -> CheckResultJson:
         note = f"skipped because of maintenance: {', '.join(in_maintenance)}"
         if in_maintenance and on is not None:
             return _result_json(PluginResult(PluginStatus.OK, note, {}))
-        result = check_cluster(scope) if row is None else check_lun_health(row, scope)
+        result = check_cluster(scope, without_map) if row is None else check_lun_health(row, scope, without_map)
         return _result_json(result._replace(summary=f"{result.summary}; {note}") if in_maintenance else result)
 
     def document() -> CheckJson:
@@ -87,6 +89,14 @@ async def _check(node: Node, part: Evidence, *, lun: str | None, on: str | None,
         return _check_json(overall, [{"id": row.id, **result_json(row, scope)} for row, scope in evidence_per_lun(part)])
 
     return await run_in_thread(document)
+
+
+def _used_without_map(view: ClusterView, part: Evidence, *, only_rows: bool) -> set[str]:
+    """Return the LUNs in a fabric that have no map, and that the checked nodes use through a path device."""
+    disks = (disk for name in part.reporters for disk in view.direct_disks(name).disks if disk.confirmed and not disk.has_map)
+    # Most servers boot from a SAS disk without a map.
+    wwids = {disk.wwid or disk.dev for disk in disks if disk.paths > 1 or medium_of(disk.path) in (Medium.FC, Medium.IP)}
+    return wwids.intersection([*part.rows[MULTIPATH_MAP], *(wwid for wwid, _ in part.direct)]) if only_rows else wwids
 
 
 def _silence_notes(view: ClusterView, *, whole_cluster: bool) -> list[str]:

@@ -24,6 +24,7 @@ from agent.cluster.view.single_flight import join_json_array, let_requests_pass
 from agent.cluster.view.time_format import format_timestamp
 from agent.node import Node
 from agent.reports.drift import status_drift
+from agent.reports.missing_disks import wwids_without_map
 from agent.reports.nvme import subsystem_json
 from agent.reports.silences import acceptance_counts, maintenance_json
 from agent.responses.cells import CellJson
@@ -104,6 +105,8 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
     }
     if learning := luns_being_learned(rows.values(), evidence.reporters, evidence.learning_nodes):
         document["paths_not_learned"] = learning
+    if without_map := wwids_without_map(view):
+        document["luns_without_map"] = without_map
     if trials := trials_json(config):
         document["trials"] = trials
     if windows := maintenance_json(view):

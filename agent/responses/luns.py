@@ -24,11 +24,40 @@ class VisibleLunJson(TypedDict):
     local: NotRequired[bool]
 
 
+class NoMapJson(TypedDict):
+    """Why a LUN has paths but no map on these nodes, and the step that creates it. Without `causes`, no setting forbids the map.
+
+    A cause is allow-list, blacklist, missing-property, sizes-differ, in-use, no-multipathd, retired or unknown.
+    """
+
+    wwid: str
+    nodes: list[str]
+    causes: list[str]
+    message: str
+    hint: str
+
+
+class AbsenceJson(TypedDict):
+    """Why a node lacks LUNs or namespaces that other nodes have. `reason` is not-connected, not-presented or unknown.
+
+    `ports` are the array ports that the message names, and `initiators` the node's names for the array.
+    """
+
+    node: str
+    wwids: list[str]
+    reason: str
+    ports: list[str]
+    initiators: list[str]
+    message: str
+    hint: str
+
+
 @final
 class ScanJson(TypedDict):
-    """The LUNs that are visible but not configured."""
+    """The LUNs that are visible but not configured. `no_map` covers all LUNs with several paths, even if they are blacklisted."""
 
     luns: list[VisibleLunJson]
+    no_map: NotRequired[list[NoMapJson]]
 
 
 class ConfirmedDiskJson(RecordedJson):

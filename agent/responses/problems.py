@@ -64,7 +64,8 @@ class ProblemPathJson(TypedDict):
     """A path of one node that is failed, lost, suspect, slow, erring or flapping, and the number of LUNs that use it.
 
     `reason` is why it is down. If that is null, `candidates` may list the possible reasons. `why` has either in words, and `evidence`
-    the observations behind it. A path whose LUNs have different reasons is listed once for each.
+    the observations behind it. A path whose LUNs have different reasons is listed once for each. `commands` connect the path
+    again. They lack any key that it needs.
     """
 
     node: str
@@ -76,6 +77,7 @@ class ProblemPathJson(TypedDict):
     candidates: NotRequired[list[str]]
     why: NotRequired[str]
     evidence: NotRequired[list[str]]
+    commands: NotRequired[list[str]]
 
 
 class RequestedIdJson(TypedDict):

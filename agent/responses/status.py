@@ -5,6 +5,7 @@ from typing import NotRequired, TypedDict, final
 
 from agent.responses.cells import CellJson, CellStateJson, GroupedCellJson, GuestsJson, ImpactJson, PathSummaryJson, SinceJson
 from agent.responses.host import ApplyJson
+from agent.responses.luns import AbsenceJson, NoMapJson
 from agent.responses.membership import MaintenanceJson
 from agent.responses.problems import ClusterProblemJson
 from agent.responses.san import SanCauseJson
@@ -55,6 +56,8 @@ class LunDetailsJson(AffectedLunJson):
 
     findings: list[FindingJson]
     path_labels: NotRequired[dict[str, str]]
+    no_map: NotRequired[list[NoMapJson]]
+    not_visible: NotRequired[list[AbsenceJson]]
 
 
 class NvmeControllerJson(TypedDict):
@@ -108,6 +111,7 @@ class SubsystemDetailsJson(SubsystemJson):
     wwid: str
     findings: list[FindingJson]
     path_labels: NotRequired[dict[str, str]]
+    not_visible: NotRequired[list[AbsenceJson]]
 
 
 class DirectDiskJson(TypedDict):
@@ -193,7 +197,8 @@ class OpenMaintenanceJson(MaintenanceJson):
 class ClusterStatusJson(TypedDict):
     """The fields that both forms of the status have. `counts` counts the LUNs by state.
 
-    `paths_not_learned` has the WWIDs of the LUNs on which a node would not notice a lost path yet.
+    `paths_not_learned` has the WWIDs of the LUNs on which a node would not notice a lost path yet. `luns_without_map` has those
+    of the LUNs with several paths that are not in `luns`, because no node has a map.
     """
 
     schema: int
@@ -206,6 +211,7 @@ class ClusterStatusJson(TypedDict):
     maintenance: NotRequired[list[OpenMaintenanceJson]]
     acceptances: NotRequired[dict[str, int]]
     paths_not_learned: NotRequired[list[str]]
+    luns_without_map: NotRequired[list[str]]
     problems: NotRequired[list[ClusterProblemJson]]
     findings: list[FindingJson]
     causes: NotRequired[list[OutageJson]]

@@ -58,6 +58,12 @@ def try_compile_regex(text: str) -> Regex | None:
         return None
 
 
+def exact_pattern(text: str) -> str:
+    """Return a quoted expression for multipath.conf that matches only this text. A backtick would end it in a hint, so it becomes a dot."""
+    escaped = "".join(f"\\{char}" if char in r"\.[^$*+?(){}|" else char for char in text)
+    return '"^' + escaped.replace('"', '""').replace("`", ".") + '$"'
+
+
 def _encode(text: str) -> bytes:
     return text.encode("utf-8", "surrogatepass")
 

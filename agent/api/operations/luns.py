@@ -24,6 +24,7 @@ from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
 from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
 from agent.node import Node
 from agent.reports.drift import lun_drift
+from agent.reports.missing_disks import lun_absences, namespace_absences, no_map_json, unmapped_luns, with_disk_of_paths
 from agent.reports.nvme import find_namespace, subsystem_json
 from agent.reports.status import lun_json
 from agent.responses.cells import LunPathsJson
@@ -112,7 +113,10 @@ async def get_scan(node: Node, _: Request) -> JsonResponse[ScanJson]:
                     shared.add(visible.wwid)
     for wwid in luns.keys() - shared:
         luns[wwid]["local"] = True
-    return json_response({"luns": [luns[wwid] for wwid in sorted(luns)]})
+    scan: ScanJson = {"luns": [luns[wwid] for wwid in sorted(luns)]}
+    if no_map := no_map_json(node.view, unmapped_luns(node.view)):
+        scan["no_map"] = no_map
+    return json_response(scan)
 
 
 def _resolve_lun(node: Node, request: Request, nodes: list[str] | None = None, *, writing: bool = False) -> tuple[str, str]:
@@ -126,8 +130,11 @@ def _resolve_lun(node: Node, request: Request, nodes: list[str] | None = None, *
 
 
 async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson | SubsystemDetailsJson]:
-    view, (wwid, _) = node.view, _resolve_lun(node, request)
+    view, (wwid, namespace) = node.view, _resolve_lun(node, request)
     await view.prepare_diagnosis()
+    unmapped = unmapped_luns(view)
+    if wwid not in view.matrix.rows(MULTIPATH_MAP):  # multipathd does not list the devices of a blacklisted LUN
+        wwid = unmapped.with_device(view.own_name, request.path_params["wwid"].removeprefix("/dev/")) or wwid
     kind = NVME_SUBSYSTEM if wwid in view.matrix.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
     whole = node.problems.of_resources()
     # A storage's row decides whether a direct use is reported as that storage's problem.
@@ -135,6 +142,8 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     row = evidence.rows[kind].get(wwid)
     if row is None and evidence.direct:  # no node has a map of this LUN
         row = Row(MULTIPATH_MAP, wwid, RollUp.DEGRADED, {})
+    if row is None and unmapped.sightings(wwid):
+        row = Row(MULTIPATH_MAP, wwid, RollUp.UNUSED, {})
     if row is None:
         raise lun_names(view).not_found_error(request.path_params["wwid"])
     own = [problem for problem in resource_findings(evidence) if problem.about is not Subject.STORAGE]
@@ -144,8 +153,13 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     problems = [finding.json() for finding in with_path_labels(findings, evidence.label_paths)]
     labels = path_labels(view, (effective.cell for effective in row.nodes.values()))
     if kind == NVME_SUBSYSTEM:
-        return json_response({"wwid": wwid, **subsystem_json(view, row), "findings": problems, "path_labels": labels})
-    return json_response({**lun_json(node, row), "findings": problems, "path_labels": labels})
+        absent = namespace_absences(view, wwid, namespace)
+        return json_response(
+            {"wwid": wwid, **subsystem_json(view, row), "findings": problems, "path_labels": labels, "not_visible": absent}
+        )
+    lun, no_map = with_disk_of_paths(lun_json(node, row), unmapped), no_map_json(view, unmapped, wwid)
+    absent = lun_absences(view, unmapped, wwid)
+    return json_response({**lun, "findings": problems, "path_labels": labels, "no_map": no_map, "not_visible": absent})
 
 
 async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJson]:

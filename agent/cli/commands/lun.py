@@ -13,6 +13,7 @@ from agent.cli.errors import ApiError
 from agent.cli.screens.filters import LUN_STATES, StatusFilter
 from agent.cli.screens.layout import fitted_table
 from agent.cli.screens.lun import show_lun
+from agent.cli.screens.missing_disks import no_map_lines
 from agent.cli.screens.nvme import nvme_list_lines, show_subsystem
 from agent.cli.screens.sort_order import last_path_nodes, lun_rank
 from agent.cli.screens.watch import show_list, watch_options
@@ -203,6 +204,8 @@ def show(console: Console, wwid: str) -> None:
     You can specify the LUN by its alias, by its WWID in any notation (0x…, naa.…, a link in /dev/disk/by-id), or by a device name on this
     node (sdb, /dev/mapper/mpatha). All commands that expect a LUN accept these forms.
 
+    If a node has no map for the LUN, or does not see it although other nodes do, the output says why.
+
     To show a native NVMe subsystem with its controllers and namespaces, specify its NQN or the WWID of one of its namespaces.
     """
     found: LunDetailsJson | SubsystemDetailsJson | ScanJson | None
@@ -337,6 +340,8 @@ def scan(console: Console) -> None:
 
     A host's internal disks are marked `local`. Such disks can have the same WWID on several hosts, although they are not shared.
     A LUN is marked `retired` if a scan has found it again after `pathmesh lun retire`.
+
+    For each LUN with several paths and no map, the reason and the next step follow. That includes blacklisted LUNs.
     """
     body: ScanJson = console.get(f"{LUNS_ROUTE}/scan")
     if console.output == "json":
@@ -356,7 +361,11 @@ def scan(console: Console) -> None:
                 "retired" if entry.get("retired") else "local" if entry.get("local") else "",
             ]
         )
-    console.table(("WWID", "VENDOR", "PRODUCT", "SIZE", "PATHS PER NODE", "DISK"), rows, empty="all visible LUNs are already configured")
+    no_map = [entry for entry in body.get("no_map", ()) if entry["causes"] != ["retired"]]
+    empty = "multipathd lists no LUN that is not configured" if no_map else "all visible LUNs are already configured"
+    console.table(("WWID", "VENDOR", "PRODUCT", "SIZE", "PATHS PER NODE", "DISK"), rows, empty=empty)
+    if console.output != "tsv":
+        console.lines(no_map_lines(console, no_map, with_wwids=True))
     if console.output != "tsv" and any(entry.get("retired") for entry in body["luns"]):
         console.info("A retired LUN is back. Run `pathmesh lun retire WWID` again, and follow its advice on unmapping.")
 

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from agent.cli.screens.layout import wrap_lines
+from agent.cli.screens.missing_disks import absence_lines, no_map_lines
 from agent.cli.screens.sort_order import cell_rank
 from agent.cli.screens.status_luns import format_cell_state, format_paths
 from agent.cli.terminal.console import Console
@@ -71,6 +72,7 @@ def show_lun(console: Console, wwid: str, section: "LunConfigJson | None", healt
         console.lines(["", *wrap_lines(console, console.finding_lines(findings))])
     if impact := describe_impact(health.get("affects") or (), ALL_GUESTS):
         console.lines(wrap_lines(console, [printable_line(impact)]))
+    console.lines([*no_map_lines(console, health.get("no_map") or ()), *absence_lines(console, health.get("not_visible") or ())])
 
 
 def _tsv_records(options: Mapping[str, str], health: "LunDetailsJson | None") -> Iterator[tuple[str, str, str, str]]:

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from agent.cli.screens.layout import fitted_table, wrap_lines
+from agent.cli.screens.missing_disks import absence_lines
 from agent.cli.screens.sort_order import cell_rank, lun_rank
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
@@ -134,6 +135,7 @@ def _show_lines(console: Console, subsystem: "SubsystemDetailsJson") -> Iterator
             yield printable_line(f"{name} monitors {omitted} more namespaces that are not listed here.")
     if subsystem["findings"]:
         yield from ("", *wrap_lines(console, console.finding_lines(subsystem["findings"])))
+    yield from absence_lines(console, subsystem.get("not_visible") or (), with_wwids=True)
 
 
 def _show_records(subsystem: "SubsystemJson") -> Iterator[tuple[str, str, str, str]]:

@@ -39,7 +39,10 @@ def lun_section(console: Console, document: _Json, selection: StatusFilter, free
     on_one_path = sum(bool(nodes) for nodes in map(once_per_group(last_path_nodes), luns))
     warning = "; " + console.paint(f"{on_one_path} with {LAST_PATH_LABEL}", "single") if on_one_path else ""
     counts = f"{len(luns)} selected{warning}; the cluster has {counts}" if selection.is_active else counts + warning
-    title = f"{console.paint('LUNS', 'bold')}  {counts if luns or any((document.get('counts') or {}).values()) else 'none'}"
+    parts = [counts] if luns or any((document.get("counts") or {}).values()) else []
+    if without_map := document.get("luns_without_map"):
+        parts.append(f"{len(without_map)} without a map (`pathmesh lun scan` shows why)")
+    title = f"{console.paint('LUNS', 'bold')}  {'; '.join(parts) or 'none'}"
     heading = list(wrap_lines(console, [title, *_learning_note(luns, set(document.get("paths_not_learned") or ()))]))
     limit = min(LUNS_SHOWN, max(_MIN_LUNS_SHOWN, free_lines - len(heading) - 1))
     yield from heading

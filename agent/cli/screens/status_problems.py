@@ -54,6 +54,8 @@ def details_lines(console: Console, problem: "ProblemDetailsJson") -> Iterator[s
         if len(paths) > len(shown):
             yield f"  and {len(paths) - len(shown)} more: add -v to list all"
         yield from _reason_lines(console, shown)
+        if commands := dict.fromkeys((path["node"], command) for path in shown for command in path.get("commands", ())):
+            yield from ("", console.paint("TO CONNECT", "bold"), *(f"  {printable_line(f'{node}: `{text}`')}" for node, text in commands))
 
 
 def _reason_lines(console: Console, paths: "Sequence[ProblemPathJson]") -> Iterator[str]:

@@ -1,7 +1,7 @@
 """The diagnosis in the form of a Nagios plugin result: a status, a summary line and performance data. This module does no I/O."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from enum import IntEnum
 from typing import NamedTuple
@@ -56,14 +56,17 @@ def plugin_status(diagnosis: ClusterDiagnosis) -> PluginStatus:
     return PluginStatus.WARNING if Severity.WARNING in severities or diagnosis.state is RollUp.DEGRADED else PluginStatus.OK
 
 
-def check_cluster(evidence: Evidence) -> PluginResult:
-    """Check the cluster, or a part of it. The summary lists the problems of the status, and the LUNs with only one path left."""
+def check_cluster(evidence: Evidence, without_map: Collection[str] = ()) -> PluginResult:
+    """Check the cluster, or a part of it. The summary lists the problems of the status, and the LUNs with only one path left.
+
+    `without_map` are the LUNs that are in use through a path device. They have no row, or an unused one.
+    """
     diagnosis = diagnose_current(evidence)
     rows = _lun_rows(evidence)
     paths = {row.id: _usable_by_node(row, evidence) for row in rows}
     values = _perfdata(evidence, diagnosis, rows, [usable for nodes in paths.values() for usable in nodes.values()])
     status = plugin_status(diagnosis)
-    parts = _summary(evidence, diagnosis)
+    parts = _summary(evidence, diagnosis, without_map)
     if last := [
         f"{evidence.name_of(row.id)} on {where}" for row in rows if (where := _last_path_nodes(row, paths[row.id], evidence.node_count))
     ]:
@@ -81,11 +84,14 @@ def lun_status(row: Row, evidence: Evidence) -> PluginStatus:
     return PluginStatus.UNKNOWN if status is PluginStatus.OK and not _is_reachable(row, evidence) else status
 
 
-def check_lun_health(row: Row, evidence: Evidence) -> PluginResult:
+def check_lun_health(row: Row, evidence: Evidence, without_map: Collection[str] = ()) -> PluginResult:
     """Check one LUN. A cause in the SAN counts the paths of all LUNs, so the summary then begins with this LUN's own."""
-    status, summary, values = check_cluster(evidence)
+    status, summary, values = check_cluster(evidence, {row.id}.intersection(without_map))
     if status is PluginStatus.OK and not _is_reachable(row, evidence):
-        status, summary = PluginStatus.UNKNOWN, f"{evidence.name_of(row.id)} is not in use and has no known usable path"
+        use = (
+            "is in use without a map, so its path is not checked" if row.id in without_map else "is not in use and has no known usable path"
+        )
+        status, summary = PluginStatus.UNKNOWN, f"{evidence.name_of(row.id)} {use}"
     elif status is not PluginStatus.OK and evidence.outages.behind(evidence.rows) and (affected := rank_affected_nodes(row)):
         summary = f"{_describe_paths(row, affected, evidence)}; {summary}"
     return PluginResult(status, summary, {name: value for name, value in values.items() if not name.startswith("luns")})
@@ -138,7 +144,7 @@ def _paths_matter(row: Row, node: str) -> bool:
     return not optional or any(node in finding.nodes for finding in row.findings)
 
 
-def _summary(evidence: Evidence, diagnosis: ClusterDiagnosis) -> list[str]:
+def _summary(evidence: Evidence, diagnosis: ClusterDiagnosis, without_map: Collection[str]) -> list[str]:
     outages, status = evidence.outages, plugin_status(diagnosis)
     silenced = outages.without_planned(evidence.rows, evidence.reporters) != evidence.rows
     notes = [f"ignored because of maintenance: paths through {abbreviate_list(outages.maintenance, _MAX_LISTED)}"] if silenced else []
@@ -147,7 +153,7 @@ def _summary(evidence: Evidence, diagnosis: ClusterDiagnosis) -> list[str]:
     if len(problems) > _MAX_LISTED:
         parts.append(f"and {amount(len(problems) - _MAX_LISTED, 'more problem')} (see pathmesh status)")
     if status is PluginStatus.OK:
-        parts[:0] = ["no problems outside maintenance"] if silenced else _healthy_summary(evidence, _lun_rows(evidence))
+        parts[:0] = ["no problems outside maintenance"] if silenced else _healthy_summary(evidence, _lun_rows(evidence), without_map)
     elif not problems:
         rows = [row for kind in RESOURCE_KINDS for row in evidence.rows[kind].values() if row.state is diagnosis.state]
         names = abbreviate_list([evidence.name_of(row.id) for row in rows], _MAX_LISTED)
@@ -173,11 +179,12 @@ def _lun_rows(evidence: Evidence) -> list[Row]:
     return [row for kind in KINDS_WITH_PATHS for row in evidence.rows[kind].values()]
 
 
-def _healthy_summary(evidence: Evidence, rows: Sequence[Row]) -> list[str]:
+def _healthy_summary(evidence: Evidence, rows: Sequence[Row], without_map: Collection[str]) -> list[str]:
     used = [row for row in rows if row.state is not RollUp.UNUSED]
+    direct = [f"{amount(len(without_map), 'LUN')} in use without a map"] if without_map else []
     if not used:
-        return [f"{evidence.name_of(rows[0].id)} is not in use" if len(rows) == 1 else "no LUN is in use"]
+        return direct or [f"{evidence.name_of(rows[0].id)} is not in use" if len(rows) == 1 else "no LUN is in use"]
     subject = evidence.name_of(used[0].id) if len(used) == 1 else f"{len(used)} LUNs"
     nodes = [node for node in evidence.reporters if any(node in row.nodes and usable_paths(row.nodes[node]) for row in used)]
     where = nodes[0] if len(nodes) == 1 else f"{len(nodes)} nodes"
-    return [f"{subject} healthy on {where}"]
+    return [f"{subject} healthy on {where}", *direct]

@@ -9,6 +9,7 @@ from operator import attrgetter
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import ProblemList, problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
+from agent.cluster.diagnosis.reasons.connect import connect_commands
 from agent.cluster.diagnosis.reasons.lookup import UNKNOWN, ExplainedPaths
 from agent.cluster.diagnosis.reasons.steps import describe
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
@@ -84,7 +85,8 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
     label, reasons, paths = path_labeller(view), current_reasons(view, view.fresh_nodes()), list[ProblemPathJson]()
     for (node, path, state), ids in sorted(luns.items()):
         link = Link(node, *path_ends(path))
-        for _, covered, entry in reasons.of_link(link, ids) if state in _MAY_HAVE_A_REASON else [ExplainedPaths(link, ids, UNKNOWN)]:
+        for item in reasons.of_link(link, ids) if state in _MAY_HAVE_A_REASON else [ExplainedPaths(link, ids, UNKNOWN)]:
+            _, covered, entry = item
             # The other reasons concern the LUNs whose path is down at the moment, which are listed as failed.
             shown = UNKNOWN if state == "flapping" and Reason.REQUESTS_TOO_LARGE not in (entry.reason, *entry.candidates) else entry
             paths.append(
@@ -98,6 +100,7 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
                     "candidates": list(shown.candidates),
                     "why": describe(shown),
                     "evidence": list(shown.evidence),
+                    "commands": [command for settings in reasons.lost_connections(item) for command in connect_commands(settings)],
                 }
             )
     return paths

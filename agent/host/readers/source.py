@@ -1,6 +1,6 @@
 """The shape of a source of the audit's facts. The agent and `pathmesh audit --local` use the same sources."""
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
@@ -36,6 +36,8 @@ class AuditHost(NamedTuple):
     """The cache for an `Inventory` that visits all devices. It is emptied before a requested reading."""
     san_entries: Callable[[], Mapping[str, Options]] = dict
     """Returns the configuration's entries about the SAN, which include the acceptances."""
+    retired: Callable[[], Collection[str]] = tuple
+    """Returns the WWIDs of the LUNs that were retired on this host, or are being retired."""
 
 
 def root_of(host: AuditHost) -> Path:

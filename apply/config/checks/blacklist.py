@@ -188,6 +188,27 @@ class _Filters:
         return self._match_cache[criterion, first, second]
 
 
+class PathFilter(_Filters):
+    """The rules of a text, for the paths of this host, whose udev properties are known."""
+
+    @property
+    def excepted_properties(self) -> list[FilterRule]:
+        """The exceptions that match by property."""
+        return [rule for rule in self._exceptions if rule.criterion == "property"]
+
+    def all_matches(self, path: ReportedLun, wwid: str, properties: Collection[str]) -> Iterator[tuple[FilterRule, str]]:
+        """Yield each rule that excludes a path, with the text that it matches."""
+        for name in sorted({*_PROPERTIES, *properties}):  # the first property that matches a rule or an exception decides
+            if any(rule.matches(name, "") for rule in self.excepted_properties):
+                break
+            if rule := self._matching_rule("property", name, ""):
+                yield rule, name
+                break
+        for criterion, first, second in _match_inputs(path, wwid):
+            if criterion != "property" and (rule := self._matching_rule(criterion, first, second)):
+                yield rule, first
+
+
 def _match_inputs(report: ReportedLun, wwid: str) -> Iterator[MatchInput]:
     """Yield the values that rules are matched against, in multipathd's order."""
     yield from (("property", name, "") for name in _PROPERTIES)

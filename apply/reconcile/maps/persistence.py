@@ -34,16 +34,19 @@ def map_obstacles(snapshot: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
     settings = _settings_by_lun(snapshot, merged)
     obstacles = {wwid: NO_PARTITIONS for wwid, of_lun in settings.items() if of_lun.get("skip_kpartx") in ("yes", "1")}
     obstacles |= dict.fromkeys(_renamed_maps(snapshot, merged, settings, paths), RENAMED)
-    if mode not in ("no", "off", "greedy"):
-        for wwid in reports.keys() - read_allow_list(paths.wwids).active:
-            if mode == "strict" or len(reports[wwid][0].devnodes) == 1:
-                obstacles[wwid] = NOT_ALLOWED
+    if dependent := {wwid for wwid, [report] in reports.items() if needs_allow_list(mode, len(report.devnodes))}:
+        obstacles |= dict.fromkeys(dependent.difference(read_allow_list(paths.wwids).active), NOT_ALLOWED)
     for file, of_file in statements.items():
         if "blacklist" not in files[file]:
             continue
         for match in blacklisted_unmanaged_maps(of_file, reports, everything).values():
             obstacles |= dict.fromkeys(match.luns, sanitize(f"{file}:{match.rule.statement.line}"))
     return obstacles
+
+
+def needs_allow_list(mode: str, paths: int) -> bool:
+    """Return whether a LUN with this many paths gets a map only if it is in the allow-list, given the value of `find_multipaths`."""
+    return mode == "strict" or (mode not in ("no", "off", "greedy") and paths == 1)
 
 
 def next_find_multipaths(snapshot: DaemonSnapshot, files: Mapping[str, str]) -> str:

@@ -59,9 +59,9 @@ class StackUsers(NamedTuple):
         return [*self.named, *self.unknown]
 
 
-def read_stack(wwid: str, disks: Collection[str], root: Path) -> LunStack:
-    """Return the stack on a LUN's map and on the path devices with these names. This call blocks."""
-    inventory = Inventory(root)
+def read_stack(wwid: str, disks: Collection[str], root: Path, inventory: Inventory | None = None) -> LunStack:
+    """Return the stack on a LUN's map and on the path devices with these names. Stacks can share an `inventory`. This call blocks."""
+    inventory = inventory or Inventory(root)
     maps = tuple(inventory.maps_of(wwid))
     paths = tuple(device for disk in sorted(disks) for device in inventory.with_partitions(disk) if device.number)
     above = tuple(sorted((device for device in inventory.above((*maps, *paths)) if device.number), key=lambda device: device.name))

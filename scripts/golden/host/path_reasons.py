@@ -1,4 +1,4 @@
-"""The cell in which a node reports why its paths are down, and the cell and the record of its connections."""
+"""The cells in which a node reports why its paths are down and its LUNs have no map, and the cell and the record of its connections."""
 
 from collections.abc import Iterator
 
@@ -7,6 +7,7 @@ import msgspec
 from apply.cells.audit.facts import facts_cell
 from apply.cells.connections import ConnectionFacts, ConnectionSettings, ReachedPort
 from apply.cells.path_reasons import PATH_REASONS_CELL, DownPaths, ListedDevice, PathReasons
+from apply.cells.unmapped import Obstacle, UnmappedDisk, UnmappedFacts, UnmappedGroup
 from store.health.cells import Cell
 
 _DEVICES = [ListedDevice("3600140500000000a0000000000000001", "sdb", "3:0:0:1")]
@@ -28,6 +29,10 @@ CONTROLLER = ConnectionSettings(
 FACTS = ConnectionFacts(
     [ReachedPort("iscsi:10.0.1.200:3260", [_TARGET])], True, ["iqn.2001-05.com.example:host"], ["21000024ff000001"], [_HOST_NQN]
 )
+_DISK = UnmappedDisk(_DEVICES[0].lun, ("sdb", "sdc"), 1 << 30, (_TARGET,))
+_RULE = Obstacle("blacklist", 'devnode "^sd"', "/etc/multipath.conf:2", 'devnode "^sd[a-z]"', ("sda",), 1)
+_GROUP = UnmappedGroup((_DISK,), "V", "P", ("iscsi:10.0.1.200:3260",), (_RULE,), ("sdb is swap",), ("/etc/fstab",), "Ceph", True, True, "?")
+UNMAPPED = UnmappedFacts([_GROUP], 1, True)
 
 
 def path_reason_files() -> Iterator[tuple[str, bytes]]:
@@ -40,3 +45,4 @@ def path_reason_files() -> Iterator[tuple[str, bytes]]:
     )
     yield "connections.record", msgspec.json.encode([SESSION, CONTROLLER])
     yield "connections.cell", msgspec.msgpack.encode(facts_cell(FACTS.SUBJECT, FACTS))
+    yield "unmapped.cell", msgspec.msgpack.encode(facts_cell(UNMAPPED.SUBJECT, UNMAPPED))

@@ -13,6 +13,7 @@ from agent.features.audit.readers import (
     needed,
     paths,
     peers,
+    unmapped,
     usable,
 )
 from agent.host.readers.source import Source
@@ -31,4 +32,5 @@ SOURCES: tuple[Source, ...] = (
     *failover.SOURCES,
     *paths.SOURCES,
     *usable.SOURCES,
+    *unmapped.SOURCES,
 )

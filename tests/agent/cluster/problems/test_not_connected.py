@@ -126,6 +126,7 @@ def test_a_controller_that_is_given_up_and_then_all_of_them():
         night.fail(port.name, vanish=True, seconds=4 * POLL_SECONDS)
         problem = only_problem(night)
         assert problem["cause"] and "must work first" in problem["hint"] and f"--traddr={port.address} " in problem["hint"]
+        assert "n2: `nvme connect " in night.cluster.run("status", problem["id"], check=False).stdout
 
         night.fail(*(other.name for other in night.hosts.array_ports), vanish=True, seconds=4 * POLL_SECONDS)
         problems = night.cluster.get("/v1/status")["problems"]

@@ -2,9 +2,11 @@
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from agent.cluster.diagnosis.no_map import Entry, explain_no_map
+from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
 from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unchecked_maps, values_by_node
 from agent.features.audit.evidence import AuditEvidence
@@ -19,6 +21,8 @@ from store.codes.storages import PROXMOX_LUN_LOST
 from store.errors import amount
 from store.health.cells import NVME_SUBSYSTEM, STORAGE
 
+_NO_MAP = "the LUN has no map on this node"
+_NO_FAILOVER = "the LUN has several paths but no map, so it has no failover on this node"
 _OPENSTACK_GUEST = re.compile(r"instance-[0-9a-f]{8}")
 
 
@@ -65,7 +69,7 @@ def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
     yield from unchecked_maps(evidence)
     columns = values_by_node(evidence, has_map)
     yield from count_examined(evidence, columns)
-    mapped = set[str]().union(*columns.values())
+    mapped, without_map = set[str]().union(*columns.values()), UnmappedLuns(evidence.cells, evidence.config, evidence.skipped)
     for node in evidence.nodes:
         maps = evidence.cells.maps(node)
         seen: set[str] = set()
@@ -84,16 +88,33 @@ def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
         if affected := _meant_for(evidence, node, seen):
             yield Warn(node, "the node has paths to the LUN but no map, and another node has a map", luns=affected)
             yield Examined(node, len(affected))
-        if others := sorted(_unmapped_luns(evidence, node).difference(affected)):
-            yield Note(node, "the LUN has several paths but no map, so it has no failover on this node", others)
-            if evidence.config is None:
-                yield NotChecked(node, NEEDS_CLUSTER, others)
+        several_paths = _unmapped_luns(evidence, node, without_map)
+        yield from _notes_without_map(node, several_paths, affected, without_map)
+        if evidence.config is None and (others := sorted(several_paths.difference(affected))):
+            yield NotChecked(node, NEEDS_CLUSTER, others)
 
 
-def _unmapped_luns(evidence: AuditEvidence, node: str) -> set[str]:
+def _notes_without_map(node: str, several_paths: set[str], warned_of: Sequence[str], without_map: UnmappedLuns) -> Iterator[Note]:
+    """Yield why these LUNs have no map. LUNs with one explanation share a note, whose step then has the placeholder WWID."""
+    alike: dict[str, list[str]] = defaultdict(list)
+    texts = {}
+    for wwid in sorted(several_paths.union(warned_of)):
+        lun = without_map.lun(wwid, node)
+        if lun.group is not None:
+            _, why, step = explain_no_map(lun)
+            texts[wwid] = f"{_NO_MAP if wwid in warned_of else _NO_FAILOVER}. The reason: {why}. {step}"
+        elif wwid not in warned_of:
+            texts[wwid] = _NO_FAILOVER
+    for wwid, text in texts.items():
+        alike[text.replace(wwid, "WWID")].append(wwid)
+    yield from (Note(node, texts[luns[0]] if len(luns) == 1 else text, luns) for text, luns in alike.items())
+
+
+def _unmapped_luns(evidence: AuditEvidence, node: str, without_map: UnmappedLuns) -> set[str]:
     """Return the LUNs that have several paths and no map, according to multipathd or to the kernel."""
     facts, visible = evidence.reading(node, FailoverFacts).facts, list(evidence.cells.visible_luns(node))
     luns = set(facts.unmapped if facts is not None else ())
+    luns.update(wwid for wwid, sighting in without_map.by_node[node].items() if sighting.group is not None and sighting.paths > 1)
     if node not in evidence.map_gaps:
         luns.update(lun.wwid for lun in visible if lun.paths > 1 and not lun.local)
     for situation, wwids in evidence.cells.maps(node).groups.items():
@@ -101,7 +122,8 @@ def _unmapped_luns(evidence: AuditEvidence, node: str) -> set[str]:
             luns.difference_update(wwids)
         elif situation.detail.paths["visible"] > 1:
             luns.update(wwids)
-    return luns.difference(lun.wwid for lun in visible if lun.retired)
+    luns.difference_update(lun.wwid for lun in visible if lun.retired)
+    return {wwid for wwid in luns if without_map.entry(wwid) is not Entry.RETIRED}
 
 
 def fewer_paths(evidence: AuditEvidence) -> Iterator[Result]:
