@@ -7,6 +7,7 @@ from agent.responses.san import SanJson
 
 CheckStatus = Literal["warning", "not-checked", "accepted", "passed"]
 AuditVerdict = Literal["warning", "not-checked", "nothing-to-check", "passed"]
+AuditAnswer = Literal["yes", "no", "cannot-tell"]
 
 
 class AuditPlaceJson(TypedDict):
@@ -194,6 +195,42 @@ class AuditStackJson(TypedDict):
     layers: list[AuditLayerJson]
 
 
+class AuditOutageJson(TypedDict):
+    """The shortest total outage that a LUN in use survives, and the LUNs that have this time.
+
+    `seconds` is null if it is unlimited, or if `shortest` is null because no time is known. `is_uniform` is whether all times are equal.
+    """
+
+    seconds: int | None
+    shortest: AuditPlaceJson | None
+    is_uniform: bool
+    not_queued: AuditPlaceJson | None
+    unknown: AuditPlaceJson | None
+
+
+class AuditAnswerJson(TypedDict):
+    """The worst answer to one question, and the nodes that have it. `by_node` omits the nodes on which there is nothing to examine.
+
+    On the nodes in `accepted`, a no is intended, or a yes depends on an acceptance. Only failover has the other fields.
+    `not_checked` has the codes of checks beyond the host that a yes does not wait for.
+    """
+
+    answer: AuditAnswer
+    nodes: list[str]
+    by_node: dict[str, AuditAnswer]
+    accepted: list[str]
+    paths_down: NotRequired[list[str]]
+    not_checked: NotRequired[list[str]]
+    outage: NotRequired[AuditOutageJson]
+
+
+class AuditAnswersJson(TypedDict):
+    """Whether the LUNs in use survive the failure of a path, and whether the storage returns after a reboot."""
+
+    failover: AuditAnswerJson
+    reboot: AuditAnswerJson
+
+
 class AuditReportJson(TypedDict):
     """The audit. `refreshed` is whether the nodes were asked to read their facts again. `cluster` is null without an agent.
 
@@ -208,6 +245,7 @@ class AuditReportJson(TypedDict):
     summary: AuditSummaryJson
     checks: list[AuditCheckJson]
     unused_acceptances: list[AuditUnusedJson]
+    answers: NotRequired[AuditAnswersJson]
     verdict: NotRequired[AuditVerdict]
     problems: NotRequired[list[ListedProblemJson]]
     examined: NotRequired[AuditExaminedJson]

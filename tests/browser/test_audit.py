@@ -13,6 +13,7 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
     with running(cluster):
         page = visit(node, "#/audit", loses=True, viewport={"width": 1280, "height": 720}).page
         expect(page.get_by_text("Examined: 1 node")).to_be_visible()
+        expect(page.locator("[data-question=failover]")).to_contain_text("Failover: ")
         (node.etc / "conf.d/vendor.conf").write_text("defaults {\n no_path_retrys 18\n}\n")
         page.get_by_role("button", name="Check again").click()
         first = page.locator(".audit-checks > li").first
@@ -21,6 +22,9 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
         page.get_by_text("not applicable").first.click()
         expect(page.locator("[data-code=session-not-persistent]")).to_contain_text("not applicable")
         expect(page.locator(".audit > section")).to_contain_text("The array's own state")
+        expect(page.locator("[data-question=reboot]")).to_contain_text("Reboot: yes on n1.")
+        page.get_by_text("What a reboot must restore").click()
+        expect(page.get_by_text("claim the LUN under this name")).to_be_visible()
         axe(page, "audit")
 
         node.run(*first.locator("code").last.inner_text().split()[1:-1], "<b>intended</b>")
@@ -28,4 +32,5 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
         check = german.locator("[data-code=local-file-broken]")
         for text in ("akzeptiert", "Eine Multipath-Konfigurationsdatei enthält Fehler", "<b>intended</b>"):
             expect(check).to_contain_text(text)
+        expect(german.locator("[data-question=reboot]")).to_contain_text("Neustart: ja auf n1.")
         accessible(german)

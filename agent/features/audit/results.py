@@ -1,7 +1,7 @@
 """The run of one check: its results on all nodes, with equal ones folded into one."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
 import structlog
@@ -25,6 +25,8 @@ class FoldedWarning(NamedTuple):
     warning: Warn
     places: list[Place]
     acceptance: Acceptance | None
+    is_doubt: bool = False
+    """Whether it stands for a layer that is not checked."""
 
 
 class Objection(NamedTuple):
@@ -49,6 +51,8 @@ class Outcome(NamedTuple):
     """The entries of `not_checked` that an admin can accept, each for one layer on one node. An accepted one is among the `warnings`."""
     objections: Sequence[Objection] = ()
     """They are kept only for the checks of the next boot."""
+    steps: Mapping[str, str] = {}
+    """The check's own steps that would settle some of the reasons in `not_checked`."""
 
     @property
     def acceptable(self) -> list[FoldedWarning]:
@@ -64,7 +68,7 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
     if _can_run(check, evidence):
         results += [gap for gap in unchecked_luns(check, evidence, results) if gap.node not in unchecked_nodes]
     parts = [part for result in results if isinstance(result, Warn) for part in acceptances.split(check.code, result)]
-    folded = _fold(((part._replace(node="", luns=()), acceptance), part.node, part.luns) for part, acceptance in parts)
+    folded = fold(((part._replace(node="", luns=()), acceptance), part.node, part.luns) for part, acceptance in parts)
     warnings = [
         FoldedWarning(acceptance.id if acceptance else warning_id(check.code, warning, places), warning, places, acceptance)
         for (warning, acceptance), places in folded.items()
@@ -82,12 +86,13 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
     return Outcome(
         check,
         sorted(warnings, key=lambda item: item.acceptance is not None),
-        _fold((gap.reason, gap.node, gap.luns) for gap in gaps),
-        _fold((result.text, result.node, result.luns) for result in results if isinstance(result, Note)),
+        fold((gap.reason, gap.node, gap.luns) for gap in gaps),
+        fold((result.text, result.node, result.luns) for result in results if isinstance(result, Note)),
         sum(result.objects for result in results if isinstance(result, Examined) and result.node not in unchecked_nodes),
         frozenset(result.text for result in results if isinstance(result, DetailNote)),
         doubts,
         objections if check.about_boot else (),
+        {gap.reason: gap.settle for gap in gaps if gap.settle},
     )
 
 
@@ -97,7 +102,7 @@ def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> Folded
     [(_, acceptance)] = acceptances.split(check.code, warning)
     places = [Place((gap.node,), tuple(sorted(gap.luns)))]
     name = acceptance.id if acceptance else warning_id(check.code, warning, places)
-    return FoldedWarning(name, warning._replace(node=""), places, acceptance)
+    return FoldedWarning(name, warning._replace(node=""), places, acceptance, is_doubt=True)
 
 
 def own_results(check: Check, evidence: AuditEvidence) -> list[Result]:
@@ -130,7 +135,7 @@ def _unchecked_nodes(check: Check, evidence: AuditEvidence) -> Iterator[NotCheck
             yield NotChecked(node, reason)
 
 
-def _fold(results: Iterable[tuple[_Text, str, Collection[str]]]) -> dict[_Text, list[Place]]:
+def fold(results: Iterable[tuple[_Text, str, Collection[str]]]) -> dict[_Text, list[Place]]:
     """Return the places of each text, given as (text, node, LUNs). Nodes that have the same LUNs share a place."""
     luns_by_text: dict[_Text, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
     for text, node, luns in results:

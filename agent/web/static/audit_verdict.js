@@ -24,7 +24,10 @@ export function openFindings(report) {
 /** Return the verdict as `{words, style}`. `style` is the state whose icon and colour it uses. */
 export function auditVerdict(report) {
   const open = openFindings(report);
-  const words = t(`audit.verdict.${report.verdict}`, { n: open.length || report.summary.not_checked });
+  // An acceptance may stand for a layer that was not checked.
+  const isSound = Object.values(report.answers).every(({ answer }) => answer === "yes");
+  const verdict = report.verdict === "passed" && (!isSound || report.summary.accepted) ? "no-warnings" : report.verdict;
+  const words = t(`audit.verdict.${verdict}`, { n: open.length || report.summary.not_checked });
   if (open.length > 0) return { words, style: open[0].severity === "error" ? "failed" : "degraded" };
-  return { words, style: report.verdict === "passed" ? "healthy" : "unknown" };
+  return { words, style: report.verdict === "passed" && isSound ? "healthy" : "unknown" };
 }

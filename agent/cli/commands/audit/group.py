@@ -32,8 +32,8 @@ MAX_WAITS = 9
 def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | None, strict: bool) -> None:
     """Check whether failover and a reboot will work on every host.
 
-    Each check has passed, has a warning, was not checked, or is not applicable. Add -v to list all checks and the times of failover.
-    The command changes nothing.
+    The report begins with both answers: yes, no or cannot tell. Add -v to list all checks, the times of failover, and the layers
+    that a reboot must restore. The command changes nothing.
 
     The exit status is 1 if there is a warning that has not been accepted.
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.text import impact_lines
+from agent.features.audit.report.settling import step_for
 from agent.responses.audit import AuditCheckJson, AuditNoteJson, AuditPlaceJson, AuditReportJson, AuditWarningJson
 from agent.responses.problems import ListedProblemJson
 from store.errors import amount
@@ -33,10 +34,12 @@ class Fault(NamedTuple):
 
 
 class Gap(NamedTuple):
-    """One reason why something was not checked, with the codes of all checks that it affects."""
+    """One reason why something was not checked, with all checks that it affects. `ids` are the node and the ID of each layer to accept."""
 
     text: str
-    codes: list[str]
+    step: str
+    checks: list[AuditCheckJson]
+    ids: list[tuple[str, str]]
 
 
 def subject(report: AuditReportJson) -> str:
@@ -69,9 +72,17 @@ def verdict(report: AuditReportJson) -> str:
         return f"No warnings, but {amount(unchecked, 'check')} could not be completed."
     if "examined" in report and not report["examined"]["maps"]:
         return "No warnings. There is no multipath map, so the checks of maps do not apply."
-    if count := sum(len(fault.warnings) for fault in faults(report, accepted=True)):
-        return f"Passed, with {amount(count, 'accepted warning')}."
+    accepted = sum(len(fault.warnings) for fault in faults(report, accepted=True))
+    if not has_passed(report):
+        return f"No open warnings, and {amount(accepted, 'accepted finding')}." if accepted else "No warnings."
     return "Passed."
+
+
+def has_passed(report: AuditReportJson) -> bool:
+    """Return whether everything was checked and is sound. An acceptance may stand for a layer that was not checked."""
+    if verdict_of(report) != "passed" or report["summary"]["accepted"] or "answers" not in report:
+        return False
+    return report["answers"]["failover"]["answer"] == report["answers"]["reboot"]["answer"] == "yes"
 
 
 def examined(report: AuditReportJson) -> str:
@@ -135,11 +146,22 @@ def gaps(report: AuditReportJson) -> list[Gap]:
     """Return each reason once. If there is nothing to check, the verdict is the only reason that matters."""
     if verdict_of(report) == "nothing-to-check":
         return []
-    codes: dict[str, list[str]] = {}
+    by_text: dict[str, Gap] = {}
     for check in report["checks"]:
         for gap in check["not_checked"]:
-            codes.setdefault(located(gap["reason"], gap), []).append(check["code"])
-    return [Gap(*item) for item in codes.items()]
+            text = located(gap["reason"], gap)
+            entry = by_text.setdefault(text, Gap(text, gap.get("cure") or step_for(gap["reason"]), [], []))
+            entry.checks.append(check)
+            entry.ids.extend((item["node"], item["id"]) for item in gap.get("accept", ()))
+    return list(by_text.values())
+
+
+def gap_texts(gap: Gap, report: AuditReportJson) -> list[tuple[str, str]]:
+    """Return the labelled texts of a gap. Only a cluster stores acceptances."""
+    texts = [("to settle", gap.step)]
+    if gap.ids and report["cluster"] is not None:
+        texts.append(("ID", gap.ids[0][1] if len(gap.ids) == 1 else ", ".join(f"{name} ({node})" for node, name in gap.ids)))
+    return texts
 
 
 def notes(report: AuditReportJson, *, detail: bool) -> Iterator[tuple[AuditCheckJson, AuditNoteJson]]:

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from html import escape
 
-from agent.cli.commands.audit import outline
+from agent.cli.commands.audit import layers, outline
+from agent.cli.commands.audit.answers import answer_lines
 from agent.cli.commands.audit.diagram import san_svg
 from agent.cli.terminal.output import printable_line
 from agent.responses.audit import AuditInventoryJson, AuditPlaceJson, AuditReportJson
@@ -17,15 +18,17 @@ _STYLE = """
 body { font: 15px/1.45 system-ui, sans-serif; max-width: 62rem; margin: 2rem auto; padding: 0 1rem; color: #1b1f24; background: #fff; }
 h1 { font-size: 1.7em; margin: 0; }
 h2 { font-size: 1.2em; margin: 1.6em 0 0.5em; border-bottom: 1px solid #8c959f; }
-h3 { font-size: 1em; margin: 0.3em 0; }
+h3 { font-size: 1em; margin: 0.3em 0; display: flex; }
 h2, h3 { break-after: avoid; }
-h3 b { color: var(--colour); display: inline-block; width: 8.5em; }
+h3 b { color: var(--colour); flex: 0 0 8.5em; }
 section { border-left: 4px solid var(--colour); padding: 0.1em 0.8em; margin: 0.8em 0; overflow-wrap: anywhere; }
-.verdict { border: 2px solid var(--colour); border-left-width: 8px; padding: 0.4em 1em; }
-.verdict p { margin: 0.3em 0; } .verdict b { font-size: 1.25em; color: var(--colour); }
+.answer { border: 2px solid var(--colour); border-left-width: 8px; padding: 0.5em 1em; margin: 0.6em 0; overflow-wrap: anywhere; }
+.answer b { font-size: 1.25em; } .answer b, .verdict b, .layers td:first-child { color: var(--colour); }
+.layers { table-layout: fixed; margin: 0.2em 0 0.5em; } .layers td:first-child { width: 8.1em; } .layers td:nth-child(2) { width: 33%; }
+.layers tr:last-child td { border: 0; } dd ul { margin: 0; padding-left: 1.2em; }
 dl { display: grid; grid-template-columns: 8.5em minmax(0, 1fr); margin: 0.5em 0; }
 dl + dl { border-top: 1px solid #d0d7de; padding-top: 0.5em; }
-dt, small, th, .muted { color: #57606a; } small { font-weight: normal; }
+dt, th, .muted { color: #57606a; }
 dd { margin: 0; }
 code { background: #eff1f3; padding: 0 0.2em; }
 table { border-collapse: collapse; width: 100%; margin: 0.6em 0 1.2em; font-size: 0.93em; }
@@ -36,19 +39,20 @@ figure { margin: 0; }
 svg { width: 100%; font-size: 12px; } svg rect { fill: #f6f8fa; stroke: #57606a; } svg .name { font-weight: bold; }
 svg path { fill: none; stroke: #1a7332; stroke-width: 1.2; }
 svg .down { stroke: #b3141e; stroke-width: 2.2; stroke-dasharray: 7 4; } svg .unknown { stroke: #57606a; stroke-dasharray: 2 3; }
-.error { --colour: #b3141e; } .warning { --colour: #9a4d00; } .accepted { --colour: #0a58ad; } .passed { --colour: #1a7332; }
-.not-checked, .nothing-to-check, .info { --colour: #57606a; }
+.error, .no { --colour: #b3141e; } .warning, .fails { --colour: #9a4d00; } .accepted { --colour: #0a58ad; }
+.passed, .yes, .returns { --colour: #1a7332; } .not-checked, .cannot-tell, .nothing-to-check, .info { --colour: #57606a; }
 @media print { body { font-size: 9.5pt; max-width: none; margin: 0; padding: 0; } svg { max-height: 220mm; } }
 """
-_AGENTS_TEXTS = ("evidence", "consequence", "cure", "next step")
+_AGENTS_TEXTS = ("evidence", "consequence", "cure", "next step", "to settle")
 """The texts whose backticks mark commands. The others are names or reasons, which users have written."""
 _TIMES_CODE = "outage-tolerance"
 _MAX_LISTED_NODES = 8
 _MAX_LISTED_LUNS = 40
+_MAX_LISTED_LAYERS = 32
 
 
 def report_page(report: AuditReportJson) -> str:
-    """Return the page: the verdict, the findings, the inventory, the checks, and what the audit cannot see."""
+    """Return the page: the answers, the findings, the layers, the inventory, the checks, and what the audit cannot see."""
     title = escape(printable_line(f"SAN audit of {outline.subject(report)}"))
     created = datetime.fromtimestamp(report["time"], UTC).strftime("%Y-%m-%d %H:%M UTC")
     age = "" if report["refreshed"] else " Some facts were several minutes old."
@@ -63,11 +67,12 @@ def report_page(report: AuditReportJson) -> str:
         *_verdict(report),
         *_chapter("Findings", _faults(report, outline.faults(report, accepted=False), names)),
         *_chapter(outline.OTHER_PROBLEMS, _faults(report, outline.other_problems(report), names)),
-        *_chapter("Not checked", _table(("Reason", "Checks"), ((gap.text, ", ".join(gap.codes)) for gap in outline.gaps(report)))),
+        *_chapter("Not checked", _gaps(report)),
         *_chapter("Notes", _table(("Where", "Note"), ((note["where"], note["text"]) for _, note in outline.notes(report, detail=False)))),
         *_chapter("Accepted findings", _faults(report, outline.faults(report, accepted=True), names)),
         *(_chapter("SAN", _diagram(inventory)) if inventory else ()),
         *_details(report, names),
+        *_chapter(layers.TITLE, _layers(report)),
         *(_chapter("Inventory", _inventory(inventory)) if inventory else ()),
         *_chapter("Passed checks", _passed(report)),
         *_chapter(outline.CANNOT_SEE, _list(spot["text"] for spot in report.get("cannot_see", ()))),
@@ -82,18 +87,38 @@ def _chapter(title: str, content: Iterable[str]) -> list[str]:
 
 
 def _verdict(report: AuditReportJson) -> Iterator[str]:
-    yield f'<section class="verdict {escape(outline.verdict_of(report))}">'
-    yield f"<p><b>{_markup(outline.verdict(report))}</b></p>"
-    yield f"<p>Examined: {_markup(outline.examined(report))}.</p>"
+    for line in answer_lines(report):
+        yield f'<p class="answer {escape(line.answer)}"><b>{line.question}: {_plain(line.hosts)}</b> {_plain(line.details)}</p>'
+    verdict = f"<b>{_markup(outline.verdict(report))}</b> Examined: {_markup(outline.examined(report))}."
+    yield f'<p class="verdict {escape(outline.verdict_of(report))}">{verdict}</p>'
     if blocking := outline.blocking_checks(report):
-        yield f"<p>Not checked for the reboot of {_markup(report['strict']['node'])}: {_markup(', '.join(blocking))}.</p>"
-    yield "</section>"
+        yield f"<p>Not checked for the reboot of {_plain(report['strict']['node'])}:</p>"
+        yield from _list(check["title"] for check in report["checks"] if check["code"] in blocking)
+
+
+def _gaps(report: AuditReportJson) -> Iterator[str]:
+    for gap in outline.gaps(report):
+        yield f'<section class="not-checked"><h3><b>not checked</b><span>{_markup(gap.text)}</span></h3>'
+        is_all = len(gap.checks) == len(report["checks"]) > 1
+        titles = "All checks" if is_all else "".join(_list(check["title"] for check in gap.checks))
+        yield _definitions(outline.gap_texts(gap, report), f"<dt>not proven</dt><dd>{titles}</dd>")
+        yield "</section>"
+
+
+def _layers(report: AuditReportJson) -> Iterator[str]:
+    for stack in layers.stacks(report, _MAX_LISTED_LAYERS):
+        yield f'<section class="{stack.label}"><h3><b>{stack.label.replace("-", " ")}</b><span>{_plain(stack.title)}</span></h3>'
+        yield '<table class="layers">'
+        for row in (*stack.rows, *[layers.Row("returns", stack.repeated, "as above", "")] * bool(stack.repeated)):
+            evidence = _markup(". ".join(filter(None, (row.evidence, row.cure))))
+            yield f'<tr class="{row.label}"><td>{row.label.replace("-", " ")}</td><td>{_plain(row.name)}</td><td>{evidence}</td></tr>'
+        yield "</table></section>"
 
 
 def _faults(report: AuditReportJson, faults: Iterable[outline.Fault], names: Mapping[str, str]) -> Iterator[str]:
     for fault in faults:
         yield f'<section class="{escape(fault.label)}">'
-        yield f"<h3><b>{_markup(fault.label)}</b>{_markup(fault.title)} <small>{_markup(fault.code)}</small></h3>"
+        yield f"<h3><b>{_markup(fault.label)}</b><span>{_markup(fault.title)}</span></h3>"
         if fault.problem is not None:
             luns = sorted(names[name] for name in fault.problem["ids"] if name in names)
             yield _definitions([*outline.problem_texts(fault.problem, report), *[("LUNs", ", ".join(luns))] * bool(luns)])
@@ -102,9 +127,9 @@ def _faults(report: AuditReportJson, faults: Iterable[outline.Fault], names: Map
         yield "</section>"
 
 
-def _definitions(texts: Iterable[tuple[str, str]]) -> str:
+def _definitions(texts: Iterable[tuple[str, str]], more_markup: str = "") -> str:
     entries = (f"<dt>{_plain(label)}</dt><dd>{_markup(text) if label in _AGENTS_TEXTS else _plain(text)}</dd>" for label, text in texts)
-    return f"<dl>{''.join(entries)}</dl>"
+    return f"<dl>{''.join(entries)}{more_markup}</dl>"
 
 
 def _unnamed_luns(place: AuditPlaceJson, names: Mapping[str, str]) -> Iterator[tuple[str, str]]:
@@ -163,8 +188,8 @@ def _paths(by_node: Mapping[str, int], node_count: int) -> str:
 
 def _passed(report: AuditReportJson) -> Iterator[str]:
     yield from _table(("Check", "Examined"), ((check["title"], outline.extent(check)) for check in outline.passed(report)))
-    if idle := [check["code"] for check in report["checks"] if outline.is_not_applicable(check)]:
-        yield f'<p class="muted">Not applicable, because there was nothing to examine: {_markup(", ".join(idle))}.</p>'
+    if idle := [check["title"] for check in report["checks"] if outline.is_not_applicable(check)]:
+        yield from ('<div class="muted"><h3>Not applicable, because there was nothing to examine</h3>', *_list(idle), "</div>")
 
 
 def _table(header: Sequence[str], rows: Iterable[Sequence[object]], *, has_names: bool = False) -> Iterator[str]:

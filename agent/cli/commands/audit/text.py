@@ -2,20 +2,28 @@
 
 from collections.abc import Iterator
 
-from agent.cli.commands.audit import outline
+from agent.cli.commands.audit import layers, outline
+from agent.cli.commands.audit.answers import answer_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
+from agent.features.audit.report.settling import step_for
 from agent.responses.audit import AuditPlaceJson, AuditReportJson
 from store.errors import abbreviate_list, amount
 
 RECORD_FIELDS = ("CODE", "STATUS", "ID", "NODES", "LUNS", "MESSAGE", "CONSEQUENCE", "CURE", "ACCEPTED")
 _COLOURS = {"error": "error", "warning": "warning", "not-checked": "unknown", "passed": "healthy"}
+_COLOURS |= {"no": "error", "cannot-tell": "unknown", "yes": "healthy", "fails": "warning", "returns": "healthy"}
 _LABEL_WIDTH = len("not checked")
 _MAX_LISTED_CHECKS = 3
+_MAX_LISTED_LAYERS = 4
 
 
 def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
-    """Yield the report: the verdict, what is wrong with the worst first, and then the rest."""
+    """Yield the report: the two answers, the verdict, what is wrong with the worst first, and then the rest."""
+    for line in answer_lines(report):
+        hosts = console.paint(printable_line(line.hosts), _COLOURS.get(line.answer, "unknown"))
+        yield f"{line.question}: {hosts} {printable_line(line.details)}".rstrip()
+    yield ""
     colour = _COLOURS.get(outline.verdict_of(report), "unknown")
     yield f"Audit of {printable_line(outline.subject(report))}: {console.paint(outline.verdict(report), colour)}"
     yield f"Examined: {outline.examined(report)}"
@@ -27,6 +35,7 @@ def report_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
         _gap_lines(report, console),
         _note_lines(report, console),
         *(_fault_lines(fault, report, console) for fault in outline.faults(report, accepted=True)),
+        _layer_lines(report, console),
         _passed_lines(report, console),
         _advice_lines(report),
         _blind_spot_lines(report),
@@ -66,8 +75,23 @@ def _other_problem_lines(report: AuditReportJson, console: Console) -> Iterator[
 
 def _gap_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     for gap in outline.gaps(report):
-        codes = abbreviate_list(gap.codes, len(gap.codes) if console.verbose else _MAX_LISTED_CHECKS)
-        yield _labelled(console, "not-checked", f"{gap.text} ({codes})")
+        codes = abbreviate_list([check["code"] for check in gap.checks], len(gap.checks) if console.verbose else _MAX_LISTED_CHECKS)
+        is_all = len(gap.checks) == len(report["checks"]) > _MAX_LISTED_CHECKS
+        yield _labelled(console, "not-checked", f"{gap.text} ({'all checks' if is_all else codes})")
+        yield from _entry_lines(outline.gap_texts(gap, report))
+
+
+def _layer_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
+    """Yield the layers without their cures, which the findings above have."""
+    if not console.verbose or not report.get("layers"):
+        return
+    yield f"{layers.TITLE}:"
+    for stack in layers.stacks(report, _MAX_LISTED_LAYERS):
+        yield _labelled(console, stack.label, stack.title)
+        for row in stack.rows:
+            yield f"  {_labelled(console, row.label, f'{row.name}: {row.evidence}')}"
+        if stack.repeated:
+            yield f"  {_labelled(console, 'returns', f'as above: {stack.repeated}')}"
 
 
 def _note_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
@@ -90,7 +114,7 @@ def _passed_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
     if details := list(outline.notes(report, detail=True)):
         counts.append(f"{amount(len(details), 'note')} on times and settings")
     if counts:
-        yield f"{', '.join(counts)}. Add -v to list them."
+        yield f"{', '.join(counts)}. Add -v to list them{', and the layers that a reboot must restore' if report.get('layers') else ''}."
 
 
 def _advice_lines(report: AuditReportJson) -> Iterator[str]:
@@ -103,6 +127,8 @@ def _advice_lines(report: AuditReportJson) -> Iterator[str]:
         yield "Run `pathmesh status ID` for the symptoms and paths of a problem."
     if report["cluster"] is not None and any(warning["accept_command"] for fault in faults for warning in fault.warnings):
         yield "If a warning describes an intended setup, run `pathmesh accept ID --reason TEXT`."
+    if report["cluster"] is not None and any(gap.ids for gap in outline.gaps(report)):
+        yield "If you know that a layer returns although it was not checked, run `pathmesh accept ID --reason TEXT`."
 
 
 def _blind_spot_lines(report: AuditReportJson) -> Iterator[str]:
@@ -122,7 +148,7 @@ def records(report: AuditReportJson) -> Iterator[list[str]]:
             status, reason = ("accepted", warning["accepted"]["reason"]) if warning["accepted"] else ("warning", "")
             yield [code, status, warning["id"], *_place(warning), warning["evidence"], warning["consequence"], warning["cure"], reason]
         for gap in check["not_checked"]:
-            yield [code, "not-checked", "", *_place(gap), gap["reason"], "", "", ""]
+            yield [code, "not-checked", "", *_place(gap), gap["reason"], "", gap.get("cure") or step_for(gap["reason"]), ""]
         for note in check["notes"]:
             yield [code, "note", "", *_place(note), note["text"], "", "", ""]
     for spot in report.get("cannot_see", ()):

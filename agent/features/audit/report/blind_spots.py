@@ -80,6 +80,18 @@ BLIND_SPOTS = (
         "Das Innere der Gäste: ihre Timeouts für Datenträger, ihre Dateisysteme und ihre eigenen SAN-Verbindungen.",
     ),
     BlindSpot(
+        "shutdown",
+        [_ALWAYS],
+        "The shutdown: whether guests and mounts stop before their paths do, and whether a dead LUN makes it hang.",
+        "Das Herunterfahren: ob Gäste und Mounts vor ihren Pfaden enden und ob es an einer ausgefallenen LUN hängen bleibt.",
+    ),
+    BlindSpot(
+        "kernel",
+        [_ALWAYS],
+        "A new kernel: whether it has the drivers, and gives the network interfaces the same names.",
+        "Einen neuen Kernel: ob er die Treiber enthält und den Netzwerkschnittstellen dieselben Namen gibt.",
+    ),
+    BlindSpot(
         "real-event",
         [_ALWAYS],
         "A real failover or reboot. The audit reads settings and states, and never fails a path.",

@@ -9,12 +9,15 @@ from agent import __version__
 from agent.cluster.san.graph import San
 from agent.cluster.san.listing import san_json
 from agent.features.audit.acceptances import Place
-from agent.features.audit.check import Check, NotChecked
+from agent.features.audit.check import Check
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.objects import objects_of
+from agent.features.audit.report.answers import blocks_reboot, failover_answer, reboot_answer
 from agent.features.audit.report.blind_spots import blind_spots_json
 from agent.features.audit.report.inventory import examined_json, has_storage, luns_json, may_hide_storage, node_json
 from agent.features.audit.report.layers import layers_json
+from agent.features.audit.report.outage import outage_json
+from agent.features.audit.report.settling import step_for
 from agent.features.audit.results import FoldedWarning, Outcome
 from agent.responses.audit import AuditCheckJson, AuditGapJson, AuditPlaceJson, AuditReportJson, AuditVerdict, AuditWarningJson, CheckStatus
 from store.codes.audit.files import HOST_PROBLEM
@@ -29,6 +32,7 @@ NO_STORAGE = "no LUN, multipath map or iSCSI session was found"
 _MAX_LISTED_LUNS = 3
 _MAX_LISTED_NODES = 6
 _MAX_LISTED_PLACES = 4
+_DOUBT_TITLES = ("a layer was not checked", "eine Schicht wurde nicht geprüft")
 _LOWER_CASE_NAME = re.compile(r"(multipathd|iscsid|iSCSI|systemd|udev|libvirt|open-iscsi|fstab)\b")
 
 
@@ -44,13 +48,16 @@ def report_json(
 ) -> AuditReportJson:
     """Return the report, without unused acceptances. `strict_node` is the host that is about to reboot, if any."""
     san = san or San(())
-    blocking = [str(outcome.check.code) for outcome in outcomes if strict_node and _blocks_reboot(outcome, evidence, strict_node)]
+    blocking = [str(outcome.check.code) for outcome in outcomes if strict_node and blocks_reboot(outcome, evidence, strict_node)]
+    failover, reboot = failover_answer(outcomes, evidence), reboot_answer(outcomes, evidence)
+    failover["outage"] = outage_json(evidence, lambda places: _place_json(places, evidence))
     is_empty = not any(has_storage(evidence, node) for node in evidence.nodes)
     if is_empty:
         outcomes = [_without_pass(outcome, evidence) for outcome in outcomes]
     counts, examined = Counter(map(status_of, outcomes)), examined_json(evidence, san)
     report: AuditReportJson = {
         "cluster": cluster,
+        "answers": {"failover": failover, "reboot": reboot},
         "verdict": _verdict(counts, evidence, is_empty=is_empty),
         "examined": examined,
         "nodes": sorted({*evidence.nodes, *evidence.skipped}),
@@ -92,18 +99,6 @@ def _verdict(counts: Counter[CheckStatus], evidence: AuditEvidence, *, is_empty:
     return "not-checked" if counts["not-checked"] else "passed"
 
 
-def _blocks_reboot(outcome: Outcome, evidence: AuditEvidence, node: str) -> bool:
-    """Return whether a check for a reboot applies to the node, and was not checked there."""
-    if not outcome.check.about_boot:
-        return False
-    if node not in evidence.nodes or node in evidence.skipped:
-        return True
-    if objects_of(outcome.check).are_maps and evidence.lacks_tools(node):
-        return False
-    # A gap without a place concerns all nodes.
-    return any(not places or any(node in place.nodes for place in places) for places in outcome.not_checked.values())
-
-
 def status_of(outcome: Outcome) -> CheckStatus:
     """Return the status of a check. It has passed only if it has passed everywhere."""
     if any(item.acceptance is None for item in outcome.warnings):
@@ -137,7 +132,7 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
     advice = finding(check.code, hint=item.warning.cure, about=Subject.LUN, ids=item.places[0].luns, nodes=nodes)
     cure = with_problem_ids(advice.instructions(), [item.id])
     entry = CONDITIONS.get(item.warning.cause or check.code, CONDITIONS[check.code])  # a newer node may report an unknown code
-    title, german = check.fault or (entry.description, entry.german)
+    title, german = _DOUBT_TITLES if item.is_doubt else check.fault or (entry.description, entry.german)
     return {
         "id": item.id,
         "title": _as_title(title),
@@ -155,13 +150,11 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
 
 
 def _gaps_json(outcome: Outcome, evidence: AuditEvidence) -> Iterator[AuditGapJson]:
-    steps = {item.result.reason: item.result.settle for item in outcome.objections if isinstance(item.result, NotChecked)}
     gaps: dict[str, AuditGapJson] = {}
     for text, places in outcome.not_checked.items():
         place = _place_json(places, evidence)
         gaps[text] = {"reason": evidence.label_ports(text), "nodes": place["nodes"], "luns": place["luns"], "where": place["where"]}
-        if steps.get(text):
-            gaps[text]["cure"] = steps[text]
+        gaps[text]["cure"] = outcome.steps.get(text) or step_for(text)
     for doubt in outcome.doubts:
         command = shell_command("pathmesh", "accept", doubt.id, "--reason", "TEXT")
         gaps[doubt.warning.evidence].setdefault("accept", []).append({"node": doubt.places[0].nodes[0], "id": doubt.id, "command": command})

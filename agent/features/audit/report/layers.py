@@ -121,7 +121,9 @@ def _judge(node: str, layers: NodeLayers, position: int, objections: _Objections
     for code in dict.fromkeys((*_RULES.get(group.kind, ()), code_of(verdict))):
         for result, is_accepted in objections.get((node, code), ()):
             if is_about(result, group, code):
-                candidates.append(_from_result(group.kind, code, result, is_accepted))
+                judged = _from_result(group.kind, code, result, is_accepted)
+                is_verdict = judged.evidence.endswith(f": {verdict.evidence}")  # without the name, equal layers can be folded
+                candidates.append(judged._replace(evidence=verdict.evidence) if is_verdict else judged)
             elif code in _RULES.get(group.kind, ()) and not is_accepted and _may_be_about(result, group, layers.luns[position]):
                 doubt = result if isinstance(result, NotChecked) else NotChecked(node, f"the warning {code} may be about one of them")
                 candidates.append(_from_result(group.kind, code, doubt, False))

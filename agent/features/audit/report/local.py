@@ -75,6 +75,8 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     await ReaderRunner([subject.job for subject in subjects]).refresh(READ_TIMEOUT_SECONDS)
 
     disks = direct_disk_cells(direct.disks, time.time(), unread=direct.unread) if direct is not None else []
+    if direct is None and not access.is_real:  # a simulated host without devices uses no disk directly, as its agent also reports
+        disks = direct_disk_cells([], time.time())
     # Only an agent reads the storages of Proxmox VE, but any other host is known to have none.
     has_proxmox = access.is_proxmox_host or (settings.storage_cfg is not None and os.path.lexists(settings.storage_cfg))
     proxmox = [] if has_proxmox else [facts_cell(ProxmoxFacts.SUBJECT, ProxmoxFacts())]
@@ -83,7 +85,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     evidence = AuditEvidence(cells, [name], name_of=lambda wwid: aliases.get(wwid) or wwid, problems=list(_problems(cells, name, direct)))
     outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]
     if direct is not None and direct.unread:
-        outcomes[CHECKS.index(DOCTOR_CHECK)].not_checked[f"cannot read {abbreviate_list(direct.unread, 3)}. Run the command as root"] = []
+        outcomes[CHECKS.index(DOCTOR_CHECK)].not_checked[f"cannot read {abbreviate_list(direct.unread, 3)}"] = []
     san, strict_node = evidence.san, name if strict else ""
     return report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
 

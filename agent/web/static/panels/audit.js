@@ -1,16 +1,17 @@
-// The Audit panel: the report of `pathmesh audit`, with the verdict first and then the worst findings.
+// The Audit panel: the report of `pathmesh audit`, with its two answers first and then the worst findings.
 
 import { get } from "../api.js";
 import { allWarnings, auditVerdict, openFindings, translated } from "../audit_verdict.js";
+import { answerViews } from "../audit_answers.js";
 import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { guestLabel } from "../multipath/guests.js";
 import { abbreviate, describeProblem, nextStep, userTexts } from "../problems/text.js";
-import { formatTime, language, t } from "../strings.js";
+import { formatTime, language, t, tOr } from "../strings.js";
 import { command, messageView } from "../widgets/command.js";
 
 /** The state whose icon and colour each status uses. */
-const STATES = { error: "failed", "not-applicable": "unknown", warning: "degraded", "not-checked": "unknown", accepted: "pending", passed: "healthy" };
+const STATES = { error: "failed", "not-applicable": "unknown", warning: "degraded", "not-checked": "unknown", accepted: "pending", passed: "healthy", returns: "healthy", "does-not-return": "degraded" };
 /** No event announces new facts. */
 const POLL_MS = 15_000;
 /** How long the agent waits for the nodes to read their facts again. */
@@ -36,12 +37,15 @@ class Audit {
     this.refresh = button(t("audit.refresh"), () => this.#refresh(), { class: "primary" });
     this.help = h("p", { class: "muted prose" }, t("audit.help"));
     this.list = h("ul", { class: "card audit-checks", "aria-label": t("nav.audit"), hidden: true });
+    this.answers = h("div", { class: "card audit-answers", hidden: true });
+    this.stacks = h("ul", { class: "card audit-checks" });
+    this.layers = h("details", { hidden: true }, h("summary", {}, t("audit.layers")), this.stacks);
     this.examined = h("p", { class: "muted prose" });
     this.passed = h("ul", { class: "card audit-checks" });
     this.passedCount = h("summary");
     this.more = h("details", { hidden: true }, this.passedCount, this.passed);
     this.blindSpots = h("section", { class: "prose" });
-    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nav.audit")), this.summary), this.examined, h("div", { class: "row-of-controls" }, this.refresh, this.help), this.list, this.more, this.blindSpots);
+    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nav.audit")), this.summary), this.answers, this.examined, h("div", { class: "row-of-controls" }, this.refresh, this.help), this.list, this.layers, this.more, this.blindSpots);
     this.#load = createLoader(async () => this.#paint(await get("/v1/audit?refresh=0")), app.showError, () => this.#timer !== 0);
   }
 
@@ -72,12 +76,16 @@ class Audit {
   }
 
   #paint(report) {
-    const { verdict, examined, checks, cannot_see: blindSpots } = report;
+    const { answers, layers, verdict, examined, checks, cannot_see: blindSpots } = report;
     const [warnings, open] = [allWarnings(report), openFindings(report)];
-    const encoded = JSON.stringify([verdict, examined, checks, blindSpots, open.map(({ message, hint, guests }) => [message, hint, guests])]);
+    const encoded = JSON.stringify([answers, layers, verdict, examined, checks, blindSpots, open.map(({ message, hint, guests }) => [message, hint, guests])]);
     if (encoded === this.#painted) return;
     this.#painted = encoded;
     text(this.summary, auditVerdict(report).words);
+    fill(this.answers, answerViews(report));
+    this.answers.hidden = false;
+    fill(this.stacks, layers.map(stackItem));
+    this.layers.hidden = !layers.length;
     const counts = Object.entries(examined).filter(([kind, n]) => n || kind === "nodes");
     text(this.examined, t("audit.examined", { list: counts.map(([kind, n]) => t(`audit.count.${kind}`, { n })).join(", ") }));
 
@@ -102,7 +110,7 @@ const located = (where, message) => (where ? `${where}: ${message}` : message);
 function item(status, code, title, ...content) {
   const state = STATES[status];
   const label = state ? h("span", { class: "state", "data-state": state }, stateIcon(state), t(`audit.status.${status}`)) : h("span", { class: "muted" }, t("audit.note"));
-  return h("li", { "data-code": code }, h("h2", {}, label, h("span", {}, title, " ", h("code", { class: "muted" }, code))), ...content);
+  return h("li", { "data-code": code }, h("h2", {}, label, h("span", {}, title, " ", code ? h("code", { class: "muted" }, code) : null)), ...content);
 }
 
 function warningItem(warning) {
@@ -141,14 +149,31 @@ function checkItem(check) {
 
 /** Show each reason once, with all checks that it affects. */
 function gapItems(checks) {
-  const codes = new Map();
+  const gaps = new Map();
   for (const check of checks) {
-    for (const { where, reason } of check.not_checked) {
+    for (const { where, reason, cure, accept = [] } of check.not_checked) {
       const message = located(where, reason);
-      codes.set(message, [...(codes.get(message) ?? []), check.code]);
+      if (!gaps.has(message)) gaps.set(message, { cure, affected: [], commands: [] });
+      gaps.get(message).affected.push(check);
+      gaps.get(message).commands.push(...accept.map((entry) => entry.command));
     }
   }
-  return [...codes].map(([message, affected]) => item("not-checked", affected.join(" "), inEnglish(message)));
+  return [...gaps].map(([message, { cure, affected, commands }]) => {
+    const titles = affected.length === checks.length ? [t("audit.all-checks")] : affected.map((check) => translated(check, "title"));
+    const unproven = h("div", { lang: language }, titles.map((title) => h("div", {}, title)));
+    const entries = [[t("audit.settle"), messageView(cure)], ...commands.map((line) => [t("audit.vouch"), command(line)]), [t("audit.unproven"), unproven]];
+    return item("not-checked", affected.length === 1 ? affected[0].code : "", inEnglish(message), details(...entries));
+  });
+}
+
+/** Show equal mounts or guests with their layers, from top to bottom. */
+function stackItem({ nodes, layers }) {
+  const statusOf = ({ accepted, result }) => (accepted ? "accepted" : result);
+  // `count` includes a layer once for each node, so it does not give the number of further names.
+  const nameOf = ({ kind, names, count }) => `${tOr(`audit.kind.${kind}`, kind)} ${names.join(", ")}${count > names.length * nodes.length ? ", …" : ""}`;
+  const worst = ["does-not-return", "not-checked", "accepted", "returns"].find((status) => layers.some((layer) => statusOf(layer) === status));
+  const rows = layers.map((layer) => [t(`audit.status.${statusOf(layer)}`), [isolated(`${nameOf(layer)}: `, { lang: language }), messageView(layer.evidence)]]);
+  return item(worst, "", isolated(`${nameOf(layers[0])} ${t("search.on", { nodes: abbreviate(nodes) })}`), details(...rows));
 }
 
 function noteItems(checks, isDetail) {

@@ -83,7 +83,7 @@ def test_a_weakness_warns_only_in_the_audit_until_it_is_accepted_or_cured(node, 
 def test_something_broken_is_a_problem_everywhere_until_it_is_accepted(node, monkeypatch, luns):
     broken = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: [Warn("n1", "it is broken", luns=luns, broken=True)], in_status=True)
     for module in ("problems", "report.cluster"):
-        monkeypatch.setattr(f"agent.features.audit.{module}.CHECKS", (*CHECKS, broken))
+        monkeypatch.setattr(f"agent.features.audit.{module}.CHECKS", [broken if check.code == broken.code else check for check in CHECKS])
 
     def alerts():
         return [problem.finding.code for problem in node.run(alert_collector(node.node).collect()).problems]
@@ -160,7 +160,7 @@ def test_without_multipath_tools_the_files_are_still_read_and_no_map_passes(tmp_
         assert report[code]["status"] == "not-checked" and "not installed" in report[code]["not_checked"][0]["reason"]
     assert "internal error" not in str(report)
     assert {(check["status"], check["examined"]) for check in report.values()} == {("not-checked", 0)}
-    assert "Nothing to check" in run(settings, "audit", "--local", "--strict", "--html", tmp_path / "a.html").splitlines()[0]
+    assert "Nothing to check" in run(settings, "audit", "--local", "--strict", "--html", tmp_path / "a.html").splitlines()[3]
     (tmp_path / "etc.conf").write_text(TYPO)
     assert checks(settings, "--local", status=1)["local-file-broken"]["status"] == "warning"
 

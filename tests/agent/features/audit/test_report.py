@@ -233,7 +233,7 @@ def slow_down_files(monkeypatch, seconds):
 @pytest.mark.slow
 def test_the_page_has_the_inventory_the_diagram_and_the_times(cluster, tmp_path):
     output = cluster.run("audit", "--html", str(tmp_path / "a.html")).stdout
-    assert output.splitlines()[1] == "Examined: 2 nodes, 1 array, 12 LUNs, 24 maps, 96 paths, 12 guests"
+    assert output.splitlines()[4] == "Examined: 2 nodes, 1 array, 12 LUNs, 24 maps, 96 paths, 12 guests"
     report, page = cluster.get("/v1/audit?inventory=1&strict=1"), (tmp_path / "a.html").read_text()
     assert SchemaCheck().response("GET", "/v1/audit", report) == []
     assert all(f"<td>{entry['wwid']}</td>" in page for entry in report["inventory"]["luns"])

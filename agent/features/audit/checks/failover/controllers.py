@@ -18,7 +18,7 @@ from agent.features.audit.evidence import AuditEvidence
 from apply.cells.situations import Situation
 from apply.health.maps.priorities import NON_OPTIMIZED, OPTIMIZED
 
-_UNKNOWN = "other LUNs use further ports of the array, whose controllers are unknown. Name them with `pathmesh san label`"
+_UNKNOWN = "other LUNs use further ports of the array, whose controllers are unknown"
 _Ports = frozenset[str]
 
 

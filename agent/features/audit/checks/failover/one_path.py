@@ -86,24 +86,29 @@ class Exemptions:
 
     def remaining(self, node: SanNode, group: Group) -> list[str]:
         """Return those LUNs of a group with one path that are not exempt."""
-        pattern, [path] = group.pattern, group.pattern.paths
-        if pattern.has_one_by_design or is_pcie_port(path.array_port) or is_own_target(path):
+        pattern = group.pattern
+        is_direct = pattern.attachment is Attachment.DIRECT
+        # A direct disk that lacks expected paths has more, and `path-used-directly` reports it.
+        if pattern.has_one_by_design or (is_direct and pattern.lacks_expected):
+            return []
+        remaining = [lun for lun in self.on_san(node, group) if not self._is_configured(lun)]
+        return [lun for lun in remaining if not (is_direct and (node.name, lun) in self._accepted_disks)]
+
+    def on_san(self, node: SanNode, group: Group) -> list[str]:
+        """Return those LUNs of a group with one path that are neither local disks nor volumes of other software."""
+        [path] = group.pattern.paths
+        if is_pcie_port(path.array_port) or is_own_target(path):
             return []
         link, local = Link(node.name, path.host_port, path.array_port), {lun.wwid for lun in node.ports.local_luns or ()}
-        is_direct = pattern.attachment is Attachment.DIRECT
-        if is_direct and pattern.lacks_expected:  # the disk has more paths, and `path-used-directly` reports it
-            return []
-        remaining = []
+        is_direct, luns = group.pattern.attachment is Attachment.DIRECT, []
         for lun in sorted(group.luns - local):
-            if self._is_configured(lun) or (is_direct and (node.name, lun) in self._accepted_disks):
-                continue
             # Most servers have such disks: those with an identifier of their vendor, and SAS disks without a map.
             is_typical_local = is_local(lun, 1) or (is_direct and link.medium is Medium.SAS)
             if is_typical_local and not self._leads_to_array(link, lun):
                 continue
             if not _is_of_other_software(self._disk(node, group, lun)):
-                remaining.append(lun)
-        return remaining
+                luns.append(lun)
+        return luns
 
     def doubt(self, node: SanNode, group: Group, lun: str) -> str:
         """Return the reason why it is unknown whether a remaining LUN's one path is a weakness, or an empty string."""

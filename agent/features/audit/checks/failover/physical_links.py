@@ -6,6 +6,7 @@ They ask `Exposures`, as `pathmesh san ok-to-stop` does. `single-interface` cove
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.checks.exposure import Exposures
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.parts import Link
@@ -44,11 +45,11 @@ def single_interfaces(evidence: AuditEvidence) -> Iterator[Result]:
             luns = exemptions.remaining(san_node, group) if has_one_path else sorted(group.luns)
             if not luns:
                 continue
-            names, unknown = _shared_links(evidence, exposures, group, links)
+            names, doubt = _shared_links(evidence, exposures, group, links)
             if has_one_path and facts.platform:
-                unknown = f"the LUN has one path, and {facts.platform} may be attaching or detaching it"
-            if unknown:
-                yield NotChecked(node, unknown, luns)
+                doubt = Doubt(f"the LUN has one path, and {facts.platform} may be attaching or detaching it", "")
+            if doubt is not None:
+                yield NotChecked(node, doubt.why, luns, settle=doubt.remedy)
                 continue
             examined.update(luns)
             for sources, members in _by_sources(luns, spare_sources).items() if names else ():
@@ -65,9 +66,9 @@ def single_physical_ports(evidence: AuditEvidence) -> Iterator[Result]:
             if _is_iscsi(links) or len({link.host_port for link in links}) < 2:
                 continue
             luns = sorted({node.subsystems.get(lun, lun) for lun in group.luns})
-            names, unknown = _shared_links(evidence, exposures, group, links)
-            if unknown:
-                yield NotChecked(node.name, unknown, luns)
+            names, doubt = _shared_links(evidence, exposures, group, links)
+            if doubt is not None:
+                yield NotChecked(node.name, doubt.why, luns, settle=doubt.remedy)
                 continue
             examined.update(luns)
             if names:
@@ -89,15 +90,16 @@ def _is_iscsi(links: Sequence[Link]) -> bool:
     return bool(ports) and all(map(is_in_session, ports))
 
 
-def _shared_links(evidence: AuditEvidence, exposures: Exposures, group: Group, links: Sequence[Link]) -> tuple[list[str], str]:
+def _shared_links(evidence: AuditEvidence, exposures: Exposures, group: Group, links: Sequence[Link]) -> tuple[list[str], Doubt | None]:
     """Return the physical links each of which may carry all paths, and the reason if that is unknown."""
     names, doubt = exposures.shared_links(links)
     if doubt is not None:
-        has_agent = evidence.config is not None  # the remedies are commands for an agent
-        return [], f"{doubt.why}. {doubt.remedy}" if has_agent and doubt.remedy else doubt.why
+        # The remedies are commands for an agent, and only `ok-to-stop` has the option --wait.
+        has_remedy = evidence.config is not None and "--wait" not in doubt.remedy
+        return [], doubt if has_remedy else Doubt(doubt.why, "")
     if names and (group.pattern.truncated or group.pattern.lacks_dropped):
-        return [], "the LUN has further paths, whose ports are unknown"
-    return sorted(names), ""
+        return [], Doubt("the LUN has further paths, whose ports are unknown", "")
+    return sorted(names), None
 
 
 def _by_sources(luns: Collection[str], spare_sources: Mapping[str, tuple[str, ...]]) -> dict[tuple[str, ...], list[str]]:

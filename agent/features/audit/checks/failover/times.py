@@ -1,12 +1,13 @@
 """The checks of how long I/O stalls when one path fails, and how long it survives the loss of all paths."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from agent.features.audit.check import DetailNote, Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.failover.groups import CheckableGroup, checkable_groups
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts
-from apply.cells.audit.failover import FC, MAX_STALL_SECONDS, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
+from apply.cells.audit.failover import FC, MAX_STALL_SECONDS, NVME, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
 from store.shell import shell_command
 
 _UNREADABLE = "the timeouts of a path cannot be read"
@@ -15,6 +16,15 @@ _SET_FAST_FAIL = (
     "A total outage then causes errors sooner, so check `no_path_retry` first. Then run `multipathd reconfigure`"
 )
 _SHORTEN_KEEP_ALIVE = "Connect the controllers again, one at a time, with a keep-alive timeout of 5 s"
+
+
+class OutageTime(NamedTuple):
+    """How long some LUNs of a node survive the loss of all paths. `seconds` can be `UNLIMITED`."""
+
+    node: str
+    luns: Collection[str]
+    seconds: int
+    is_queued: bool
 
 
 def slow_failovers(evidence: AuditEvidence) -> Iterator[Result]:
@@ -64,14 +74,46 @@ def outage_tolerance(evidence: AuditEvidence) -> Iterator[Result]:
     """State both times for each LUN. A node of an older version reports only how long its maps queue."""
     checked, gaps = checkable_groups(evidence, with_native=True)
     yield from gaps
-    boot_facts = evidence.facts(BootLunFacts)
-    queueing = {node: {lun: group.queue_seconds for group in facts.groups for lun in group.luns} for node, facts in boot_facts.items()}
+    boot_facts, queueing = evidence.facts(BootLunFacts), _queueing(evidence)
     for item in checked:
         yield from _times(item, queueing.get(item.node, {}))
     for node in sorted(boot_facts.keys() - evidence.facts(FailoverFacts).keys()):
         for group in boot_facts[node].groups:
             if group.queue_seconds is not None:
                 yield DetailNote(node, _describe_queueing(group.queue_seconds), group.luns)
+
+
+def outage_times(evidence: AuditEvidence) -> Iterator[OutageTime]:
+    """Yield the times that are known from current facts. Without the timeouts of its paths, a map's time is that of its queueing."""
+    queueing = _queueing(evidence)
+    for node, _, group, luns in checkable_groups(evidence, with_native=True)[0]:
+        if node in evidence.skipped or evidence.reading(node, FailoverFacts).error:
+            continue
+        if group.is_native:
+            # Over Fibre Channel, the ports' dev_loss_tmo can end sooner.
+            if group.timeouts and all(path.transport == NVME for path in group.timeouts):
+                yield OutageTime(node, luns, _hold(group.timeouts), is_queued=_hold(group.timeouts) != 0)
+        elif not evidence.reading(node, BootLunFacts).error:
+            for seconds, wwids in _by_queueing(luns, queueing.get(node, {})).items():
+                if seconds is not None:
+                    yield OutageTime(node, wwids, total(seconds, _hold(group.timeouts)), is_queued=seconds != 0)
+
+
+def _queueing(evidence: AuditEvidence) -> dict[str, dict[str, int | None]]:
+    by_node = evidence.facts(BootLunFacts)
+    return {node: {lun: group.queue_seconds for group in facts.groups for lun in group.luns} for node, facts in by_node.items()}
+
+
+def _by_queueing(luns: Sequence[str], queueing: Mapping[str, int | None]) -> dict[int | None, list[str]]:
+    by_seconds: dict[int | None, list[str]] = {}
+    for wwid in luns:
+        by_seconds.setdefault(queueing.get(wwid), []).append(wwid)
+    return by_seconds
+
+
+def _hold(paths: Sequence[PathTimeouts]) -> int:
+    """Return how long the transport holds I/O. A closed connection is noticed without pings, so detecting silence does not count."""
+    return longest(0, *(path.hold for path in paths))
 
 
 def _times(item: CheckableGroup, queueing: dict[str, int | None]) -> Iterator[Result]:
@@ -86,10 +128,7 @@ def _times(item: CheckableGroup, queueing: dict[str, int | None]) -> Iterator[Re
             yield DetailNote(node, _describe_native_outage(group.timeouts), luns)
             yield Examined(node, len(luns))
         return
-    by_seconds: dict[int | None, list[str]] = {}
-    for wwid in luns:
-        by_seconds.setdefault(queueing.get(wwid), []).append(wwid)
-    for seconds, wwids in by_seconds.items():
+    for seconds, wwids in _by_queueing(luns, queueing).items():
         if seconds is None:
             yield NotChecked(node, "multipathd does not report the queueing time yet, or all paths were down", wwids)
             continue
@@ -115,8 +154,7 @@ def _describe_queueing(seconds: int) -> str:
 
 
 def _describe_outage(queue_seconds: int, paths: Sequence[PathTimeouts]) -> str:
-    # A closed connection is noticed without pings, so the time to detect silence does not count.
-    seconds = total(queue_seconds, longest(*(path.hold for path in paths)))
+    seconds = total(queue_seconds, _hold(paths))
     text = _describe_queueing(queue_seconds)
     if queue_seconds == UNLIMITED or not seconds:
         return text
@@ -125,7 +163,7 @@ def _describe_outage(queue_seconds: int, paths: Sequence[PathTimeouts]) -> str:
 
 
 def _describe_native_outage(controllers: Sequence[PathTimeouts]) -> str:
-    seconds = longest(*(controller.hold for controller in controllers))
+    seconds = _hold(controllers)
     if not seconds:
         return "I/O fails as soon as the last controller has failed"
     text = f"I/O survives a total outage {_duration(seconds, 'about')}"

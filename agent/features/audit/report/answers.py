@@ -1,0 +1,225 @@
+"""The answers to the audit's two questions, for each node. The first row that applies to a node decides.
+
+| the node has | failover | reboot |
+|--|--|--|
+| an open warning that refutes the question | no | no |
+| the same, but accepted | no, because intending one cable adds no second | no effect: the admin vouches for it, as for `--strict` |
+| a LUN in use whose remaining paths share a port, even in a maintenance of the SAN | no | no effect |
+| an open warning that casts doubt | cannot tell | cannot tell |
+| other paths that are down or unreliable | cannot tell | no effect |
+| no current facts, or a needed check that was not made | cannot tell | cannot tell, exactly if `--strict` fails for that |
+| nothing to examine | no answer | no answer |
+| none of these | yes | yes |
+"""
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from agent.cluster.san.paths import DOWN_STATES, Group, InUse, PathState, SanNode, SanPath
+from agent.features.audit.check import Check, Warn
+from agent.features.audit.checks.failover.one_path import Exemptions
+from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.objects import objects_of
+from agent.features.audit.report.inventory import has_storage, may_hide_storage
+from agent.features.audit.results import Outcome
+from agent.responses.audit import AuditAnswer, AuditAnswerJson
+from store.codes import host, maps, storages
+from store.codes.audit import boot, failover, files, mounts, paths, peers, usable
+from store.codes.entry import Code
+from store.codes.table import FOLLOWS_PATH_LOSS, LACKS_DEVICE, NAMES_PATH_FAULT, RISKS_DATA, STOPS_IO, TOO_FEW_PATHS
+
+YES: AuditAnswer = "yes"
+NO: AuditAnswer = "no"
+CANNOT_TELL: AuditAnswer = "cannot-tell"
+
+_NEEDED_FOR_FAILOVER = frozenset(
+    {failover.LUN_WITH_ONE_PATH, boot.SINGLE_INTERFACE, failover.SINGLE_PHYSICAL_PORT, failover.LUN_ON_ONE_CONTROLLER}
+    | {failover.SLOW_FAILOVER, failover.REQUESTS_TOO_LARGE, boot.SESSIONS_WITHOUT_ISCSID}
+)
+_BEYOND_THE_HOST = (maps.SINGLE_POINT_OF_FAILURE, paths.LARGE_FRAMES_LOST)
+"""The checks that many sound hosts cannot make, such as those without labels. A yes names them instead of waiting for them."""
+_REFUTES_FAILOVER = frozenset(
+    {*_NEEDED_FOR_FAILOVER, maps.SINGLE_POINT_OF_FAILURE, peers.PATHS_WITHOUT_MAP}
+    | {maps.PATH_USED_DIRECTLY, storages.PV_ON_PATH, storages.LV_ON_PATH, *RISKS_DATA}
+)
+_DOUBTS_FAILOVER = frozenset(
+    {paths.LARGE_FRAMES_LOST, paths.LINK_ERRORS_GROWING, usable.IO_FAILING, files.SETTING_MISSES_LUN, host.SAME_INITIATOR}
+    | {peers.PATH_COUNTS_DIFFER, peers.ALUA_IGNORED, peers.NODE_WITHOUT_AGENT}
+    | {*FOLLOWS_PATH_LOSS, *NAMES_PATH_FAULT, *TOO_FEW_PATHS, *STOPS_IO, *LACKS_DEVICE}
+)
+_REFUTES_REBOOT = frozenset({files.NAME_WITHOUT_MAP, mounts.LUN_MISSING_AFTER_BOOT, mounts.MOUNT_MISSING_AFTER_BOOT, host.BOOT_NAME})
+"""The checks that are `about_boot` refute it too."""
+_DOUBTS_REBOOT = frozenset(
+    {mounts.RUNNING_ON_COPY, mounts.DATA_ON_OTHER_LUN, mounts.FILE_SYSTEM_COPIED, usable.IO_FAILING, usable.FILE_SYSTEM_ERRORS}
+    | {peers.NEEDED_LUN_MISSING, peers.NODE_WITHOUT_AGENT, host.INITRAMFS_STALE, host.DISABLED_CMDLINE}
+    | {storages.COPIED_LUN, storages.VG_ON_TWO_LUNS, storages.DUPLICATE_VG, storages.PV_MISSING}
+    | {*RISKS_DATA, *STOPS_IO, *LACKS_DEVICE}
+)
+_SOUND_STATES = frozenset({PathState.WORKING, PathState.STANDBY})
+
+
+@dataclass
+class _Tally:
+    """The nodes with each kind of evidence about one question."""
+
+    refuted: set[str] = field(default_factory=set)
+    intended: set[str] = field(default_factory=set)
+    """Refuted by something that an admin has accepted or configured."""
+    doubted: set[str] = field(default_factory=set)
+    vouched: set[str] = field(default_factory=set)
+    """With an accepted finding that would otherwise prevent a yes."""
+    examined: set[str] = field(default_factory=set)
+
+    def add_warnings(
+        self, outcomes: Sequence[Outcome], effect_of: Callable[[Check, Warn], AuditAnswer], *, acceptance_cures: bool = False
+    ) -> None:
+        for outcome in outcomes:
+            for item in outcome.warnings:
+                effect = effect_of(outcome.check, item.warning)
+                if effect == YES:
+                    continue
+                if item.acceptance is None:
+                    nodes = self.refuted if effect == NO else self.doubted
+                else:
+                    nodes = self.intended if effect == NO and not acceptance_cures else self.vouched
+                nodes.update(node for place in item.places for node in place.nodes)
+
+    def json(self, members: Collection[str]) -> AuditAnswerJson:
+        by_node = dict.fromkeys(self.examined, YES) | dict.fromkeys(self.doubted, CANNOT_TELL)
+        by_node |= dict.fromkeys(self.refuted | self.intended, NO)
+        answer = next((answer for answer in (NO, CANNOT_TELL, YES) if answer in by_node.values()), CANNOT_TELL)
+        accepted = (self.intended - self.refuted) | {node for node in self.vouched if by_node.get(node) == YES}
+        return {
+            "answer": answer,
+            "nodes": sorted(node for node in by_node if by_node[node] == answer) or sorted(members),
+            "by_node": dict(sorted(by_node.items())),
+            "accepted": sorted(accepted),
+        }
+
+
+def reboot_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> AuditAnswerJson:
+    """Return whether the storage of each node returns after a reboot."""
+    tally = _Tally(doubted={*evidence.skipped, *_possibly_without_agent(outcomes, evidence)})
+    tally.add_warnings(outcomes, _effect_on_reboot, acceptance_cures=True)
+    for node in evidence.nodes:
+        if any(blocks_reboot(outcome, evidence, node) for outcome in outcomes):
+            tally.doubted.add(node)
+        elif has_storage(evidence, node):
+            tally.examined.add(node)
+    return tally.json(evidence.nodes)
+
+
+def blocks_reboot(outcome: Outcome, evidence: AuditEvidence, node: str) -> bool:
+    """Return whether a check for a reboot applies to the node, and was not checked there."""
+    if not outcome.check.about_boot:
+        return False
+    if node not in evidence.nodes or node in evidence.skipped:
+        return True
+    if objects_of(outcome.check).are_maps and evidence.lacks_tools(node):
+        return False
+    return any(_gaps(outcome, node))
+
+
+def _effect_on_reboot(check: Check, warning: Warn) -> AuditAnswer:
+    return NO if check.about_boot else _effect(_code_of(check, warning), _REFUTES_REBOOT, _DOUBTS_REBOOT)
+
+
+def failover_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> AuditAnswerJson:
+    """Return whether the LUNs in use of each node survive the failure of a path."""
+    tally = _Tally(doubted={*evidence.skipped, *_possibly_without_agent(outcomes, evidence)})
+    tally.add_warnings(outcomes, _effect_on_failover)
+    needed = [outcome for outcome in outcomes if outcome.check.code in _NEEDED_FOR_FAILOVER]
+    for node in evidence.nodes:
+        may_have_luns = has_storage(evidence, node) or may_hide_storage(evidence, node)
+        if may_have_luns and any(_hides_failover(outcome, evidence, node) for outcome in needed):
+            tally.doubted.add(node)
+    exemptions, paths_down = Exemptions(evidence), set()
+    for san_node in evidence.san_nodes:
+        for group in san_node.groups:
+            _add_paths(tally, exemptions, san_node, group)
+            if group.pattern.in_use is not InUse.NO and group.pattern.known and _has_unsound_path(group):
+                paths_down.add(san_node.name)
+    answer = tally.json(evidence.nodes)
+    answer["paths_down"] = sorted(paths_down)
+    answer["not_checked"] = [str(code) for code in _unchecked_beyond_hosts(outcomes, answer["by_node"])]
+    return answer
+
+
+def _effect_on_failover(check: Check, warning: Warn) -> AuditAnswer:
+    if check.code == paths.LARGE_FRAMES_LOST and warning.broken:  # otherwise the array may only ignore large pings
+        return NO
+    return _effect(_code_of(check, warning), _REFUTES_FAILOVER, _DOUBTS_FAILOVER)
+
+
+def _add_paths(tally: _Tally, exemptions: Exemptions, node: SanNode, group: Group) -> None:
+    """Count the paths themselves, because a maintenance of the SAN, an acceptance or `min-paths` silences their warnings."""
+    pattern = group.pattern
+    if not pattern.known:
+        tally.doubted.add(node.name)
+        return
+    if len(pattern.paths) > 1:
+        tally.examined.add(node.name)
+    if pattern.in_use is InUse.NO:
+        return
+    remaining = [path for path in pattern.paths if path.state not in DOWN_STATES]
+    if len(pattern.paths) == 1 and not pattern.lacks_expected:
+        if _has_one_path_by_design(exemptions, node, group):
+            tally.intended.add(node.name)
+    elif pattern.lacks_expected or (len(remaining) < len(pattern.paths) and not pattern.truncated and _share_a_port(remaining)):
+        tally.refuted.add(node.name)
+    elif _has_unsound_path(group):
+        tally.doubted.add(node.name)
+
+
+def _has_one_path_by_design(exemptions: Exemptions, node: SanNode, group: Group) -> bool:
+    """Return whether a group has a SAN LUN that `lun-with-one-path` omits only because an admin intends it."""
+    as_used = group._replace(pattern=group.pattern._replace(in_use=InUse.YES))
+    intended = set(exemptions.on_san(node, group)).difference(exemptions.remaining(node, group))
+    return any(not exemptions.doubt(node, as_used, lun) for lun in intended)
+
+
+def _share_a_port(remaining: Sequence[SanPath]) -> bool:
+    ends = ({path.host_port for path in remaining}, {path.array_port for path in remaining})
+    return len(remaining) < 2 or any(len(ports) == 1 and "" not in ports for ports in ends)
+
+
+def _has_unsound_path(group: Group) -> bool:
+    return any(path.state not in _SOUND_STATES for path in group.pattern.paths)
+
+
+def _hides_failover(outcome: Outcome, evidence: AuditEvidence, node: str) -> bool:
+    """Return whether a needed check was not made. A host without multipath-tools has no maps, but can have native NVMe."""
+    if not evidence.lacks_tools(node):
+        return any(_gaps(outcome, node))
+    lacks_facts = any(evidence.reading(node, facts).error for facts in outcome.check.needs)
+    has_gap = lacks_facts or any(reason != evidence.map_gaps[node] for reason in _gaps(outcome, node))
+    return has_gap and not objects_of(outcome.check).are_maps
+
+
+def _unchecked_beyond_hosts(outcomes: Sequence[Outcome], by_node: Mapping[str, AuditAnswer]) -> Iterator[Code]:
+    nodes = [node for node, answer in by_node.items() if answer == YES]
+    for outcome in outcomes:
+        if outcome.check.code in _BEYOND_THE_HOST and any(any(_gaps(outcome, node)) for node in nodes):
+            yield outcome.check.code
+
+
+def _possibly_without_agent(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> set[str]:
+    gaps = (outcome.not_checked for outcome in outcomes if outcome.check.code == peers.NODE_WITHOUT_AGENT)
+    return {node for gap in gaps for places in gap.values() for place in places for node in place.nodes}.difference(evidence.nodes)
+
+
+def _gaps(outcome: Outcome, node: str) -> Iterator[str]:
+    """Yield the reasons why a check was not made on a node. A gap without a place concerns all nodes."""
+    for reason, places in outcome.not_checked.items():
+        if not places or any(node in place.nodes for place in places):
+            yield reason
+
+
+def _code_of(check: Check, warning: Warn) -> str:
+    return warning.cause if check.code == files.HOST_PROBLEM else check.code
+
+
+def _effect(code: str, refuting: Collection[str], doubting: Collection[str]) -> AuditAnswer:
+    if code in refuting:
+        return NO
+    return CANNOT_TELL if code in doubting else YES

@@ -1,0 +1,215 @@
+"""The two answers, the outage time, and the lines that show them."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from agent.cli.commands.audit import outline
+from agent.cli.commands.audit.page import report_page
+from agent.features.audit.acceptances import Acceptances, acceptance_value
+from agent.features.audit.check import NotChecked, Warn
+from agent.features.audit.report.document import report_json
+from agent.features.audit.results import run_check
+from apply.cells.audit.boot import UNLIMITED, BootLunFacts, LunGroup
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.failover import FailoverFacts, FailoverGroup, PathTimeouts
+from store.health.cells import NODE_FACTS, Cell
+from tests.agent.api.schema_check import SchemaCheck
+from tests.agent.cluster.problems.site import running_site
+from tests.agent.features.audit.evidence import evidence_of
+from tests.agent.features.audit.test_one_path import FC, NVME, POD, A, disk, lun, namespace
+from tests.agent.features.audit.test_one_path import host as with_disks
+from tests.agent.features.audit.test_report import BY_CODE, host, screen
+
+B = "3600b"
+FOUR = [f"fc:0x2100000e1e00010{own}>0x207000c0ff3a000{port}" for own, port in ((1, 1), (1, 3), (2, 2), (2, 4))]
+ONE_BY_DESIGN = {"expected": 1, "expected_source": "configured"}
+SOUND = host(lun(*FC))
+
+
+def giving(code, *results):
+    """Return a real check that has these results."""
+    return BY_CODE[code]._replace(run=lambda _: results, needs=(), compares_nodes=False)
+
+
+def report_of(*checks, accept=False, skipped=None, strict_node="", **nodes):
+    evidence = replace(evidence_of(**nodes or {"n1": SOUND}), skipped=skipped or {})
+    outcomes = [run_check(check, evidence, Acceptances({})) for check in checks]
+    if accept:
+        items = [(outcome.check.code, item) for outcome in outcomes for item in outcome.acceptable]
+        stored = {f"san/accepted/{item.id}": acceptance_value(code, item.warning, item.places, "why") for code, item in items}
+        outcomes = [run_check(check, evidence, Acceptances(stored)) for check in checks]
+    return report_json(outcomes, evidence, cluster="san", refreshed=True, strict_node=strict_node)
+
+
+def answers(report):
+    return " ".join(report["answers"][question]["answer"] for question in ("failover", "reboot"))
+
+
+WARNING, GAP = Warn("n1", "x"), NotChecked("n1", "x")
+DOUBT = NotChecked("n1", "x", layer="a", settle="Look", can_accept=True)
+
+
+@pytest.mark.parametrize(
+    ("code", "result", "before", "accepted"),
+    [
+        ("slow-failover", WARNING, "no yes", "no yes"),
+        ("slow-failover", GAP, "cannot-tell yes", "cannot-tell yes"),
+        ("single-point-of-failure", WARNING, "no yes", "no yes"),
+        ("large-frames-lost", WARNING, "cannot-tell yes", "yes yes"),
+        ("large-frames-lost", WARNING._replace(broken=True), "no yes", "no yes"),
+        ("session-not-persistent", WARNING, "yes no", "yes yes"),
+        ("session-not-persistent", GAP, "yes cannot-tell", "yes cannot-tell"),
+        ("layer-not-persistent", DOUBT, "yes cannot-tell", "yes yes"),
+        ("mount-missing-after-boot", WARNING, "yes no", "yes yes"),
+        ("running-on-copy", WARNING, "yes cannot-tell", "yes yes"),
+        ("host-problem", WARNING._replace(cause="path-used-directly"), "no yes", "no yes"),
+        ("host-problem", WARNING._replace(cause="boot-name"), "yes no", "yes yes"),
+        ("host-problem", WARNING._replace(cause="not-visible"), "cannot-tell cannot-tell", "yes yes"),
+        ("host-problem", WARNING._replace(cause="alert-failed"), "yes yes", "yes yes"),
+        ("node-without-agent", Warn("pve9", "x"), "cannot-tell cannot-tell", "yes yes"),
+        ("node-without-agent", NotChecked("pve9", "x"), "cannot-tell cannot-tell", "cannot-tell cannot-tell"),
+    ],
+)
+def test_what_a_result_and_its_acceptance_mean(code, result, before, accepted):
+    assert answers(report_of(giving(code, result))) == before
+    report = report_of(giving(code, result), accept=True)
+    assert answers(report) == accepted
+    assert "Passed" not in screen(report) and "Passed." not in report_page(report)
+    if before != accepted and result.node == "n1":
+        assert "yes on n1 (apart from accepted findings)" in screen(report)
+
+
+@pytest.mark.parametrize("accept", [False, True])
+@pytest.mark.parametrize("result", [WARNING, GAP, DOUBT], ids=["warning", "gap", "doubt"])
+@pytest.mark.parametrize("code", BY_CODE)
+def test_the_answer_for_a_reboot_agrees_with_strict(code, result, accept):
+    report = report_of(giving(code, result), accept=accept, strict_node="n1")
+    passes = not report["summary"]["warning"] and not outline.blocking_checks(report)
+    is_yes = report["answers"]["reboot"]["answer"] == "yes"
+    assert is_yes == passes if BY_CODE[code].about_boot else is_yes >= passes
+
+
+def test_each_node_has_its_own_answer_and_the_worst_is_first():
+    checks = giving("slow-failover", Warn("n2", "x")), giving("vg-hidden")
+    report = report_of(*checks, skipped={"n3": "the node is in maintenance"}, n1=SOUND, n2=SOUND, empty=host())
+    assert [(item["answer"], item["nodes"]) for item in report["answers"].values()] == [("no", ["n2"]), ("cannot-tell", ["n3"])]
+    failover, reboot, *_ = screen(report).splitlines()
+    assert failover.startswith("Failover: no on n2; cannot tell on n3; yes on n1.")
+    assert reboot == "Reboot: cannot tell on n3; yes on n1, n2."
+    assert failover.partition(".")[0] in report_page(report).partition("<h2>")[0]
+
+
+def test_a_node_whose_facts_are_late_gets_no_yes():
+    assert answers(report_of(skipped={"n1": "late"})) == "cannot-tell cannot-tell"
+
+
+def test_a_node_of_an_older_version_gets_no_yes():
+    assert answers(report_of(*BY_CODE.values())) == "cannot-tell cannot-tell"
+
+
+@pytest.mark.parametrize("daemon", ["running", "not-installed"])
+def test_a_host_without_luns_gets_no_yes(daemon):
+    report = report_of(giving("slow-failover"), giving("vg-hidden"), n1=host(daemon=daemon))
+    assert answers(report) == "cannot-tell cannot-tell" and report["answers"]["reboot"]["nodes"] == ["n1"]
+    assert screen(report).splitlines()[1] == "Reboot: cannot tell on n1, because no LUN was found."
+    assert answers(report_of(giving("slow-failover"), n1=host(daemon=daemon), n2=SOUND)) == "yes yes"
+
+
+def test_a_host_that_may_hide_its_luns_prevents_a_yes():
+    assert report_of(giving("slow-failover"), n1=host(daemon="down"), n2=SOUND)["answers"]["failover"]["nodes"] == ["n1"]
+
+
+@pytest.mark.parametrize(("facts", "answer"), [([FailoverFacts(simulated=True)], "yes"), ([], "cannot-tell")])
+def test_native_nvme_needs_its_facts_but_no_multipath_tools(facts, answer):
+    cells = [Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "not-installed"}), namespace(*NVME), *facts]
+    assert report_of(BY_CODE["slow-failover"], BY_CODE["requests-too-large"], n1=cells)["answers"]["failover"]["answer"] == answer
+
+
+@pytest.mark.parametrize(
+    ("item", "answer"),
+    [
+        (lun(*FC, classes="active standby"), "yes on n1."),
+        (lun(*FC, classes="active failed"), "no on n1. Paths are down"),
+        (lun(*FC, classes="active failed", used_by=None), "no on n1. Paths are down"),
+        (lun(*FC, classes="active failed", used_by=()), "yes on n1."),
+        (lun(*FC, classes="active marginal"), "cannot tell on n1. Paths are down"),
+        (lun(*FC, state="unknown"), "cannot tell on n1."),
+        (lun(*FOUR, classes="active active active failed"), "cannot tell on n1. Paths are down"),
+        (lun(*FOUR, classes="active active failed failed"), "no on n1. Paths are down"),
+        (lun(FC[0], counts={"expected": 2}), "no on n1."),
+        (disk(FC[0], paths=2), "no on n1."),
+        (lun(FC[0], counts=ONE_BY_DESIGN), "no on n1 (as intended)."),
+        (lun(FC[0], counts=ONE_BY_DESIGN, used_by=POD), "yes on n1."),
+    ],
+)
+def test_the_paths_count_even_if_no_check_warns(item, answer):
+    assert screen(report_of(n1=with_disks(item, lun(*FC, wwid=B)))).startswith(f"Failover: {answer}")
+
+
+def test_a_yes_names_the_checks_beyond_the_host_that_were_not_made():
+    report = report_of(giving("single-point-of-failure", GAP), giving("large-frames-lost"))
+    assert screen(report).startswith("Failover: yes on n1. Not checked: controllers and fabrics.")
+
+
+def times(queueing, *, used_by=("mount:/srv",), hold=5):
+    """Return the cells of a host whose LUNs A and B queue for these times. `used_by` is that of B."""
+    groups = [LunGroup(seconds, luns=[wwid]) for wwid, seconds in zip((A, B), queueing, strict=True)]
+    failover = FailoverFacts([FailoverGroup((PathTimeouts("fc", 5, hold=hold),), True, luns=[A, B])])
+    return host(lun(*FC), lun(*FC, wwid=B, used_by=used_by), BootLunFacts(groups), failover)
+
+
+def native(transport):
+    return host(namespace(*NVME), FailoverFacts([FailoverGroup((PathTimeouts(transport, 8, hold=600),), True, True, luns=["nqn.a"])]))
+
+
+@pytest.mark.parametrize(
+    ("cells", "sentences"),
+    [
+        (times((60, 60)), "Shortest total outage survived: 65 s."),
+        (times((UNLIMITED, UNLIMITED)), "Shortest total outage survived: unlimited."),
+        (times((UNLIMITED, 30)), f"Shortest total outage survived: 35 s ({B} on n1)."),
+        (times((60, 0)), f"Shortest total outage survived: 5 s. I/O is not queued for {B} on n1."),
+        (times((60, 0), used_by=None), f"Shortest total outage survived: 5 s. I/O is not queued for {B} on n1."),
+        (times((60, 0), used_by=()), "Shortest total outage survived: 65 s."),
+        (times((60, None)), f"Shortest total outage survived: 65 s. The outage time is unknown for {B} on n1."),
+        ([*times((60, 60)), facts_cell("boot-luns", times((60, 60))[-2], "old")], f"The outage time is unknown for {A}, {B} on n1."),
+        (native("nvme"), "Shortest total outage survived: 600 s."),
+        (native("nvme-fc"), "The outage time is unknown for nqn.a on n1."),
+    ],
+)
+def test_the_line_for_failover_has_the_shortest_outage_of_the_luns_in_use(cells, sentences):
+    assert screen(report_of(n1=cells)).splitlines()[0] == f"Failover: yes on n1. {sentences}"
+
+
+def test_the_report_of_an_older_agent_is_shown_without_a_yes():
+    report = report_of(giving("vg-hidden"))
+    assert "Passed." in screen(report)
+    del report["answers"], report["layers"]
+    for form in (screen(report, verbose=True), report_page(report)):
+        assert "Failover: cannot tell." in form and "Reboot: cannot tell." in form and "Passed." not in form
+
+
+def test_the_shutdown_and_a_new_kernel_are_always_blind_spots():
+    assert {"shutdown", "kernel"} <= {spot["topic"] for spot in report_of()["cannot_see"]}
+
+
+@pytest.mark.slow
+def test_a_cluster_answers_through_a_maintenance_and_an_outage():
+    with running_site() as site:
+        report = site.json("audit")
+        assert answers(report) == "yes yes" and SchemaCheck().response("GET", "/v1/audit", report) == []
+        assert not [check["code"] for check in report["checks"] if check["not_checked"] and BY_CODE[check["code"]].about_boot]
+        assert "What a reboot must restore" in site.text("audit", "-v") and "returns " not in site.text("audit")
+
+        site.run("node", "maintenance", "n1", "on", "--reason", "reboot")
+        assert site.json("audit")["answers"]["reboot"]["by_node"] == {"n1": "cannot-tell", "n2": "yes", "n3": "yes"}
+        strict = site.run("audit", "--strict", "-o", "json")
+        assert (strict.returncode, json.loads(strict.stdout)["answers"]["reboot"]["answer"]) == (0, "yes")
+        site.run("node", "maintenance", "n1", "off")
+
+        assert site.run("san", "maintenance", "CT0", "on", "--reason", "upgrade").returncode == 0
+        site.fail("CT0")
+        assert site.json("audit")["answers"]["failover"]["paths_down"] == ["n1", "n2", "n3"]
+        assert not site.text("audit").startswith("Failover: yes")
