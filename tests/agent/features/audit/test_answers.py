@@ -175,6 +175,8 @@ def native(transport):
         (times((60, 0), used_by=()), "Shortest total outage survived: 65 s."),
         (times((60, None)), f"Shortest total outage survived: 65 s. The outage time is unknown for {B} on n1."),
         ([*times((60, 60)), facts_cell("boot-luns", times((60, 60))[-2], "old")], f"The outage time is unknown for {A}, {B} on n1."),
+        ([*times((60, 60)), facts_cell("failover", times((60, 60))[-1], "old")], f"The outage time is unknown for {A}, {B} on n1."),
+        ([*times((60, 0)), lun(FC[0], wwid=B, used_by=POD)], "Shortest total outage survived: 65 s."),
         (native("nvme"), "Shortest total outage survived: 600 s."),
         (native("nvme-fc"), "The outage time is unknown for nqn.a on n1."),
     ],
