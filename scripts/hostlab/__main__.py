@@ -14,10 +14,11 @@ from scripts.hostlab.checks.acceptance import run_lab_scenario
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.fibre_channel import commands as fc_commands
 from scripts.hostlab.fibre_channel.lab import FcLab
-from scripts.hostlab.lab import MAX_GUESTS, Lab, common_directory, found
+from scripts.hostlab.lab import MAX_GUESTS, NAMESPACE, Lab, common_directory, found
+from scripts.hostlab.mutation import commands as mutation_commands
+from scripts.hostlab.mutation import disks as mutation_disks
+from scripts.hostlab.mutation.lab import MutantLab
 from scripts.hostlab.node import Node, each, make_cluster
-
-NAMESPACE = "pathmesh-lab"
 
 
 def main() -> int:
@@ -29,6 +30,7 @@ def main() -> int:
     only.add_argument("--release", choices=image.RELEASES, help="only the one with the tools of this release of Debian")
     only.add_argument("--qemu", "--nvme", action="store_true", help="build the QEMU image for Fibre Channel and NVMe instead")
     build.add_argument("--booting", action="store_true", help="also build the guests that boot like real hosts")
+    build.add_argument("--mutants", action="store_true", help="build the booting guests for mutation testing instead")
     build.set_defaults(do=_build)
     up = commands.add_parser("up", help="boot guests 1 to N")
     up.add_argument("guests", type=int, metavar="N")
@@ -51,8 +53,9 @@ def main() -> int:
     cluster.add_argument("--mode", choices=("manage", "monitor"), default="manage", help="the mode of all nodes (default: manage)")
     cluster.set_defaults(do=_cluster)
     commands.add_parser("reinstall", help="upgrade booting or Fibre Channel guests to the current code").set_defaults(do=_reinstall)
-    booting_commands.add_commands(commands)
+    booting_commands.add_commands(commands, _kind)
     fc_commands.add_commands(commands)
+    mutation_commands.add_commands(commands)
     commands.add_parser("status", help="which guests run").set_defaults(do=_status)
     commands.add_parser("down", help="end the guests and remove their networks and disks").set_defaults(do=_down)
     commands.add_parser("scenario", help="the acceptance scenario on three guests of its own").set_defaults(do=_scenario)
@@ -75,9 +78,11 @@ def _build(args: argparse.Namespace) -> int:
     releases = [args.release] if args.release else image.RELEASES
     if args.qemu:
         qemu.build(say)
+    if args.mutants:
+        mutation_disks.build(say)
     if args.booting:
         disk.build(releases, say)
-    elif not args.qemu:
+    elif not (args.qemu or args.mutants):
         image.build(releases, say)
     return 0
 
@@ -171,9 +176,7 @@ def _capture(args: argparse.Namespace) -> int:
 
 
 def _kind() -> type[Lab]:
-    if FcLab.is_in(common_directory()):
-        return FcLab
-    return BootingLab if BootingLab.is_in(common_directory()) else Lab
+    return next((kind for kind in (FcLab, MutantLab, BootingLab) if kind.is_in(common_directory())), Lab)
 
 
 def _running_lab() -> Lab:

@@ -17,6 +17,8 @@ from scripts.hostlab.machine import Guest
 from scripts.hostlab.network import Network
 
 MAX_GUESTS = 16
+NAMESPACE = "pathmesh-lab"
+"""The network namespace of the lab that `./scripts/lab up` starts."""
 _PACKAGES = ("agent", "apply", "gossip", "store")
 _STATE_FILE = "lab.json"
 
@@ -32,6 +34,12 @@ def copy_guest_scripts(share: Path) -> None:
     shutil.copytree(TREE / "scripts" / "hostlab" / "guest", share / "guest", ignore=shutil.ignore_patterns("__pycache__"))
 
 
+def copy_code(share: Path, tree: Path = TREE) -> None:
+    """Copy the packages of `tree` to the place in `share` from which `guest/pathmesh` runs them."""
+    for package in _PACKAGES:
+        shutil.copytree(tree / package, share / "code" / package, ignore=shutil.ignore_patterns("__pycache__"))
+
+
 def populate_share(share: Path, tree: Path = TREE) -> None:
     """Copy the code of `tree` into the directory `share`, so that running guests never see a partly edited source tree.
 
@@ -39,8 +47,7 @@ def populate_share(share: Path, tree: Path = TREE) -> None:
     """
     copy_guest_scripts(share)
     shutil.copy(tree / "packaging" / "pathmesh.service", share)
-    for package in _PACKAGES:
-        shutil.copytree(tree / package, share / "code" / package, ignore=shutil.ignore_patterns("__pycache__"))
+    copy_code(share, tree)
     compileall.compile_dir(share / "code", quiet=2, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH, stripdir=str(share))
 
 
@@ -52,6 +59,7 @@ class Lab:
     """
 
     guest_class = Guest
+    network_class = Network
 
     def __init__(self, directory: Path, namespace: str, release: str = "", share: Path | None = None) -> None:
         self.directory = directory
@@ -59,7 +67,7 @@ class Lab:
         """The directory that the guests mount as /lab."""
         self._owns_share = share is None
         self._release = release
-        self.network = Network(namespace)
+        self.network = self.network_class(namespace)
         self.guests: list[Guest] = []
 
     def up(self, names: "list[str]", *, multipathd: bool = True, systemd: bool = False) -> None:

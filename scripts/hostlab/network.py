@@ -76,7 +76,7 @@ class Network:
     def unplug(self, guest: int) -> None:
         """Delete a guest's tap interfaces."""
         for net in Net:
-            subprocess.run(["ip", "-n", self.name, "link", "del", _tap(guest, net)], capture_output=True, check=False)
+            self._delete(_tap(guest, net))
 
     def cut(self, guest: int, net: Net) -> None:
         """Disconnect a guest from a network. Its interface stays up, as with a failure beyond the first switch."""
@@ -112,6 +112,9 @@ class Network:
             answers.put(socket.create_connection((address, port), timeout=seconds))
         except OSError as error:
             answers.put(error)
+
+    def _delete(self, interface: str) -> None:
+        subprocess.run(["ip", "-n", self.name, "link", "del", interface], capture_output=True, check=False)
 
     def _ip(self, *words: str) -> None:
         run("ip", "-n", self.name, *words)

@@ -50,10 +50,10 @@ def release() -> str:
 @pytest.fixture(autouse=True)
 def real_host(release: str) -> None:
     """Skip the test without a lab, or fail if `PATHMESH_REQUIRE_LAB` is set."""
-    _skip_or_fail(why_not(release))
+    skip_or_fail(why_not(release))
 
 
-def _skip_or_fail(reason: str) -> None:
+def skip_or_fail(reason: str) -> None:
     if reason and os.environ.get("PATHMESH_REQUIRE_LAB"):
         pytest.fail(reason)
     if reason:
@@ -107,7 +107,7 @@ def guests(tmp_path: Path, release: str, share: Path) -> LogOn:
 @pytest.fixture
 def booting(tmp_path: Path, release: str) -> Callable[..., AbstractContextManager[BootingLab]]:
     """Return a context manager that boots the named guests like real hosts, yields their lab, and prints their logs on failure."""
-    _skip_or_fail(disk.why_not(release or usual()))
+    skip_or_fail(disk.why_not(release or usual()))
 
     @contextmanager
     def boot(*names: str) -> Iterator[BootingLab]:

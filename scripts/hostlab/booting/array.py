@@ -66,27 +66,27 @@ class Array:
     """The array of one lab. `directory` contains its disks, its log and its control socket."""
 
     def __init__(self, directory: Path, network: Network) -> None:
-        self._directory = directory
+        self.directory = directory
         self._network = network
         self._process: subprocess.Popen[bytes] | None = None
 
-    def start(self) -> None:
+    def start(self, portals: Sequence[str] = PORTALS) -> None:
         """Start tgtd without targets, and wait until it answers."""
-        self._directory.mkdir()
-        portals = ",".join(f"portal={portal}" for portal in PORTALS)
-        command = [*self._network.inside, str(_programs() / "usr/sbin/tgtd"), "--foreground", "--iscsi", portals]
-        with (self._directory / "tgtd.log").open("wb") as log:
+        self.directory.mkdir()
+        listeners = ",".join(f"portal={portal}" for portal in portals)
+        command = [*self._network.inside, str(_programs() / "usr/sbin/tgtd"), "--foreground", "--iscsi", listeners]
+        with (self.directory / "tgtd.log").open("wb") as log:
             self._process = subprocess.Popen(
-                command, cwd=self._directory, env={**os.environ, **_environment()}, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                command, cwd=self.directory, env={**os.environ, **_environment()}, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 start_new_session=True,
             )  # fmt: skip
-        (self._directory / "pid").write_text(f"{self._process.pid} {start_time(self._process.pid)}")
+        (self.directory / "pid").write_text(f"{self._process.pid} {start_time(self._process.pid)}")
         wait_for("tgtd answers", self._answers, 30, 0.05)
 
     def stop(self) -> None:
         """Kill tgtd if it is running."""
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            pid, started = map(int, (self._directory / "pid").read_text().split())
+            pid, started = map(int, (self.directory / "pid").read_text().split())
             if start_time(pid) == started != 0:
                 os.kill(pid, signal.SIGKILL)
         if self._process is not None:
@@ -120,7 +120,7 @@ class Array:
 
     def map(self, target: Target, lun: int) -> None:
         """Export a LUN. A LUN that was unmapped returns with its content."""
-        disk = self._directory / f"{target.wwid(lun)}.raw"
+        disk = self.directory / f"{target.wwid(lun)}.raw"
         run("truncate", f"--size=>{LUN_MIB}M", disk)
         self._admin("logicalunit", "new", f"--tid={target.number}", f"--lun={lun}", f"--backing-store={disk}")
 
@@ -133,13 +133,13 @@ class Array:
             self._admin("system", "show")
         except LabError:
             if self._process is not None and self._process.poll() is not None:
-                raise LabError(f"tgtd has ended: {(self._directory / 'tgtd.log').read_text()[-600:]}") from None
+                raise LabError(f"tgtd has ended: {(self.directory / 'tgtd.log').read_text()[-600:]}") from None
             return False
         return True
 
     def _admin(self, mode: str, operation: str, *options: str) -> str:
         program = _programs() / "usr/sbin/tgtadm"
-        return run(program, f"--mode={mode}", f"--op={operation}", "--lld=iscsi", *options, cwd=self._directory, env=_environment())
+        return run(program, f"--mode={mode}", f"--op={operation}", "--lld=iscsi", *options, cwd=self.directory, env=_environment())
 
 
 def _environment() -> dict[str, str]:

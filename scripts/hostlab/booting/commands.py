@@ -1,51 +1,52 @@
 """The subcommands of `scripts/lab` that only booting guests have."""
 
 import argparse
+from collections.abc import Callable
 from typing import Any
 
 from scripts.hostlab.booting.array import PORTALS, Target
 from scripts.hostlab.booting.host import Boot
 from scripts.hostlab.booting.lab import BootingLab
 from scripts.hostlab.errors import LabError
-from scripts.hostlab.lab import common_directory, found
+from scripts.hostlab.lab import Lab, common_directory, found
 from scripts.hostlab.network import Net
 
 _STORAGE_NETS = {"a": Net.SAN_A, "b": Net.SAN_B}
 
 
-def add_commands(commands: Any) -> None:
-    """Add the subcommands to the result of `add_subparsers`."""
+def add_commands(commands: Any, kind: Callable[[], type[Lab]]) -> None:
+    """Add the subcommands to the result of `add_subparsers`. `kind` returns the class of the running lab."""
     reboot = commands.add_parser("reboot", help="reboot booting guest N; the exit status is 1 if it ends in emergency mode")
     reboot.add_argument("guest", type=int, metavar="N")
     reboot.add_argument("--power-cut", action="store_true", help="skip the shutdown")
-    reboot.set_defaults(do=_reboot)
+    reboot.set_defaults(do=_reboot, kind=kind)
     target = commands.add_parser("target", help="create an iSCSI target for the booting guests")
     target.add_argument("name", metavar="NAME")
     target.add_argument("--luns", type=int, default=1, metavar="L", help="the number of LUNs (default 1)")
     target.add_argument("--chap", nargs=2, metavar=("USER", "SECRET"), help="require these credentials")
     target.add_argument("--initiator", action="append", default=[], metavar="IQN", help="refuse other initiators; can be repeated")
-    target.set_defaults(do=_target)
+    target.set_defaults(do=_target, kind=kind)
     for verb, text in (("map", "export a LUN of a target"), ("unmap", "stop exporting a LUN of a target")):
         mapping = commands.add_parser(verb, help=text)
         mapping.add_argument("name", metavar="NAME")
         mapping.add_argument("lun", type=int, metavar="LUN")
-        mapping.set_defaults(do=_mapping)
+        mapping.set_defaults(do=_mapping, kind=kind)
     for verb, text in (("cut", "disconnect booting guest N from a storage network"), ("restore", "undo `cut`")):
         link = commands.add_parser(verb, help=text)
         link.add_argument("guest", type=int, metavar="N")
         link.add_argument("net", choices=_STORAGE_NETS)
-        link.set_defaults(do=_link)
+        link.set_defaults(do=_link, kind=kind)
 
 
-def _lab() -> BootingLab:
-    lab = found(common_directory(), BootingLab) if BootingLab.is_in(common_directory()) else None
+def _lab(args: argparse.Namespace) -> BootingLab:
+    lab = found(common_directory(), args.kind())
     if not isinstance(lab, BootingLab):
         raise LabError("no booting guest is running", "./scripts/lab up 1 --booting")
     return lab
 
 
 def _reboot(args: argparse.Namespace) -> int:
-    lab = _lab()
+    lab = _lab(args)
     guest = lab.host(args.guest).guest
     try:
         guest.restart(power_cut=args.power_cut)
@@ -53,7 +54,7 @@ def _reboot(args: argparse.Namespace) -> int:
         raise LabError(f"guest {guest.name} does not answer: {error}", f"./scripts/lab reboot {guest.number} --power-cut") from error
     finally:
         # Another command may have rebooted another guest in the meantime.
-        lab = _lab()
+        lab = _lab(args)
         lab.guests[guest.number - 1] = guest
         lab.save_state()
     reached = guest.wait_booted()
@@ -63,7 +64,7 @@ def _reboot(args: argparse.Namespace) -> int:
 
 def _target(args: argparse.Namespace) -> int:
     chap = (args.chap[0], args.chap[1]) if args.chap else None
-    print_target(_lab().array.add_target(args.name, args.luns, chap=chap, initiators=args.initiator), args.luns)
+    print_target(_lab(args).array.add_target(args.name, args.luns, chap=chap, initiators=args.initiator), args.luns)
     return 0
 
 
@@ -75,7 +76,7 @@ def print_target(target: Target, luns: int) -> None:
 
 
 def _mapping(args: argparse.Namespace) -> int:
-    array = _lab().array
+    array = _lab(args).array
     targets = array.targets()
     if args.name not in targets:
         raise LabError(f"there is no target {args.name!r}", f"the targets are: {', '.join(targets) or 'none'}")
@@ -85,7 +86,7 @@ def _mapping(args: argparse.Namespace) -> int:
 
 
 def _link(args: argparse.Namespace) -> int:
-    host = _lab().host(args.guest)
+    host = _lab(args).host(args.guest)
     change = host.cut if args.command == "cut" else host.restore
     change(_STORAGE_NETS[args.net])
     return 0

@@ -47,6 +47,11 @@ def _root_entry(of: str) -> Path:
     return cache.entry_path(f"booting-{of}", RECIPE, image.image(of).directory.name, _relations(of), REMOVED_PACKAGES)
 
 
+def root_of(of: str) -> Path:
+    """Return the root file system of the release `of`, without Pathmesh. It may not be built yet."""
+    return _root_entry(of) / "root"
+
+
 def why_not(of: str) -> str:
     """Return the reason why no booting guest of the release `of` can start, or an empty string."""
     if reason := image.why_not(of):
@@ -82,11 +87,11 @@ def _make_root(of: str, directory: Path) -> None:
         (root / name).chmod(0o1777)  # debugfs drops the sticky bit.
     for name in (image.PYTHON_SITE, "lost+found"):
         shutil.rmtree(root / name)
-    _install(root, Archive(work, of).download_for(root, _relations(of)), *(f"{name}-" for name in REMOVED_PACKAGES))
+    install(root, Archive(work, of).download_for(root, _relations(of)), *(f"{name}-" for name in REMOVED_PACKAGES))
     shutil.rmtree(work)
 
 
-def _install(root: Path, packages: Sequence[Path], *removals: str) -> None:
+def install(root: Path, packages: Sequence[Path], *removals: str) -> None:
     """Install package files in `root` with its own apt, without starting services or reaching a network."""
     staging, policy = root / "tmp/packages", root / "usr/sbin/policy-rc.d"
     staging.mkdir()
@@ -113,11 +118,12 @@ def build_package(of: str, out: Path) -> Path:
 
 def installed(of: str) -> image.Image:
     """Return the kernel and the disk with this source tree's package. Builds them if the code has changed. Raises LabError."""
-    name = cache.entry_path(f"installed-{of}", _root_entry(of).name, SIZE_MIB, _source_digest()).name
+    name = cache.entry_path(f"installed-{of}", _root_entry(of).name, SIZE_MIB, source_digest()).name
     return image.Image(cache.build_entry(TREE / "build/lab" / name, lambda directory: _make_disk(of, image.Image(directory))))
 
 
-def _source_digest() -> str:
+def source_digest() -> str:
+    """Return a hash of the code in this source tree that a guest runs."""
     digest = hashlib.sha256()
     for name in PACKAGE_INPUTS:
         for path in sorted([TREE / name, *(TREE / name).rglob("*")]):
@@ -131,6 +137,11 @@ def _make_disk(of: str, target: image.Image) -> None:
     # In memory, the copy takes a second, and none of its files is ever written to a disk.
     with tempfile.TemporaryDirectory(prefix="pathmesh-disk-", dir=memory_directory(target.directory, SIZE_MIB // 4)) as work:
         root = Path(work) / "root"
-        run("cp", "-a", _root_entry(of) / "root", root)
-        _install(root, [build_package(of, Path(work))])
-        run("mke2fs", "-q", "-t", "ext4", "-O", "^metadata_csum", "-d", root, target.disk, f"{SIZE_MIB}M")
+        run("cp", "-a", root_of(of), root)
+        install(root, [build_package(of, Path(work))])
+        write_disk(root, target)
+
+
+def write_disk(root: Path, target: image.Image) -> None:
+    """Create the disk of `target` from the directory `root`."""
+    run("mke2fs", "-q", "-t", "ext4", "-O", "^metadata_csum", "-d", root, target.disk, f"{SIZE_MIB}M")

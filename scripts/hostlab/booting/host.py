@@ -17,6 +17,8 @@ MEMORY_MIB = 768
 NICE = -10
 """systemd waits 90 s of real time for a device. At the normal priority, a sound boot can exceed that on a busy machine."""
 SHUTDOWN_SECONDS = 300.0
+STEPS = Path(__file__).with_name("steps.sh").read_text()
+"""The shell functions that attach, use and probe a LUN."""
 _RESTART_MESSAGE = "Restarting system"
 
 

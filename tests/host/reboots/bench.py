@@ -4,18 +4,17 @@ import contextlib
 import json
 import re
 import time
-from pathlib import Path
 
 from agent.features.audit.readers.needed import BOOT_SECONDS
 from scripts.cluster.nodes import NotReached, wait_for
 from scripts.hostlab.booting.array import PORTALS
+from scripts.hostlab.booting.host import STEPS
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import make_cluster
 from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT
 from tests.agent.pasting import commands_in
 from tests.host.reboots.setup import Event
 
-STEPS = Path(__file__).with_name("steps.sh").read_text()
 CHAP_SECRET = "lab-secret-1234"
 LATE_SECONDS = 35
 """How long a LUN may take after the boot. multipathd can delay a map's second path by 30 s."""

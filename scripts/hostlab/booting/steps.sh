@@ -1,4 +1,4 @@
-# The shell functions for the commands and probes in table.py. They run in the guest, and act on the target and the LUN of one setup.
+# The shell functions for the commands and probes of setups. They run in the guest, and act on the target and the LUN of one setup.
 # The variables are NAME, TARGET, WWID, PORTAL_A and PORTAL_B, and also CHAP_USER and CHAP_SECRET.
 set -e
 MAP=/dev/disk/by-id/dm-uuid-mpath-$WWID
