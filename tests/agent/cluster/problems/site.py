@@ -76,7 +76,7 @@ def running_site(setup="pure-fc", **options):
         patch.object(loop, "configured_destinations", lambda *_: [Destination("inbox", "inbox", deliver)]),
         patch.object(UsableReader, "read", read_facts),
     ):
-        cluster = VirtualCluster(Path(directory), 3, {"alerts": {"program": "/bin/true"}})
+        cluster = VirtualCluster(Path(directory), 3, {"alerts": {"program": "/bin/true", "gather_seconds": 20}})
         hosts = NightHosts(cluster.directory, 3, 3, **{"guests": True, "setup": setup, **options})
         hosts.write()
         if hosts.iops:
