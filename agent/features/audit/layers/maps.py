@@ -12,6 +12,7 @@ from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED
 from apply.cells.audit.layers import Kind, Verdict
 from apply.host.kernel.files import read_or_empty
 from apply.multipathd.topology import sanitize
+from apply.options.wwid import FRIENDLY_NAME
 from apply.reconcile.maps.persistence import has_users
 from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import Inventory
@@ -41,9 +42,10 @@ class Maps:
         self._state = state
 
     def map(self, device: BlockDevice) -> Layer:
-        """Return the layer of a map."""
+        """Return the layer of a map. A generated name such as mpatha can mean another LUN on each node, so the WWID replaces it."""
+        name = device.wwid if FRIENDLY_NAME.fullmatch(device.name) else device.name
         below = [*self._software, *(layer for path in self._inventory.below(device.kernel) for layer in self._wires.of_disk(path))]
-        return Layer(Kind.MAP, sanitize(device.name), self._map_verdict(device), below, lun=sanitize(device.wwid))
+        return Layer(Kind.MAP, sanitize(name), self._map_verdict(device), below, lun=sanitize(device.wwid))
 
     def disk(self, device: BlockDevice, wwid: str) -> Layer:
         """Return the layer of a LUN without a map, or of a native NVMe namespace. `disk-claimed-at-boot` has the rule for it."""
