@@ -12,6 +12,7 @@ from agent.base.statedir.bootstrap import init_cluster
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.apply_outcome import ApplyDetail, ReportedError
 from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.layers import Kind, LayerFacts, LayerGroup, Verdict
 from apply.cells.audit.paths import CounterGrowth, PathFacts
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.guests import Guest, Guests
@@ -103,6 +104,8 @@ def health(map_cell: Any, task_id: str) -> list[Cell]:
     ]
     others = [Cell(kind, name, state, (), detail.to_plain(), {}, 1.0) for kind, name, state, detail in details]
     others.append(facts_cell(PathFacts.SUBJECT, PathFacts(growing=[CounterGrowth("crc", "eth1", False)])))
+    mount = LayerGroup(Kind.MOUNT, ["/srv/data"], luns=[A])
+    others.append(facts_cell(LayerFacts.SUBJECT, LayerFacts([mount], [Verdict(evidence="a script mounts it", cure="Check the script")])))
     return [*maps, *others, *direct_disk_cells([DirectDisk(C, "sdz", paths=2, confirmed=True, guests=guests)], 1.0)]
 
 
