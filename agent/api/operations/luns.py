@@ -7,7 +7,7 @@ from msgspec import UNSET, Meta
 from starlette.requests import Request
 
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, untyped_response
-from agent.api.routes import DRY_RUN, WRITE, Operation
+from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
 from agent.cluster.diagnosis.cluster import resource_findings
 from agent.cluster.diagnosis.disks import identity_of
 from agent.cluster.diagnosis.grouped.listing import problem_list
@@ -43,6 +43,7 @@ from apply.cells.situations import split_cell
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.unconfigured_luns import is_local
 from store.codes.finding import Subject
+from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import EffectiveCell, RollUp, Row
 from store.threads import run_in_thread
@@ -143,6 +144,9 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     if row is None and evidence.direct:  # no node has a map of this LUN
         row = Row(MULTIPATH_MAP, wwid, RollUp.DEGRADED, {})
     if row is None and unmapped.sightings(wwid):
+        if not query_flag(request, "unmapped"):  # scripts take this error to mean that the LUN has yet to be added
+            message = f"LUN {wwid} is visible, but it is not configured and no node has a map for it"
+            raise UsageError(message, code="not-found", hint="Run `pathmesh lun scan` for the reason and the next step")
         row = Row(MULTIPATH_MAP, wwid, RollUp.UNUSED, {})
     if row is None:
         raise lun_names(view).not_found_error(request.path_params["wwid"])
@@ -333,5 +337,11 @@ OPERATIONS = (
         AdapterBody,
         query=DRY_RUN,
     ),
-    Operation("GET", "/v1/luns/{wwid}", get_lun, "One LUN, by WWID, alias or any other name, or one native NVMe subsystem"),
+    Operation(
+        "GET",
+        "/v1/luns/{wwid}",
+        get_lun,
+        "One LUN, by WWID, alias or any other name, or one native NVMe subsystem; with `unmapped`, also a LUN that has only paths",
+        query=(QueryParam("unmapped", ParameterKind.FLAG),),
+    ),
 )

@@ -223,8 +223,19 @@ def show(console: Console, wwid: str) -> None:
         health, _ = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
     error = health_error or section_error
     if health is None and section is None and error is not None:
+        if console.output not in ("json", "tsv"):
+            _explain_missing_map(console, wwid)
         raise error
     show_lun(console, wwid, section, health)
+
+
+def _explain_missing_map(console: Console, name: str) -> None:
+    """Show a LUN that has only paths. The command still fails, because scripts use that to find the LUNs that they must add."""
+    try:
+        health: LunDetailsJson = console.get(f"{LUNS_ROUTE}/{percent_encode(name)}?unmapped")
+    except ApiError:  # no node sees the LUN, or an older agent rejects the parameter
+        return
+    show_lun(console, health["wwid"], None, health)
 
 
 @lun.command("add")

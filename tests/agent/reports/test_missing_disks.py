@@ -53,11 +53,13 @@ def test_every_interface_says_why_there_is_no_map_until_there_is_one():
         assert "local.conf:2" in json.dumps(cluster._loop.run_until_complete(local_report_json(n1._settings)))
         assert f"multipath -a {A}" in output(n1, "lun", "show", "sda") and "blacklist" not in output(n1, "lun", "show", A)
         assert [entry["wwid"] for entry in n1.get("/v1/luns/scan")["luns"]] == [A], "a script must not add a blacklisted LUN"
+        for options in ((), ("--json",)):
+            assert n1.run("lun", "show", A, *options, check=False).returncode == 1, "a script runs `lun show LUN || lun add LUN`"
         assert "LUNS 2 without a map" in output(n1, "status") and not n1.get("/v1/status")["problems"]
         assert not any(check["warnings"] for check in json.loads(output(n1, "audit", "--json"))["checks"])
 
         (n1.etc / "conf.d/more.conf").write_text(
-            f"blacklist_exceptions {{\n{commands_in(n1.get(f'/v1/luns/{B}')['no_map'][0]['hint'])[0]}\n}}\n"
+            f"blacklist_exceptions {{\n{commands_in(n1.get(f'/v1/luns/{B}?unmapped')['no_map'][0]['hint'])[0]}\n}}\n"
         )
         (n1.etc / "wwids").write_text(f"/{A}/\n/{B}/\n")
         n1.ask_host("reconfigure")
@@ -71,7 +73,7 @@ def test_a_managed_lun_is_offered_with_its_users_on_all_nodes():
         n1, n2 = cluster.nodes
 
         def step(wwid):
-            return n1.get(f"/v1/luns/{wwid}")["no_map"][0]["hint"]
+            return n1.get(f"/v1/luns/{wwid}?unmapped")["no_map"][0]["hint"]
 
         assert "first stop all that uses a path on n2" in step(A) and "/srv/a" in step(A)
         assert step(B).endswith(f"map, run `pathmesh lun add {B}`")
@@ -105,7 +107,7 @@ def test_why_each_node_lacks_a_lun():
         cluster.wait(SECONDS)
 
         def reasons():
-            return {entry["node"]: entry["reason"] for entry in n1.get(f"/v1/luns/{A}")["not_visible"]}
+            return {entry["node"]: entry["reason"] for entry in n1.get(f"/v1/luns/{A}?unmapped")["not_visible"]}
 
         assert reasons() == {"n2": "not-presented", "n3": "not-connected"} and not n1.get("/v1/status")["problems"]
         screen = output(n1, "lun", "show", A)
