@@ -9,6 +9,9 @@ import msgspec
 
 from scripts.hostlab.mutation.rounds import Round
 from scripts.hostlab.mutation.scoring import Score, findings_of, score
+from scripts.hostlab.mutation.setups import Layer
+
+_EMERGENCY = "Dependency failed for local-fs.target"
 
 
 @dataclass(frozen=True)
@@ -61,14 +64,15 @@ class Results:
         """
         reboot = self._load(of, Reboot) or reboot
         if reboot is not None and not all(reboot.works[name] for name in of.controls):
-            for part in of.split():
+            # The usual causes are a mount that ends the boot in emergency mode, and a file that stops the whole network manager.
+            for part in of.split(Layer.MOUNT if _EMERGENCY in reboot.journal else Layer.NETWORK):
                 yield from self.review(part)
             return
         audit = self._load(of, Audit)
         if reboot is None or audit is None or self._code not in ("", audit.code):
             yield Missing(of, needs_reboot=reboot is None)
         elif of.controls and findings_of(audit.report, of.manager, of.controls):
-            for part in of.split():
+            for part in of.split(Layer.NETWORK):
                 mutated = {mutant.setup for mutant in part.mutants}
                 yield from self.review(
                     part, replace(reboot, works={name: name not in mutated or reboot.works[name] for name in part.setups})

@@ -62,12 +62,11 @@ class Round:
         mutated = {mutant.setup for mutant in self.mutants}
         return [name for name in self.setups if name not in mutated] if len(self.mutants) > 1 else []
 
-    def split(self) -> list["Round"]:
-        """Return two rounds that share the mutants. The network's go together, because one bad file often stops its whole manager."""
-        first = tuple(mutant for mutant in self.mutants if mutant.layer is Layer.NETWORK)
-        if len(first) in (0, len(self.mutants)):
-            first = self.mutants[: len(self.mutants) // 2]
-        return [Round(self.manager, first), Round(self.manager, tuple(mutant for mutant in self.mutants if mutant not in first))]
+    def split(self, suspected: Layer) -> list["Round"]:
+        """Return one round for each mutant of the suspected layer and one for all others, or two halves if there is no such mutant."""
+        groups = [(mutant,) for mutant in self.mutants if mutant.layer is suspected] or [self.mutants[: len(self.mutants) // 2]]
+        others = tuple(mutant for mutant in self.mutants if not any(mutant in group for group in groups))
+        return [Round(self.manager, group) for group in (*groups, others) if group]
 
 
 def plan(seed: int, count: int, stored: Mapping[Manager, Sequence[StoredStep]]) -> list[Round]:

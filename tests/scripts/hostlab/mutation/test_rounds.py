@@ -49,8 +49,8 @@ def test_mutants_share_a_boot_only_with_a_control_and_on_different_setups():
             assert sorted([*setups, *each.controls]) == sorted(each.setups)
 
 
-def test_a_split_separates_the_mutants_of_the_network_first():
+def test_a_split_isolates_the_suspects_or_else_halves_the_round():
     layers = (Layer.MAP, Layer.NETWORK, Layer.MOUNT, Layer.NETWORK)
     whole = Round(Manager.NETPLAN, tuple(Mutant(number, "a", layer, Change("remove", "/a")) for number, layer in enumerate(layers)))
-    network, others = whole.split()
-    assert [[mutant.number for mutant in part.mutants] for part in (others, *network.split())] == [[0, 2], [1], [3]]
+    for suspected, parts in ((Layer.NETWORK, [[1], [3], [0, 2]]), (Layer.MD, [[0, 1], [2, 3]])):
+        assert [[mutant.number for mutant in part.mutants] for part in whole.split(suspected)] == parts

@@ -103,13 +103,13 @@ def test_a_run_resumes_and_newer_code_needs_no_reboot(tmp_path):
 
 
 def test_a_round_whose_control_fails_is_rebooted_in_parts(tmp_path):
-    assert list(recorded(tmp_path, report(), "luks").review(BOTH)) == [Missing(part, needs_reboot=True) for part in BOTH.split()]
+    assert list(recorded(tmp_path, report(), "luks").review(BOTH)) == [Missing(part, needs_reboot=True) for part in BOTH.split(Layer.NETWORK)]
 
 
 def test_a_round_whose_control_does_not_pass_is_audited_in_parts(tmp_path):
     results = recorded(tmp_path, report(("luks", "address", GAP)), "volume")
-    assert list(results.review(BOTH)) == [Missing(part, needs_reboot=False) for part in BOTH.split()]
-    for part in BOTH.split():
+    assert list(results.review(BOTH)) == [Missing(part, needs_reboot=False) for part in BOTH.split(Layer.NETWORK)]
+    for part in BOTH.split(Layer.NETWORK):
         results.save(part, Audit("old", 1, report(("volume", "mount", FAILS))))
     assert {each.mutant: each.failed for each in results.review(BOTH)} == {ENTRY: True, LINK: False}
 
