@@ -43,6 +43,8 @@ class Reference(NamedTuple):
     """The storage of Proxmox VE whose volume the device is."""
     target: str = ""
     """The lower-case iSCSI target to which that storage logs in when the guest starts."""
+    is_unsaved: bool = False
+    """Whether a running guest has the disk, but its stored configuration does not."""
 
 
 @dataclass(frozen=True)

@@ -26,6 +26,18 @@ def libvirt_boot_disks(references: Sequence[Reference], root: Path, running: Col
     return [entry._replace(on_demand=entry.guest not in guests) for entry in references if entry.guest in guests or entry.guest in running]
 
 
+def further_libvirt_disks(stored: Sequence[Reference], running: Sequence[Reference], root: Path) -> list[Reference]:
+    """Return the disks that the `running` domains have beyond the `stored` ones. This call blocks.
+
+    A domain without any file is transient: the program that has started it, such as a cluster manager, also has its configuration.
+    """
+    named = {(disk.guest, disk.device) for disk in stored}
+    files = (*root.glob("etc/libvirt/qemu/*.xml"), *root.glob("etc/libvirt/qemu/autostart/*.xml"))
+    persistent = {f"libvirt guest {file.stem}" for file in files}
+    further = (disk for disk in running if (disk.guest, disk.device) not in named)
+    return [disk._replace(on_demand=True, is_unsaved=disk.guest in persistent) for disk in further]
+
+
 def proxmox_boot_disks(lines: str, storage_cfg: str, running: Collection[str] = ()) -> list[Reference]:
     """Return the disks of this node's guests with `onboot`, and as `on_demand` those of the other `running` ones.
 

@@ -14,8 +14,8 @@ from apply.host.pmxcfs import run_reader
 from apply.host.run_command import ProgramRunner
 from apply.syntax.storage_cfg import lun_link, read_storage_cfg
 from apply.tasks.inspection.boot_files import Reference, words_of
-from apply.tasks.inspection.boot_guests import PROXMOX_LINE, libvirt_boot_disks, proxmox_boot_disks, running_guests
-from apply.tasks.inspection.libvirt import libvirt_references
+from apply.tasks.inspection.boot_guests import PROXMOX_LINE, further_libvirt_disks, libvirt_boot_disks, proxmox_boot_disks, running_guests
+from apply.tasks.inspection.libvirt import libvirt_references, running_disks
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
 from store.limits import limit
@@ -98,6 +98,8 @@ class Hypervisors(NamedTuple):
         running = await run_in_thread(running_guests, self.root) if in_use else frozenset[str]()
         of_libvirt = [*facts.references, *(facts.images if in_use else ())]
         references = await run_in_thread(libvirt_boot_disks, of_libvirt, self.root, running)
+        if in_use:
+            references += await run_in_thread(further_libvirt_disks, of_libvirt, await run_in_thread(running_disks, self.root), self.root)
         if proxmox_dir is not None:
             lines = await self._output(*_GREP, PROXMOX_LINE, f"{proxmox_dir}/local/")
             references += await run_in_thread(proxmox_boot_disks, lines, facts.storage_cfg, running)

@@ -1,4 +1,4 @@
-"""The devices that libvirt's persistent domains name: directly, as volumes of a storage pool, or by their SCSI address."""
+"""The devices that libvirt's domains name: directly, as volumes of a storage pool, or by their SCSI address."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -24,6 +24,23 @@ def libvirt_references(root: Path) -> list[Reference]:
                     references.append(Reference(device, f"the configuration of {guest} ({device})", guest=guest))
         except (OSError, ElementTree.ParseError, ValueError, LookupError) as error:
             raise UnavailableError(f"{place}: {getattr(error, 'strerror', error)}", code=PROGRAM_FAILED) from None
+    return references
+
+
+def running_disks(root: Path) -> list[Reference]:
+    """Return the disks that the running domains have now, without removable media. Raises UnavailableError. This call blocks."""
+    references = []
+    for file in sorted(root.glob("run/libvirt/qemu/*.xml")):
+        guest = f"libvirt guest {file.stem}"
+        try:
+            for disk in ElementTree.parse(file).iterfind("domain/devices/disk"):
+                source = disk.find("source")  # The sources further down are backing files, which libvirt finds by itself.
+                if source is not None and disk.get("device", "disk") in ("disk", "lun"):
+                    references += [Reference(device, guest, guest=guest) for device in _domain_devices(source, root)]
+        except FileNotFoundError:
+            continue  # The domain has just ended.
+        except (OSError, ElementTree.ParseError, ValueError, LookupError) as error:
+            raise UnavailableError(f"{file}: {getattr(error, 'strerror', error)}", code=PROGRAM_FAILED) from None
     return references
 
 

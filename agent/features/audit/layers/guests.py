@@ -7,7 +7,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
-from agent.features.audit.layers.model import Layer, not_checked, returns
+from agent.features.audit.layers.model import Layer, fails, not_checked, returns
 from agent.features.audit.layers.mounts import Mounts
 from agent.features.audit.layers.wires import Wires
 from apply.cells.audit.layers import Kind
@@ -21,6 +21,11 @@ from store.codes.audit.mounts import GUEST_DISK_UNSTABLE
 
 _VOLUME = re.compile(r"/dev/([^/]+)/([^/]+)")
 _LIBVIRT_UNITS = ("virtqemud.service", "libvirtd.service")
+_SAVE_DISK = (
+    "Add the disk with `virsh edit`, or define the guest again. If a program attaches the disk after each start, accept this warning"
+)
+_WRITE_CONFIGURATIONS = ("OpenStack", "oVirt")
+"""The platforms that write a guest's configuration, and the names of its disks, again at each start."""
 
 
 class Hypervisor(NamedTuple):
@@ -48,10 +53,15 @@ class Guests:
         for disk in dict.fromkeys(self._hypervisor.disks):
             by_guest[disk.guest].append(disk)
         for guest, disks in sorted(by_guest.items()):
-            below = [layer for disk in disks if (layer := self._disk(disk)) is not None]
+            # The name by which a running guest has opened a disk does not matter if it gets another at its next start.
+            lost = self._unsaved(disks)
+            below = [layer for disk in disks if (lost or not disk.is_unsaved) and (layer := self._disk(disk)) is not None]
             if not below:
                 continue
-            if disks[0].on_demand:
+            if lost:
+                problem = f"it runs with the disk {sanitize(lost)}, which its stored configuration lacks"
+                yield Layer(Kind.GUEST, sanitize(guest), fails(problem, _SAVE_DISK), below)
+            elif disks[0].on_demand:
                 yield Layer(Kind.GUEST, sanitize(guest), returns("it does not start at boot, but when it is asked to"), below)
             else:
                 # `session-not-persistent` warns of a login that comes too late for it.
@@ -75,6 +85,17 @@ class Guests:
             if group not in listed and (layer := self._devices.group(group, Setup())) is not None:
                 yield Layer(Kind.STORAGE, sanitize(name), returns("it is in the cluster's configuration"), [layer])
 
+    def _unsaved(self, disks: Sequence[Reference]) -> str:
+        """Return a disk on a LUN that a guest has now, but would not get under any name at its next start."""
+        if self._platform in _WRITE_CONFIGURATIONS:
+            return ""
+        stored = {present_device(disk.device, self._boot.root) for disk in disks if not disk.is_unsaved and disk.device.startswith("/dev/")}
+        for disk in disks:
+            is_renamed = disk.device.startswith("/dev/") and present_device(disk.device, self._boot.root) in stored - {""}
+            if disk.is_unsaved and not is_renamed and self._disk(disk) is not None:
+                return disk.device
+        return ""
+
     def _starter(self, guest: str) -> list[Layer]:
         """Return the service that starts a guest at boot. A socket starts no guest."""
         units = self._boot.units
@@ -92,7 +113,7 @@ class Guests:
         if path.startswith("/dev/zvol/"):
             return devices.pool(path.split("/")[3], Setup(activates=PROXMOX_STORAGE if self._has_storage(disk) else ""))
         kernel = present_device(path, self._boot.root)
-        if disk.on_demand and self._platform in ("OpenStack", "oVirt"):  # they write the names again at each start
+        if disk.on_demand and self._platform in _WRITE_CONFIGURATIONS:
             return devices.of(kernel, Setup(self._platform))
         group, volume = self._volume_of(path, kernel)
         setup = Setup()

@@ -123,7 +123,7 @@ class LayerReader:
         hypervisor = Hypervisor()
         if await run_in_thread(can_run_guests, root):
             guests = (await run_in_thread(running_guests, root), self._published(BootFacts), self._published(MountFacts))
-            hypervisor = await tools.ask("hypervisor", self._read_hypervisor, files=["/etc/libvirt"], state=guests)
+            hypervisor = await tools.ask("hypervisor", self._read_hypervisor, files=["/etc/libvirt", "/run/libvirt/qemu"], state=guests)
         groups = [(name, cell.read(BaseVolumeGroupDetail).vg) for name, cell in host.cells.cells_of(host.node, STORAGE).items()]
         return _Answers(boot, logins, network, await self._map_state(scan), hypervisor, [item for item in groups if item[1]])
 

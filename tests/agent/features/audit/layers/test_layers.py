@@ -290,6 +290,38 @@ async def test_a_guest_needs_its_hypervisor_and_its_disk(host):
     assert await host.faults() == "device-name?"
 
 
+def running_with(disk, kind="disk"):
+    devices = f"<disk device='{kind}'><source dev='{disk}'/><backingStore><source dev='/dev/vg/lv'/></backingStore></disk>"
+    return {"run/libvirt/qemu/db.xml": f"<domstatus><domain><devices>{devices}</devices></domain></domstatus>"}
+
+
+@pytest.mark.parametrize(
+    ("stored", "changes", "expected"),
+    [
+        ("/dev/mapper/data", running_with("/dev/mapper/data"), ""),
+        ("/dev/mapper/data", running_with("/dev/dm-0"), ""),
+        ("/dev/mapper/data", running_with("/dev/local/disk"), ""),
+        ("/dev/local/disk", running_with("/dev/mapper/data", "cdrom"), ""),
+        ("/dev/local/disk", running_with("/dev/mapper/data"), "guest!"),
+        ("/dev/mapper/data", running_with("/dev/mapper/data") | {"etc/libvirt/qemu/db.xml": None}, "guest!"),
+    ],
+)
+async def test_a_running_guest_must_get_its_disks_again(host, stored, changes, expected):
+    host.add_group()
+    add_guest(host, stored)
+    host.change(changes)
+    assert await host.faults() == expected
+
+
+async def test_a_transient_guest_needs_only_its_disks(host):
+    host.add_group()
+    host.use("", "")
+    host.change({"etc/libvirt/qemu.conf": "", **running_with("/dev/vg/lv")})
+    assert await host.faults() == ""
+    host.volumes[0]["vg_autoactivation"] = ""
+    assert await host.faults() == "logical-volume!"
+
+
 @pytest.mark.parametrize(
     ("startup", "base", "expected"),
     [("automatic", "", ""), ("manual", f"\tbase san:0.0.1.scsi-{WWID}", ""), ("manual", "", "iscsi-session!")],
