@@ -223,12 +223,19 @@ GUEST = Stack(
             {write_file("/etc/libvirt/qemu/guest.xml", _DOMAIN)}
             ln -s /etc/libvirt/qemu/guest.xml /etc/libvirt/qemu/autostart/
             install /lab/guest/libvirt/libvirtd /usr/sbin/; cp /lab/guest/libvirt/libvirtd.service /usr/lib/systemd/system/
+            touch -d 2020-01-01 /usr/sbin/libvirtd /usr/lib/systemd/system/libvirtd.service # A package keeps the time of its build.
             systemctl enable --now libvirtd.service
             """,
             units=("libvirtd.service",),
         ),
     ),
-    probe='ls -l "/proc/$(cat /run/libvirt/qemu/guest.pid)/fd" | grep -q "$(realpath -e /dev/guest/data || echo none)$" && has_paths 2',
+    # A guest without autostart is no mistake. It must start when an admin asks for it.
+    probe="""
+        has_paths 2
+        [ -L /etc/libvirt/qemu/autostart/guest.xml ] || [ -e /run/libvirt/qemu/guest.pid ] || libvirtd guest > /dev/null 2>&1
+        disk=$(realpath -e /dev/guest/data); pid=$(cat /run/libvirt/qemu/guest.pid)
+        ls -l "/proc/$pid/fd" | grep -q "$disk$"
+    """,
 )
 
 _START_IFUPDOWN2 = r"""

@@ -34,7 +34,7 @@ def idle_times(guest: Guest) -> Iterator[float]:
 
 
 def finish_boot(guest: Guest) -> list[str]:
-    """Wait until systemd has no jobs, and return the units whose jobs were cancelled."""
+    """Wait until systemd has no jobs or only repeats them, and return the units whose jobs were cancelled."""
     cancelled: list[str] = []
     last_jobs, idle_at_change = None, 0.0
     for idle_seconds in idle_times(guest):
@@ -47,6 +47,9 @@ def finish_boot(guest: Guest) -> list[str]:
         running = {number: unit for number, unit, _, state in jobs if state == "running"}
         services = {number: unit for number, unit in running.items() if not unit.endswith(".device")}
         if running and idle_seconds - idle_at_change >= (SERVICE_IDLE_SECONDS if services else IDLE_SECONDS):
-            guest.run(["systemctl", "cancel", *(services or running)], check=False)
-            cancelled += (services or running).values()
+            stuck = services or running
+            if set(stuck.values()) <= set(cancelled):
+                break  # In emergency mode, the same wait can start again and again.
+            guest.run(["systemctl", "cancel", *stuck], check=False)
+            cancelled += stuck.values()
     return cancelled

@@ -103,7 +103,9 @@ def test_a_run_resumes_and_newer_code_needs_no_reboot(tmp_path):
 
 
 def test_a_round_whose_control_fails_is_rebooted_in_parts(tmp_path):
-    assert list(recorded(tmp_path, report(), "luks").review(BOTH)) == [Missing(part, needs_reboot=True) for part in BOTH.split(Layer.NETWORK)]
+    assert list(recorded(tmp_path, report(), "luks").review(BOTH)) == [
+        Missing(part, needs_reboot=True) for part in BOTH.split(Layer.NETWORK)
+    ]
 
 
 def test_a_round_whose_control_does_not_pass_is_audited_in_parts(tmp_path):
