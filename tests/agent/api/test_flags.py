@@ -52,7 +52,7 @@ FLAGGED = [
     pytest.param(o, name, id=f"{o.method} {o.path} {name}") for o in OPERATIONS for name, kind in o.query if kind is ParameterKind.FLAG
 ]
 DRY_RUN = QueryParam("dry_run", ParameterKind.FLAG)
-VOLATILE = ("version", "reporters", "events", "next", "newest", "gap", "time", "refresh")
+VOLATILE = ("version", "reporters", "events", "next", "newest", "gap", "time", "refresh", "problems")
 
 
 @pytest.fixture(scope="module")

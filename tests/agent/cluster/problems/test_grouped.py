@@ -121,7 +121,7 @@ def test_a_name_takes_precedence_over_an_id_and_an_old_id_is_explained():
         [problem] = problems(night)
         night.restore()
         ended = night.cluster.run("status", problem["id"], check=False)
-        assert ended.returncode != 0 and "may have ended" in ended.stderr and "audit" in ended.stderr
+        assert ended.returncode != 0 and "ended at" in ended.stderr and "audit" in ended.stderr
         night.fail("CT0.FC0")
         night.cluster.run("lun", "set", LUN, f"alias={problem['id']}")
         assert night.json("status", problem["id"])["wwid"] == night.hosts.wwids[LUN]

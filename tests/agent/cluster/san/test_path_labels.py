@@ -68,5 +68,5 @@ def test_the_tables_of_commands_show_labels_and_their_tsv_does_not(monkeypatch):
             hit = cluster.get(f"/v1/search?q={port.address}")["luns"][0]
             assert (hit["text"], hit["label"]) == (f"0x{port.address}", f"0x{port.address} ({port.name})")
             slow = finding(PATH_SLOW, f"path fc:0x{hosts.host_ports('n2')[1].address}>0x{port.address} is slow", nodes=["n2"])
-            monkeypatch.setattr(audit, "_host_problems", lambda *_: [slow])
+            monkeypatch.setattr(audit, "host_problems", lambda *_: [slow])
             assert f"path n2-hba1 > {port.name} is slow" in cluster.run("audit", check=False).stdout
