@@ -349,8 +349,8 @@ class Sequences(RuleBasedStateMachine):
         invariants.no_interface_is_better_than_the_truth(truth, now, name, answers)
         invariants.every_yes_relies_on_working_paths(truth, answers)
         invariants.tasks_and_facts_are_listed(truth, answers)
-        one_list.every_interface_shows_the_list(truth, answers)
         problem_rules.the_problems_follow_the_rules(truth, answers)
+        one_list.every_interface_shows_the_list(truth, answers)
         return answers
 
     async def _compare_ids(self) -> None:
