@@ -235,7 +235,8 @@ def _explain_missing_map(console: Console, name: str) -> None:
         health: LunDetailsJson = console.get(f"{LUNS_ROUTE}/{percent_encode(name)}?unmapped")
     except ApiError:  # no node sees the LUN, or an older agent rejects the parameter
         return
-    show_lun(console, health["wwid"], None, health)
+    if "wwid" in health:  # `/v1/luns/scan` is a different endpoint
+        show_lun(console, health["wwid"], None, health)
 
 
 @lun.command("add")
