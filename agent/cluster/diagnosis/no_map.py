@@ -119,8 +119,8 @@ def _remedies(lun: UnmappedLun, obstacle: Obstacle) -> Iterator[str]:
             yield "set up and start multipathd, which also claims all other disks that its settings allow"
         case Cause.SIZES_DIFFER:
             devs = [dev for dev in lun.devs if dev.startswith("sd") and dev.isalpha()]
-            write = shell_command("tee", *(f"/sys/block/{dev}/device/rescan" for dev in devs))
-            rescan = f" with `echo 1 | {write}`" if devs else ""
+            files = [f"/sys/block/{dev}/device/rescan" for dev in devs]
+            rescan = f" with `echo 1 | {shell_command('tee', *files)}`" if devs else ""
             yield f"rescan the paths{rescan}. If their sizes still differ, stop here, because they may lead to different disks"
         case Cause.MISSING_PROPERTY if not obstacle.exception:
             trigger = shell_command("udevadm", "trigger", "--settle", "--action=change", *(f"/dev/{dev}" for dev in lun.devs))
