@@ -206,7 +206,9 @@ def test_a_dead_lun_fails_its_io_across_applies_until_its_users_are_gone(site: A
     assert f"/srv/{name}" in site.wait(task, n1="done", n2="waiting", n3="done")["n2"]["message"]
     assert not site.queues(n2, wwid) and not site.disks(n2, wwid)
     status = " ".join(n1.run("status", check=False).stdout.split())
-    assert f"task {task}" in status and f"`umount --all-targets /dev/mapper/{name}`" in status and "add path" not in status, status
+    assert f"task {task}" in status and "fuser" not in status and "add path" not in status, status
+    details = " ".join(n1.run("status", n1.get("/v1/status")["problems"][0]["id"]).stdout.split())
+    assert f"`umount --all-targets /dev/mapper/{name}`" in details, details
 
     n1.run("defaults", "set", "no-path-retry=18")
     wait_for("n2 has applied the change", lambda: "no_path_retry 18" in n2.ask_host("show config local").replace('"', ""), 60)

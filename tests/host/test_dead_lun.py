@@ -122,7 +122,8 @@ def reuse_the_numbers_during_the_task(node, array):
     assert [part["code"] for part in parts] == ["retire-users-remain"] * 2, parts
     wait_in_sync([node])
     status = " ".join(node.run("status", check=False).out.split())
-    assert all(task in status for task in tasks) and "umount" in status and "add path" not in status, status
+    assert all(task in status for task in tasks) and "add path" not in status, status
+    assert any("umount" in finding["hint"] for finding in node.get("/v1/status")["findings"])
     events = (
         lambda: (edit(node, 8), wait_in_sync([node])),
         lambda: restart_multipathd(node),

@@ -107,7 +107,7 @@ def test_the_doctor_reports_a_problem_once_it_appears(lone: Any) -> None:
     assert lone.get("/v1/doctor").items() >= {"node": "n1", "findings": []}.items()
     lone.call(lambda: lone.node.alarms.raise_alarm(Finding("edits-void", "void", "versions")))
     reported = {"code": "edits-void", "severity": "warning", "message": "void", "hint": "versions"}
-    assert lone.get("/v1/doctor")["findings"] == [{**reported, "about": "node", "ids": [], "nodes": ["n1"]}]
+    assert lone.get("/v1/doctor")["findings"] == [{**reported, "about": "node", "ids": [], "nodes": ["n1"], "listed": True}]
 
 
 def test_the_level_is_shown_and_raised_as_far_as_members_support(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
