@@ -72,9 +72,9 @@ class LoginValues(NamedTuple):
     """Whether the headers and the data have a digest."""
 
 
-def login_values(sysfs: Path, number: int) -> LoginValues:
+def login_values(sysfs: Path, session_number: int) -> LoginValues:
     """Return the values of a session. Only root can read the user names."""
-    session, connection = f"session{number}", f"{sysfs}/class/iscsi_connection/connection{number}:0"
+    session, connection = f"session{session_number}", f"{sysfs}/class/iscsi_connection/connection{session_number}:0"
     idle, answer, header, data = (read_number(f"{connection}/{name}") for name in ("recv_tmo", "ping_tmo", "header_digest", "data_digest"))
     recovery = read_number(f"{sysfs}/class/iscsi_session/{session}/recovery_tmo") or 0
     users = (_of_session(sysfs, session, "username"), _of_session(sysfs, session, "username_in"))

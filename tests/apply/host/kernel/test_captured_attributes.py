@@ -51,6 +51,7 @@ def arguments(root: Path, transport: str) -> dict[str, list[object]]:
         "scsi_host": of_class("scsi_host"),
         "port": of_class("fc_remote_ports"),
         "session": of_class("iscsi_session"),
+        "session_number": [int(name.removeprefix("session")) for name in of_class("iscsi_session")],
         "controller": of_class("nvme"),
         "name": of_class("nvme" if transport == "nvme" else "net"),
         "number": [disks.number(sysfs, dev) for dev in devices],
