@@ -125,9 +125,14 @@ def test_the_audit_sees_the_transport(site: Site) -> None:
 
     site.set_timeouts("5", LONG_DEV_LOSS)
     sound = audit()
-    assert (sound["verdict"], sound["examined"]["paths"]) == ("passed", 2 * PATHS), sound
+    assert (sound["answers"]["failover"]["answer"], sound["examined"]["paths"]) == ("yes", 2 * PATHS), sound
+    # A script has set up the ports of these guests, and no boot would repeat that.
+    adapters = {layer["result"] for stack in sound["layers"] for layer in stack["layers"] if layer["kind"] == "adapter"}
+    assert adapters == {"not-checked"} and sound["answers"]["reboot"]["answer"] != "yes", sound
+    earlier = {check["code"] for check in sound["checks"] if check["status"] == "warning"}
+    print("warnings about the guests' boot:", earlier)
     site.set_timeouts("off", LONG_DEV_LOSS)
-    [check] = [check for check in audit()["checks"] if check["status"] == "warning"]
+    [check] = [check for check in audit()["checks"] if check["status"] == "warning" and check["code"] not in earlier]
     assert check["code"] == "slow-failover" and "dev_loss_tmo" in check["warnings"][0]["evidence"], check
 
 
