@@ -40,7 +40,7 @@ HARMLESS = {
     "swapoff": "",
     "umount": "--all-targets",
     "vgchange": "--activate n",
-    "virsh": "shutdown",
+    "virsh": "edit|shutdown",
     "dmsetup": "info|remove($| --retry| -- )|resume|suspend",
     "multipath": "-[adftw]|-ll|1$|WWID$",
     "multipathd": "add|del map|reconfigure|reload|resize|restorequeueing|setprkey|show|switch",
