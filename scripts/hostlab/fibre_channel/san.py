@@ -7,6 +7,7 @@ A port's name ends with its fabric, `a` or `b`. It begins with a controller of t
     cut       goes silent, which the hosts notice after about 20 s        keeps its link, but its frames are lost
 """
 
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
@@ -22,6 +23,9 @@ ALUA_STATES = ("optimized", "non-optimized", "standby", "unavailable")
 LUN_MIB = 128
 _SCRIPT = "/lab/guest/fc-san"
 _SECONDS = 120
+_LOGIN_SECONDS = 10
+_FORGET_SECONDS = 35
+"""How long a port must stay away until its neighbours have forgotten it: two and a half beacon intervals of 8 s, and their next check."""
 
 
 def lun_wwid(number: int) -> str:
@@ -78,9 +82,16 @@ class FcSan:
                 host.run(f"ip link set vec{int(net)} down")
 
     def start(self, *parts: str) -> None:
-        """Undo `stop`."""
+        """Undo `stop`. An array port to which no host logs in is restarted once, after a pause.
+
+        Without a switch, a host that still remembers the port can ignore its return for ever.
+        """
         for host, net in self._switch_array_ports("start", parts):
             host.run(f"ip link set vec{int(net)} up")
+        if ignored := [port for port in self.ports(*parts) if port in ARRAY_PORTS and not self._await_login(port)]:
+            self._on_array("stop", *ignored)
+            time.sleep(_FORGET_SECONDS)
+            self._on_array("start", *ignored)
 
     def cut(self, *parts: str) -> None:
         """Drop all frames of these ports."""
@@ -125,6 +136,16 @@ class FcSan:
             yield
         finally:
             self._on_array("undrain", *places)
+
+    def _await_login(self, port: str) -> bool:
+        """Return whether any host logs in to an array port soon."""
+        names = {"0x" + self.wwpn(f"{host.name}{port[-1]}").replace(":", "") for host in self._hosts}
+        deadline = time.monotonic() + _LOGIN_SECONDS
+        while names.isdisjoint(self._array.run([_SCRIPT, "logins", port], seconds=_SECONDS).out.split()):
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(1)
+        return True
 
     def _switch_array_ports(self, action: str, parts: Sequence[str]) -> list[tuple[Guest, Net]]:
         """Apply an action to the array ports among `parts`, and return the host ports, which are left to the caller."""
