@@ -7,6 +7,7 @@ from typing import NamedTuple
 from apply.cells.unmapped import Cause, Obstacle, UnmappedGroup
 from apply.files.render import DROP_IN_NAMES
 from apply.options.posix_regex import exact_pattern
+from apply.reconcile.maps.sizes import rescan_command
 from store.errors import abbreviate_list
 from store.shell import shell_command
 
@@ -119,8 +120,7 @@ def _remedies(lun: UnmappedLun, obstacle: Obstacle) -> Iterator[str]:
             yield "set up and start multipathd, which also claims all other disks that its settings allow"
         case Cause.SIZES_DIFFER:
             devs = [dev for dev in lun.devs if dev.startswith("sd") and dev.isalpha()]
-            files = [f"/sys/block/{dev}/device/rescan" for dev in devs]
-            rescan = f" with `echo 1 | {shell_command('tee', *files)}`" if devs else ""
+            rescan = f" with `{rescan_command(devs)}`" if devs else ""
             yield f"rescan the paths{rescan}. If their sizes still differ, stop here, because they may lead to different disks"
         case Cause.MISSING_PROPERTY if not obstacle.exception:
             trigger = shell_command("udevadm", "trigger", "--settle", "--action=change", *(f"/dev/{dev}" for dev in lun.devs))
