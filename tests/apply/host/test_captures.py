@@ -34,7 +34,8 @@ def test_a_recording_is_loaded_with_the_same_bytes_links_and_errors(tmp_path: Pa
 def test_no_attribute_has_a_secret_or_sends_a_command_to_the_adapter() -> None:
     for kind, names in ATTRIBUTES.items():
         for name in names.split():
-            assert not any(word in name for word in ("password", "username", "secret", "key")), (kind, name)
+            # The audit compares a session's CHAP user names with its record. They are sent in the clear, unlike the passwords.
+            assert not any(word in name for word in ("password", "secret", "key")), (kind, name)
             assert not kind.startswith("fc_") or "statistics" not in name or name.startswith("statistics/fpin_"), (kind, name)
 
 
