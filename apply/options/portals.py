@@ -38,13 +38,13 @@ class PortalList:
         return ",".join(sorted(portals))
 
 
-def canonical_portal(text: str) -> str:
+def canonical_portal(text: str, default_port: int = DEFAULT_PORT) -> str:
     """Return the canonical `address:port`, with an IPv6 address in brackets, or "" if `text` is not a portal.
 
     Host names are rejected: paths identify their portal by address, so a name could not be compared with them. An IPv6 scope
     (`%eth0`) is rejected because it is meaningful on one node only.
     """
-    host, port = text, str(DEFAULT_PORT)
+    host, port = text, str(default_port)
     bracketed = re.fullmatch(r"\[([^\]]*)\](?::(.*))?", text)
     if bracketed is not None:
         host, port = bracketed[1], bracketed[2] if bracketed[2] is not None else port

@@ -9,19 +9,22 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from apply.options.portals import canonical_portal
 from apply.options.values import NODE_NAME_PATTERN, STORAGE_ID, split_list
 from store.document import parse_bool
 from store.limits import limit
 
+NVMEOF = "nvmeof"
+"""The storage type that connects each of its nodes to the TCP portals of one NVMe subsystem."""
 BLOCK_TYPES = frozenset({"lvm", "lvmthin", "iscsi", "iscsidirect", "zfspool"})
 """Storage types whose data may be on a LUN of this host."""
 PATHLESS_TYPES = frozenset({"iscsidirect", "zfs"})
 """Storage types whose guests connect to the portal themselves. `zfs` is ZFS over iSCSI."""
 PROXMOX_TYPES = BLOCK_TYPES | frozenset(
-    {"btrfs", "cephfs", "cifs", "dir", "drbd", "esxi", "glusterfs", "nfs", "pbs", "rbd", "sheepdog", "zfs"}
+    {"btrfs", "cephfs", "cifs", "dir", "drbd", "esxi", "glusterfs", "nfs", NVMEOF, "pbs", "rbd", "sheepdog", "zfs"}
 )
 """All storage types in current and past Proxmox VE documentation."""
-READ_PROPERTIES = ("vgname", "pool", "base", "portal", "target", "nodes", "shared", "disable", "managed-multipath")
+READ_PROPERTIES = ("vgname", "pool", "base", "portal", "target", "subsysnqn", "portals", "nodes", "shared", "disable", "managed-multipath")
 """The properties that are read in addition to type and ID."""
 
 HEADER = re.compile(r"(?=\S++(?:(?<=:)\s++\S++)?\s*+\Z)(\S+):\s*+(\S++)\s*", re.ASCII)
@@ -32,9 +35,11 @@ _CREDENTIAL = re.compile(r"pass|pw|secret|token|key|user|auth|cred")
 PROPERTY = re.compile(r"\s+(\S+)(?:\s++(.*\S))?\s*", re.ASCII)
 _WORD = re.compile(r"[!-~]{1,255}")
 _LUN_VOLUME = re.compile(r"(?:\d+\.)*((?:scsi|dm-uuid-mpath)-.+)")
+_NAMESPACE_VOLUME = re.compile(r"nvme-((?:eui|uuid|nvme)\..+)")
+_NVME_PORT = 4420
 _WWID_LINK = re.compile(r"dm-uuid-mpath-(.+)|scsi-([23][0-9a-f]{16,})")
 _FLAGS = frozenset({"shared", "disable", "managed-multipath"})
-_ALWAYS_SHARED = frozenset({"iscsi", "iscsidirect"})
+_ALWAYS_SHARED = frozenset({"iscsi", "iscsidirect", NVMEOF})
 """Types that are always shared, regardless of their `shared` property."""
 
 
@@ -58,11 +63,18 @@ class ProxmoxStorage:
     disable: bool = False
     managed_multipath: bool = False
     """Whether Proxmox VE manages the maps of this iSCSI target's LUNs."""
+    subsysnqn: str = ""
+    portals: tuple[str, ...] = ()
+    """The subsystem of an `nvmeof` storage, and its portals as `address:port`."""
 
     def is_enabled_on(self, names: Collection[str]) -> bool:
         """Return whether the storage is enabled for the host with these names."""
         is_for_host = self.nodes is None or not {name.lower() for name in names}.isdisjoint(node.lower() for node in self.nodes)
         return is_for_host and not self.disable
+
+    def connects(self, nqn: str, names: Collection[str]) -> bool:
+        """Return whether Proxmox VE connects the host with these names to the `portals` of this subsystem, also after a boot."""
+        return self.type == NVMEOF and self.subsysnqn == nqn and self.is_enabled_on(names)
 
     def manages_maps_on(self, names: Collection[str]) -> bool:
         """Return whether Proxmox VE adds every LUN of the storage's target to the allow-list of the host with these names."""
@@ -95,9 +107,16 @@ def lun_link(base: str) -> str:
     """Return the name of the link in /dev/disk/by-id that a `base` refers to, or "" if its volume is not a LUN.
 
     Proxmox VE names a LUN by channel, id and LUN number, followed by the link: `san:0.0.3.scsi-WWID`, or `san:0.0.3.dm-uuid-mpath-WWID`
-    where the map has no `scsi-` link.
+    where the map has no `scsi-` link. It names an NVMe namespace by its link alone: `fabric:nvme-WWID`.
     """
-    match = _LUN_VOLUME.fullmatch(base.partition(":")[2])
+    volume = base.partition(":")[2]
+    match = _LUN_VOLUME.fullmatch(volume)
+    return match[1] if match else volume if namespace_in_base(base) else ""
+
+
+def namespace_in_base(base: str) -> str:
+    """Return the WWID of the NVMe namespace that a `base` refers to, or ""."""
+    match = _NAMESPACE_VOLUME.fullmatch(base.partition(":")[2])
     return match[1] if match else ""
 
 
@@ -212,4 +231,6 @@ def _build_storage(kind: str, name: str, line: int, options: Mapping[str, str]) 
         shared=kind in _ALWAYS_SHARED or parse_bool(options.get("shared", "")) is True,
         disable=parse_bool(options.get("disable", "")) is True,
         managed_multipath=parse_bool(options.get("managed-multipath", "")) is True,
+        subsysnqn=word("subsysnqn"),
+        portals=tuple(filter(None, (canonical_portal(portal, _NVME_PORT) for portal in split_list(options.get("portals", ""))))),
     )

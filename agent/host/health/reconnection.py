@@ -18,7 +18,7 @@ from apply.host.kernel.nvme_connections import namespace_devices
 from apply.host.nvme_config import StoredController, stored_controllers
 from apply.multipathd.topology import sanitize
 from apply.options.portals import DEFAULT_INTERFACE
-from apply.syntax.storage_cfg import HEADER, PROXMOX_TYPES
+from apply.syntax.storage_cfg import HEADER, NVMEOF, PROXMOX_TYPES
 from apply.volumes.boot.backing import PLUGIN_MOUNT
 from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord
 from apply.volumes.boot.logins import volume_platform
@@ -151,12 +151,12 @@ class Reconnection:
 
     @cached_property
     def _plugin_targets(self) -> dict[str, str]:
-        """The storages of Proxmox VE's plugins, by the lower-case targets and subsystems that their properties name."""
+        """The `nvmeof` storages and those of plugins, by the lower-case targets and subsystems that their properties name."""
         targets: dict[str, str] = {}
         plugin_storage = ""
         for line in self._records.storage_cfg.splitlines():
             if header := HEADER.fullmatch(line):
-                plugin_storage = "" if header[1] in PROXMOX_TYPES else header[2]
+                plugin_storage = header[2] if header[1] == NVMEOF or header[1] not in PROXMOX_TYPES else ""
             elif plugin_storage and not line.lstrip().startswith("#"):
                 targets |= dict.fromkeys(_TARGET_NAME.findall(line.lower()), plugin_storage)
         return targets

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from apply.config.importing.table_columns import has_other_wwid_column, is_blank, is_quantity, serial_column, titled_name_column
 from apply.config.importing.table_rows import GAP, SAMPLE_ROWS, SEPARATORS, SPACE, Row, split_rows
-from apply.syntax.storage_cfg import lun_link
+from apply.syntax.storage_cfg import lun_link, namespace_in_base
 
 _HEX_SERIAL = re.compile(r"[0-9a-f]{16,33}", re.IGNORECASE)
 _ONTAP_SERIAL = re.compile(r"[!-~]{12}")
@@ -72,7 +72,7 @@ def _pvesm_list(lines: Sequence[str]) -> VolumeList:
     for row in split_rows(lines, SPACE):
         if row.is_comment or row.cell(0) == "Volid":
             continue
-        if link := lun_link(row.cell(0)):
+        if (link := lun_link(row.cell(0))) and not namespace_in_base(row.cell(0)):  # a namespace gets no map
             listed.volumes.append(ListedLun(row.line, link.removeprefix("scsi-").removeprefix("dm-uuid-mpath-"), ""))
         elif listed.volumes:
             listed.other_lines.append(row.line)

@@ -4,7 +4,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.syntax.storage_cfg import BLOCK_TYPES, PROXMOX_TYPES, READ_PROPERTIES, ProxmoxStorage, read_storage_cfg
+from apply.syntax.storage_cfg import (
+    BLOCK_TYPES,
+    PROXMOX_TYPES,
+    READ_PROPERTIES,
+    ProxmoxStorage,
+    lun_link,
+    namespace_in_base,
+    read_storage_cfg,
+    wwid_in_base,
+)
 from store.limits import limit
 
 PLAIN = """\
@@ -120,7 +129,8 @@ def test_no_other_property_is_read(sections: list[tuple[str, dict[str, str], str
 
 @given(
     st.dictionaries(
-        st.sampled_from([name for name in READ_PROPERTIES if name not in ("nodes", "shared", "disable", "managed-multipath")]), _WORDS
+        st.sampled_from([name for name in READ_PROPERTIES if name not in ("nodes", "shared", "disable", "managed-multipath", "portals")]),
+        _WORDS,
     ),
     st.booleans(),
 )
@@ -142,3 +152,23 @@ def test_storages_beyond_the_bounds_are_listed() -> None:
     assert [skipped.line for skipped in read_storage_cfg(many).skipped] == [2 * most + 1]
     [rest] = read_storage_cfg("lvm: ab\n\n#" + "x" * limit("storage_cfg_bytes") + "\nlvm: cd\n").skipped
     assert rest.line == 3 and "the rest of the file" in rest.message
+
+
+NQN = "nqn.2010-06.com.example:array1"
+
+
+def test_an_nvmeof_storage_connects_its_nodes_to_its_subsystem() -> None:
+    text = f"nvmeof: fabric\n\tsubsysnqn {NQN}\n\tportals 192.0.2.10,[2001:db8::1]:4421,array\n\tnodes n1\n"
+    [storage] = read_storage_cfg(text).storages
+    assert storage.shared and storage.portals == ("192.0.2.10:4420", "[2001:db8::1]:4421")
+    assert storage.connects(NQN, ["n1"])
+    assert not storage.connects(NQN, ["n2"]) and not storage.connects(f"{NQN}2", ["n1"])
+    for other in (f"{text}\tdisable\n", text.replace("nvmeof", "lvm")):
+        assert not read_storage_cfg(other).storages[0].connects(NQN, ["n1"])
+
+
+@pytest.mark.parametrize("wwid", ["eui.00a0b0c0d0e0f001", "uuid.5e1f0000-0000-4000-8000-000000000001"])
+def test_the_volume_of_a_namespace_is_its_link_and_no_lun_with_a_map(wwid: str) -> None:
+    base = f"fabric:nvme-{wwid}"
+    assert (lun_link(base), namespace_in_base(base), wwid_in_base(base)) == (f"nvme-{wwid}", wwid, "")
+    assert lun_link("local:nvme-backup.raw") == namespace_in_base("san:0.0.1.scsi-3600a098038314353763f505349676e35") == ""

@@ -148,6 +148,7 @@ def test_a_lost_connection_is_remembered_until_another_one_replaces_it(nvme):
         ({"var/lib/kubelet/x": ""}, {}, "Kubernetes"),
         ({"var/lib/kubelet/x": ""}, {"configured": [NQN]}, ""),
         ({}, {"storage_cfg": f"nasplugin: nas\n\tsubsystem_nqn {NQN}\n"}, "the Proxmox VE storage nas"),
+        ({}, {"storage_cfg": f"nvmeof: fabric\n\tsubsysnqn {NQN}\n"}, "the Proxmox VE storage fabric"),
         ({}, {"storage_cfg": f"nasplugin: nas\n\tsubsystem_nqn {NQN}2\n\niscsi: san\n\ttarget {NQN}\n"}, ""),
         ({"proc/self/mountinfo": "1 0 0:0 / /var/lib/docker/plugins/v rw - ext4 /dev/nvme0n1 rw"}, {}, "a storage plugin"),
         ({"proc/self/mountinfo": "1 0 0:0 / /srv rw - ext4 /dev/nvme0n1 rw", "var/lib/kubelet/x": ""}, {}, ""),
