@@ -34,7 +34,7 @@ def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> 
     """Return the description of a problem and its hint, both filled in from the group's detail."""
     if code == IO_HANGS:
         # Any map of the node can be the cause, so the code's own hint could retire a LUN that works.
-        return "LVM cannot be queried, because I/O hangs on a map of the node", "Run `pathmesh status` to find that map, and repair it"
+        return "LVM cannot be queried, because I/O hangs on a LUN of the node", "Run `pathmesh status` to find that LUN, and repair it"
     luns = _list_luns(detail, detail.luns)
     facts = ""
     if code in _CODES_WITH_LUNS:

@@ -287,7 +287,7 @@ class StorageActions:
             message = "the agent has not polled the maps since it started"
             raise UnavailableError(message, code=MAP_UNKNOWN, hint="Try again in a moment")
         if self._loop.maps.blocks_io:
-            message = "LVM would hang, because a map on this node is suspended or is queueing I/O without paths"
+            message = "LVM would hang, because a map or an NVMe namespace on this node is suspended or is queueing I/O without paths"
             raise UnavailableError(message, code=IO_HANGS)
         if self._loop.maps.has_new_block:
             message = "LVM might hang, because the kernel has just blocked a path of this node"

@@ -1,8 +1,8 @@
 """A cache of LVM's report on volume groups, and the policy for refreshing it.
 
 LVM is queried when devices appear or disappear, when a LUN becomes readable again, when the configured groups change, when another
-node reports a missing group, and otherwise periodically. It is not queried while any map blocks I/O or might do so, because LVM
-would hang. While a path has only just been blocked, the last report stays valid.
+node reports a missing group, and otherwise periodically. It is not queried while any map or NVMe namespace blocks I/O or might do
+so, because LVM would hang. While a path has only just been blocked, the last report stays valid.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
@@ -11,8 +11,10 @@ from typing import NamedTuple
 
 import structlog
 
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.view.matrix.cell_json import blocks_io, map_problem_codes
 from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.storage_lock import StorageLock
 from apply.config.model import Storage
 from apply.volumes.lvm import Lvm
@@ -23,7 +25,7 @@ from store.codes.host import PROGRAM_MISSING
 from store.codes.maps import IO_HANGS
 from store.codes.storages import MAP_UNKNOWN
 from store.errors import UnavailableError
-from store.health.cells import MULTIPATH_MAP, Cell, is_repeated
+from store.health.cells import NVME_SUBSYSTEM, Cell, CellView, is_repeated
 from store.health.matrix import CellState
 
 LVM_REFRESH_POLLS = 6
@@ -41,15 +43,29 @@ class _MapFacts(NamedTuple):
     state: str
     codes: frozenset[str] | None
     has_new_block: bool
+    namespaces: tuple[tuple[str, str], ...] = ()
+    """The WWID and the last known state of each namespace of a subsystem."""
+
+    @property
+    def hangs(self) -> bool:
+        return bool(self.codes and blocks_io(self.codes))
 
 
-def _facts_of(cell: Cell) -> _MapFacts:
-    return _MapFacts(cell.state, map_problem_codes(cell), cell.read(MapDetail).has_new_block)
+def _facts_of(cell: CellView) -> _MapFacts:
+    listed = cell.read(SubsystemDetail).namespaces if cell.kind == NVME_SUBSYSTEM else ()
+    namespaces = tuple((namespace.wwid, namespace.state) for namespace in listed or ())
+    return _MapFacts(cell.state, map_problem_codes(cell), cell.read(MapDetail).has_new_block, namespaces)
+
+
+def may_block_io(cell: CellView) -> bool:
+    """Return whether a read from a map, or from a namespace of a subsystem, may wait. LVM reads all of them."""
+    facts = _facts_of(cell)
+    return facts.hangs or facts.has_new_block or facts.codes is None
 
 
 @dataclass(frozen=True)
 class MapSummary:
-    """A summary of this node's maps, as far as they affect LVM. Nothing is known before the first poll.
+    """A summary of this node's maps and NVMe namespaces, as far as they affect LVM. Nothing is known before the first poll.
 
     `blocks_io` means that a read from some map would hang. `has_unknown` means that some map's state has never been known.
     `readable` contains the LUNs whose map has a usable path. `has_new_block` means that a read may wait for a blocked path.
@@ -61,13 +77,13 @@ class MapSummary:
     readable: frozenset[str] = frozenset()
     has_new_block: bool = False
     hanging: frozenset[str] = frozenset()
-    """The LUNs whose maps block I/O."""
+    """The LUNs, subsystems and namespaces that block I/O."""
     cache: Mapping[str, tuple[Cell, _MapFacts]] = field(default_factory=dict, compare=False, repr=False)
     """Each map's cell and facts. They are cached because most are unchanged at the next poll."""
 
     def is_unchanged_by(self, cells: Iterable[Cell]) -> bool:
         """Return whether replacing the cached cells with these leaves the summary unchanged."""
-        pairs = ((cell, *self.cache[cell.id]) for cell in cells if cell.kind == MULTIPATH_MAP)
+        pairs = ((cell, *self.cache[cell.id]) for cell in cells if cell.kind in KINDS_WITH_PATHS)
         return all(is_repeated(cell, old) or _facts_of(cell) == facts for cell, old, facts in pairs)
 
     def updated(self, maps: Iterable[Cell]) -> "MapSummary":
@@ -76,16 +92,21 @@ class MapSummary:
             cell.id: old if (old := self.cache.get(cell.id)) and is_repeated(cell, old[0]) else (cell, _facts_of(cell)) for cell in maps
         }
         entries = cached.values()
-        hanging = frozenset(cell.id for cell, facts in entries if facts.codes and blocks_io(facts.codes))
+        hanging, readable = set[str](), set[str]()
+        for cell, facts in entries:
+            if facts.hangs:
+                hanging.update([cell.id], (wwid for wwid, state in facts.namespaces if state == CellState.FAILED))
+            if cell.kind == NVME_SUBSYSTEM:
+                readable.update(wwid for wwid, state in facts.namespaces if state in _READABLE)
+            elif cell.state in _READABLE or (cell.state == CellState.UNKNOWN and cell.id in self.readable):
+                readable.add(cell.id)
         return MapSummary(
             polled=True,
             blocks_io=bool(hanging),
-            hanging=hanging,
+            hanging=frozenset(hanging),
             has_unknown=any(facts.codes is None for _, facts in entries),
             has_new_block=any(facts.has_new_block for _, facts in entries),
-            readable=frozenset(
-                cell.id for cell, _ in entries if cell.state in _READABLE or (cell.state == CellState.UNKNOWN and cell.id in self.readable)
-            ),
+            readable=frozenset(readable),
             cache=cached,
         )
 

@@ -17,6 +17,7 @@ import msgspec
 import structlog
 
 from agent.base.debounce import Debouncer, wait_for_event
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.queries.remote_usage import remote_volume_groups
@@ -206,7 +207,7 @@ class StorageLoop:
         inputs = (self._uses, self._guests, is_current)
         fresh = changed_by_identity(self._polled, maps) if before.polled and self._annotation_inputs == inputs else None
         if fresh is None or not before.is_unchanged_by(fresh):
-            self.maps = before.updated([cell for cell in maps if cell.kind == MULTIPATH_MAP])
+            self.maps = before.updated([cell for cell in maps if cell.kind in KINDS_WITH_PATHS])
         if any(self._has_lost_path(cell) for cell in (maps if fresh is None else fresh)):
             self._has_path_failed = True
             self._changes.trigger()

@@ -213,6 +213,7 @@ def _subsystem_cell(
         diagnoses.append(diagnosis)
         # The kernel queues I/O as long as a live controller has a path, even if the array reports that path as inaccessible.
         io_waits |= diagnosis.state is MapHealth.FAILED and any(controller_works(controller.state) for controller, _ in paths)
+        io_waits |= not paths  # only `delayed_removal_secs` keeps a namespace without paths, in order to queue its I/O
         states = {ids[controller.name]: sanitize(ana) or "none" for controller, ana in paths}
         state, lost_paths = diagnosis.state.value, missing or msgspec.UNSET
         namespaces.append(ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, state, states, lost_paths))

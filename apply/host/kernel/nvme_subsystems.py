@@ -54,8 +54,10 @@ class NvmeSysfs:
         if read_attribute(path / "subsystype") == "discovery":
             return None
         controllers = {entry.name: self._controller(entry) for entry in _matching(path, nvme.CONTROLLER_NAME)}
-        if not controllers or (len(controllers) == 1 and {entry.transport for entry in controllers.values()} == {nvme.PCIE}):
+        if len(controllers) == 1 and {entry.transport for entry in controllers.values()} == {nvme.PCIE}:
             return None  # a local disk
+        if not controllers and not _matching(path, _HEAD):  # with `delayed_removal_secs`, a namespace outlasts its controllers
+            return None
         nqn = read_attribute(path / "subsysnqn")
         if not nqn:
             raise OSError(f"{path} has no readable NQN")

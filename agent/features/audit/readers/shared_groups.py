@@ -7,10 +7,10 @@ each new volume, so the group's flag alone is no fault.
 import re
 from collections.abc import Collection, Sequence
 
-from agent.cluster.view.matrix.cell_json import blocks_io, map_problem_codes
+from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.host.readers.source import AuditHost
+from agent.host.storage.lvm_cache import may_block_io
 from apply.cells.audit.boot import SharedGroup, SharedGroupFacts
-from apply.cells.multipath_map import MapDetail
 from apply.host.names import host_names
 from apply.host.run_command import ProgramRunner
 from apply.syntax.storage_cfg import read_storage_cfg
@@ -19,7 +19,6 @@ from apply.volumes.lvm import Lvm
 from apply.volumes.proxmox import is_shared_storage
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
-from store.health.cells import MULTIPATH_MAP
 from store.threads import run_in_thread
 
 MAX_LISTED_VOLUMES = 8
@@ -66,13 +65,11 @@ async def storage_cfg_text(host: AuditHost, programs: ProgramRunner) -> str:
 
 
 def require_usable_lvm(host: AuditHost) -> None:
-    """Raise UnavailableError if LVM must not run. It reads every map, and would hang on one that blocks I/O."""
+    """Raise UnavailableError if LVM must not run. It reads every map and namespace, and would hang on one that blocks I/O."""
     if not host.access.has_tools:
         raise UnavailableError("the storage tools are disabled on this node", code=PROGRAM_FAILED)
-    maps = host.cells.cells_of(host.node, MULTIPATH_MAP).values()
-    has_new_block = any(cell.read(MapDetail).has_new_block for cell in maps)
-    if has_new_block or any(codes is None or blocks_io(codes) for codes in map(map_problem_codes, maps)):
-        raise UnavailableError("LVM is not queried while a map may block I/O", code=PROGRAM_FAILED)
+    if any(may_block_io(cell) for kind in KINDS_WITH_PATHS for cell in host.cells.cells_of(host.node, kind).values()):
+        raise UnavailableError("LVM is not queried while a map or a namespace may block I/O", code=PROGRAM_FAILED)
 
 
 def _autoactivated_groups(storage_cfg: str, shared: Collection[str], automatic: Collection[str]) -> Sequence[SharedGroup]:

@@ -21,7 +21,7 @@ from scripts.golden.host.storage_lock import LOCKED_GROUP, SHARED_GROUPS
 from store.codes.audit.boot import PROXMOX_AUTOACTIVATION
 from store.codes.maps import IO_HANGS
 from store.errors import UnavailableError
-from store.health.cells import MULTIPATH_MAP, Cell
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.limits import limit
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.pasting import commands_in
@@ -132,10 +132,11 @@ async def test_an_old_lvm_gets_no_command_that_it_lacks(host):
     assert "auto_activation_volume_list" in warning.cure and not commands_in(warning.cure)
 
 
-@pytest.mark.parametrize("fault", ["hanging map", "unknown map", "no tools", "no file", "large file"])
+@pytest.mark.parametrize("fault", ["hanging map", "hanging namespace", "unknown map", "no tools", "no file", "large file"])
 async def test_lvm_does_not_run_and_the_node_is_not_checked(host, fault):
     host.maps = [Cell(MULTIPATH_MAP, "361", "failed", (IO_HANGS,))] if fault == "hanging map" else []
     host.maps += [Cell(MULTIPATH_MAP, "361", "unknown")] if fault == "unknown map" else []
+    host.maps += [Cell(NVME_SUBSYSTEM, "nqn.a", "failed", (), {"flags": [IO_HANGS]})] if fault == "hanging namespace" else []
     host.access.has_tools = fault != "no tools"
     if fault == "no file":
         host.storage_cfg.unlink()
@@ -144,6 +145,12 @@ async def test_lvm_does_not_run_and_the_node_is_not_checked(host, fault):
     with pytest.raises(UnavailableError):
         await host.facts()
     assert not host.ran_lvm
+
+
+async def test_lvm_runs_if_the_io_of_a_namespace_fails_instead_of_waiting(host):
+    host.maps = [Cell(NVME_SUBSYSTEM, "nqn.a", "failed", ("namespace-lost",), {"flags": []})]
+    await host.facts()
+    assert host.ran_lvm
 
 
 async def test_a_host_without_proxmox_passes_without_lvm(host):

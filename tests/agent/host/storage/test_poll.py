@@ -22,6 +22,7 @@ from apply.volumes.usage import scan_usage
 from apply.volumes.vg_report import PVS_FIELDS
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
+from tests.apply.health.nvme.test_cells import diagnose, subsystem
 
 pytestmark = pytest.mark.anyio
 
@@ -287,6 +288,21 @@ async def test_a_map_that_is_suspended_hangs_too(rig: Rig) -> None:
     assert rig.loop.maps.blocks_io and rig.calls("lvm") == []
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "degraded", ("path-lost",), {"flags": []})])
     await rig.until("LVM is asked", lambda: rig.calls("lvm"))
+
+
+@pytest.mark.parametrize(
+    ("controllers", "ana", "hanging"),
+    [("connecting", "optimized", {"eui.1", "eui.2"}), ("live", "inaccessible", {"eui.2"})],
+)
+async def test_lvm_waits_while_a_namespace_hangs(rig: Rig, controllers: str, ana: str, hanging: set[str]) -> None:
+    rig.configure(VM)
+    rig.reports({})
+    rig.loop.cells(diagnose(subsystem(controllers, controllers, ("optimized", "optimized"), (ana, ana))))
+    await rig.wait_for_scans(5)
+    assert rig.calls("lvm") == [] and rig.loop.maps.hanging & {"eui.1", "eui.2"} == hanging
+    rig.loop.cells(diagnose(subsystem("live", "dead", ("optimized", "optimized"), ("optimized", "optimized"))))
+    await rig.until("LVM is asked while one controller works", lambda: rig.calls("lvm"))
+    assert rig.loop.maps.readable == {"eui.1", "eui.2"}
 
 
 async def test_a_group_without_active_volumes_is_known_from_lvm(rig: Rig) -> None:

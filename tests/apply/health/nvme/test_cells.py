@@ -162,6 +162,14 @@ def test_a_subsystem_reports_that_its_connections_are_being_learned() -> None:
     assert (cell.state, cell.reasons) == ("healthy", ("paths-not-learned",))
 
 
+def test_io_waits_for_a_namespace_that_outlasts_its_controllers(host: Host) -> None:
+    host.namespace(host.subsystem(), 0, 1, {})
+    [cell] = diagnose(*host.sysfs.scan().subsystems, learned=(ONE, TWO))
+    assert cell.state == "failed" and "io-hangs" in cell.detail["flags"]
+    [gone] = observe_nvme([], {NQN: Baseline((ONE, TWO))}, {}, 0.0, 1e9).cells
+    assert gone.state == "failed" and not gone.detail["flags"]
+
+
 def test_the_details_of_a_cell() -> None:
     [cell] = diagnose(subsystem("live", None, firmware="7"), learned=(ONE, TWO))
     assert cell.detail["missing_paths"] == [TWO] and cell.detail["redundancy"] == "single"
