@@ -1,6 +1,7 @@
 """The audit passes every unchanged setup, and none of ten mutants that fail to return from a real reboot."""
 
 import os
+from pathlib import Path
 
 import pytest
 
@@ -16,7 +17,8 @@ SEED, COUNT = 1, 10
 def test_the_audit_passes_no_mutant_that_fails(tmp_path):
     skip_or_fail(disks.why_not())
     guests = int(os.environ.get("PATHMESH_GUEST_WORKERS", "2"))
-    scores = run_mutants(SEED, COUNT, tmp_path, print, guests=guests)
+    results = Path(os.environ.get("PATHMESH_MUTANT_RESULTS") or tmp_path)
+    scores = run_mutants(SEED, COUNT, results, print, guests=guests, again=())
     print(table.render(scores))
     assert table.faults(scores) == []
     mutated = [score for score in scores if score.mutant is not None]

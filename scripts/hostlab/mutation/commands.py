@@ -13,7 +13,9 @@ from scripts.hostlab.lab import NAMESPACE, common_directory, copy_guest_scripts,
 from scripts.hostlab.mutation import disks, prepared, runner, table
 from scripts.hostlab.mutation.disks import Manager
 from scripts.hostlab.mutation.lab import MutantLab
+from scripts.hostlab.mutation.results import Missing
 from scripts.hostlab.mutation.rounds import Round
+from scripts.hostlab.mutation.scoring import Score
 from scripts.hostlab.mutation.setups import HOSTS
 
 
@@ -23,7 +25,10 @@ def add_commands(commands: Any) -> None:
     mutants.add_argument("--seed", type=int, default=1, help="selects the mutants (default 1)")
     mutants.add_argument("--count", type=_at_least(0), default=10, help="the number of mutants (default 10)")
     mutants.add_argument("--guests", type=_at_least(1), default=2, help="the number of guests at a time (default 2)")
-    mutants.add_argument("--again", action="store_true", help="repeat the audits that older code has made, but no reboot")
+    mode = mutants.add_mutually_exclusive_group()
+    again = "repeat the audits that other code has made, but no reboot: all, or those of these mutants and network managers"
+    mode.add_argument("--again", nargs="*", type=_mutant_or_manager, metavar="N|MANAGER", help=again)
+    mode.add_argument("--recorded", action="store_true", help="only print the results that are recorded")
     mutants.add_argument("--results", type=Path, default=TREE / "build/mutants", metavar="DIR", help="default: build/mutants")
     mutants.set_defaults(do=_mutants)
     host = commands.add_parser("mutant-host", help="boot a host with the setups of `mutants` as booting guest 1")
@@ -43,7 +48,24 @@ def _at_least(lowest: int) -> Any:
     return number
 
 
+def _mutant_or_manager(text: str) -> int | Manager:
+    if text.isdecimal():
+        return int(text)
+    if text not in list(Manager):
+        raise argparse.ArgumentTypeError(f"{text} is neither the number of a mutant nor one of {', '.join(Manager)}")
+    return Manager(text)
+
+
+def _recorded(args: argparse.Namespace) -> int:
+    reviewed = runner.review_run(args.seed, args.count, args.results)
+    scores, missing = [item for item in reviewed if isinstance(item, Score)], [item for item in reviewed if isinstance(item, Missing)]
+    print("\n".join([table.render(scores), *(f"- not played: {item.round.name}" for item in missing)]))
+    return 1 if missing or table.faults(scores) else 0
+
+
 def _mutants(args: argparse.Namespace) -> int:
+    if args.recorded:
+        return _recorded(args)
     say = functools.partial(print, flush=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # The running rounds then end, and remove their guests.
     scores = runner.run_mutants(args.seed, args.count, args.results, say, guests=args.guests, again=args.again)

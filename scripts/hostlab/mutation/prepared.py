@@ -7,6 +7,7 @@ import msgspec
 
 from scripts.hostlab import cache
 from scripts.hostlab.booting.host import STEPS
+from scripts.hostlab.errors import LabError
 from scripts.hostlab.mutation import disks
 from scripts.hostlab.mutation.disks import Manager
 from scripts.hostlab.mutation.generator import Stored, stored_between
@@ -33,7 +34,16 @@ def prepare(manager: Manager, work: Path, share: Path) -> list[StoredStep]:
         with running(work, share, HOSTS[manager], None) as lab:
             (directory / _STORED).write_bytes(msgspec.json.encode(_build(lab, directory)))
 
-    return msgspec.json.decode((cache.build_entry(directory_of(manager), make) / _STORED).read_bytes(), type=list[StoredStep])
+    cache.build_entry(directory_of(manager), make)
+    return stored_steps(manager)
+
+
+def stored_steps(manager: Manager) -> list[StoredStep]:
+    """Return what the steps of a host store. Raises LabError if it is not prepared."""
+    file = directory_of(manager) / _STORED
+    if not file.exists():
+        raise LabError(f"the host with {manager} is not prepared", "./scripts/lab mutants --count 0")
+    return msgspec.json.decode(file.read_bytes(), type=list[StoredStep])
 
 
 def _build(lab: MutantLab, directory: Path) -> list[StoredStep]:

@@ -1,12 +1,13 @@
 """The recorded audits and reboots of a run, and the work that is still missing. A run resumes by reviewing them."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
 import msgspec
 
+from scripts.hostlab.mutation.disks import Manager
 from scripts.hostlab.mutation.rounds import Round
 from scripts.hostlab.mutation.scoring import Score, findings_of, score
 from scripts.hostlab.mutation.setups import Layer
@@ -44,11 +45,15 @@ Record = TypeVar("Record", Audit, Reboot)
 
 
 class Results:
-    """The records in `directory`. If `code` is given, the audits of any other code count as missing."""
+    """The records in `directory`. If `code` is given, the audits of any other code count as missing.
 
-    def __init__(self, directory: Path, code: str = "") -> None:
+    `only` limits that to the rounds of some mutants and unchanged hosts, given by their numbers and their network managers.
+    """
+
+    def __init__(self, directory: Path, code: str = "", only: Collection[int | Manager] = ()) -> None:
         self._directory = directory
         self._code = code
+        self._only = only
 
     def save(self, of: Round, record: Audit | Reboot) -> None:
         """Store a record, so that an interruption leaves it complete or absent."""
@@ -69,7 +74,7 @@ class Results:
                 yield from self.review(part)
             return
         audit = self._load(of, Audit)
-        if reboot is None or audit is None or self._code not in ("", audit.code):
+        if reboot is None or audit is None or self._is_outdated(of, audit):
             yield Missing(of, needs_reboot=reboot is None)
         elif of.controls and findings_of(audit.report, of.manager, of.controls):
             for part in of.split(Layer.NETWORK):
@@ -83,6 +88,11 @@ class Results:
                     yield from self.review(Round(of.manager, (result.mutant,)))  # Another mutant may have caused the failure.
                 else:
                     yield result
+
+    def _is_outdated(self, of: Round, audit: Audit) -> bool:
+        subjects: list[int | Manager] = [mutant.number for mutant in of.mutants] or [of.manager]
+        is_chosen = not self._only or any(subject in self._only for subject in subjects)
+        return is_chosen and self._code not in ("", audit.code)
 
     def _load(self, of: Round, kind: type[Record]) -> Record | None:
         path = self._path(of, kind)

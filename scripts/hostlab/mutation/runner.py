@@ -4,6 +4,7 @@ import itertools
 import os
 import tempfile
 import time
+from collections.abc import Collection
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from pathlib import Path
 
@@ -19,10 +20,13 @@ from scripts.hostlab.mutation.scoring import Score
 from scripts.hostlab.mutation.setups import HOSTS
 
 
-def run_mutants(seed: int, count: int, directory: Path, say: Say, *, guests: int = 2, again: bool = False) -> list[Score]:
+def run_mutants(
+    seed: int, count: int, directory: Path, say: Say, *, guests: int = 2, again: Collection[int | Manager] | None = None
+) -> list[Score]:
     """Return the scores of the unchanged setups and of `count` mutants. Only the rounds that `directory` lacks are played.
 
-    With `again`, the audits that other code has made are repeated. Raises LabError, after all other rounds, if one could not be played.
+    The audits that other code has made are repeated for the mutants and unchanged hosts in `again`, or for all if it is empty.
+    Raises LabError, after all other rounds, if one could not be played.
     """
     if reason := disks.why_not():
         raise LabError(reason)
@@ -34,13 +38,19 @@ def run_mutants(seed: int, count: int, directory: Path, say: Say, *, guests: int
         pool = ThreadPoolExecutor(guests, initializer=lambda: os.sched_setaffinity(0, {next(cores)}))
         try:
             preparing = {manager: pool.submit(prepared.prepare, manager, work / manager, work / "share") for manager in HOSTS}
-            player = _Player(Results(directory, code if again else ""), pool, work, code, say)
+            player = _Player(Results(directory) if again is None else Results(directory, code, again), pool, work, code, say)
             player.start([Round(manager) for manager in HOSTS if prepared.directory_of(manager).is_dir()])
             wait(preparing.values())
             planned = rounds.plan(seed, count, {manager: future.result() for manager, future in preparing.items()})
             return player.play_all(planned)
         finally:
             pool.shutdown(cancel_futures=True)
+
+
+def review_run(seed: int, count: int, directory: Path) -> list[Score | Missing]:
+    """Return the recorded scores of a run and the rounds that it lacks, without starting a guest. Raises LabError."""
+    results, stored = Results(directory), {manager: prepared.stored_steps(manager) for manager in HOSTS}
+    return [item for each in rounds.plan(seed, count, stored) for item in results.review(each)]
 
 
 def set_up(lab: MutantLab, of: Round) -> None:
@@ -91,11 +101,10 @@ class _Player:
         try:
             with running(directory, self._work / "share", HOSTS[of.manager], prepared.directory_of(of.manager)) as lab:
                 set_up(lab, of)
-                audit = Audit(self._code, *lab.audit())
+                self._results.save(of, Audit(self._code, *lab.audit()))
                 if missing.needs_reboot:
                     cancelled = lab.reboot()
                     self._results.save(of, Reboot(lab.probe(of.setups), tuple(cancelled), lab.journal()))
-                self._results.save(of, audit)
         except Exception as error:  # One broken round must not cost the guest time of the others.
             self._say(f"{of.name}: {type(error).__name__}: {error}")
         else:

@@ -102,6 +102,15 @@ def test_a_run_resumes_and_newer_code_needs_no_reboot(tmp_path):
     assert list(Results(tmp_path, "new").review(BOTH)) == [Missing(BOTH, needs_reboot=False)]
 
 
+@pytest.mark.parametrize(("only", "repeated"), [([2], [BOTH]), ([3], []), ([MANAGER], [Round(MANAGER)]), ([Manager.NETPLAN], [])])
+def test_only_the_chosen_audits_are_repeated(tmp_path, only, repeated):
+    unchanged, results = Round(MANAGER), recorded(tmp_path, report())
+    results.save(unchanged, Audit("old", 0, report()))
+    results.save(unchanged, Reboot(works(unchanged)))
+    reviewed = [item for each in (BOTH, unchanged) for item in Results(tmp_path, "new", only).review(each)]
+    assert [item for item in reviewed if isinstance(item, Missing)] == [Missing(each, needs_reboot=False) for each in repeated]
+
+
 def test_a_round_whose_control_fails_is_rebooted_in_parts(tmp_path):
     assert list(recorded(tmp_path, report(), "luks").review(BOTH)) == [
         Missing(part, needs_reboot=True) for part in BOTH.split(Layer.NETWORK)
