@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
 from apply.cells.audit.boot import Service, Start
-from apply.cells.audit.layers import Verdict
+from apply.cells.audit.layers import RETURNS, Verdict
 from apply.host.network.routes import MAIN_TABLE, Route
 from apply.volumes.boot.network.files import mentioning, mentions, with_contents
 from apply.volumes.boot.network.naming import lost_name, mtu_from_udev, naming_doubt, naming_evidence
@@ -70,6 +70,11 @@ class NetworkVerdicts:
         claim = self._claim(name)
         return claim.service if claim else next((plan.service for plan in self._incomplete if _files_about(name, plan)), None)
 
+    def unmarked_in(self, name: str) -> str:
+        """Return the file that defines a link without starting it, if there is one."""
+        claim = self._claim(name)
+        return claim.link.unmarked_in if claim else ""
+
     def is_attached(self, lower: str, upper: str) -> bool:
         """Return whether a link needs a verdict of its own. That on `upper` already reports a port which its manager omits."""
         claim = self._claim(upper)
@@ -85,9 +90,8 @@ class NetworkVerdicts:
         evidence = f"{claim.plan.manager} starts it with the same MTU"
         verdict = self._with_doubt(evidence, next(self._doubts(link, claim), ""), claim.plan, flows, INTERFACE_NOT_STARTED)
         for problem, value in self._differences(link, claim):
-            cure = f"Correct the configuration of {claim.plan.manager}"
-            verdict = self._missing(Obstacle(problem, cure), value, flows, claim)
-            if verdict.evidence != _BY_LAST_BOOT:
+            verdict = self._missing(Obstacle(problem, f"Correct the configuration of {claim.plan.manager}"), value, flows, claim)
+            if verdict.result != RETURNS:
                 return verdict
         return not_checked(claim.plan.lost_wait, "Enable and unmask that unit") if claim.plan.lost_wait else verdict
 
@@ -119,7 +123,9 @@ class NetworkVerdicts:
         same = next((doubt for other, doubt in planned if other[:2] == route[:2]), None)
         if same is not None:
             evidence = "the address's prefix includes the peer" if flow.is_direct else "the network manager adds it"
-            return self._with_doubt(evidence, same, claim.plan, [flow]) if claim and same else returns(evidence)
+            rival = next((other for other, _ in planned if other[:2] != route[:2]), None)
+            doubt = same or (f"after a boot, the packets may go {_way(rival)} instead" if rival else "")
+            return self._with_doubt(evidence, doubt, claim.plan if claim else None, [flow])
         instead = f"it would go {_way(planned[0][0])}" if planned else "there would be none"
         problem = f"the route to {flow.peer} goes {_way(route)} now, but after a boot {instead}"
         obstacle = Obstacle(problem, f"Add the route to the configuration of {claim.plan.manager if claim else 'the network manager'}")
@@ -150,10 +156,7 @@ class NetworkVerdicts:
 
     def _unstarted(self, link: Link, claim: _Claim | None, flows: Sequence[Flow]) -> Verdict:
         obstacle = claim.link.obstacle if claim else next((plan.rejection for plan in self._started if plan.rejection), None)
-        for plan in self._plans:
-            file = mentioning(plan.files, link.name) if obstacle is None and plan.service.start is Start.UNKNOWN else None
-            if file is not None:
-                obstacle = Obstacle(f"{self._host.name_of(file)} mentions {link.name}, but {plan.manager} is not installed", "Install it")
+        obstacle = obstacle or self._removed_manager(link)
         if any(self._last_boot_vouches(plan, flows) and self._is_described(link, plan) for plan in self._incomplete):
             return returns(_BY_LAST_BOOT, INTERFACE_NOT_STARTED)
         if self._incomplete:
@@ -164,9 +167,16 @@ class NetworkVerdicts:
             return fails(*obstacle, INTERFACE_NOT_STARTED)
         if other := self._other_origin([str(flow.source.address.ip) for flow in flows], flows):
             return not_checked(f"no network manager starts {link.name}, but {other}", _SETTLE_SCRIPT, INTERFACE_NOT_STARTED)
-        return fails(
-            f"no network manager starts {link.name} at boot", "Add it to the configuration of the host's manager", INTERFACE_NOT_STARTED
-        )
+        obstacle = Obstacle(f"no network manager starts {link.name} at boot", "Add it to the configuration of the host's manager")
+        return fails(*_with_cause(obstacle, self._started), INTERFACE_NOT_STARTED)
+
+    def _removed_manager(self, link: Link) -> Obstacle | None:
+        # netplan has a plan for each renderer, and needs only one of them.
+        installed = {plan.manager for plan in self._plans if plan.service.start is not Start.UNKNOWN}
+        for plan in self._plans:
+            if plan.manager not in installed and (file := mentioning(plan.files, link.name)):
+                return Obstacle(f"{self._host.name_of(file)} mentions {link.name}, but {plan.manager} is not installed", "Install it")
+        return None
 
     def _is_described(self, link: Link, plan: Plan) -> bool:
         """Return whether a manager that gives no answer has a file about a link, which also has its MTU unless that is the default."""
@@ -194,7 +204,11 @@ class NetworkVerdicts:
         other = self._other_origin([f"mtu {value}" if value.isdecimal() else value], flows if is_address else [])
         if claim is None and self._has_early_login:
             other = "the initramfs may set it up"
-        return not_checked(f"{obstacle.problem}; however, {other}", _SETTLE_SCRIPT) if other else fails(*obstacle)
+        return (
+            not_checked(f"{obstacle.problem}; however, {other}", _SETTLE_SCRIPT)
+            if other
+            else fails(*_with_cause(obstacle, [claim.plan] if claim else []))
+        )
 
     def _own_programs(self, plan: Plan) -> list[Path]:
         return [file for file in plan.programs if self._host.name_of(file).startswith(("/etc/", "/usr/local/", "/opt/", "/root/"))]
@@ -212,10 +226,10 @@ class NetworkVerdicts:
     def _unanswered(self, plan: Plan, code: str = "") -> Verdict:
         return unreadable(plan.may_start, code=code) if plan.is_unreadable else not_checked(plan.may_start, _SETTLE, code)
 
-    def _with_doubt(self, evidence: str, doubt: str, plan: Plan, flows: Sequence[Flow], code: str = "") -> Verdict:
+    def _with_doubt(self, evidence: str, doubt: str, plan: Plan | None, flows: Sequence[Flow], code: str = "") -> Verdict:
         if not doubt:
             return returns(evidence, code)
-        return returns(_BY_LAST_BOOT, code) if self._last_boot_vouches(plan, flows) else not_checked(doubt, _SETTLE, code)
+        return returns(_BY_LAST_BOOT, code) if plan and self._last_boot_vouches(plan, flows) else not_checked(doubt, _SETTLE, code)
 
     def _last_boot_vouches(self, plan: Plan, flows: Sequence[Flow]) -> bool:
         """Return whether the flows' addresses came up during the last boot, from the files that the next boot will use."""
@@ -292,6 +306,12 @@ class NetworkVerdicts:
             return mtu_from_udev(self._host, link) or link.initial_mtu
         inherited = [self._planned_mtu(self.links[lower]) for lower in link.lowers if link.kind != BOND]
         return min(inherited, default=ETHERNET_MTU)
+
+
+def _with_cause(obstacle: Obstacle, plans: Sequence[Plan]) -> Obstacle:
+    """Return the obstacle with its likely cause, if one of these managers skips a part of its files."""
+    skipped = next((plan.skipped for plan in plans if plan.skipped), None)
+    return Obstacle(f"{obstacle.problem}, and {skipped.problem}", skipped.cure) if skipped else obstacle
 
 
 def _files_about(name: str, plan: Plan) -> list[Path]:

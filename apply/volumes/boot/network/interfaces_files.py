@@ -93,11 +93,12 @@ def add_unstarted(host: NetworkHost, plan: Plan) -> None:
         if of_other_class or any(host.root.glob(f"etc/systemd/system/*/ifup@{name}.service")):
             plan.may_start = f"{name} is not marked `auto`, but another service may bring it up"
             continue
-        problem, cure = f"{host.name_of(file)} defines {name}, but nothing brings it up at boot", auto_cure(name, host.name_of(file))
+        source = host.name_of(file)
+        problem, cure = f"{source} defines {name}, but nothing brings it up at boot", auto_cure(name, source)
         if first_with(plan.files, rf"^\s*auto\s(.*\s)?{word}"):
             cure = "Put its `auto` line before its stanza, and correct any line that `ifquery --list` reports"
             cure += f". Also check EXCLUDE_INTERFACES in /{DEFAULTS}" if exclusions(host.root) else ""
-        plan.links[name] = PlannedLink(obstacle=Obstacle(problem, cure))
+        plan.links[name] = PlannedLink(obstacle=Obstacle(problem, cure), unmarked_in=source)
 
 
 def auto_cure(interface: str, file: str) -> str:

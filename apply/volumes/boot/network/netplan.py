@@ -2,6 +2,9 @@
 
 The files that netplan has generated in /run are no evidence, because the boot generates them again. Its generator is not run either,
 because it can reload udev and start units.
+
+`netplan get` stops at the first error. So does the boot before netplan 1.1, and it then starts nothing. Later versions skip the rest of
+the definition, or a file that is no YAML, and start the others. Their library is then asked in the mode that the boot uses.
 """
 
 import json
@@ -31,6 +34,13 @@ _KNOWN_PASSTHROUGH = re.compile(r".*\.(_|timestamp|addr-gen-mode|ip6-privacy|dns
 _ROUTE_KEYS = frozenset({"to", "via", "table", "metric", "on-link", "scope", "from"})
 _REJECTION = re.compile(r"^Command failed|LibNetplanException:", re.MULTILINE)
 """The exit status does not show a rejection: it can be 0 then, and is 1 if netplan itself is broken."""
+SKIPPING_ERRORS = (
+    "import sys, netplan; from netplan.parser import Flags; parser = netplan.Parser(); parser.flags = Flags.IGNORE_ERRORS; "
+    "parser.load_yaml_hierarchy(); state = netplan.State(); state.import_parser_results(parser); state._dump_yaml(sys.stdout)"
+)
+"""A program for the host's Python that prints the same as `netplan get`. Its imports fail before netplan 1.1."""
+_STARTS_NOTHING = re.compile(r"^(ImportError|ModuleNotFoundError|netplan\S*Exception):", re.MULTILINE)
+_REJECTED = Obstacle("netplan rejects its files", "Run `netplan get`, and correct the line that it reports")
 _ENTRY = re.compile(r'("(?:[^"\\]|\\.)*"|[^"].*?):(?: (.*))?')
 
 Definition = Mapping[str, Any]
@@ -41,16 +51,14 @@ def fill_plans(host: NetworkHost, plans: Mapping[str, Plan]) -> dict[str, str]:
 
     Raises ValueError if the answer is not understood.
     """
-    # Older versions need temporary files, and under the agent's unit, /tmp is read-only.
-    writable = os.environ.get("RUNTIME_DIRECTORY")
-    output = host.ask("netplan", "get", environment={"TMPDIR": writable} if writable else None)
-    if _REJECTION.search(output.stderr):
-        for plan in plans.values():
-            plan.rejection = Obstacle("netplan rejects its files", "Run `netplan get`, and correct the line that it reports")
-        return {}
-    if output.status:
-        raise UnavailableError(f"`netplan get` fails with the status {output.status}", code=PROGRAM_FAILED)
-    definitions = {identifier: (kind, definition) for identifier, kind, definition in _definitions(parse_answer(output.stdout))}
+    answer, has_error = _ask(host)
+    for plan in plans.values():
+        if answer is None:
+            plan.rejection = _REJECTED
+        elif has_error:
+            plan.skipped = Obstacle("netplan skips a part of its files because of an error", _REJECTED.cure)
+    definitions = {identifier: (kind, definition) for identifier, kind, definition in _definitions(parse_answer(answer or ""))}
+    untested = next((identifier for identifier, entry in definitions.items() if _may_stop_generator(*entry)), None)
     names = {identifier: _names(host, identifier, definition) for identifier, (_, definition) in definitions.items()}
     generated: dict[str, str] = {}
     for identifier, (kind, definition) in sorted(definitions.items()):
@@ -59,6 +67,8 @@ def fill_plans(host: NetworkHost, plans: Mapping[str, Plan]) -> dict[str, str]:
             if name in plan.links:  # the first file that matches applies
                 continue
             link = plan.links[name] = _link(name, kind, definition, names)
+            if untested is not None:
+                link.doubt = f"netplan may fail to write the files for {untested}, and then starts nothing"
             if mentioning(entries_of(host.root / "run/netplan"), identifier):
                 link.doubt = f"a file in /run/netplan, which a reboot removes, defines {name}"
             if plan is plans[NETWORKD]:
@@ -67,6 +77,28 @@ def fill_plans(host: NetworkHost, plans: Mapping[str, Plan]) -> dict[str, str]:
                     link.doubt = link.may_add = f"a file in /etc/systemd/network overrides netplan's for {name}"
     _make_room_for_vlans(plans[NETWORKD].links)
     return generated
+
+
+def _ask(host: NetworkHost) -> tuple[str | None, bool]:
+    """Return the configuration that the boot would use, or None if it would use none, and whether the files have an error."""
+    # Older versions need temporary files, and under the agent's unit, /tmp is read-only.
+    writable = os.environ.get("RUNTIME_DIRECTORY")
+    output = host.ask("netplan", "get", environment={"TMPDIR": writable} if writable else None)
+    has_error = bool(_REJECTION.search(output.stderr))
+    if has_error:
+        output = host.ask("/usr/bin/python3", "-IB", "-c", SKIPPING_ERRORS)
+        if _STARTS_NOTHING.search(output.stderr):
+            return None, True
+    if output.status:
+        raise UnavailableError(f"it fails with the status {output.status}", code=PROGRAM_FAILED)
+    return output.stdout, has_error
+
+
+def _may_stop_generator(kind: str, definition: Definition) -> bool:
+    """Return whether a definition has settings that netplan validates only while it writes networkd's files."""
+    has_both = all(is_true(definition.get(f"dhcp{version}", "")) for version in (4, 6))
+    overrides_differ = has_both and definition.get("dhcp4-overrides") != definition.get("dhcp6-overrides")
+    return definition["renderer"] == NETWORKD and (overrides_differ or kind in ("wifis", "modems"))
 
 
 def _definitions(document: Any) -> Iterator[tuple[str, str, Definition]]:

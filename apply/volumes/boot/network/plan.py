@@ -101,6 +101,8 @@ class PlannedLink:
     """The unit that starts this link, if it is not the manager's."""
     obstacle: Obstacle | None = None
     """Why the link is defined, but would not start."""
+    unmarked_in: str = ""
+    """The file of the link's stanza, if the obstacle is that no `auto` line starts it."""
     doubt: str = ""
     """Something that the tool does not evaluate, and that may keep the link from working."""
     may_add: str = ""
@@ -156,6 +158,8 @@ class Plan:
     """The admin's commands whose effect is unknown. They can contain secrets."""
     rejection: Obstacle | None = None
     """Why the manager would start nothing."""
+    skipped: Obstacle | None = None
+    """Why the manager would ignore a part of its files. It is the likely cause of anything that `links` lack."""
     may_start: str = ""
     """Why the manager may start more than `links`, for example because it cannot be asked."""
     is_unreadable: bool = False

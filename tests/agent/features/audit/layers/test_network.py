@@ -10,6 +10,7 @@ import pytest
 from apply.host.network.interfaces import InterfaceDetails
 from apply.host.network.routes import Route
 from apply.volumes.boot.network.interfaces_files import auto_cure
+from apply.volumes.boot.network.netplan import SKIPPING_ERRORS
 from store.errors import UnavailableError
 from tests.agent.features.audit.layers.network_host import BOOT_SECONDS, SERVICES, UNITS, WANTS, NetworkHost
 
@@ -96,7 +97,7 @@ async def test_no_tool_runs_again_until_a_file_or_the_network_changes(tmp_path, 
         ("ifupdown2", "auto-after-stanza", "br0"),
         ("ifupdown2", "comment-after-address", "10.0.2.11"),
         ("ifupdown2", "other-option", "br0?"),
-        ("netplan", "rejected", ALL_ABSENT),
+        ("netplan", "rejected", "10.9.0.10 eth1"),
         ("netplan", "activation-off", "eth1"),
         ("network-manager", "rejected", "eth1"),
         ("network-manager", "no-autoconnect", "eth1"),
@@ -147,6 +148,52 @@ async def test_files_that_the_tool_does_not_show(tmp_path, manager, files, verdi
     host = NetworkHost(tmp_path, manager)
     host.change(files)
     assert await host.verdict() == verdict
+
+
+@pytest.mark.parametrize(
+    ("answer", "verdict"),
+    [
+        ([1, "", "ImportError: cannot import name 'Flags' from 'netplan.parser'"], ALL_ABSENT),
+        ([1, "", "ModuleNotFoundError: No module named 'netplan'"], ALL_ABSENT),
+        ([1, "", "netplan._utils.NetplanValidationException: VRF routes table mismatch"], ALL_ABSENT),
+        ([1, "", "AttributeError: _dump_yaml"], "10.0.1.11? 10.0.2.11? 10.0.3.11? 10.9.0.10? " + ALL_DOUBTED),
+        ([0, "", "Skipping YAML file due to parsing errors."], ALL_ABSENT),
+    ],
+)
+async def test_only_a_netplan_that_skips_errors_starts_the_rest(tmp_path, answer, verdict):
+    host = NetworkHost(tmp_path, "netplan", "rejected")
+    host.answers[f"/usr/bin/python3 -IB -c {SKIPPING_ERRORS}"] = answer
+    assert await host.verdict() == verdict
+    assert "?" in verdict or "`netplan get`" in (await host.layers())["eth1"].verdict.cure
+
+
+async def test_what_netplan_skips_has_the_error_as_its_cure(tmp_path):
+    layers = await NetworkHost(tmp_path, "netplan", "rejected").layers()
+    assert all("`netplan get`" in layers[name].verdict.cure for name in ("eth1", "from 10.0.1.11 to 10.9.0.10"))
+
+
+@pytest.mark.parametrize(
+    ("definition", "verdict"),
+    [
+        ("dhcp4: true|dhcp6: true|dhcp4-overrides:|  use-dns: false", ALL_DOUBTED),
+        ("dhcp4: true|dhcp4-overrides:|  use-dns: false", ""),
+        ("dhcp4: true|dhcp6: true", ""),
+    ],
+)
+async def test_another_interface_can_stop_the_generator_of_netplan(tmp_path, definition, verdict):
+    host = NetworkHost(tmp_path, "netplan")
+    host.edit_answers("  ethernets:\n", "  ethernets:\n    eth0:\n" + "".join(f"      {line}\n" for line in definition.split("|")))
+    assert await host.verdict() == verdict
+    host.reboot()
+    assert await host.verdict() == ""
+
+
+async def test_only_the_last_boot_chooses_among_equal_routes(tmp_path):
+    host = NetworkHost(tmp_path, "networkd")
+    host.edit("etc/systemd/network/br0.network", "[Network]", "[Route]\nDestination=10.9.0.0/24\nGateway=10.0.2.1\n[Network]")
+    assert await host.verdict() == "10.9.0.10?"
+    host.reboot()
+    assert await host.verdict() == ""
 
 
 async def test_ifupdown_must_start_a_bond_before_the_bridge_on_it(tmp_path):
