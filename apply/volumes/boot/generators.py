@@ -13,7 +13,7 @@ from pathlib import Path
 from apply.host.kernel.files import read_or_empty
 from apply.host.run_command import ProgramRunner
 from apply.volumes.boot.entries import CRYPTTAB, FSTAB
-from apply.volumes.boot.tools import Tools, run_tool
+from apply.volumes.boot.tools import Tools, host_path, run_tool
 from apply.volumes.boot.units import GeneratedUnits, is_nulled
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
@@ -38,7 +38,7 @@ async def generate_units(root: Path, tools: Tools, table: str) -> GeneratedUnits
     generator = await run_in_thread(generator_of, root, table)
     if generator is None or not await run_in_thread((root / table.lstrip("/")).exists):
         return GeneratedUnits()
-    files = (table, os.path.relpath(generator, root))
+    files = (table, host_path(root, generator))
     return await tools.ask(GENERATORS[table], partial(_run, root, generator, table), files=files)
 
 

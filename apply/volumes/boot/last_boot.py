@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.volumes.boot.tools import Tools, change_times
+from apply.volumes.boot.tools import Tools, change_times, host_path
 from store.errors import UnavailableError
 from store.threads import run_in_thread
 
@@ -46,7 +46,7 @@ class LastBoot(NamedTuple):
                 times = [(str(directory), directory.stat().st_ctime_ns)]
             for name, changed in times:
                 if changed >= since:
-                    return "/" + os.path.relpath(name, self.root)
+                    return host_path(self.root, name)
         return ""
 
     def was_edited(self, file: Path) -> bool:

@@ -18,6 +18,7 @@ from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord
 from apply.volumes.boot.login_owners import firmware_portals, libvirt_pools, pool_logs_in
 from apply.volumes.boot.record_faults import has_credentials, record_faults
 from apply.volumes.boot.session_stacks import NamedDevices, session_devices
+from apply.volumes.boot.units import Units
 from apply.volumes.inventory.reader import Inventory
 
 _PLATFORMS = {
@@ -42,6 +43,11 @@ def is_from_firmware(session: SessionDetail, portals_by_target: Mapping[str, Col
     """Return whether an adapter or the boot firmware has logged in the session, given the result of `firmware_portals`."""
     portals = portals_by_target.get(session.target.lower(), ())
     return session.driver == FIRMWARE_DRIVER or session.portal in portals or "" in portals
+
+
+def logs_in(units: Units, unit: str, startup: str) -> bool:
+    """Return whether a command of a service logs in to the records with this value of `node.startup`. This call blocks."""
+    return bool(re.search(rf"(?:--loginall[= ]|-L ?)(?:{startup}|all)\b", " ".join(units.values(unit, "Service.ExecStart"))))
 
 
 class BootUsers(NamedTuple):

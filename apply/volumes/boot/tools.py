@@ -90,6 +90,11 @@ async def run_tool(programs: ProgramRunner, *argv: str, environment: Mapping[str
     return output
 
 
+def host_path(root: Path, file: Path | str) -> str:
+    """Return the path that a file below `root` has on the host."""
+    return "/" + os.path.relpath(file, root)
+
+
 def change_times(path: Path) -> Iterator[tuple[str, int]]:
     """Yield a file, or a directory and everything below it, each with its ctime in nanoseconds. This call blocks.
 

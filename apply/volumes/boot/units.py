@@ -6,7 +6,7 @@ Units in /run are ignored, because they do not survive a reboot.
 import os
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
@@ -21,6 +21,8 @@ _USUAL_TARGETS = ("sysinit", "sockets", "multi-user")
 _DEPENDENCIES = re.compile(r"^(?:Wants|Requires|BindsTo) *=(.*)", re.MULTILINE)
 _REQUIRED_FILE = re.compile(r"^ConditionPathExists *= *(/.*)", re.MULTILINE)
 _STRONG = ("Unit.Requires", "Unit.BindsTo", "Unit.Requisite")
+_ONLY_ADDED = frozenset({"After", "Before", "BindsTo", "Requires", "RequiresMountsFor", "Requisite", "Wants", "WantsMountsFor"})
+"""The settings that an empty value does not reset."""
 _WITHOUT_FILE = (".device", ".slice", ".scope", ".mount")
 """The kinds of unit that can be active without a file."""
 _EARLY_TARGETS = ("local-fs.target", "swap.target", "cryptsetup.target")
@@ -41,6 +43,7 @@ class Units:
         self._root = root
         self._generated = generated or GeneratedUnits()
         self._settings: dict[str, dict[str, list[str]]] = {}
+        self._own_names: dict[str, str] = {}
         self._directories = list(dict.fromkeys((root / directory).resolve() for directory in _DIRECTORIES))
 
     def service(self, unit: str, *activators: str) -> Service:
@@ -71,6 +74,14 @@ class Units:
     def is_generated(self, unit: str) -> bool:
         """Return whether a generator's version of the unit is in effect."""
         return unit in self._generated.texts and self._file(unit) is None
+
+    def own_name(self, unit: str) -> str:
+        """Return the name of the unit that an alias stands for. Any other name is unchanged."""
+        if unit not in self._own_names:
+            file = self._file(unit)
+            target = file.resolve() if file is not None and "@" not in unit and file.is_symlink() else None
+            self._own_names[unit] = target.name if target is not None and target.suffix == Path(unit).suffix else unit
+        return self._own_names[unit]
 
     def generated_parents(self, unit: str) -> list[str]:
         """Return the units to which a generator has linked this one."""
@@ -109,7 +120,7 @@ class Units:
         """Return a masked or missing unit that this one requires, directly or not, or an empty string."""
         seen, pending = {unit}, [unit]
         while pending:
-            for name in sorted(self._words(pending.pop(), *_STRONG) - seen):
+            for name in sorted(self.words(pending.pop(), *_STRONG) - seen):
                 if self.is_masked(name) or not (self.exists(name) or name.endswith(_WITHOUT_FILE)):
                     return name
                 seen.add(name)
@@ -127,28 +138,27 @@ class Units:
             is_absent = default is not None and not self.exists(unit) and not unit.endswith(".device")
             if is_absent or self.is_masked(unit) or (unit.endswith(".target") and self.blocker(unit)):
                 continue
-            started.add(unit)
+            started |= {unit, self.own_name(unit)}
             wanted = set(self._wanted_by(unit)) - seen
             seen |= wanted
             pending += wanted
         return frozenset(started)
 
     def _wanted_by(self, unit: str) -> Iterator[str]:
-        yield from self._words(unit, "Unit.Wants", "Unit.Requires", "Unit.BindsTo", "Unit.Upholds")
+        yield from self.words(unit, "Unit.Wants", "Unit.Requires", "Unit.BindsTo", "Unit.Upholds")
         yield from self._generated.wants.get(unit, ())
         yield from (link.name for link in self._entries(f"{unit}.wants", f"{unit}.requires") if not link.is_char_device())
         stem, _, kind = unit.rpartition(".")
-        paths = self._words(unit, "Unit.RequiresMountsFor", "Unit.WantsMountsFor")
+        paths = self.words(unit, "Unit.RequiresMountsFor", "Unit.WantsMountsFor")
         if kind == "automount":
             yield f"{stem}.mount"
         elif kind in ("mount", "swap"):
             source = self.value(unit, f"{kind.title()}.What")
             yield from [unit_name(source, "device")] if source.startswith("/dev/") else []
             paths |= {source, self.value(unit, "Mount.Where")}
-        for path in (PurePosixPath(path) for path in paths if path.startswith("/")):
-            yield from (unit_name(str(place), "mount") for place in (path, *path.parents))
+        yield from mounts_for(paths)
 
-    def _words(self, unit: str, *settings: str) -> set[str]:
+    def words(self, unit: str, *settings: str) -> set[str]:
         """Return the words of these settings, without those that have a specifier."""
         return {word for setting in settings for value in self.values(unit, setting) for word in value.split() if "%" not in word}
 
@@ -205,6 +215,12 @@ def unit_name(path: str, kind: str) -> str:
     return f"{escape(parts).replace('/', '-') or '-'}.{kind}"
 
 
+def mounts_for(paths: Iterable[str]) -> Iterator[str]:
+    """Yield the names of all mount units that may be needed to reach these paths."""
+    for path in (PurePosixPath(path) for path in paths if path.startswith("/")):
+        yield from (unit_name(str(place), "mount") for place in (path, *path.parents))
+
+
 def escape(name: bytes) -> str:
     """Return a part of a unit's name with systemd's escapes. Slashes remain."""
     return _ESCAPED.sub(lambda match: b"\\x%02x" % match[0][0], name).decode()
@@ -225,7 +241,7 @@ def _parse(texts: Collection[str]) -> dict[str, list[str]]:
                 section = line.strip("[]")
             elif equals and value:
                 settings[f"{section}.{name}"].append(value)
-            elif equals:
+            elif equals and name not in _ONLY_ADDED:
                 settings.pop(f"{section}.{name}", None)
     return dict(settings)
 

@@ -12,20 +12,17 @@ from agent.features.audit.layers.model import Layer, not_checked, returns
 from agent.features.audit.layers.names import Names
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.raid import Array
-from agent.features.audit.layers.volumes import Volumes
+from agent.features.audit.layers.volumes import GROUP_UUID, Volumes
+from agent.features.audit.layers.zfs import import_verdict
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, Verdict
 from apply.host.kernel import disks, nvme
-from apply.host.kernel.files import KernelFiles
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import present_device
-from apply.volumes.boot.session_stacks import online_groups
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name, whole_disk
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
 
 PROXMOX_STORAGE = "a storage of Proxmox VE"
-_GROUP_UUID = slice(len("LVM-"), len("LVM-") + 32)
-_IMPORT_UNITS = ("zfs-import@{}.service", "zfs-import-scan.service", "zfs-import-cache.service")
 
 
 class Setup(NamedTuple):
@@ -84,11 +81,11 @@ class Devices:
     def volume(self, group_name: str, name: str, setup: Setup, uuid: str = "") -> Layer | None:
         """Return the layer of a logical volume, which need not be active."""
         group, full_name = self.group(group_name, setup, uuid), f"{group_name}/{name}"
-        if group is None:
-            return None
+        if group is None or group.verdict.result != RETURNS:
+            return group  # LVM has no answer on a volume until it finds the group
         if setup.of_all:
             return Layer(Kind.VOLUME, sanitize(full_name), returns(f"{setup.of_all} activates it"), [group])
-        verdict, software = self._volumes.verdict(full_name, group, setup.activates)
+        verdict, software = self._volumes.verdict(group_name, name, setup.activates)
         if verdict.result == DOES_NOT_RETURN and setup.may_activate:
             verdict = not_checked(f"{verdict.evidence}, but {setup.may_activate} may", "Check that it activates the volumes that it uses")
         if verdict.result == RETURNS and group_name in self._thin_groups and self.boot.program("thin_check") is None:
@@ -99,7 +96,7 @@ class Devices:
         """Return the layer of a volume group. A volume needs all of its physical volumes, because LVM waits for the complete group."""
         setup = Setup(setup.of_all, setup.opens)
         if (name, uuid, setup) not in self._groups:
-            members = [kernel for own, kernel in self._physical_volumes.get(name, ()) if not uuid or own in (uuid, "")]
+            members = [kernel for own, kernel in self._volumes.members.get(name, ()) if not uuid or own in (uuid, "")]
             self._groups[name, uuid, setup] = None
             if below := self.all_of(dict.fromkeys(members), setup):
                 self._groups[name, uuid, setup] = self._group(name, uuid, members, below, setup)
@@ -115,10 +112,8 @@ class Devices:
         below = self.all_of(self._pool_members.get(name, ()), Setup(setup.of_all))
         if not below:
             return None
-        importer = setup.of_all or setup.activates or next(filter(self.boot.units.starts, (u.format(name) for u in _IMPORT_UNITS)), "")
-        verdict = returns(f"{importer} imports it")
-        if not importer:
-            verdict = not_checked("no service of ZFS that imports pools starts at boot", "Enable zfs-import-cache.service")
+        program = setup.of_all or setup.activates
+        verdict = returns(f"{program} imports it") if program else import_verdict(self.boot, name, below)
         return Layer(Kind.POOL, sanitize(name), self.unless_managed(verdict, name), below)
 
     def unless_managed(self, verdict: Verdict, name: str) -> Verdict:
@@ -134,7 +129,7 @@ class Devices:
         if device.is_map:
             return self._maps.map(device)
         if device.volume:
-            return self.volume(vg_in_dm_name(device.name), device.volume, setup, device.uuid[_GROUP_UUID])
+            return self.volume(vg_in_dm_name(device.name), device.volume, setup, device.uuid[GROUP_UUID])
         lower = self._lower(device)
         if not lower:
             return self._disk(device)
@@ -173,7 +168,7 @@ class Devices:
         name = sanitize(device.name)
         if program := setup.of_all or setup.opens:
             return Layer(Kind.LUKS, name, returns(f"{program} opens it"), below)
-        verdict, source = opening_of(self.boot, device)
+        verdict, source, unit = opening_of(self.boot, device)
         if source.startswith("/dev/") and not self._inventory.device(lower).uuid.startswith("CRYPT-SUBDEV"):
             below = [self.named(source, lower, setup, key=name, code=MOUNT_SOURCE_WRONG) or below[0]]
         elif source and not source.startswith("/dev/"):
@@ -181,7 +176,7 @@ class Devices:
         # `mount-source-wrong` warns of a volume without a line under the mount points that need it.
         users = (device, *self._inventory.above([device])) if verdict.code else ()
         keys = [sanitize(place) for user in users for place in self._inventory.mount_points(user)]
-        return Layer(Kind.LUKS, name, self.unless_managed(verdict, device.name), below, keys=keys)
+        return Layer(Kind.LUKS, name, self.unless_managed(verdict, device.name), below, keys=keys, unit=unit)
 
     def _array(self, device: BlockDevice, lower: Sequence[str], below: Sequence[Layer], setup: Setup) -> Layer:
         array = Array(self.boot, device, [self._inventory.device_or_partition(kernel) for kernel in lower])
@@ -189,26 +184,6 @@ class Devices:
             return Layer(Kind.MD, sanitize(array.name), returns(f"{setup.of_all} assembles it"), below)
         software = self.boot.software("mdadm", rules=["*-md-raid-assembly|65-md-incremental", "*-md-raid-arrays"])
         return Layer(Kind.MD, sanitize(array.name), self.unless_managed(array.verdict(), f"/dev/{device.kernel}"), [*software, *below])
-
-    @cached_property
-    def _physical_volumes(self) -> dict[str, list[tuple[str, str]]]:
-        """The kernel names of each group's physical volumes, each after the group's UUID if an active volume shows that."""
-        inventory, online = self._inventory, online_groups(KernelFiles(self.boot.root))
-        members: dict[str, set[tuple[str, str]]] = defaultdict(set)
-        idle = []
-        for device in inventory.mapper_devices():
-            if device.number in online and not any(holder.volume for holder in inventory.holders(device)):
-                idle.append(device)
-            uuid = device.uuid[_GROUP_UUID]
-            for kernel in inventory.below(device.kernel) if device.volume else ():
-                if inventory.device(kernel).uuid[_GROUP_UUID] != uuid:
-                    members[vg_in_dm_name(device.name)].add((uuid, kernel))
-        for device in idle:
-            name = online[device.number]
-            # A guest's disk can contain a group with the name of one of the host's local groups.
-            if name not in members or any(self.backings.of(kernel).luns for _, kernel in members[name]):
-                members[name].add(("", device.kernel))
-        return {name: sorted(entries) for name, entries in members.items()}
 
     @cached_property
     def _pool_members(self) -> dict[str, list[str]]:

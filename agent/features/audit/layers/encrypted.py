@@ -20,10 +20,11 @@ _CHECK_KEY = "Check that the volume opens without a person"
 
 
 class Opening(NamedTuple):
-    """The verdict on an encrypted volume, and the name by which its unit finds the device below it."""
+    """The verdict on an encrypted volume, the name by which its unit finds the device below it, and that unit if the boot starts it."""
 
     verdict: Verdict
     source: str = ""
+    unit: str = ""
 
 
 def opening_of(boot: NextBoot, device: BlockDevice) -> Opening:
@@ -42,7 +43,7 @@ def opening_of(boot: NextBoot, device: BlockDevice) -> Opening:
         return Opening(fails(f"nothing starts {unit} at boot", cure), source)
     named = dict(option.partition("=")[::2] for option in options.split(","))
     verdict = boot.unit_obstacle(unit) or _key_obstacle(boot, device, key, named)
-    return Opening(verdict or returns("the boot starts the unit of its line in crypttab, and its key file is unchanged"), source)
+    return Opening(verdict or returns("the boot starts the unit of its line in crypttab, and its key file is unchanged"), source, unit)
 
 
 def _without_unit(boot: NextBoot, device: BlockDevice) -> Verdict:
@@ -64,6 +65,8 @@ def _key_obstacle(boot: NextBoot, device: BlockDevice, key: str, options: dict[s
     """Return the verdict on a volume whose key may not open it. The key is never read."""
     if device.uuid.startswith("CRYPT-LUKS") and (modes := _OTHER_MODES.intersection(options)):
         return fails(f"it is a LUKS volume, but its line in /etc/crypttab has the option {min(modes)}", "Remove that option")
+    if "keyscript" in options:
+        return not_checked("its line in /etc/crypttab has the option keyscript, which systemd ignores", _CHECK_KEY)
     if key in ("", "-", "none"):
         key = f"{_KEY_DIRECTORY}/{device.name}.key"
         if not (boot.root / key.lstrip("/")).exists():

@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
+from agent.features.audit.layers.hypervisors import guest_starter, start_verdict
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns
 from agent.features.audit.layers.mounts import Mounts
 from agent.features.audit.layers.wires import Wires
@@ -20,7 +21,6 @@ from apply.volumes.inventory.model import lv_in_dm_name, vg_in_dm_name
 from store.codes.audit.mounts import GUEST_DISK_UNSTABLE
 
 _VOLUME = re.compile(r"/dev/([^/]+)/([^/]+)")
-_LIBVIRT_UNITS = ("virtqemud.service", "libvirtd.service")
 _SAVE_DISK = (
     "Add the disk with `virsh edit`, or define the guest again. If a program attaches the disk after each start, accept this warning"
 )
@@ -64,9 +64,7 @@ class Guests:
             elif disks[0].on_demand:
                 yield Layer(Kind.GUEST, sanitize(guest), returns("it does not start at boot, but when it is asked to"), below)
             else:
-                # `session-not-persistent` warns of a login that comes too late for it.
-                verdict = returns("its hypervisor starts it at boot")
-                yield Layer(Kind.GUEST, sanitize(guest), verdict, [*self._starter(guest), *below])
+                yield self._started_at_boot(guest, disks, below)
 
     def storages(self, own_groups: Collection[tuple[str, str]]) -> Iterator[Layer]:
         """Yield the layer of each storage on a LUN. `own_groups` are the ID and the volume group of Pathmesh's storages."""
@@ -96,15 +94,17 @@ class Guests:
                 return disk.device
         return ""
 
-    def _starter(self, guest: str) -> list[Layer]:
-        """Return the service that starts a guest at boot. A socket starts no guest."""
-        units = self._boot.units
-        names = _LIBVIRT_UNITS if guest.startswith("libvirt") else ("pve-guests.service",)
-        installed = [name for name in names if units.exists(name)]
-        was_running = guest.startswith("libvirt") and (self._boot.root / "run/libvirt").is_dir()
-        if not installed and not was_running:
-            return []
-        return [self._boot.service(next(filter(units.starts, installed), (installed or names)[-1]))]
+    def _started_at_boot(self, guest: str, disks: Sequence[Reference], below: Sequence[Layer]) -> Layer:
+        """Return the layer of a guest with autostart. `session-not-persistent` warns of a login that no unit makes in time."""
+        starter = guest_starter(self._boot, guest)
+        if starter is None:
+            return Layer(Kind.GUEST, sanitize(guest), returns("the host has no hypervisor, so the guest does not run now either"), below)
+        inventory, numbers = self._devices.backings.inventory, {}
+        for disk in disks:
+            kernel = present_device(disk.device, self._boot.root) if disk.device.startswith("/dev/") else ""
+            if self._devices.of(kernel) is not None:
+                numbers[disk.device] = inventory.device_or_partition(kernel).number
+        return Layer(Kind.GUEST, sanitize(guest), start_verdict(self._boot, guest, starter, below, numbers), [starter, *below])
 
     def _disk(self, disk: Reference) -> Layer | None:
         path, devices = disk.device, self._devices

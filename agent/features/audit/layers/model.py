@@ -21,6 +21,8 @@ class Layer:
     """The WWID, if the layer is a map or a disk."""
     keys: Sequence[str] = ()
     """See `LayerGroup.keys`."""
+    unit: str = ""
+    """The unit that sets the layer up at boot. A program that does not wait for its devices must start after that unit."""
 
 
 def returns(evidence: str, code: str = "") -> Verdict:

@@ -6,7 +6,9 @@ from functools import cached_property
 from pathlib import PurePosixPath
 
 from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
+from agent.features.audit.layers.hypervisors import storage_starters
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
+from apply.cells.audit.boot import LIBVIRT
 from apply.cells.audit.layers import RETURNS, Kind, Verdict
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
@@ -25,6 +27,12 @@ _OF_SYSTEM_CONTAINERS = re.compile(r"/lib/(?:lxc|lxd|incus)/|/storage-pools/|^/m
 _OF_RUNTIMES = re.compile(r"/lib/(?:docker|containers|containerd)/")
 """The places where container runtimes mount on demand, in addition to `PLUGIN_MOUNT`."""
 _OF_VOLUME_DRIVERS = re.compile(r"/(?:kubelet|kubernetes\.io|csi)/")
+_NAMES_RUNTIME = re.compile(
+    r"\b(?:container[ds]|crio|docker|incus|k[03]s|kata|kubelet|kubernetes|libvirt|lx[cd]|nomad|nova|rexray|rhev|vzsnap)"
+)
+_DATA_DIRECTORY = re.compile(r"/lib/(?:containerd|containers|docker|incus|kubelet|lxc|lxd)/[^/]+$")
+"""The places where an admin gives a runtime its space. The runtime's own mounts are further down."""
+_POOL, _UNNAMED_PLUGIN = "a pool of libvirt", "a volume plugin"
 _ONLY_HERE = "An entry is wrong if a cluster manager or another node mounts this file system. Then accept this warning. Otherwise"
 _EXT = ("ext2", "ext3", "ext4")
 
@@ -95,7 +103,7 @@ class Mounts:
             program, setup = self._program_of(place, mount)
             if not (below := self._below(mount, kernel, setup)):
                 return None
-            verdict, starters = (returns(f"{program} mounts it"), []) if program else self._not_started(unit, place)
+            verdict, starters = self._by_program(program) if program else self._not_started(unit, place)
             return Layer(Kind.MOUNT, name, verdict, [*starters, *below])
         if source.startswith("/dev/"):
             named = self._devices.named(source, kernel, Setup(), key=place, code=MOUNT_SOURCE_WRONG)
@@ -106,7 +114,9 @@ class Mounts:
             return None
         if (where := self._units.value(unit, "Mount.Where")) and unit_name(where, "mount") != unit:
             obstacle = fails(f"systemd refuses {unit}, because its name does not match Where=", "Correct the setting")
-        return Layer(Kind.MOUNT, name, obstacle or self._started_verdict(unit), below)
+        automount = f"{unit.removesuffix('.mount')}.automount"  # the first access waits for the mount
+        starter = automount if self._units.starts(automount) else unit
+        return Layer(Kind.MOUNT, name, obstacle or self._started_verdict(unit), below, unit=starter)
 
     def _below(self, mount: Mount | None, kernel: str, setup: Setup) -> list[Layer]:
         if mount is not None and mount.kind == "zfs":
@@ -150,20 +160,34 @@ class Mounts:
             if mount.source.partition("/")[0] in self._pools_of_storages:
                 return PROXMOX_STORAGE, Setup(activates=PROXMOX_STORAGE)
             return "ZFS" if self._units.starts("zfs-mount.service") else "", Setup()
+        if place in self._pool_places:
+            return _POOL, Setup()
+        if any(place == where or place.startswith(f"{where}/") for where in self._automounted):
+            return "the automounter", Setup()
+        return self._runtime_of(place)
+
+    def _runtime_of(self, place: str) -> tuple[str, Setup]:
+        """Return the platform or the container runtime that mounts its volumes at such a place, like `_program_of`."""
+        if _DATA_DIRECTORY.search(place):
+            return "", Setup()
+        if not _NAMES_RUNTIME.search(place):
+            return _UNNAMED_PLUGIN if PLUGIN_MOUNT.search(place) else "", Setup()
         if place.startswith("/rhev/"):
             return "oVirt", Setup("oVirt")
         if _OF_VOLUME_DRIVERS.search(place):
-            program = self._platform or "a volume plugin"
+            program = self._platform or "a volume driver"
             return program, Setup(opens=program, may_activate=program)
         if _OF_SYSTEM_CONTAINERS.search(place):
             return "a container runtime", Setup(activates="a container runtime")
         if PLUGIN_MOUNT.search(place) or _OF_RUNTIMES.search(place):
             return "a volume plugin or a container runtime", Setup(may_activate="a container runtime")
-        if place in self._pool_places:
-            return "a pool of libvirt", Setup()
-        if any(place == where or place.startswith(f"{where}/") for where in self._automounted):
-            return "the automounter", Setup()
         return "", Setup()
+
+    def _by_program(self, program: str) -> tuple[Verdict, Sequence[Layer]]:
+        """Return the verdict on a mount that a result of `_program_of` makes, and the service that this program needs."""
+        if program == _UNNAMED_PLUGIN:
+            return not_checked(f"it has no entry, but {program} may mount it", "Check that a program mounts it on demand"), ()
+        return returns(f"{program} mounts it"), storage_starters(self._boot, LIBVIRT) if program == _POOL else ()
 
     def _not_started(self, unit: str, place: str) -> tuple[Verdict, Sequence[Layer]]:
         """Return the verdict on a mount or a swap area whose unit the boot does not start, and the targets that should start it."""

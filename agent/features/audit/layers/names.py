@@ -1,13 +1,15 @@
 """The verdict on a name in /dev: whether the next boot creates it for the same device."""
 
 import re
+from collections import defaultdict
+from functools import cached_property
 
 from agent.features.audit.layers.maps import Maps
 from agent.features.audit.layers.model import fails, not_checked, returns
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.raid import Array
 from apply.cells.audit.layers import Verdict
-from apply.host.udev_database import udev_links, udev_record_time
+from apply.host.udev_database import udev_links, udev_properties, udev_record_time
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import device_path, is_unstable_name, stable_name
@@ -16,6 +18,8 @@ from store.shell import shell_command
 
 _STANDARD_LINK = re.compile(r"/dev/disk/by-(?:id|uuid|label|partuuid|partlabel|path)/")
 _BY_ORDER = re.compile(r"/dev/(?:disk/by-diskseq|block)/")
+_IDENTITIES = {"/dev/disk/by-label": "ID_FS_UUID", "/dev/disk/by-partlabel": "ID_PART_ENTRY_UUID"}
+"""The property in udev's database that tells two devices with the same label apart."""
 _USE_UUID = "Use the UUID that `lsblk --fs` shows, or the LUN's name in /dev/disk/by-id that begins with dm-uuid"
 
 
@@ -62,6 +66,8 @@ class Names:
         boot = self._boot
         if boot.has_udev and device_path(path) not in map(device_path, udev_links(device.number, boot.root)):
             return fails("udev has not created this link, so it is lost at a reboot", _USE_UUID)
+        if self._is_ambiguous(path, device):
+            return fails("another device has the same label, so the name can lead to either of them", _USE_UUID)
         if _STANDARD_LINK.match(path):
             return returns("udev derives this link from the device's identity or content")
         if not boot.has_udev:
@@ -70,3 +76,20 @@ class Names:
             trigger = shell_command("udevadm", "trigger", "--settle", path)
             return not_checked(f"{file} has changed since udev created this link", f"Run `{trigger}`, and repeat the audit")
         return returns("udev has created this link, and its rules have not changed since")
+
+    def _is_ambiguous(self, path: str, device: BlockDevice) -> bool:
+        """Return whether a label also belongs to other content. `file-system-copied` reports copies, which have the same UUID too."""
+        identity = _IDENTITIES.get(path.rpartition("/")[0])
+        if identity is None:
+            return False
+        numbers = {device.number, *self._claimants.get(device_path(path), ())}
+        return len({udev_properties(number, self._boot.root).get(identity) for number in numbers}) > 1
+
+    @cached_property
+    def _claimants(self) -> dict[str, list[str]]:
+        """The numbers of the device mapper's devices that udev has given each link."""
+        claimants = defaultdict(list)
+        for device in self._inventory.mapper_devices():
+            for link in udev_links(device.number, self._boot.root):
+                claimants[device_path(link)].append(device.number)
+        return claimants

@@ -1,6 +1,5 @@
 """The evidence that all kinds of layer share: the host's tools, its last boot, and the services and software that its next boot has."""
 
-import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatch
@@ -14,8 +13,9 @@ from apply.host.kernel.files import list_names, read_or_empty
 from apply.host.run_command import PROGRAM_SEARCH_PATH
 from apply.host.udev_database import handled_at, udev_record
 from apply.volumes.boot.last_boot import LastBoot
-from apply.volumes.boot.tools import Tools
-from apply.volumes.boot.units import Units, is_nulled
+from apply.volumes.boot.order import StartOrder
+from apply.volumes.boot.tools import Tools, host_path
+from apply.volumes.boot.units import Units, is_nulled, unit_name
 from store.shell import shell_command
 
 TEST_BY_REBOOT = "Undo the change, or reboot once while the host is empty"
@@ -37,15 +37,17 @@ class NextBoot:
         self.units = units
         self.unread_tables = unread_tables or {}
         """The reason why `units` lacks the units of fstab or crypttab, by that file."""
-        self._services: dict[str, Layer] = {}
+        self._order = StartOrder(units)
+        self._services: dict[tuple[str, ...], Layer] = {}
         self._software: dict[str, Layer] = {}
 
     def service(self, unit: str, *activators: str, code: str = "", state: Service | None = None) -> Layer:
         """Return the layer of a service that must start at boot, by itself or through one of the `activators`."""
-        if unit not in self._services:
+        key = (unit, *activators)
+        if key not in self._services:
             verdict = self._service_verdict(state or self.units.service(unit, *activators), activators, code)
-            self._services[unit] = Layer(Kind.SERVICE, unit, verdict)
-        return self._services[unit]
+            self._services[key] = Layer(Kind.SERVICE, unit, verdict)
+        return self._services[key]
 
     def _service_verdict(self, service: Service, activators: Sequence[str], code: str) -> Verdict:
         if service.start is Start.UNKNOWN and not self.last.has_systemd:
@@ -68,11 +70,31 @@ class NextBoot:
         if blocker and (self.last.has_systemd or self.units.is_masked(blocker)):
             cure = f"Install {blocker} or run `{shell_command('systemctl', 'unmask', '--', blocker)}`, or remove the dependency"
             return fails(f"{unit} requires {blocker}, which is masked or does not exist", cure, code)
+        if self._order.waits_for(unit, unit):
+            settle = "Run `systemd-analyze verify default.target`, and remove one dependency of the cycle"
+            return not_checked(f"{unit} is part of an ordering cycle, which systemd breaks by not starting one of its units", settle, code)
         for file in self.units.files(unit):
             may_matter = self._is_untested(file) and (not self._is_admins(file) or _DECIDES_START.search(read_or_empty(file)))
             if may_matter and not self._runs_with(unit, file):
-                return not_checked(f"{self.shown(file)} was edited after the last boot", TEST_BY_REBOOT, code)
+                return not_checked(f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT, code)
         return self._program_obstacle(self.units.programs(unit), code)
+
+    def unawaited(self, unit: str, layers: Iterable[Layer]) -> str:
+        """Return a unit that sets up storage on a network at or below these layers, and that `unit` does not wait for, if any."""
+        for layer in filter(_is_on_network, layers):
+            if layer.kind is Kind.NAME and self.waits_for_device(unit, layer.name):
+                continue
+            if not layer.unit:
+                if late := self.unawaited(unit, layer.below):
+                    return late
+            elif not self._order.waits_for(unit, layer.unit):
+                return layer.unit
+        return ""
+
+    def waits_for_device(self, unit: str, path: str) -> bool:
+        """Return whether a unit starts only when a name in /dev exists."""
+        device = unit_name(path, "device")
+        return self.units.starts(device) and self._order.waits_for(unit, device)
 
     def software(
         self, name: str, *, programs: Sequence[str] = (), rules: Sequence[str] = (), modules: Sequence[str] = (), files: Sequence[str] = ()
@@ -110,7 +132,7 @@ class NextBoot:
             if file is None or (self.last.has_systemd and not file.stat().st_mode & 0o111):
                 return fails(f"the program {name} is not installed, or not executable", "Install its package again", code)
             if self._is_untested(file):
-                return not_checked(f"{self.shown(file)} was edited after the last boot", TEST_BY_REBOOT, code)
+                return not_checked(f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT, code)
         return None
 
     @cached_property
@@ -130,9 +152,9 @@ class NextBoot:
                 return fails(f"udev has no file {pattern.partition('|')[0]}.rules", "Install the package again")
             for file in files:
                 if not file.exists() or is_nulled(file):
-                    return fails(f"{self.shown(file)} is empty or masked", "Remove a file in /etc, or install the package again")
+                    return fails(f"{host_path(self.root, file)} is empty or masked", "Remove a file in /etc, or install the package again")
                 if self._is_untested(file):
-                    return not_checked(f"{self.shown(file)} was edited after the last boot", TEST_BY_REBOOT)
+                    return not_checked(f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT)
         return None
 
     def module_obstacle(self, modules: Sequence[str]) -> Verdict | None:
@@ -151,7 +173,7 @@ class NextBoot:
         blocked = {}
         for name, file in (entry for directory in _MODULE_DIRECTORIES for entry in self._entries(directory)):
             for listed, replaced in _MODULE_RULE.findall(read_or_empty(file)) if name.endswith(".conf") else ():
-                blocked[(listed or replaced).replace("-", "_")] = self.shown(file)
+                blocked[(listed or replaced).replace("-", "_")] = host_path(self.root, file)
         return blocked
 
     def _entries(self, directory: str) -> Iterator[tuple[str, Path]]:
@@ -166,15 +188,15 @@ class NextBoot:
             return False
 
     def _is_admins(self, file: Path) -> bool:
-        return self.shown(file).startswith("/etc/")
+        return host_path(self.root, file).startswith("/etc/")
 
     def _is_untested(self, file: Path) -> bool:
         """Return whether neither a package nor the last boot vouches for a file."""
         return self.last.has_systemd and self.last.was_edited(file)
 
-    def shown(self, file: Path) -> str:
-        """Return the path that a file has on the host."""
-        return "/" + os.path.relpath(file, self.root)
+
+def _is_on_network(layer: Layer) -> bool:
+    return layer.kind in (Kind.SESSION, Kind.CONTROLLER) or any(map(_is_on_network, layer.below))
 
 
 def describe_stop(service: Service) -> tuple[str, str]:

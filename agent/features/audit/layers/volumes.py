@@ -1,18 +1,25 @@
 """The layers of LVM's volume groups and logical volumes, according to LVM's own reports."""
 
+from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
-from apply.cells.audit.layers import RETURNS, Kind, Verdict
+from apply.cells.audit.layers import Kind, Verdict
+from apply.host.kernel.files import KernelFiles
 from apply.multipathd.topology import sanitize
+from apply.volumes.boot.backing import Backings
+from apply.volumes.boot.session_stacks import online_groups
+from apply.volumes.inventory.model import vg_in_dm_name
 from apply.volumes.lvm import SKIP_FLAG, VOLUME_FLAG
 from apply.volumes.vg_report import AUTOACTIVATION
 from store.codes.audit.mounts import VG_HIDDEN, VOLUME_NOT_ACTIVATED
 from store.codes.host import PROGRAM_MISSING
 from store.errors import UnavailableError
 
+GROUP_UUID = slice(len("LVM-"), len("LVM-") + 32)
+"""The part of a volume's UUID in the device mapper that is the UUID of its group."""
 _FLAGS = {SKIP_FLAG: "its activation skip flag", VOLUME_FLAG: "its autoactivation flag", AUTOACTIVATION: "its group's autoactivation flag"}
 _ALLOW_ACTIVATION = (
     "If a service activates it, accept this warning. For a guest of libvirt, define a pool of the type `logical` with autostart. "
@@ -28,19 +35,49 @@ class LvmAnswer(NamedTuple):
     error: UnavailableError | None = None
     dead_luns: Collection[str] = ()
     """The LUNs without a working path. LVM does not find their groups, whatever its settings are."""
+    reserved: Mapping[str, str] = {}
+    """The groups that LVM never activates by itself, each with the reason as the rest of a sentence about it."""
+
+
+Members = Mapping[str, Sequence[tuple[str, str]]]
+"""The kernel names of each group's physical volumes, each after the group's UUID if an active volume shows that."""
+
+
+def groups_on_luns(backings: Backings) -> Members:
+    """Return the groups that have a physical volume on a LUN. It runs no program. This call blocks."""
+    inventory = backings.inventory
+    online = online_groups(KernelFiles(inventory.root))
+    members: dict[str, set[tuple[str, str]]] = defaultdict(set)
+    idle = []
+
+    def has_lun(name: str) -> bool:
+        return any(backings.of(kernel).luns for _, kernel in members[name])
+
+    for device in inventory.mapper_devices():
+        if device.number in online and not any(holder.volume for holder in inventory.holders(device)):
+            idle.append(device)
+        uuid = device.uuid[GROUP_UUID]
+        for kernel in inventory.below(device.kernel) if device.volume else ():
+            if inventory.device(kernel).uuid[GROUP_UUID] != uuid:
+                members[vg_in_dm_name(device.name)].add((uuid, kernel))
+    for device in idle:
+        name = online[device.number]
+        # A guest's disk can contain a group with the name of one of the host's local groups.
+        if name not in members or has_lun(name):
+            members[name].add(("", device.kernel))
+    return {name: sorted(entries) for name, entries in members.items() if has_lun(name)}
 
 
 class Volumes:
-    """The verdicts on one host. LVM should run only if a layer needs it, so `answer` can be None, and `was_needed` shows that."""
+    """The verdicts on one host."""
 
-    def __init__(self, boot: NextBoot, answer: LvmAnswer | None) -> None:
+    def __init__(self, boot: NextBoot, members: Members, answer: LvmAnswer) -> None:
+        self.members = members
         self._boot = boot
-        self._answer = answer or LvmAnswer()
-        self.was_needed = False
+        self._answer = answer
 
     def group(self, name: str, uuid: str, luns: Collection[str], below: Sequence[Layer]) -> Layer:
         """Return the layer of a group. Its UUID is known only if it has an active volume."""
-        self.was_needed = True
         answer = self._answer
         if answer.error is not None and answer.error.code == PROGRAM_MISSING:
             verdict = fails("LVM is not installed", "Install lvm2")
@@ -54,14 +91,14 @@ class Volumes:
             verdict = fails("LVM does not find all of its devices", "", VG_HIDDEN)
         return Layer(Kind.GROUP, sanitize(name), verdict, below)
 
-    def verdict(self, name: str, group: Layer, activator: str) -> tuple[Verdict, Sequence[Layer]]:
-        """Return the verdict on the volume `group/volume`, and the software that it needs.
+    def verdict(self, group: str, name: str, activator: str) -> tuple[Verdict, Sequence[Layer]]:
+        """Return the verdict on a volume whose group LVM finds, and the software that it needs.
 
         The `activator` is the storage or the pool that activates the volume before it is used, if any.
         """
-        if group.verdict.result != RETURNS:
-            return returns("LVM decides on it only after it has found the volume group"), ()
-        obstacles = self._answer.obstacles.get(name)
+        if not activator and (reason := self._answer.reserved.get(group)):
+            return not_checked(f"LVM does not activate it at boot, because its group {reason}", "Check that a service activates it"), ()
+        obstacles = self._answer.obstacles.get(f"{group}/{name}")
         if obstacles is None:
             return not_checked("LVM does not list the volume", "Check it with `lvs --readonly`", VOLUME_NOT_ACTIVATED), ()
         if activator:

@@ -4,16 +4,18 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
+from agent.features.audit.layers.hypervisors import storage_starters
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, RecordFault
-from apply.cells.audit.layers import Kind, Verdict, session_name
+from apply.cells.audit.layers import RETURNS, Kind, Verdict, session_name
 from apply.host.kernel import disks, nvme, scsi_hosts
 from apply.host.kernel.attachment import attachment_of
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
 from apply.host.path_facts import Attachment, Bus
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot import record_values as names
+from apply.volumes.boot.logins import logs_in
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.shell import shell_command
 
@@ -103,18 +105,28 @@ class Wires:
                 verdict = returns(f"{facts.platform} logs in when it attaches a volume")
             return Layer(Kind.SESSION, name, verdict, [*self._software(session), *network] if facts.platform else network)
         keys = [session.initiator] if session.initiator in facts.other_initiators else []
-        below = [*self._software(session), *network]
+        below, unit = [*self._software(session), *network], ""
         if logins.state is Login.MANAGED:
             evidence = _OWNERS.get(logins.owner, "a program logs in")
+            below += storage_starters(self._boot, logins.owner)
         elif logins.state is Login.AUTOMATIC and not facts.login_service.stays_stopped:
             evidence = "an automatic record logs in and scans, with the session's user name, interface and pings"
             if self._boot.units.exists(facts.login_service.unit):
-                below.insert(0, self._boot.service(facts.login_service.unit, "iscsi-starter.service", code=SERVICE_NOT_ENABLED))
+                below, unit = [self._login_service, *below], facts.login_service.unit
         else:
             # Only the cluster's configuration shows whether that is true. Otherwise `session-not-persistent` has one of these keys.
             evidence = "the Pathmesh agent logs in"
             keys += [logins.interface, facts.login_service.unit, "pathmesh.service"]
-        return Layer(Kind.SESSION, name, _record_verdict(logins, key[0]) or returns(evidence), below, keys=keys)
+        return Layer(Kind.SESSION, name, _record_verdict(logins, key[0]) or returns(evidence), below, keys=keys, unit=unit)
+
+    @cached_property
+    def _login_service(self) -> Layer:
+        boot, unit = self._boot, self._facts.login_service.unit
+        layer = boot.service(unit, "iscsi-starter.service", code=SERVICE_NOT_ENABLED)
+        if layer.verdict.result == RETURNS and boot.last.has_systemd and not logs_in(boot.units, unit, "automatic"):
+            verdict = not_checked("none of its commands is known to log in to the automatic records", "Check that its commands do that")
+            return Layer(Kind.SERVICE, unit, verdict)
+        return layer
 
     def _software(self, session: SessionDetail) -> Iterator[Layer]:
         if session.driver == FIRMWARE_DRIVER:

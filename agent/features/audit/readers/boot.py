@@ -1,7 +1,6 @@
 """The readers for the checks that storage returns after a reboot and survives one failure."""
 
 import os
-import re
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
@@ -41,7 +40,7 @@ from apply.volumes.boot.iscsi_settings import (
     read_iscsi_settings,
     read_kernel_options,
 )
-from apply.volumes.boot.logins import BootUsers, LoginScan, volume_platform
+from apply.volumes.boot.logins import BootUsers, LoginScan, logs_in, volume_platform
 from apply.volumes.boot.spare_sessions import SpareSessions
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.reader import Inventory, describe_unread
@@ -176,8 +175,7 @@ def _startups(units: Units, login_service: Service) -> list[str]:
     """Return the values of `node.startup` whose records the service logs in. SUSE's also logs in to `onboot`."""
     if login_service.stays_stopped:
         return []
-    commands = " ".join(units.values(login_service.unit, "Service.ExecStart"))
-    return ["automatic", "onboot"] if re.search(r"(?:--loginall[= ]|-L ?)onboot", commands) else ["automatic"]
+    return ["automatic", "onboot"] if logs_in(units, login_service.unit, "onboot") else ["automatic"]
 
 
 class BootLunReader:

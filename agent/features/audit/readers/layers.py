@@ -18,7 +18,7 @@ from agent.features.audit.layers.model import Layer, returns
 from agent.features.audit.layers.mounts import Mounts
 from agent.features.audit.layers.network import network_layers
 from agent.features.audit.layers.next_boot import NextBoot
-from agent.features.audit.layers.volumes import LvmAnswer, Volumes
+from agent.features.audit.layers.volumes import LvmAnswer, Members, Volumes, groups_on_luns
 from agent.features.audit.layers.wires import Wires
 from agent.features.audit.readers.boot import BootReader
 from agent.features.audit.readers.mounts import shows_mounts
@@ -45,7 +45,7 @@ from apply.volumes.boot.generators import generate_units
 from apply.volumes.boot.last_boot import read_last_boot
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.logins import is_from_firmware, volume_platform
-from apply.volumes.boot.tools import Tools
+from apply.volumes.boot.tools import Tools, run_tool
 from apply.volumes.boot.units import GeneratedUnits, Units
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.lvm import Lvm
@@ -66,6 +66,7 @@ class _Scan(NamedTuple):
     backings: Backings
     sessions: Sequence[SessionDetail]
     device_uuids: frozenset[str]
+    groups: Members
     has_storage: bool
     is_simulated: bool
     """Whether the host has no boot of its own, because it is simulated and was given no units."""
@@ -98,18 +99,16 @@ class LayerReader:
         if scan is None or not scan.has_storage:
             return LayerFacts()
         answers = await self._ask(scan)
-        facts = await run_in_thread(_walk, scan, answers, LvmAnswer() if scan.is_simulated else None)
-        if facts is None:
-            facts = await run_in_thread(_walk, scan, answers, await self._ask_lvm(scan))
-        assert facts is not None
-        return facts
+        lvm = await self._ask_lvm(scan) if scan.groups and not scan.is_simulated else LvmAnswer()
+        return await run_in_thread(_walk, scan, answers, lvm)
 
     def _scan(self) -> _Scan:
         root, backings = self._root, Backings(Inventory(self._root, self._host.devices), identify_path)
         sessions = session_details(root / "sys")
         has_storage = bool(sessions or backings.mapped_luns or any(nvme.fabric_controllers(root / "sys")) or backings.has_fabric_disk())
         uuids = frozenset(device.uuid for device in backings.inventory.mapper_devices())
-        return _Scan(backings, sessions, uuids, has_storage, not self._host.access.is_real and not (root / "etc/systemd").is_dir())
+        is_simulated = not self._host.access.is_real and not (root / "etc/systemd").is_dir()
+        return _Scan(backings, sessions, uuids, groups_on_luns(backings) if has_storage else {}, has_storage, is_simulated)
 
     async def _ask(self, scan: _Scan) -> _Answers:
         host, root, tools = self._host, self._root, self._tools
@@ -189,21 +188,30 @@ class LayerReader:
 
 async def _read_lvm(root: Path, programs: ProgramRunner) -> LvmAnswer:
     lvm = Lvm(programs, root)
-    rows = await lvm.rows("vgs", ("vg_name", "vg_uuid", "vg_missing_pv_count"), "--readonly", "--foreign", "--shared", only=())
-    complete = [row for row in rows if row["vg_missing_pv_count"] == "0"]
-    return LvmAnswer({name for row in complete for name in (row["vg_name"], row["vg_uuid"].replace("-", ""))}, await lvm.boot_obstacles())
+    fields = ("vg_name", "vg_uuid", "vg_missing_pv_count", "vg_exported", "vg_lock_type", "vg_systemid")
+    rows = await lvm.rows("vgs", fields, "--readonly", "--foreign", "--shared", only=())
+    own_id = ""
+    if any(row["vg_systemid"] for row in rows):
+        own_id = (await run_tool(programs, "lvm", "systemid")).stdout.partition("system ID:")[2].strip()
+    complete, reserved = set(), {}
+    for row in rows:
+        if row["vg_missing_pv_count"] == "0" and not row["vg_exported"]:
+            complete |= {row["vg_name"], row["vg_uuid"].replace("-", "")}
+        if row["vg_lock_type"] not in ("", "none"):
+            reserved[row["vg_name"]] = "needs the locks of lvmlockd"
+        elif row["vg_systemid"] not in ("", own_id):
+            reserved[row["vg_name"]] = "has another system ID than this host"
+    return LvmAnswer(complete, await lvm.boot_obstacles(), reserved=reserved)
 
 
-def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer | None) -> LayerFacts | None:
-    """Return the facts, or None if they need LVM's answer. This call blocks."""
+def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer) -> LayerFacts:
+    """Return the facts. This call blocks."""
     boot, inventory, hypervisor, platform = answers.boot, scan.backings.inventory, answers.hypervisor, answers.maps.platform
-    wires, volumes = Wires(boot, scan.sessions, answers.logins, answers.network), Volumes(boot, lvm)
+    wires, volumes = Wires(boot, scan.sessions, answers.logins, answers.network), Volumes(boot, scan.groups, lvm)
     devices = Devices(boot, scan.backings, Maps(boot, inventory, wires, answers.maps), volumes)
     mounts = Mounts(devices, platform, {storage.pool.partition("/")[0] for storage in hypervisor.storages if storage.type == "zfspool"})
     guests = Guests(devices, mounts, wires, hypervisor, platform)
     tops = [*mounts.layers(), *guests.guests(), *guests.storages(answers.own_groups)]
-    if lvm is None and volumes.was_needed:
-        return None
     # A host is emptied before its reboot, so what nothing uses now must return too.
     maps = sorted((device for device in inventory.mapper_devices() if device.is_map), key=lambda device: device.name)
     tops += [layer for device in maps if (layer := devices.of(device.kernel)) is not None]

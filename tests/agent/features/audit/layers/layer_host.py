@@ -15,6 +15,7 @@ from agent.features.audit.readers import mounts as mount_readers
 from agent.features.audit.report.document import report_json
 from agent.features.audit.results import run_check
 from apply.files.host_paths import HostPaths
+from apply.host.run_command import ProgramOutput
 from apply.volumes.boot.generators import GENERATORS
 from store.codes.audit.boot import PROXMOX_AUTOACTIVATION
 from tests.agent.features.audit.boot_host import UNITS, WANTS
@@ -23,6 +24,12 @@ from tests.agent.features.audit.mount_host import GROUP_UUID, MountHost
 
 GENERATOR_DIRECTORY, RULES = "usr/lib/systemd/system-generators", "usr/lib/udev/rules.d"
 FSTAB_LINE = "/dev/mapper/data /srv/data ext4 _netdev 0 0"
+LOGIN_UNIT = """[Unit]
+DefaultDependencies=no
+Wants=remote-fs-pre.target
+Before=remote-fs-pre.target
+[Service]
+ExecStart=/usr/sbin/iscsiadm -m node --loginall=automatic"""
 SOURCES = (*boot_readers.SOURCES[:2], *mount_readers.SOURCES, *hidden_groups.SOURCES, *layer_readers.SOURCES)
 CHECKS = [check for check in (*boot.CHECKS, *mounts.CHECKS, *layers.CHECKS) if check.about_boot and check.code != PROXMOX_AUTOACTIVATION]
 _RULE_FILES = "55-dm 56-dm-mpath 56-lvm 60-multipath 60-persistent-storage 60-persistent-storage-dm 69-lvm 95-dm-notify 99-systemd"
@@ -43,12 +50,14 @@ class LayerHost(MountHost):
         self.install({f"usr/sbin/{name}": "program" for name in _PROGRAMS.split()})
         self.install({f"{prefix}/systemd/systemd-cryptsetup": "program" for prefix in ("lib", "usr/lib")})
         self.install({"usr/bin/systemd-cryptsetup": "program"})
-        self.install({f"{UNITS}/{name}.service": "[Unit]" for name in ("iscsid", "open-iscsi", "pathmesh")})
+        self.install({f"{UNITS}/{name}.service": "[Unit]" for name in ("iscsid", "pathmesh")})
+        self.install({f"{UNITS}/open-iscsi.service": LOGIN_UNIT, f"{UNITS}/remote-fs-pre.target": "[Unit]"})
         self.install({f"{UNITS}/multipathd.service": "[Service]\nExecStartPre=-/sbin/absent\nExecStart=/usr/sbin/multipathd -d"})
         self.install({f"{UNITS}/multi-user.target": "[Unit]\nRequires=sysinit.target", f"{UNITS}/local-fs.target": "[Unit]"})
-        self.install({f"{UNITS}/sysinit.target": "[Unit]\nWants=local-fs.target"})
+        self.install({f"{UNITS}/sysinit.target": "[Unit]\nWants=local-fs.target\nAfter=local-fs.target"})
         self.change({f"{UNITS}/default.target": Path(UNITS, "multi-user.target")})
-        for unit in ("remote-fs.target", "systemd-udevd.service", "systemd-udev-trigger.service"):
+        self.enable("remote-fs.target", "[Unit]\nAfter=remote-fs-pre.target")
+        for unit in ("systemd-udevd.service", "systemd-udev-trigger.service"):
             self.enable(unit)
         for name in GENERATORS.values():
             self.change({f"{GENERATOR_DIRECTORY}/{name}": Path("/", GENERATOR_DIRECTORY, name)})
@@ -77,12 +86,15 @@ class LayerHost(MountHost):
     def add_group(self, **flags):
         """Add the active volume vg/lv, which is dm-2, on a partition of the map."""
         self.add_volume()
-        self.groups = [{"vg_name": "vg", "vg_uuid": GROUP_UUID, "vg_missing_pv_count": "0"}]
+        unrestricted = {"vg_exported": "", "vg_lock_type": "", "vg_systemid": ""}
+        self.groups = [{"vg_name": "vg", "vg_uuid": GROUP_UUID, "vg_missing_pv_count": "0", **unrestricted}]
         enabled = {"vg_autoactivation": "enabled", "lv_autoactivation": "enabled", "lv_skip_activation": ""}
         self.volumes = [{"vg_name": "vg", "lv_name": "lv", "vg_tags": "", "lv_tags": "", **enabled, **flags}]
 
     async def run(self, program, *arguments, seconds):
         self.started.append(program)
+        if (program, *arguments) == ("lvm", "systemid"):
+            return ProgramOutput(0, "  system ID: n1\n", "")
         return await super().run(program, *arguments, seconds=seconds)
 
     def audit_host(self):
@@ -101,7 +113,7 @@ class LayerHost(MountHost):
     async def faults(self):
         """Return the kinds of the layers that do not return, with `!`, and of those that are not checked, with `?`.
 
-        This also asserts that the layers agree with the result of `--strict`, and that no layer has two warnings of one check.
+        This also asserts that the layers agree with the result of `--strict`.
         """
         report = await self.report()
         rows = [layer for stack in report["layers"] for layer in stack["layers"] if layer["result"] != "returns"]

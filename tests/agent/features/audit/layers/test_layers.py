@@ -8,9 +8,8 @@ import pytest
 
 from agent.features.audit.layers import cluster_manager
 from apply.host.kernel.files import read_or_empty
-from tests.agent.features.audit.boot_host import SECRET, UNITS, WANTS, WWID
-from tests.agent.features.audit.layers.layer_host import FSTAB_LINE, GENERATOR_DIRECTORY, RULES
-from tests.apply.host.iscsi_tree import TARGET
+from tests.agent.features.audit.boot_host import SECRET, UNITS, WANTS, WWID, pool
+from tests.agent.features.audit.layers.layer_host import FSTAB_LINE, GENERATOR_DIRECTORY, LOGIN_UNIT, RULES
 
 pytestmark = pytest.mark.anyio
 
@@ -73,7 +72,11 @@ async def test_a_sound_mount_shows_its_layers_from_top_to_bottom(host):
         ({"etc/systemd/system/systemd-udev-trigger.service": NULL}, "service!"),
         ({"etc/systemd/system/multipathd.service.d/a.conf": "[Service]\nExecStart=\nExecStart=/usr/sbin/lvm"}, "service?"),
         ({"etc/systemd/system/multipathd.service.d/a.conf": "[Service]\nTimeoutStartSec=5"}, ""),
-        ({f"{UNITS}/open-iscsi.service": "[Unit]\n# edited"}, "service?"),
+        ({f"{UNITS}/open-iscsi.service": f"{LOGIN_UNIT}\n# edited"}, "service?"),
+        ({"etc/systemd/system/open-iscsi.service.d/a.conf": "[Unit]\nAfter=remote-fs.target"}, "mount? service?"),
+        (fstab("_netdev", "_netdev,x-systemd.before=open-iscsi.service"), "mount? service?"),
+        (fstab("_netdev", "_netdev,x-systemd.after=open-iscsi.service"), ""),
+        ({**AS_UNIT, MOUNT_UNIT: f"[Unit]\nRequires=absent.service\nRequires=\n{UNIT_TEXT}"}, "mount!"),
         ({f"{RULES}/60-multipath.rules": None}, "software!"),
         ({"etc/udev/rules.d/55-dm.rules": NULL}, "software!"),
         ({f"{RULES}/55-dm.rules": "# edited"}, "software?"),
@@ -112,12 +115,61 @@ async def test_a_map_that_nothing_uses_must_return_too(host):
     assert await host.faults() == ""
 
 
-@pytest.mark.parametrize("place", ["/var/lib/kubelet/plugins/kubernetes.io/csi/x", "/var/lib/docker/volumes/x", "/var/lib/containers/x"])
+@pytest.mark.parametrize(
+    "place", ["/var/lib/kubelet/plugins/kubernetes.io/csi/x", "/var/lib/docker/volumes/x", "/var/lib/containers/storage/volumes/x/_data"]
+)
 async def test_a_program_is_the_source_of_its_mount_but_not_of_the_map(host, place):
     host.use("dm-0", "", place)
     assert await host.faults() == ""
     host.change({"etc/multipath/wwids": ""})
     assert await host.faults() == "map!"
+
+
+@pytest.mark.parametrize(
+    ("place", "expected"),
+    [
+        ("/var/lib/docker", "mount!"),
+        ("/var/lib/docker/volumes", "mount!"),
+        ("/var/lib/containers/storage", "mount!"),
+        ("/srv/docker", "mount!"),
+        ("/srv/csi/data", "mount?"),
+        ("/run/media/root/data", "mount?"),
+        ("/run/containerd/volume", ""),
+        ("/opt/nomad/client/csi/node/volume", ""),
+        ("/var/lib/lxc/101/rootfs", ""),
+        ("/mnt/vzsnap0", ""),
+    ],
+)
+async def test_a_place_shows_the_source_of_a_mount_only_if_a_runtime_owns_it(host, place, expected):
+    host.use("dm-0", "", place)
+    assert await host.faults() == expected
+
+
+async def test_a_pool_of_libvirt_mounts_and_logs_in_only_if_libvirt_can_start(host):
+    host.change({"etc/libvirt/storage/autostart/p.xml": "<pool type='fs'><target><path>/srv/data</path></target></pool>", "etc/fstab": ""})
+    assert await host.faults() == "service!"
+    host.use("", "")
+    host.change({"sys/class/iscsi_session/session2/targetname": "iqn.2001-05.com.example:b", **pool()})
+    for number in (1, 2):
+        host.record(number, "manual")
+    assert "service!" in await host.faults()
+    host.install({f"{UNITS}/libvirtd.service": "[Unit]"})
+    host.enable("libvirtd.socket")
+    assert "service!" not in await host.faults()
+
+
+async def test_the_login_service_must_have_the_command_that_logs_in(host):
+    host.install({f"{UNITS}/open-iscsi.service": LOGIN_UNIT.replace("=automatic", "=manual")})
+    assert await host.faults() == "service?"
+
+
+@pytest.mark.parametrize(("other_uuid", "expected"), [("u2", "device-name!"), ("u1", "")])
+async def test_a_label_must_belong_to_one_file_system(host, other_uuid, expected):
+    host.device(1, "second", "OTHER-1", "sdz")
+    for number, uuid in enumerate(("u1", other_uuid)):
+        host.udev(f"253:{number}", "S:disk/by-label/data", f"E:ID_FS_UUID={uuid}")
+    host.change({**fstab("/dev/mapper/data", "LABEL=data"), "dev/disk/by-label/data": Path("dev/dm-0")})
+    assert await host.faults() == expected
 
 
 async def test_a_mount_without_an_entry_is_never_simply_added(host, monkeypatch):
@@ -198,6 +250,7 @@ async def test_the_name_of_a_partition_is_the_one_that_udevs_rule_gives(host):
         ({"etc/crypttab": "vault /dev/mapper/data none luks,_netdev"}, "luks?"),
         ({"etc/crypttab": "vault /dev/mapper/data /key:/dev/sdz1 luks,_netdev"}, "luks?"),
         ({"etc/crypttab": "vault /dev/mapper/data /etc/key plain,_netdev"}, "luks!"),
+        ({"etc/crypttab": "vault /dev/mapper/data /etc/key luks,_netdev,keyscript=/bin/cat"}, "luks?"),
         ({"etc/crypttab": "vault /dev/mapper/data /etc/key luks"}, "luks!"),
         ({"etc/crypttab": "vault UUID=u2 /etc/key luks,_netdev"}, "device-name!"),
         ({"etc/fstab": "UUID=in /srv/data ext4 _netdev"}, "luks!"),
@@ -249,8 +302,16 @@ async def test_a_zfs_pool_needs_a_service_that_imports_it(host):
     host.change({"proc/self/mountinfo": "1 1 0:9 / /tank rw - zfs tank rw"})
     host.enable("zfs-mount.service")
     assert await host.faults() == "zfs-pool?"
-    host.enable("zfs-import-cache.service")
-    assert await host.faults() == ""
+    for unit, order, cache, expected in (
+        ("zfs-import-cache.service", "remote-fs.target", "\0\0\0\4tank", ""),
+        ("zfs-import-cache.service", "remote-fs.target", "\0\0\0\5tank2", "zfs-pool?"),
+        ("zfs-import-cache.service", "multipathd.service", "\0\0\0\4tank", "zfs-pool?"),
+        ("zfs-import-scan.service", "remote-fs.target", "\0\0\0\5tank2", "zfs-pool?"),
+        ("zfs-import-scan.service", "remote-fs.target", None, ""),
+    ):
+        host.enable(unit, f"[Unit]\nAfter={order}")
+        host.change({"etc/zfs/zpool.cache": cache})
+        assert await host.faults() == expected
 
 
 async def test_a_mounted_volume_needs_lvms_rules(host):
@@ -261,81 +322,21 @@ async def test_a_mounted_volume_needs_lvms_rules(host):
     assert await host.faults() == "software!"
 
 
-def add_guest(host, disk, *, autostart=True):
-    host.use("", "")
-    host.change({"etc/libvirt/qemu/db.xml": f"<domain><disk><source dev='{disk}'/></disk></domain>"})
-    host.change({"etc/libvirt/qemu/autostart/db.xml" if autostart else "run/libvirt/qemu/db.pid": ""})
-    host.enable("libvirtd.service")
-
-
-@pytest.mark.parametrize("autostart", [True, False])
-async def test_libvirt_activates_a_guests_volume_only_through_a_pool(host, autostart):
-    host.add_group()
-    add_guest(host, "/dev/vg/lv", autostart=autostart)
-    assert await host.faults() == ""
-    host.volumes[0]["vg_autoactivation"] = ""
-    assert await host.faults() == "logical-volume!"
-    host.change({"etc/libvirt/storage/autostart/p.xml": "<pool type='logical'><name>p</name><source><name>vg</name></source></pool>"})
-    assert await host.faults() == ""
-    host.groups = []
-    assert await host.faults() == "volume-group!"
-
-
-async def test_a_guest_needs_its_hypervisor_and_its_disk(host):
-    add_guest(host, "/dev/mapper/data")
-    assert await host.faults() == ""
-    host.change({f"{WANTS}/libvirtd.service": None})
-    assert await host.faults() == "service!"
-    add_guest(host, "/dev/disk/by-id/wwn-absent")
-    assert await host.faults() == "device-name?"
-
-
-def running_with(disk, kind="disk"):
-    devices = f"<disk device='{kind}'><source dev='{disk}'/><backingStore><source dev='/dev/vg/lv'/></backingStore></disk>"
-    return {"run/libvirt/qemu/db.xml": f"<domstatus><domain><devices>{devices}</devices></domain></domstatus>"}
-
-
 @pytest.mark.parametrize(
-    ("stored", "changes", "expected"),
+    ("fields", "expected"),
     [
-        ("/dev/mapper/data", running_with("/dev/mapper/data"), ""),
-        ("/dev/mapper/data", running_with("/dev/dm-0"), ""),
-        ("/dev/mapper/data", running_with("/dev/local/disk"), ""),
-        ("/dev/local/disk", running_with("/dev/mapper/data", "cdrom"), ""),
-        ("/dev/local/disk", running_with("/dev/mapper/data"), "guest!"),
-        ("/dev/mapper/data", running_with("/dev/mapper/data") | {"etc/libvirt/qemu/db.xml": None}, "guest!"),
+        ({"vg_systemid": "n1"}, ""),
+        ({"vg_systemid": "n2"}, "logical-volume?"),
+        ({"vg_lock_type": "sanlock"}, "logical-volume?"),
+        ({"vg_exported": "exported"}, "volume-group!"),
+        ({"vg_missing_pv_count": "1"}, "volume-group!"),
     ],
 )
-async def test_a_running_guest_must_get_its_disks_again(host, stored, changes, expected):
+async def test_a_group_must_be_complete_and_belong_to_the_host(host, fields, expected):
     host.add_group()
-    add_guest(host, stored)
-    host.change(changes)
+    host.groups[0] |= fields
+    host.use("dm-2", FSTAB_LINE.replace("mapper/data", "vg/lv"))
     assert await host.faults() == expected
-
-
-async def test_a_transient_guest_needs_only_its_disks(host):
-    host.add_group()
-    host.use("", "")
-    host.change({"etc/libvirt/qemu.conf": "", **running_with("/dev/vg/lv")})
-    assert await host.faults() == ""
-    host.volumes[0]["vg_autoactivation"] = ""
-    assert await host.faults() == "logical-volume!"
-
-
-@pytest.mark.parametrize(
-    ("startup", "base", "expected"),
-    [("automatic", "", ""), ("manual", f"\tbase san:0.0.1.scsi-{WWID}", ""), ("manual", "", "iscsi-session!")],
-)
-async def test_a_guest_of_proxmox_starts_after_the_login(host, startup, base, expected):
-    host.use("", "")
-    host.add_group(lv_autoactivation="")
-    for number in (1, 2):
-        host.record(number, startup)
-    storages = f"iscsi: san\n\tportal 10.0.1.10\n\ttarget {TARGET}\n\nlvm: vms\n\tvgname vg\n{base}"
-    host.change({"etc/pve/storage.cfg": storages, "etc/pve/local/qemu-server/101.conf": "onboot: 1\nscsi0: vms:lv,size=1G"})
-    assert await host.faults() == expected
-    users = {(stack["kind"], name) for stack in (await host.report())["layers"] for name in stack["names"]}
-    assert users == {("guest", "VM 101"), ("storage", "san"), ("storage", "vms")}
 
 
 @pytest.mark.parametrize(
@@ -385,7 +386,7 @@ async def test_no_cure_for_a_rewritten_record_loses_chap_and_no_credential_is_pu
 async def test_onboot_records_return_if_the_service_logs_in_to_them(host):
     host.record(1, "onboot")
     assert await host.faults() == "iscsi-session!"
-    host.install({f"{UNITS}/open-iscsi.service": "[Service]\nExecStart=iscsiadm -m node --loginall=onboot -W"})
+    host.install({f"{UNITS}/open-iscsi.service": f"{LOGIN_UNIT}\nExecStart=iscsiadm -m node --loginall=onboot -W"})
     assert await host.faults() == ""
 
 

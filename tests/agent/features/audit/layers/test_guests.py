@@ -1,0 +1,192 @@
+"""A guest returns if its hypervisor starts, does so after its disks exist, and gives it the same disks."""
+
+import os
+import time
+from pathlib import Path
+
+import pytest
+
+from agent.features.audit.readers import layers as layer_readers
+from apply.volumes.boot.last_boot import LastBoot
+from tests.agent.features.audit.boot_host import UNITS, WANTS, WWID
+from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
+from tests.apply.host.iscsi_tree import TARGET
+
+pytestmark = pytest.mark.anyio
+
+AFTER_MOUNTS = "[Unit]\nAfter=remote-fs.target"
+DROP_IN = "etc/systemd/system/libvirtd.service.d/override.conf"
+WAIT_FOR_MAP = {DROP_IN: "[Unit]\nWants=dev-mapper-data.device\nAfter=dev-mapper-data.device"}
+NO_TARGET = {f"{WANTS}/remote-fs.target": None}
+
+
+def add_guest(host, disk, *, autostart=True):
+    host.use("", "")
+    host.change({"etc/libvirt/qemu/db.xml": f"<domain><disk><source dev='{disk}'/></disk></domain>"})
+    host.change({"etc/libvirt/qemu/autostart/db.xml" if autostart else "run/libvirt/qemu/db.pid": ""})
+    host.enable("libvirtd.service", AFTER_MOUNTS)
+
+
+@pytest.mark.parametrize("autostart", [True, False])
+async def test_libvirt_activates_a_guests_volume_only_through_a_pool(host, autostart):
+    host.add_group()
+    add_guest(host, "/dev/vg/lv", autostart=autostart)
+    assert await host.faults() == ""
+    host.volumes[0]["vg_autoactivation"] = ""
+    assert await host.faults() == "logical-volume!"
+    host.change({"etc/libvirt/storage/autostart/p.xml": "<pool type='logical'><name>p</name><source><name>vg</name></source></pool>"})
+    assert await host.faults() == ""
+    host.groups = []
+    assert await host.faults() == "volume-group!"
+
+
+async def test_a_guest_needs_its_hypervisor_and_its_disk(host):
+    add_guest(host, "/dev/mapper/data")
+    assert await host.faults() == ""
+    host.change({f"{WANTS}/libvirtd.service": None})
+    assert await host.faults() == "service!"
+    add_guest(host, "/dev/disk/by-id/wwn-absent")
+    assert await host.faults() == "device-name?"
+
+
+def running_with(disk, kind="disk"):
+    devices = f"<disk device='{kind}'><source dev='{disk}'/><backingStore><source dev='/dev/vg/lv'/></backingStore></disk>"
+    return {"run/libvirt/qemu/db.xml": f"<domstatus><domain><devices>{devices}</devices></domain></domstatus>"}
+
+
+@pytest.mark.parametrize(
+    ("stored", "changes", "expected"),
+    [
+        ("/dev/mapper/data", running_with("/dev/mapper/data"), ""),
+        ("/dev/mapper/data", running_with("/dev/dm-0"), ""),
+        ("/dev/mapper/data", running_with("/dev/local/disk"), ""),
+        ("/dev/local/disk", running_with("/dev/mapper/data", "cdrom"), ""),
+        ("/dev/local/disk", running_with("/dev/mapper/data"), "guest!"),
+        ("/dev/mapper/data", running_with("/dev/mapper/data") | {"etc/libvirt/qemu/db.xml": None}, "guest!"),
+    ],
+)
+async def test_a_running_guest_must_get_its_disks_again(host, stored, changes, expected):
+    host.add_group()
+    add_guest(host, stored)
+    host.change(changes)
+    assert await host.faults() == expected
+
+
+async def test_a_transient_guest_needs_only_its_disks(host):
+    host.add_group()
+    host.use("", "")
+    host.change({"etc/libvirt/qemu.conf": "", **running_with("/dev/vg/lv")})
+    assert await host.faults() == ""
+    host.volumes[0]["vg_autoactivation"] = ""
+    assert await host.faults() == "logical-volume!"
+
+
+@pytest.mark.parametrize(
+    ("startup", "base", "expected"),
+    [("automatic", "", ""), ("manual", f"\tbase san:0.0.1.scsi-{WWID}", ""), ("manual", "", "iscsi-session!")],
+)
+async def test_a_guest_of_proxmox_starts_after_the_login(host, startup, base, expected):
+    host.use("", "")
+    host.add_group(lv_autoactivation="")
+    host.enable("pve-guests.service", AFTER_MOUNTS)
+    for number in (1, 2):
+        host.record(number, startup)
+    storages = f"iscsi: san\n\tportal 10.0.1.10\n\ttarget {TARGET}\n\nlvm: vms\n\tvgname vg\n{base}"
+    host.change({"etc/pve/storage.cfg": storages, "etc/pve/local/qemu-server/101.conf": "onboot: 1\nscsi0: vms:lv,size=1G"})
+    assert await host.faults() == expected
+    users = {(stack["kind"], name) for stack in (await host.report())["layers"] for name in stack["names"]}
+    assert users == {("guest", "VM 101"), ("storage", "san"), ("storage", "vms")}
+    host.install({f"{UNITS}/pvestatd.service": "[Unit]"})
+    assert "service!" in await host.faults()
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ({}, "service!"),
+        ({"run/systemd/system": None}, ""),
+        ({"run/systemd/system": None, "usr/sbin/libvirtd": "program"}, "service?"),
+        ({"run/systemd/system": None, "run/libvirt/qemu/db.pid": ""}, "service?"),
+    ],
+)
+async def test_a_guest_whose_hypervisor_has_no_unit(host, files, expected):
+    add_guest(host, "/dev/mapper/data")
+    if "run/systemd/system" in files:
+        (host.root / "run/systemd").rename(host.root / "run/other-init")
+    host.change({f"{UNITS}/libvirtd.service": None, **files})
+    assert await host.faults() == expected
+
+
+async def test_a_socket_starts_no_guest_but_a_modular_daemon_does(host):
+    add_guest(host, "/dev/mapper/data")
+    host.change({f"{WANTS}/libvirtd.service": None})
+    host.enable("libvirtd.socket")
+    assert await host.faults() == "service!"
+    host.enable("virtqemud.service", AFTER_MOUNTS)
+    assert await host.faults() == ""
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        (NO_TARGET, "guest!"),
+        ({"etc/systemd/system/libvirtd.service": "[Unit]"}, "guest!"),
+        (NO_TARGET | {DROP_IN: "[Unit]\nAfter=open-iscsi.service"}, ""),
+        (NO_TARGET | {DROP_IN: "[Unit]\nAfter=iscsi.service", "etc/systemd/system/iscsi.service": Path(UNITS, "open-iscsi.service")}, ""),
+        (NO_TARGET | WAIT_FOR_MAP, ""),
+        (NO_TARGET | {DROP_IN: "[Unit]\nAfter=dev-mapper-data.device"}, "guest!"),
+    ],
+)
+async def test_the_hypervisor_must_wait_for_the_login(host, files, expected):
+    add_guest(host, "/dev/mapper/data")
+    host.change(files)
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("options", "drop_in", "expected"),
+    [
+        ("_netdev", "", ""),
+        ("_netdev,nofail", "", "guest!"),
+        ("_netdev,nofail", "After=srv-data.mount", ""),
+        ("_netdev,nofail", "RequiresMountsFor=/srv/data/images", ""),
+        ("_netdev,nofail,x-systemd.before=libvirtd.service", "", ""),
+        ("_netdev,nofail,x-systemd.automount", "", ""),
+    ],
+)
+async def test_the_hypervisor_must_wait_for_the_mount_of_an_image(host, options, drop_in, expected):
+    add_guest(host, "")
+    host.use("dm-0", FSTAB_LINE.replace("_netdev", options))
+    host.change(
+        {"etc/libvirt/qemu/db.xml": "<domain><disk><source file='/srv/data/db.img'/></disk></domain>", DROP_IN: f"[Unit]\n{drop_in}"}
+    )
+    assert await host.faults() == expected
+
+
+async def test_the_hypervisor_must_wait_for_an_encrypted_disk(host):
+    add_guest(host, "/dev/mapper/vault")
+    host.device(1, "vault", "CRYPT-LUKS2-1-vault", "dm-0")
+    host.install({"etc/key": "a key", "etc/crypttab": "vault /dev/mapper/data /etc/key luks,_netdev"})
+    host.enable("remote-cryptsetup.target")
+    assert await host.faults() == "guest!"
+    host.change({DROP_IN: "[Unit]\nAfter=remote-cryptsetup.target"})
+    assert await host.faults() == ""
+
+
+@pytest.mark.parametrize(
+    ("boot_in", "appeared", "files", "expected"),
+    [(60, 19, {}, ""), (60, 21, {}, "guest?"), (60, 21, WAIT_FOR_MAP, ""), (60, 9000, {}, ""), (-60, 21, {}, "")],
+)
+async def test_a_disk_that_the_last_boot_created_too_late_is_a_doubt(host, monkeypatch, boot_in, appeared, files, expected):
+    """libvirt has started its guests at an uptime of 20 s. Only a boot in the future is later than the guest's definition."""
+    last = LastBoot(host.root, time.time() + boot_in, 30, has_systemd=True)
+
+    async def read_last_boot(root, tools):
+        return last
+
+    monkeypatch.setattr(layer_readers, "read_last_boot", read_last_boot)
+    add_guest(host, "/dev/mapper/data")
+    host.udev("253:0", f"I:{appeared}000000")
+    host.change({"run/libvirt/qemu/autostarted": "", **files})
+    os.utime(host.root / "run/libvirt/qemu/autostarted", (0, last.started + 20))
+    assert await host.faults() == expected
