@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
+from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.ports import free_ports
@@ -251,7 +252,8 @@ def test_filters_are_in_the_address(cluster: Any, visit: Any, accessible: Any) -
     page.wait_for_url(lambda url: url.endswith("#/multipath?storage=san-lvm"))
     assert names.all_inner_texts() == ["vmpool-a"]
     assert "1 of 2 shown" in page.inner_text(".panel-head")
-    page.click(".chip[data-state=failed]")
+    page.get_by_role("searchbox").fill("vmpool-b")
+    expect(page.locator(".chip:visible")).to_have_count(0)
     assert page.locator(".grid-row:visible").count() == 0 and "No LUNs match" in page.inner_text(".empty")
     accessible(page)
     page.click("text=Clear the filter")

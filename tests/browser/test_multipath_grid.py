@@ -11,8 +11,6 @@ from scripts.cluster.sample import LUN_A, LUN_B, device
 from store.codes.maps import MERGED_LUNS, MORE_THAN_PEERS, SINGLE_FAILURE_DOMAIN
 from store.codes.table import CODE_TABLE
 
-NARROW = {"viewport": {"width": 360, "height": 740}}
-
 
 def row(page: Page, wwid: str) -> Any:
     return page.locator(f".grid-row[data-key='multipath.map {wwid}']")
@@ -201,7 +199,7 @@ def test_a_node_in_maintenance_is_named_so_and_its_tally_is_quiet(cluster: Any, 
         expect(page.locator(".node-card", has=page.locator("h3 :text-is('n3')")).locator(".counts")).to_contain_text("in maintenance")
         open_row.click()
         assert head.evaluate(colour) != loud
-        page.wait_for_selector(".chip[data-state=degraded] strong:text-is('0')")
+        page.wait_for_selector(".chip[data-state=degraded] strong:text-is('0')", state="attached")
         accessible(page)
     finally:
         n1.ask("PUT", "/v1/members/n3/maintenance", {"on": False})
@@ -223,15 +221,16 @@ def test_an_empty_matrix_leads_to_where_a_lun_is_added(open_altered: Any, access
     page.wait_for_url(lambda url: url.endswith("#/configuration?part=luns"))
 
 
-def test_a_narrow_screen_shows_only_the_states_that_occur(cluster: Any, visit: Any) -> None:
-    page = visit(cluster.nodes[0], "#/multipath?state=failed", **NARROW).page
+@pytest.mark.parametrize("width", [360, 1280])
+def test_only_the_states_that_occur_are_counted(cluster: Any, visit: Any, width: int) -> None:
+    page = visit(cluster.nodes[0], "#/multipath?state=failed", viewport={"width": width, "height": 740}).page
     cluster.nodes[1].ask_host(f"fail path {device(0, 1)}")
     degraded = page.locator(".chip[data-state=degraded]")
     expect(degraded).to_contain_text("1")
     shown = page.locator(".chip:visible").evaluate_all("(chips) => chips.map((chip) => chip.dataset.state)")
     assert shown == ["failed", "last-path", "degraded", "healthy"], "those with a count, and the one that was asked for"
     for box in (chip.bounding_box() for chip in page.locator(".chip:visible").all()):
-        assert box["x"] >= 0 and box["x"] + box["width"] <= 360, "none has to be swiped to"
+        assert box["x"] >= 0 and box["x"] + box["width"] <= width, "none has to be swiped to"
 
 
 # -- the worst state and its location ---------------------------------------------------------------------------------

@@ -26,7 +26,9 @@ LINES_SHOWN = 8
 
 _MEMBER_FIELDS = ("state", "role", "endpoint")
 """The fields of a member that are shown without --verbose."""
-_STATE_ROLES = {"conflict": "warning", "superseded": "dim", "void": "dim", "partial": "dim", "applied": "healthy"}
+_STATE_ROLES = {"conflict": "warning", "superseded": "dim", "void": "dim", "partial": "healthy", "applied": "healthy"}
+_STATE_WORDS = {"partial": "applied, partly superseded"}
+"""The wording of states that a reader could misunderstand. JSON and TSV keep the API's names."""
 
 
 @click.command("history", cls=Command)
@@ -175,7 +177,7 @@ def _fetch_history(console: Console, key: str | None, limit: int) -> "HistoryPag
 
 def _edit_lines(console: Console, entry: "EditJson") -> list[str]:
     state = str(entry.get("state"))
-    marks = [console.paint(state, _STATE_ROLES.get(state, ""))]
+    marks = [console.paint(_STATE_WORDS.get(state, state), _STATE_ROLES.get(state, ""))]
     if entry.get("late"):
         marks.append(console.paint("late", "warning"))
     if entry.get("kind") != "change" and not entry.get("late"):

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
         IncidentsJson,
         IncidentSummaryJson,
         IncidentTotalJson,
+        UnobservedJson,
     )
 
 _HEADER = ("ID", "START", "DURATION", "WHAT", "LUNS", "FEWEST PATHS", "GUESTS")
@@ -148,16 +149,26 @@ def _print_caveats(console: Console, body: "IncidentRangeJson", max_periods: int
     for name in body.get("unknown_filters", ()):
         console.warn(f"--{name} matches nothing in the cluster now: check the spelling")
     periods = body["unobserved"] if console.verbose else body["unobserved"][-max_periods:]
+    lines = [printable_line(f"{_period_text(period)}: {period['message']}") for period in periods]
+    if console.output != "table":
+        for line in lines:
+            console.warn(f"incidents may be missing {line}")
+    elif lines:
+        console.lines(
+            ["", console.paint("Incidents may be missing for these unobserved times:", "unknown"), *(f"  {line}" for line in lines)]
+        )
     if earlier := len(body["unobserved"]) - len(periods):
-        console.warn(f"earlier unobserved periods are not shown ({earlier}): add --verbose")
-    for period in periods:
-        start = f" from {_local(period['start'], _FULL_TIME)}" if period["start"] else ""
-        end = _local(period["end"], _FULL_TIME) if period["end"] else "now"
-        line = printable_line(f"unobserved{start} until {end}: {period['message']}")
-        if console.output == "table":
-            console.lines([console.paint(line, "unknown")])
-        else:
-            console.warn(line)
+        console.warn(f"incidents may also be missing in {amount(earlier, 'earlier period')}: add --verbose to list them")
+
+
+def _period_text(period: "UnobservedJson") -> str:
+    start, end = period["start"], period["end"]
+    if start is None:
+        return f"before {_local(end, _FULL_TIME)}" if end else "until now"
+    if end is None:
+        return f"since {_local(start, _FULL_TIME)}"
+    is_same_day = _local(start, "%F") == _local(end, "%F")
+    return f"from {_local(start, _FULL_TIME)} to {_local(end, '%H:%M:%S' if is_same_day else _FULL_TIME)}"
 
 
 def _local(timestamp: str, layout: str) -> str:

@@ -90,7 +90,7 @@ class Multipath {
     this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
     this.chips = h("div", { class: "chips", role: "group", "aria-label": t("multipath.states") });
     syncChildren(this.chips, CHIPS, (state) => state, (state) => {
-      const chip = button("", () => this.#toggleState(state), { class: "chip", "data-state": state, "aria-pressed": "false" });
+      const chip = button("", () => this.#toggleState(state), { class: "chip none", "data-state": state, "aria-pressed": "false" });
       chip.append(stateIcon(state), h("span", {}, state === LAST_PATH ? t("multipath.last-path") : stateLabel(state)), h("strong"));
       return chip;
     });

@@ -43,6 +43,12 @@ def answers(fake_agent: Any, *entries: dict[str, Any], query: str = "?limit=50",
     return body
 
 
+def test_an_edit_with_a_superseded_section_is_shown_as_applied(run: Run, fake_agent: Any) -> None:
+    answers(fake_agent, entry(17, change(KEY, "added", ("alias", None, "a")), state="partial"))
+    assert run("config", "history").stdout.splitlines()[0].endswith("  applied, partly superseded")
+    assert "\tpartial\t" in run("config", "history", "-o", "tsv").stdout
+
+
 def test_each_edit_has_a_line_and_its_changes_below(run: Run, fake_agent: Any) -> None:
     answers(
         fake_agent,
