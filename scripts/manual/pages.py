@@ -79,8 +79,15 @@ class Step:
 
 def pages_with_commands() -> list[str]:
     """Return the pages that tests must run, relative to the repository."""
-    paths = [ROOT / "README.md", *ROOT.glob("docs/getting-started/*.md"), *ROOT.glob("docs/how-to/*.md")]
+    paths = [ROOT / "README.md"]
+    for folder in ("getting-started", "how-to", "troubleshooting"):
+        paths += ROOT.glob(f"docs/{folder}/*.md")
     return sorted(str(path.relative_to(ROOT)) for path in paths if "```console" in path.read_text())
+
+
+def commands_in_sentences(text: str) -> list[str]:
+    """Return the `pathmesh` commands that a page names outside its blocks."""
+    return [" ".join(command.split()) for command in re.findall(r"`(pathmesh\s[^`]+)`", _PART.sub("", text))]
 
 
 def parse(text: str) -> list[Step]:

@@ -2,15 +2,17 @@
 
 import contextlib
 import os
+import shlex
 import signal
 import subprocess
 from pathlib import Path
 
 from scripts.cluster.nodes import PATHMESH, START_SECONDS, wait_for
-from scripts.manual.pages import ROOT
+from scripts.manual.pages import LOCAL, ROOT
 
 DEMO_COMMAND = "pathmesh demo"
 DEMO_READY = "Ctrl-C"
+_HOST_FUNCTIONS = Path(__file__).with_name("demo_hosts.sh")
 
 
 class Terminals:
@@ -28,11 +30,14 @@ class Terminals:
         self._shell = subprocess.Popen(
             ["bash", "-o", "pipefail"], stdin=subprocess.PIPE, text=True, cwd=ROOT, env=self._environment, process_group=0
         )
+        assert self.run(LOCAL, f"source {shlex.quote(str(_HOST_FUNCTIONS))}") == (0, "")
 
-    def run(self, _node: str, command: str) -> tuple[int, str]:
-        """Run a command, and return its exit status and output."""
+    def run(self, node: str, command: str) -> tuple[int, str]:
+        """Run a command in the shell or on a node of the demo, and return its exit status and output."""
         if command == DEMO_COMMAND:
             return self._start_demo(command)
+        if node != LOCAL:
+            command = shlex.join(["ssh", node, command])
         output, status = self._directory / "output", self._directory / "status"
         output.unlink(missing_ok=True)
         status.write_text("")

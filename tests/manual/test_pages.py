@@ -1,4 +1,4 @@
-"""The commands of the README, the getting-started pages and the how-to pages, run as typed. See docs/internals/testing.md."""
+"""The commands of the README and of the getting-started, how-to and troubleshooting pages, run as typed. See docs/internals/testing.md."""
 
 import contextlib
 import os
@@ -10,14 +10,47 @@ from pathlib import Path
 import pytest
 
 from scripts.cluster.namespaces import why_not
-from scripts.manual.pages import GUEST_PAGES, ROOT, pages_with_commands
+from scripts.manual.pages import GUEST_PAGES, ROOT, commands_in_sentences, pages_with_commands
 from scripts.manual.runner import run_page
 from scripts.manual.site import Site
 from scripts.manual.terminal import Terminals
 from scripts.manual.tour import TOUR, toured_demo
 
-ON_THE_SAN_DEMO = ("README.md", "docs/how-to/san-maintenance.md", "docs/how-to/find-out-what-happened.md", "docs/how-to/accept.md")
-"""The first page starts the demo. The last one removes paths permanently."""
+ON_THE_SAN_DEMO = (
+    "README.md",
+    "docs/how-to/san-maintenance.md",
+    "docs/how-to/find-out-what-happened.md",
+    "docs/troubleshooting/README.md",
+)
+"""The first page starts the demo. Each leaves it healthy."""
+SPOILING_THE_DEMO = (
+    "docs/how-to/accept.md",
+    "docs/troubleshooting/node-offline.md",
+    "docs/troubleshooting/compromised-node.md",
+    "docs/troubleshooting/disaster-recovery.md",
+)
+"""Each page continues from the state that the previous one leaves."""
+EXAMPLES = {
+    "CODE": "path-failed",
+    "NODE": "n2",
+    "LUN": "vm-01",
+    "vmpool-a": "vm-01",
+    "nodes=n1,n2": "nodes=n1,n2 --dry-run",
+    "incidents show ID": "incidents show $(pathmesh incidents --json | jq -r '.incidents[0].id')",
+    "token revoke ID": "token revoke $(pathmesh token ls --json | jq -r '.tokens[0].id')",
+    "PORTAL": "192.0.2.99",
+}
+"""The values that a reader would insert into the commands in the sentences of the troubleshooting pages."""
+NOT_RUN_FROM_SENTENCES = {
+    "pathmesh status ID": "a block runs it during a failure",
+    "pathmesh node evict": "a block runs it",
+    "pathmesh node revoked --confirm": "needs revoked changes; tests/cluster/test_revocation_and_recovery.py runs it",
+    "pathmesh task cancel ID": "needs an open task",
+    "pathmesh storage activate": "needs LVM; docs/how-to/shared-lvm.md runs it",
+    "pathmesh lun add": "only names the command",
+    "pathmesh lun show": "only names the command",
+    "pathmesh san ok-to-stop": "only names the command",
+}
 FIRST_DAY = ("docs/getting-started/quick-start.md", "docs/getting-started/take-over.md")
 SHARING_A_CLUSTER = (
     "docs/how-to/alerts.md",
@@ -77,7 +110,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedCluster]
 
 
 def test_every_page_with_commands_is_run() -> None:
-    simulated = [TOUR, *ON_THE_SAN_DEMO, *FIRST_DAY, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
+    simulated = [TOUR, *ON_THE_SAN_DEMO, *SPOILING_THE_DEMO, *FIRST_DAY, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
     assert sorted([*simulated, *GUEST_PAGES]) == pages_with_commands()
 
 
@@ -130,11 +163,30 @@ def test_the_tour_does_not_reach_the_agent_of_its_host(tmp_path: Path) -> None:
         assert output(connections) == "1"
 
 
+def run_commands_in_sentences(terminals: Terminals) -> None:
+    """Run each command that a sentence of the troubleshooting pages names. Most of their commands are not in blocks."""
+    pages = (ROOT / "docs/troubleshooting").glob("*.md")
+    commands = {command for page in pages for command in commands_in_sentences(page.read_text())}
+    assert len(commands) > 2 * len(NOT_RUN_FROM_SENTENCES)
+    failures = {}
+    for command in sorted(commands - NOT_RUN_FROM_SENTENCES.keys()):
+        typed = command
+        for placeholder, value in EXAMPLES.items():
+            typed = typed.replace(placeholder, value)
+        status, output = terminals.run("n1", typed)
+        if status:
+            failures[command] = output
+    assert failures == {}
+
+
 @pytest.mark.slow
 def test_the_pages_on_the_demo_work() -> None:
     # pytest's own directories are too long for the demo's socket paths.
     with tempfile.TemporaryDirectory() as directory, contextlib.closing(Terminals(Path(directory))) as terminals:
         for page in ON_THE_SAN_DEMO:
+            run_page(ROOT / page, terminals.run)
+        run_commands_in_sentences(terminals)
+        for page in SPOILING_THE_DEMO:
             run_page(ROOT / page, terminals.run)
         assert terminals.interrupt_demo() == 0
 

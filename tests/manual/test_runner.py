@@ -6,7 +6,7 @@ import pytest
 
 from scripts.manual import runner
 from scripts.manual.output import matches, matches_in_any_order, refreshed
-from scripts.manual.pages import PageError, parse
+from scripts.manual.pages import PageError, commands_in_sentences, parse
 
 
 class FakeShell:
@@ -62,6 +62,11 @@ def test_a_malformed_page_is_rejected(text: str) -> None:
 )
 def test_only_omissions_and_volatile_values_may_differ(expected: list[str], output: str, result: bool) -> None:
     assert matches(expected, output) is result
+
+
+def test_commands_in_sentences_are_found_outside_the_blocks() -> None:
+    text = "Run `pathmesh lun\nscan`, not `multipath -ll`.\n" + console("n1# pathmesh status", "Run `pathmesh audit`.")
+    assert commands_in_sentences(text) == ["pathmesh lun scan"]
 
 
 def test_numbered_items_may_swap_but_not_change() -> None:
