@@ -18,6 +18,7 @@ from scripts.debian.root import DebianRoot, booted, bootstrap_root
 from scripts.hostlab.cache import TREE, require_tools, run
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.packages import Archive
+from scripts.manual.pages import parse
 
 
 def check_packages(packages: Mapping[DebianRelease, Path], work: Path, *, lintian: bool, quick: bool) -> None:
@@ -147,7 +148,8 @@ class LifecycleTest:
             instructions = self._sh(self._install_command).partition("To switch to the package")[2]
             _expect("the agent from /opt", self._property("MainPID"), pid)
             commands = "\n".join(re.findall(r"(?m)^    (\S.*)", instructions))
-            _expect("the manual has the same commands", commands in (TREE / "packaging/README.md").read_text(), True)
+            documented = "\n".join(step.command for step in parse((TREE / "docs/how-to/upgrade.md").read_text()))
+            _expect("the manual has the same commands", commands in documented, True)
             self._sh(f"{commands}\nrm -r /opt/pathmesh; test -e /etc/systemd/system/multi-user.target.wants/pathmesh.service")
         self._sh(f"grep -a /usr/bin/pathmesh /proc/{self._property('MainPID')}/cmdline")
 
