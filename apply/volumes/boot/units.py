@@ -118,14 +118,22 @@ class Units:
 
     def blocker(self, unit: str) -> str:
         """Return a masked or missing unit that this one requires, directly or not, or an empty string."""
+        for name in self.required_by(unit):
+            if self.is_masked(name) or not (self.exists(name) or name.endswith(_WITHOUT_FILE)):
+                return name
+        return ""
+
+    def required_by(self, unit: str) -> Iterator[str]:
+        """Yield the units without which this one does not start, directly or not. A mount also requires the mounts above it."""
         seen, pending = {unit}, [unit]
         while pending:
-            for name in sorted(self.words(pending.pop(), *_STRONG) - seen):
-                if self.is_masked(name) or not (self.exists(name) or name.endswith(_WITHOUT_FILE)):
-                    return name
-                seen.add(name)
-                pending.append(name)
-        return ""
+            current = pending.pop()
+            paths = {*self.words(current, "Unit.RequiresMountsFor"), self.value(current, "Mount.Where")}
+            mounts = {name for name in mounts_for(paths) if self.exists(name) and not self.is_masked(name)}
+            names = sorted((self.words(current, *_STRONG) | mounts) - seen)
+            yield from names
+            seen.update(names)
+            pending += names
 
     @cached_property
     def started(self) -> frozenset[str]:
@@ -213,6 +221,12 @@ def unit_name(path: str, kind: str) -> str:
     """Return the name of the unit of a mount point, a swap area or a device (systemd-escape(1))."""
     parts = os.fsencode("/".join(filter(None, path.split("/"))))
     return f"{escape(parts).replace('/', '-') or '-'}.{kind}"
+
+
+def path_of(unit: str) -> str:
+    """Return the mount point or the device that a unit is named after. This is the inverse of `unit_name`."""
+    name = unit.rpartition(".")[0].replace("-", "/").strip("/")
+    return "/" + re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes([int(match[1], 16)]), name.encode()).decode("utf-8", "replace")
 
 
 def mounts_for(paths: Iterable[str]) -> Iterator[str]:

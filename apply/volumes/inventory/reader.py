@@ -122,8 +122,11 @@ class Inventory:
 
     def below_loop(self, loop: str) -> list[str]:
         """Return the kernel name of the block device that a loop device uses, if it does not use a file."""
-        backing = self._files.text(f"sys/block/{loop}/loop/backing_file")
-        return [name] if (name := kernel_name(backing, self.root)) else []
+        return [name] if (name := kernel_name(self.loop_file(loop), self.root)) else []
+
+    def loop_file(self, loop: str) -> str:
+        """Return the path of the file or the device that a loop device uses."""
+        return self._files.text(f"sys/block/{loop}/loop/backing_file")
 
     def writes_and_reads(self, device: BlockDevice) -> tuple[int, int]:
         """Return the numbers of completed writes and reads (Documentation/block/stat.rst)."""

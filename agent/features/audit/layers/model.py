@@ -24,6 +24,11 @@ class Layer:
     unit: str = ""
     """The unit that sets the layer up at boot. A program that does not wait for its devices must start after that unit."""
 
+    @property
+    def is_on_network(self) -> bool:
+        """Whether the layer needs a login or a connection, which a boot makes only after the network has started."""
+        return self.kind in (Kind.SESSION, Kind.CONTROLLER) or any(layer.is_on_network for layer in self.below)
+
 
 def returns(evidence: str, code: str = "") -> Verdict:
     """Return the verdict on a layer that the boot restores. The evidence must not name the layer."""

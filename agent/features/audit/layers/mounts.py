@@ -6,6 +6,7 @@ from functools import cached_property
 from pathlib import PurePosixPath
 
 from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
+from agent.features.audit.layers.file_backed import is_root_of_container, loop_files, overlay_directories
 from agent.features.audit.layers.hypervisors import storage_starters
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from apply.cells.audit.boot import LIBVIRT
@@ -16,7 +17,7 @@ from apply.volumes.boot.backing import PLUGIN_MOUNT
 from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, present_device
 from apply.volumes.boot.generators import GENERATORS, generator_of
 from apply.volumes.boot.login_owners import pool_mount_points
-from apply.volumes.boot.units import unit_name
+from apply.volumes.boot.units import path_of, unit_name
 from apply.volumes.inventory.mounts import Mount
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
@@ -34,6 +35,12 @@ _DATA_DIRECTORY = re.compile(r"/lib/(?:containerd|containers|docker|incus|kubele
 """The places where an admin gives a runtime its space. The runtime's own mounts are further down."""
 _POOL, _UNNAMED_PLUGIN = "a pool of libvirt", "a volume plugin"
 _ONLY_HERE = "An entry is wrong if a cluster manager or another node mounts this file system. Then accept this warning. Otherwise"
+_ADD_SWAP = "If the host needs it, add it to /etc/fstab without `noauto`, and unmask its unit"
+_MOVE_SWAP = (
+    "Move it to a local disk. If a service enables it after the login, or the host can do without it, accept this warning. "
+    "Before version 261, systemd would wait for an entry in /etc/fstab before it starts the network"
+)
+_OTHER_NETWORK_DEVICES = ("/dev/rbd", "/dev/nbd", "/dev/drbd")
 _EXT = ("ext2", "ext3", "ext4")
 
 
@@ -52,7 +59,7 @@ class Mounts:
 
     def layers(self) -> list[Layer]:
         """Return the layer of each that is on a LUN."""
-        places = {*self._mounted, *(self._place_of(unit) for unit in self._started(".mount"))}
+        places = {*self._mounted, *map(path_of, self._started(".mount"))}
         swaps = dict.fromkeys(self._inventory.swap_areas, "")
         for unit in self._started(".swap"):
             source = self._units.value(unit, "Swap.What")
@@ -67,10 +74,6 @@ class Mounts:
 
     def _started(self, suffix: str) -> list[str]:
         return sorted(unit for unit in self._units.started if unit.endswith(suffix) and self._units.exists(unit))
-
-    def _place_of(self, unit: str) -> str:
-        name = unit.removesuffix(".mount").replace("-", "/").strip("/")
-        return "/" + re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes([int(match[1], 16)]), name.encode()).decode("utf-8", "replace")
 
     @cached_property
     def _mounted(self) -> dict[str, Mount]:
@@ -98,18 +101,25 @@ class Mounts:
         if place in INITRAMFS_MOUNTS:
             below = self._below(mount, kernel, Setup("the initramfs"))
             return Layer(Kind.MOUNT, name, returns("the initramfs mounts it"), below) if below else None
-        source = self._units.value(unit, "Mount.What")
-        if not self._units.starts(unit) or not self._units.exists(unit):
-            program, setup = self._program_of(place, mount)
-            if not (below := self._below(mount, kernel, setup)):
-                return None
-            verdict, starters = self._by_program(program) if program else self._not_started(unit, place)
-            return Layer(Kind.MOUNT, name, verdict, [*starters, *below])
+        if self._units.starts(unit) and self._units.exists(unit):
+            return self._with_unit(place, unit, mount, kernel)
+        program, setup = self._program_of(place, mount)
+        if not (below := self._below(mount, kernel, setup)):
+            return None
+        verdict, starters = self._by_program(program) if program else self._not_started(unit, place)
+        return Layer(Kind.MOUNT, name, verdict, [*starters, *below])
+
+    def _with_unit(self, place: str, unit: str, mount: Mount | None, kernel: str) -> Layer | None:
+        """Return the layer of a mount whose unit the boot starts."""
+        name, source = sanitize(place), self._units.value(unit, "Mount.What")
         if source.startswith("/dev/"):
             named = self._devices.named(source, kernel, Setup(), key=place, code=MOUNT_SOURCE_WRONG)
-            below, obstacle = [named] if named else [], self._type_obstacle(unit, source, mount)
+            below, obstacle = [named] if named else self._loops(kernel), self._type_obstacle(unit, source, mount)
         else:
             below, obstacle = self._other_source(unit, source, mount, kernel)
+        if not below and mount is None and self._may_have_lost_lun(unit, source):
+            reason = f"its source {sanitize(source)} is on a network and does not exist, so it may be a LUN"
+            return Layer(Kind.MOUNT, name, not_checked(reason, "Restore the source, or correct the entry", MOUNT_SOURCE_WRONG))
         if not below:
             return None
         if (where := self._units.value(unit, "Mount.Where")) and unit_name(where, "mount") != unit:
@@ -122,14 +132,42 @@ class Mounts:
         if mount is not None and mount.kind == "zfs":
             pool = self._devices.pool(mount.source.partition("/")[0], setup)
             return [pool] if pool else []
-        return self._devices.all_of(self._inventory.members(self._inventory.device(kernel)), setup) if kernel else []
+        if paths := self._paths_below(mount, kernel):
+            return list(dict.fromkeys(layer for path in paths if (layer := self.holding(path)) is not None))
+        if not kernel:
+            return []
+        return self._devices.all_of(self._inventory.members(self._inventory.device(kernel)), setup) or self._loops(kernel)
+
+    def _paths_below(self, mount: Mount | None, kernel: str) -> list[str]:
+        """Return the file or the directories that a loop mount or an overlay shows."""
+        if mount is not None and mount.kind == "overlay":
+            return [] if is_root_of_container(mount.where) else overlay_directories(mount.options)
+        return loop_files(self._devices.backings, kernel) if kernel.startswith("loop") else []
+
+    def _loops(self, kernel: str) -> list[Layer]:
+        """Return the layers of the loop devices at or below a device whose files are on a LUN."""
+        verdict = not_checked("the audit does not know what sets up this loop device", "Check that an enabled service does that at boot")
+        files = {file: self.holding(file) for file in loop_files(self._devices.backings, kernel)}
+        return [Layer(Kind.UNKNOWN, sanitize(file), verdict, [mount]) for file, mount in files.items() if mount is not None]
+
+    def _may_have_lost_lun(self, unit: str, source: str) -> bool:
+        is_on_network = "_netdev" in self._units.value(unit, "Mount.Options").split(",")
+        return is_on_network and self._is_absent(source) and not source.startswith(_OTHER_NETWORK_DEVICES)
+
+    def _is_absent(self, source: str) -> bool:
+        return source.startswith("/dev/") and not present_device(source, self._boot.root)
 
     def _other_source(self, unit: str, source: str, mount: Mount | None, kernel: str) -> tuple[list[Layer], Verdict | None]:
         """Return the layers below a unit whose source is no device, and the verdict unless that source is what is mounted."""
         below = self._below(mount, kernel, Setup())
         if mount is None or (mount.kind == "zfs" and source == mount.source):
             return below, None
-        is_bind = not {"bind", "rbind"}.isdisjoint(self._units.value(unit, "Mount.Options").split(","))
+        options = self._units.value(unit, "Mount.Options")
+        is_bind = not {"bind", "rbind"}.isdisjoint(options.split(","))
+        if not is_bind and (paths := self._paths_below(mount, kernel)):
+            if paths in ([source], overlay_directories(options)):
+                return below, None
+            return below, not_checked(f"its entry does not name {sanitize(' and '.join(paths))}", "Name the mounted files without links")
         if not is_bind or not source.startswith("/"):
             return below, fails(
                 f"its source {sanitize(source)!r} is not the device that is mounted", "Correct the entry", MOUNT_SOURCE_WRONG
@@ -152,7 +190,22 @@ class Mounts:
 
     def _started_verdict(self, unit: str) -> Verdict:
         origin = "the unit that systemd generates from /etc/fstab" if self._units.is_generated(unit) else "its unit"
-        return self._boot.unit_obstacle(unit) or returns(f"the boot starts {origin}")
+        return self._boot.unit_obstacle(unit) or self._requirement_obstacle(unit) or returns(f"the boot starts {origin}")
+
+    def _requirement_obstacle(self, unit: str) -> Verdict | None:
+        """Return the verdict on a unit that requires another mount or a device that the boot cannot provide."""
+        for required in self._units.required_by(unit):
+            path = path_of(required)
+            if required.endswith(".device"):
+                is_lost = self._is_absent(path) and path != self._units.value(unit, "Mount.What")  # its own source has a layer
+            elif required.endswith(".mount") and path not in self._mounted:
+                is_lost = not self._units.exists(required) or self._is_absent(self._units.value(required, "Mount.What"))
+            else:
+                continue
+            if is_lost:
+                problem = f"it requires {sanitize(path)}, which does not exist or cannot be mounted"
+                return fails(problem, "Remove that dependency or the other entry, and run `systemctl daemon-reload`")
+        return None
 
     def _program_of(self, place: str, mount: Mount | None) -> tuple[str, Setup]:
         """Return the program that makes a mount without a unit, if any, and the layers that it also sets up."""
@@ -231,9 +284,7 @@ class Mounts:
             name = sanitize(f"swap area {self._written(source)}")
             return Layer(Kind.SWAP, name, self._started_verdict(unit), [lower])
         name = f"swap area {lower.name if area.startswith('/dev/') else sanitize(area)}"
-        verdict = fails(
-            "the boot starts no entry for it", "If the host needs it, add it to /etc/fstab without `noauto`, and unmask its unit"
-        )
+        verdict = fails("the boot starts no entry for it", _MOVE_SWAP if lower.is_on_network else _ADD_SWAP)
         reason = self._boot.unread_tables.get(FSTAB)
         return Layer(Kind.SWAP, name, unreadable(reason) if reason else verdict, [lower])
 

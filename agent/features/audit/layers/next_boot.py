@@ -24,7 +24,8 @@ _RULE_DIRECTORIES = ("etc/udev/rules.d", "usr/local/lib/udev/rules.d", "usr/lib/
 """In order of precedence."""
 _MODULE_DIRECTORIES = ("etc/modprobe.d", "usr/lib/modprobe.d")
 _MODULE_RULE = re.compile(r"^\s*(?:blacklist\s+(\S+)|install\s+(\S+)\s+\S*(?:true|false)\s*$)", re.MULTILINE)
-_DECIDES_START = re.compile(r"^\s*(?:ExecStart|ExecCondition|Condition|Assert|Environment|User|RootDirectory)\w*\s*=", re.MULTILINE)
+_CONDITION = re.compile(r"^[ \t]*(?:ExecCondition|Condition|Assert)\w*[ \t]*=[ \t]*\S", re.MULTILINE)
+_DECIDES_START = re.compile(r"^\s*(?:ExecStart|Environment|User|RootDirectory)\w*\s*=", re.MULTILINE)
 
 
 class NextBoot:
@@ -74,15 +75,27 @@ class NextBoot:
             settle = "Run `systemd-analyze verify default.target`, and remove one dependency of the cycle"
             return not_checked(f"{unit} is part of an ordering cycle, which systemd breaks by not starting one of its units", settle, code)
         for file in self.units.files(unit):
-            may_matter = self._is_untested(file) and (not self._is_admins(file) or _DECIDES_START.search(read_or_empty(file)))
-            if may_matter and not self._runs_with(unit, file):
-                return not_checked(f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT, code)
+            if not self._runs_with(unit, file) and (doubt := self._file_doubt(unit, file, code)):
+                return doubt
         return self._program_obstacle(self.units.programs(unit), code)
+
+    def _file_doubt(self, unit: str, file: Path, code: str) -> Verdict | None:
+        """Return the verdict on a unit's file with which systemd is not known to have started the unit."""
+        name = host_path(self.root, file)
+        is_admins = name.startswith("/etc/")
+        text = read_or_empty(file) if is_admins else ""
+        # systemd skips a unit silently if a condition fails, so a boot with the same file proves nothing.
+        if self.last.has_systemd and _CONDITION.search(text):
+            settle = f"Check that the condition holds at boot. `{shell_command('systemctl', 'status', '--', unit)}` shows its last result"
+            return not_checked(f"{name} has a condition, and systemd has not started the unit with it", settle, code)
+        if self._is_untested(file) and (not is_admins or _DECIDES_START.search(text)):
+            return not_checked(f"{name} was edited after the last boot", TEST_BY_REBOOT, code)
+        return None
 
     def unawaited(self, unit: str, layers: Iterable[Layer]) -> str:
         """Return a unit that sets up storage on a network at or below these layers, and that `unit` does not wait for, if any."""
-        for layer in filter(_is_on_network, layers):
-            if layer.kind is Kind.NAME and self.waits_for_device(unit, layer.name):
+        for layer in layers:
+            if not layer.is_on_network or (layer.kind is Kind.NAME and self.waits_for_device(unit, layer.name)):
                 continue
             if not layer.unit:
                 if late := self.unawaited(unit, layer.below):
@@ -180,23 +193,19 @@ class NextBoot:
         return ((name, self.root / directory / name) for name in list_names(self.root / directory))
 
     def _runs_with(self, unit: str, file: Path) -> bool:
-        """Return whether a unit is active, and both its start and systemd's last reload came after the last change of its file."""
+        """Return whether a unit is active, and both its start and systemd's last reload came after the last change of its file.
+
+        Only a unit for which systemd has run a program has the first mark, so a mount by hand has none.
+        """
         marks = (self.root / "run/systemd/units" / f"invocation:{unit}", self.root / "run/systemd/generator")
         try:
             return all(mark.lstat().st_mtime > file.stat().st_ctime for mark in marks)
         except OSError:
             return False
 
-    def _is_admins(self, file: Path) -> bool:
-        return host_path(self.root, file).startswith("/etc/")
-
     def _is_untested(self, file: Path) -> bool:
         """Return whether neither a package nor the last boot vouches for a file."""
         return self.last.has_systemd and self.last.was_edited(file)
-
-
-def _is_on_network(layer: Layer) -> bool:
-    return layer.kind in (Kind.SESSION, Kind.CONTROLLER) or any(map(_is_on_network, layer.below))
 
 
 def describe_stop(service: Service) -> tuple[str, str]:

@@ -1,0 +1,86 @@
+"""A mount returns only with everything that it needs: its conditions, the mounts that it requires, and the files that it shows."""
+
+import os
+
+import pytest
+
+from apply.host.kernel.files import read_or_empty
+from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
+
+pytestmark = pytest.mark.anyio
+
+DROP_IN = "etc/systemd/system/srv-data.mount.d/a.conf"
+LOOP = "7:0 / /srv/image rw - ext4 /dev/loop0 rw"
+OVERLAY_OPTIONS = "lowerdir=/srv/data/l,upperdir=/srv/data/u,workdir=/srv/data/w"
+
+
+def also_mount(host, line):
+    host.change({"proc/self/mountinfo": f"{read_or_empty(host.root / 'proc/self/mountinfo')}\n2 1 {line}"})
+
+
+async def test_a_condition_is_proven_only_by_a_start_of_the_unit(host):
+    host.install({DROP_IN: "[Unit]\nConditionPathExists=/etc/ready"})
+    assert await host.faults() == "mount?"
+    marks = ("run/systemd/generator", "run/systemd/units/invocation:srv-data.mount")
+    host.change(dict.fromkeys(marks, ""))
+    for name in marks:
+        os.utime(host.root / name, (0, (host.root / name).stat().st_mtime + 5))
+    assert await host.faults() == ""
+
+
+@pytest.mark.parametrize(
+    ("option", "other_line", "expected"),
+    [
+        ("x-systemd.requires-mounts-for=/srv/gone", "LABEL=gone /srv/gone ext4 noauto", "mount!"),
+        ("x-systemd.requires-mounts-for=/srv/local", "/dev/sdz1 /srv/local ext4 noauto", ""),
+        ("x-systemd.requires-mounts-for=/srv/plain", "", ""),
+        ("x-systemd.requires=/srv/plain", "", "mount!"),
+        ("x-systemd.requires=/dev/gone", "", "mount!"),
+        ("x-systemd.requires=/dev/sdz1", "", ""),
+        ("rw", "LABEL=gone /srv ext4 noauto", "mount!"),
+    ],
+)
+async def test_what_a_mount_requires_must_be_able_to_start(host, option, other_line, expected):
+    host.change({"etc/fstab": f"{FSTAB_LINE.replace('_netdev', f'_netdev,{option}')}\n{other_line}"})
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("/dev/renamed/lv /srv/a ext4 _netdev,nofail", "mount?"),
+        ("/dev/renamed/lv /srv/a ext4 _netdev,noauto", ""),
+        ("/dev/sdz1 /srv/a ext4 _netdev,nofail", ""),
+        ("/dev/rbd/pool/image /srv/a ext4 _netdev,nofail", ""),
+        ("LABEL=usb /srv/a ext4 nofail", ""),
+    ],
+)
+async def test_an_entry_whose_source_on_a_network_is_gone_does_not_vanish(host, line, expected):
+    host.change({"etc/fstab": f"{FSTAB_LINE}\n{line}"})
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("mount", "file", "line", "expected"),
+    [
+        (LOOP, "/srv/data/image", "", "mount!"),
+        (LOOP, "/var/image", "", ""),
+        (LOOP, "/srv/data/image", "/srv/data/image /srv/image ext4 loop,_netdev", ""),
+        (LOOP, "/srv/data/image", "/srv/data/other /srv/image ext4 loop,_netdev", "mount?"),
+        ("253:1 / /srv/image rw - ext4 /dev/dm-1 rw", "/srv/data/image", "/dev/mapper/inner /srv/image ext4 _netdev", "unknown?"),
+        (f"0:50 / /srv/all rw - overlay overlay {OVERLAY_OPTIONS}", "", "", "mount!"),
+        (f"0:50 / /srv/all rw - overlay overlay {OVERLAY_OPTIONS}", "", f"overlay /srv/all overlay _netdev,{OVERLAY_OPTIONS}", ""),
+        (f"0:50 / /srv/data/overlay2/1/merged rw - overlay overlay {OVERLAY_OPTIONS}", "", "", ""),
+    ],
+)
+async def test_loop_mounts_and_overlays_are_followed_to_their_files(host, mount, file, line, expected):
+    host.device(1, "inner", "OTHER-1", "loop0")
+    host.change({"dev/loop0": "", "sys/block/loop0/loop/backing_file": file, "etc/fstab": f"{FSTAB_LINE}\n{line}"})
+    also_mount(host, mount)
+    assert await host.faults() == expected
+
+
+async def test_no_cure_adds_swap_on_iscsi_to_fstab(host):
+    host.change({"proc/swaps": "Filename Type\n/srv/data/swap file 1 0 -2"})
+    [warning] = [warning for check in (await host.report())["checks"] for warning in check["warnings"]]
+    assert warning["cure"].startswith("Move it to a local disk")
