@@ -24,9 +24,12 @@ from apply.volumes.boot.network.interfaces_files import (
 )
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true
 from apply.volumes.boot.network.running import BOND, BRIDGE, HARDWARE, OPEN_VSWITCH, VLAN
+from store.codes.host import PROGRAM_FAILED
+from store.errors import UnavailableError
 from store.shell import shell_command
 
 _STANZA = re.compile(r"^ifup: configuring interface ([^=\s]+)=(\S+) .*\n", re.IGNORECASE | re.MULTILINE)
+_DRY_RUN = ("--no-act", "--verbose")
 _REJECTED = "couldn't read interfaces file"
 _SCRIPTS = "etc/network/if-pre-up.d"
 _PACKAGED_SCRIPTS = frozenset({"bridge", "ethtool", "ifenslave", "openvswitch", "vlan", "wireless-tools", "wpasupplicant"})
@@ -59,7 +62,10 @@ class _Ifupdown:
             command = shell_command("ifquery", "--list", "--interfaces", self._file)
             plan.rejection = Obstacle("ifupdown rejects its files", f"Run `{command}`, and correct the line that it reports")
             return
-        self._add(self._dry_run("--all", *exclusions(host.root)))
+        everything = ("--all", *exclusions(host.root))
+        self._add(self._dry_run(*everything))
+        if not self._stanzas and self._ask("ifup", *_DRY_RUN, *everything).status:  # it always starts the loopback interface
+            raise UnavailableError("`ifup --no-act` fails", code=PROGRAM_FAILED)
         if first_with(plan.files, r"^\s*allow-hotplug\s"):
             self._add_hotplug()
         self._add_bonds_of_members()
@@ -75,7 +81,7 @@ class _Ifupdown:
 
     def _dry_run(self, *arguments: str) -> Iterator[tuple[str, str, list[str]]]:
         """Yield the interface, the name and the commands of each stanza that would be started."""
-        parts = _STANZA.split(self._ask("ifup", "--no-act", "--verbose", *arguments).stderr)
+        parts = _STANZA.split(self._ask("ifup", *_DRY_RUN, *arguments).stderr)
         for interface, stanza, text in zip(parts[1::3], parts[2::3], parts[3::3], strict=True):
             yield interface, stanza, [line for line in text.splitlines() if not line.startswith("ifup: ")]
 

@@ -1,5 +1,6 @@
 """The plan of ifupdown2, from `ifquery`."""
 
+import os
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_interface
@@ -21,6 +22,8 @@ from apply.volumes.boot.network.interfaces_files import (
 )
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, bond_mode, is_true, number
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, VLAN
+from store.codes.host import PROGRAM_FAILED
+from store.errors import UnavailableError
 from store.shell import shell_command
 
 SETTINGS = "etc/network/ifupdown2"
@@ -87,12 +90,19 @@ class _Ifupdown2:
         return None
 
     def _query(self, *arguments: str) -> list[_Stanza]:
-        output = self._host.ask("ifquery", "--format=json", f"--interfaces={self._file}", *arguments)
+        stanzas = self._answer(self._file, *arguments)
+        if stanzas is not None:
+            return stanzas
+        # The files are at fault only if the tool works without them. Under the agent's unit, it cannot create a missing state directory.
+        if self._answer(os.devnull, "--all") is None:
+            raise UnavailableError("`ifquery --all` fails even without a configuration", code=PROGRAM_FAILED)
+        raise _RejectedError
+
+    def _answer(self, file: str, *arguments: str) -> list[_Stanza] | None:
+        output = self._host.ask("ifquery", "--format=json", f"--interfaces={file}", *arguments)
         if output.stdout.strip():
             return msgspec.json.decode(output.stdout, type=list[_Stanza])
-        if output.status and _NOTHING_TO_START not in output.stderr:
-            raise _RejectedError
-        return []
+        return None if output.status and _NOTHING_TO_START not in output.stderr else []
 
     def _started_stanzas(self) -> list[_Stanza]:
         excluded = exclusions(self._host.root)

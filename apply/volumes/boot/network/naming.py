@@ -6,13 +6,14 @@ udev cannot be asked, because its test applies the settings. Its record shows wh
 import re
 from pathlib import Path
 
-from apply.volumes.boot.network.files import first_with, last, mentioning, merged, sections_of, text_of, with_contents
-from apply.volumes.boot.network.networkd import DIRECTORIES, mtu_bytes
+from apply.volumes.boot.network.files import Section, first_with, last, mentioning, merged, sections_of, text_of, with_contents
+from apply.volumes.boot.network.networkd import DIRECTORIES, is_match, mtu_bytes
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle
 from apply.volumes.boot.network.running import HARDWARE, Link
 
 _RULES = "etc/udev/rules.d"
 _STANDARD_NAMES = ("ID_NET_NAME_ONBOARD", "ID_NET_NAME_SLOT", "ID_NET_NAME_PATH", "ID_NET_NAME_MAC")
+_INTERFACE_NAME = re.compile(r"[\w.-]{1,15}")
 _KERNEL_NAME = re.compile(r"(eth|ib|vec)\d+")
 
 
@@ -42,9 +43,29 @@ def naming_doubt(host: NetworkHost, link: Link) -> str:
     if not link.udev.properties:
         return ""
     files = naming_files(host.root)
-    if changed := host.changed_since(files, link.udev.appeared):
+    if changed := host.changed_since((file for file in files if _may_apply(file, link)), link.udev.appeared):
+        new_name = last(_section(host.root / changed.lstrip("/"), "Link"), "Name")
+        if _INTERFACE_NAME.fullmatch(new_name) and new_name != link.name:
+            return f"{changed} may rename {link.name} to {new_name}"
         return f"{changed} has changed since udev named {link.name}"
     return f"no file of udev gives {link.name} its name" if _has_own_name(link) and not mentioning(files, link.name) else ""
+
+
+def _may_apply(file: Path, link: Link) -> bool:
+    """Return whether a file can affect the name of a link. Only a .link file shows that it is about other hardware."""
+    is_applied = file.name == Path(link.udev.properties.get("ID_NET_LINK_FILE", "")).name
+    conditions = _section(file, "Match") if file.suffix == ".link" else {}
+    if is_applied or not conditions or file.with_suffix(".link.d").exists() or last(_section(file, "Link"), "Name") == link.name:
+        return True
+    is_renamed = not _KERNEL_NAME.fullmatch(link.name)
+    return is_match(conditions, link, original_names=() if is_renamed else (link.name,)) is not False
+
+
+def _section(file: Path, name: str) -> Section:
+    try:
+        return merged(sections_of(text_of(file)), name)
+    except ValueError:
+        return {}
 
 
 def _has_standard_name(link: Link) -> bool:
@@ -58,10 +79,7 @@ def _has_own_name(link: Link) -> bool:
 def mtu_from_udev(host: NetworkHost, link: Link) -> int | None:
     """Return the MTU that the hardware's .link file sets."""
     file = _link_file(host, link)
-    try:
-        return mtu_bytes(last(merged(sections_of(text_of(file)), "Link"), "MTUBytes")) if file else None
-    except ValueError:
-        return None
+    return mtu_bytes(last(_section(file, "Link"), "MTUBytes")) if file else None
 
 
 def _link_file(host: NetworkHost, link: Link) -> Path | None:

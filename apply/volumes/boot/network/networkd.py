@@ -94,6 +94,11 @@ class _Networkd:
                 self._describe_device(self._plan.links[name], file)
         for name, file in chosen.items():
             self._add_to_uppers(name, merged(file.sections, "Network"), devices)
+        # A port names its bond or bridge, so a doubt about its file is also one about them.
+        links = self._plan.links
+        for name in reversed(chosen):
+            of_lowers = (links[lower].may_add for lower in self._host.links[name].lowers if lower in links)
+            links[name].may_add = links[name].may_add or next(filter(None, of_lowers), "")
 
     def _files(self, suffix: str) -> list[_File]:
         """Return the files that the daemon would accept."""
@@ -127,7 +132,7 @@ class _Networkd:
         for file in files:
             if file.path.name >= self._generated.get(running.name, "\U0010ffff"):
                 break
-            matches = _matches(merged(file.sections, "Match"), running)
+            matches = is_match(merged(file.sections, "Match"), running)
             if matches is None and file.is_loaded and self._status(running.name) is not None:
                 matches = self._is_in_use(file, running.name)
             if matches is False:
@@ -206,10 +211,13 @@ def _is_readable_by_daemon(file: Path) -> bool:
     return bool(status.st_mode & 0o004 or (status.st_gid and status.st_mode & 0o040) or status.st_uid)
 
 
-def _matches(conditions: Section, link: Link) -> bool | None:
-    """Return whether a [Match] section selects a link, or None if that is unknown. Without a valid condition, it selects nothing."""
-    facts = {
-        "Name": (link.name, *link.details.other_names),
+def is_match(conditions: Section, link: Link, *, original_names: Sequence[str] | None = None) -> bool | None:
+    """Return whether a [Match] section selects a link, or None if that is unknown. Without a valid condition, it selects nothing.
+
+    A .link file has `original_names` instead of the current ones. They are empty if the kernel's name is unknown.
+    """
+    names = {"Name": (link.name, *link.details.other_names)} if original_names is None else {"OriginalName": tuple(original_names)}
+    facts = names | {
         "MACAddress": link.details.macs,
         "PermanentMACAddress": link.details.macs[1:],
         "Kind": (link.details.kind,),

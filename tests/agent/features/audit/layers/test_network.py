@@ -165,6 +165,7 @@ async def test_only_a_netplan_that_skips_errors_starts_the_rest(tmp_path, answer
     host.answers[f"/usr/bin/python3 -IB -c {SKIPPING_ERRORS}"] = answer
     assert await host.verdict() == verdict
     assert "?" in verdict or "`netplan get`" in (await host.layers())["eth1"].verdict.cure
+    assert ("rejects" in (await host.layers())["eth1"].verdict.evidence) == (answer[0] == 1 and "?" not in verdict)
 
 
 async def test_what_netplan_skips_has_the_error_as_its_cure(tmp_path):
@@ -332,6 +333,18 @@ async def test_a_tool_that_fails_gives_a_gap_that_cannot_be_accepted(tmp_path, a
     host.answers["netplan get"] = answer
     verdict = (await host.layers())["eth1"].verdict
     assert (verdict.result, verdict.is_unreadable) == ("not-checked", True)
+
+
+async def test_a_tool_that_crashes_has_not_rejected_its_files(tmp_path):
+    host, ask = NetworkHost(tmp_path / "2", "ifupdown2"), "ifquery --format=json --interfaces={} --all".format
+    host.answers[ask("/etc/network/interfaces")] = host.answers[ask("/dev/null")] = [1, "", "error: main exception: statemanager"]
+    assert (await host.layers())["eth1"].verdict.is_unreadable
+    host.answers[ask("/dev/null")] = [1, "", "error: main exception: no ifaces found matching given allow lists\n"]
+    assert await host.verdict() == ALL_ABSENT
+
+    host = NetworkHost(tmp_path / "1", "ifupdown")
+    host.answers |= {command: [1, "", "unrecognized option"] for command in host.answers}
+    assert (await host.layers())["eth1"].verdict.is_unreadable
 
 
 async def test_what_a_script_may_set_up_is_not_checked(tmp_path):

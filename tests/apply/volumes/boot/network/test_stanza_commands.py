@@ -53,3 +53,25 @@ def test_a_command_that_may_fail_puts_the_later_ones_in_doubt(earlier, stops_at_
 
 def test_a_command_that_removes_something_is_a_doubt():
     assert after("ip addr flush dev eth1", stops_at_failure=False).doubt
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "ip link set eth1 mtu jumbo",
+        "ip link set eth1 address 02:00",
+        "ip link set eth1 alias $(hostname)",
+        "ip addr add 10.0.2.11/24 dev eth2",
+        "ip addr add 10.0.1.11/24 dev eth1",
+        "ip route add 10.9.0.0/24",
+        "ip route add via 10.0.1.1",
+        "echo link set eth1 up",
+        "ip",
+    ],
+)
+def test_a_command_that_is_not_known_to_succeed(command):
+    assert after(command, ROUTE).routes[-1].doubt
+
+
+def test_shell_syntax_can_hide_another_program():
+    assert after("ethtool -K eth1 tso off; /opt/tune").may_add and not after("ethtool -K eth1 tso off").may_add
