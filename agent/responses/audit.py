@@ -212,7 +212,7 @@ class AuditAnswerJson(TypedDict):
     """The worst answer to one question, and the nodes that have it. `by_node` omits the nodes on which there is nothing to examine.
 
     On the nodes in `accepted`, a no is intended, or a yes depends on an acceptance. Only failover has the other fields.
-    `not_checked` has the codes of checks beyond the host that a yes does not wait for.
+    `not_checked` has the codes of checks beyond the host that a yes does not wait for. `reasons` has the first causes of a "cannot tell".
     """
 
     answer: AuditAnswer
@@ -221,6 +221,7 @@ class AuditAnswerJson(TypedDict):
     accepted: list[str]
     paths_down: NotRequired[list[str]]
     not_checked: NotRequired[list[str]]
+    reasons: NotRequired[list[str]]
     outage: NotRequired[AuditOutageJson]
 
 

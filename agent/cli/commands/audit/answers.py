@@ -50,6 +50,8 @@ def _hosts(answer: AuditAnswerJson, node_count: int, nothing: str) -> str:
 def _caveats(failover: AuditAnswerJson) -> Iterator[str]:
     if nodes := failover.get("paths_down"):
         yield f"Paths are down or unreliable on {abbreviate_list(nodes, _MAX_LISTED_NODES)}."
+    elif reasons := failover.get("reasons"):
+        yield f"{'One reason' if reasons[1:] else 'Reason'} for the doubt: {reasons[0].rstrip('.')}."
     if failover["answer"] == "yes" and (codes := failover.get("not_checked")):
         yield f"Not checked: {', '.join(_BEYOND_THE_HOST.get(code, code) for code in codes)}."
 

@@ -31,6 +31,7 @@ from store.codes.table import FOLLOWS_PATH_LOSS, LACKS_DEVICE, NAMES_PATH_FAULT,
 YES: AuditAnswer = "yes"
 NO: AuditAnswer = "no"
 CANNOT_TELL: AuditAnswer = "cannot-tell"
+MAX_REASONS = 8
 
 _NEEDED_FOR_FAILOVER = frozenset(
     {failover.LUN_WITH_ONE_PATH, boot.SINGLE_INTERFACE, failover.SINGLE_PHYSICAL_PORT, failover.LUN_ON_ONE_CONTROLLER}
@@ -141,8 +142,21 @@ def failover_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> Aud
                 paths_down.add(san_node.name)
     answer = tally.json(evidence.nodes)
     answer["paths_down"] = sorted(paths_down)
+    undecided = {node for node, own in answer["by_node"].items() if own == CANNOT_TELL}
+    answer["reasons"] = [evidence.label_ports(reason) for reason in dict.fromkeys(_failover_doubts(outcomes, undecided))][:MAX_REASONS]
     answer["not_checked"] = [str(code) for code in _unchecked_beyond_hosts(outcomes, answer["by_node"])]
     return answer
+
+
+def _failover_doubts(outcomes: Sequence[Outcome], nodes: set[str]) -> Iterator[str]:
+    """Yield the gaps and the open warnings that keep these nodes from a yes."""
+    for outcome in outcomes:
+        if outcome.check.code in _NEEDED_FOR_FAILOVER or outcome.check.code == peers.NODE_WITHOUT_AGENT:
+            yield from (reason for node in sorted(nodes) for reason in _gaps(outcome, node))
+        for item in outcome.warnings:
+            casts_doubt = item.acceptance is None and _effect_on_failover(outcome.check, item.warning) == CANNOT_TELL
+            if casts_doubt and any(nodes.intersection(place.nodes) for place in item.places):
+                yield item.warning.evidence
 
 
 def _effect_on_failover(check: Check, warning: Warn) -> AuditAnswer:

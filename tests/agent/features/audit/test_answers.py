@@ -9,6 +9,7 @@ from agent.cli.commands.audit import outline
 from agent.cli.commands.audit.page import report_page
 from agent.features.audit.acceptances import Acceptances, acceptance_value
 from agent.features.audit.check import NotChecked, Warn
+from agent.features.audit.report.answers import blocks_reboot
 from agent.features.audit.report.document import report_json
 from agent.features.audit.results import run_check
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts, LunGroup
@@ -146,6 +147,38 @@ def test_native_nvme_needs_its_facts_but_no_multipath_tools(facts, answer):
 )
 def test_the_paths_count_even_if_no_check_warns(item, answer):
     assert screen(report_of(n1=with_disks(item, lun(*FC, wwid=B)))).startswith(f"Failover: {answer}")
+
+
+@pytest.mark.parametrize(
+    ("code", "result"), [("lun-on-one-controller", GAP), ("link-errors-growing", WARNING), ("node-without-agent", NotChecked("pve9", "x"))]
+)
+def test_a_doubt_about_failover_has_its_reason(code, result):
+    harmless = giving("single-point-of-failure", NotChecked("n1", "y")), giving("vg-hidden", Warn("n1", "y"))
+    report = report_of(*harmless, giving(code, result, result._replace(node="n2"), Warn("n2", "y")), n1=SOUND, n2=SOUND)
+    assert report["answers"]["failover"]["reasons"][0] == "x"
+    assert all("for the doubt: x." in form for form in (screen(report).splitlines()[0], report_page(report)))
+    assert report_of(*harmless)["answers"]["failover"]["reasons"] == []
+
+
+def test_one_path_that_nothing_uses_is_no_evidence_for_a_yes():
+    assert report_of(n1=with_disks(lun(FC[0], used_by=())))["answers"]["failover"]["by_node"] == {}
+
+
+def test_a_gap_without_a_place_concerns_every_node():
+    evidence = evidence_of(n1=SOUND)
+    outcome = run_check(giving("vg-hidden"), evidence, Acceptances({}))
+    assert [blocks_reboot(item, evidence, "n1") for item in (outcome, outcome._replace(not_checked={"x": []}))] == [False, True]
+
+
+def test_strict_fails_for_a_node_that_was_not_examined():
+    evidence = evidence_of(n1=SOUND)
+    outcome = run_check(giving("vg-hidden"), evidence, Acceptances({}))
+    assert blocks_reboot(outcome, evidence, "n2") and blocks_reboot(outcome, replace(evidence, skipped={"n1": None}), "n1")
+
+
+@pytest.mark.parametrize(("daemon", "blocks"), [("not-installed", False), ("down", True)])
+def test_only_a_host_without_the_tools_needs_no_checks_of_maps(daemon, blocks):
+    assert bool(report_of(giving("map-not-persistent", GAP), strict_node="n1", n1=host(daemon=daemon))["strict"]["not_checked"]) == blocks
 
 
 def test_a_yes_names_the_checks_beyond_the_host_that_were_not_made():
