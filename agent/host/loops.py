@@ -139,7 +139,7 @@ class Host:
         audit_host = self._create_audit_host(records)
         self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in (*readers, CONNECTIONS)]
         self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
-        initiators = DuplicateIqnCheck(name, view) if self._access.has_tools else None
+        initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
         self._checks = PeriodicChecks(_periodic_checks(self._access, initiators, clock_skew), self._state.poll.set)
         self._readers = ReaderRunner(self._reader_jobs())
 

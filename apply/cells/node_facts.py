@@ -49,7 +49,7 @@ class NodeFacts(Detail, frozen=True):
     asks_for_paths: bool | UnsetType = UNSET
     """Whether the node has lost its path baselines and requests them from its peers."""
     initiators: Sequence[str] | UnsetType = UNSET
-    """The initiator names with which the node is logged in to iSCSI targets, or UNSET if it has no session."""
+    """The initiator names of the node's iSCSI sessions, and the host NQNs and host IDs of its NVMe controllers, or UNSET."""
     keeps_find_multipaths: bool | UnsetType = UNSET
     """Whether the node leaves `find_multipaths` to the host's own files. Older versions always pin it, and do not report this."""
     mode: str | UnsetType = UNSET

@@ -33,3 +33,23 @@ async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Pa
     assert await found.notes() == [f"same-initiator: several hosts have the iSCSI initiator name {MASTER}"]
     received.remove("n2")
     assert await found.notes() == []
+
+
+@pytest.mark.parametrize(
+    ("own", "expected"),
+    [
+        ({"hostnqn": "nqn.clone", "hostid": "1-1"}, ["host ID 1-1", "host NQN nqn.clone"]),
+        ({"hostnqn": "nqn.own", "hostid": "1-1"}, ["host ID 1-1"]),
+        ({"hostnqn": "nqn.own", "hostid": "2-2"}, []),
+        ({"hostnqn": "nqn.own", "hostid": "0-0"}, []),
+        ({"hostnqn": "nqn.clone", "transport": "pcie"}, []),
+    ],
+)
+async def test_only_the_names_of_fabric_controllers_are_compared(tmp_path: Path, own: dict[str, str], expected: list[str]) -> None:
+    controller = tmp_path / "sys/class/nvme-subsystem/nvme-subsys0/nvme0"
+    controller.mkdir(parents=True)
+    for name, value in ({"transport": "tcp"} | own).items():
+        (controller / name).write_text(f"{value}\n")
+    view: Any = SimpleNamespace(node_facts=lambda _: NodeFacts(initiators=["nqn.clone", "1-1", "0-0"]), fresh_nodes=lambda: ["n1", "n2"])
+    notes = await DuplicateIqnCheck("n1", view, tmp_path).notes()
+    assert notes == [f"same-initiator: several hosts have the NVMe {name}" for name in expected]
