@@ -27,7 +27,7 @@ class VisibleLunJson(TypedDict):
 class NoMapJson(TypedDict):
     """Why a LUN has paths but no map on these nodes, and the step that creates it. Without `causes`, no setting forbids the map.
 
-    A cause is allow-list, blacklist, missing-property, sizes-differ, in-use, no-multipathd, retired or unknown.
+    A cause is allow-list, blacklist, missing-property, sizes-differ, in-use, no-multipathd, native-multipath-off, retired or unknown.
     """
 
     wwid: str

@@ -16,6 +16,7 @@ class Cause(StrEnum):
     ALLOW_LIST = "allow-list"
     SIZES_DIFFER = "sizes-differ"
     IN_USE = "in-use"
+    NATIVE_OFF = "native-multipath-off"
 
 
 class Obstacle(Detail, frozen=True, omit_defaults=True):
@@ -58,6 +59,8 @@ class UnmappedGroup(Detail, frozen=True, omit_defaults=True):
     is_retired: bool = False
     unknown: str = ""
     """The reason why there may be further users or entries."""
+    native_is_off: bool = False
+    """Whether the LUNs are NVMe namespaces that have several devices because of `nvme_core.multipath=N`."""
 
 
 class UnmappedFacts(Facts, frozen=True):

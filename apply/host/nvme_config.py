@@ -1,4 +1,4 @@
-"""The connections that are stored in nvme-cli's config.json (libnvme's doc/config-schema.json). No key is part of a result."""
+"""The connections and names that are stored in nvme-cli's files (libnvme's doc/config-schema.json). No key is part of a result."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -8,10 +8,20 @@ import msgspec
 
 from apply.cells.connections import NVME_CONFIG
 from apply.host.identity.path_identity import nvme_identity
-from apply.host.kernel.files import read_bytes_or_empty
+from apply.host.kernel.files import read_bytes_or_empty, read_or_empty
 from apply.host.path_facts import NvmeAddress
 
+HOST_NQN_FILE, HOST_ID_FILE = "/etc/nvme/hostnqn", "/etc/nvme/hostid"
 _DEFAULT_SERVICE = "4420"
+_NQN_OF_UUID = "nqn.2014-08.org.nvmexpress:uuid:"
+
+
+class StoredHost(NamedTuple):
+    """The names with which a host connects, and whether it has a key for all subsystems."""
+
+    nqn: str
+    id: str
+    has_key: bool = False
 
 
 class StoredController(NamedTuple):
@@ -25,6 +35,8 @@ class StoredController(NamedTuple):
     has_key: bool
     flags: tuple[str, ...]
     application: str
+    address: NvmeAddress
+    """As written, without a default port."""
 
 
 class _Port(msgspec.Struct):
@@ -54,11 +66,7 @@ class _Host(msgspec.Struct):
 
 def stored_controllers(root: Path) -> Iterator[StoredController]:
     """Yield the entries of the host below `root`. A file that is missing or invalid has none. This call blocks."""
-    try:
-        hosts = msgspec.json.decode(read_bytes_or_empty(root / NVME_CONFIG.lstrip("/")), type=list[_Host])
-    except (msgspec.MsgspecError, RecursionError, UnicodeError):
-        return
-    for host in hosts:
+    for host in _hosts(root):
         for subsystem in host.subsystems:
             for port in subsystem.ports:
                 service = port.trsvcid or ("" if port.transport == "fc" else _DEFAULT_SERVICE)
@@ -66,6 +74,31 @@ def stored_controllers(root: Path) -> Iterator[StoredController]:
                 switches: Mapping[str, bool] = {"tls": port.tls, "hdr-digest": port.hdr_digest, "data-digest": port.data_digest}
                 flags = tuple(name for name, is_set in switches.items() if is_set)
                 has_key = len(port.dhchap_key) + len(host.dhchap_key) > 0
+                address = NvmeAddress(port.transport, port.traddr, port.trsvcid, port.host_traddr)
                 yield StoredController(
-                    path, subsystem.nqn, port.host_iface, host.hostnqn, host.hostid, has_key, flags, subsystem.application
+                    path, subsystem.nqn, port.host_iface, host.hostnqn, host.hostid, has_key, flags, subsystem.application, address
                 )
+
+
+def stored_hosts(root: Path) -> list[StoredHost]:
+    """Return the hosts in config.json. This call blocks."""
+    return [StoredHost(host.hostnqn, host.hostid, len(host.dhchap_key) > 0) for host in _hosts(root) if host.hostnqn]
+
+
+def default_host(root: Path) -> StoredHost:
+    """Return the names that nvme-cli uses without options (`nvme_host_get_ids` in libnvme 1.13). This call blocks.
+
+    A name is empty if it depends on the firmware's UUID.
+    """
+    first = next(iter(stored_hosts(root)), StoredHost("", ""))
+    nqn, host_id = (read_or_empty(root / file.lstrip("/")).partition("\n")[0] for file in (HOST_NQN_FILE, HOST_ID_FILE))
+    nqn = first.nqn or nqn
+    host_id = first.id or host_id or nqn.partition("uuid:")[2]
+    return StoredHost(nqn or (_NQN_OF_UUID + host_id if host_id else ""), host_id)
+
+
+def _hosts(root: Path) -> list[_Host]:
+    try:
+        return msgspec.json.decode(read_bytes_or_empty(root / NVME_CONFIG.lstrip("/")), type=list[_Host])
+    except (msgspec.MsgspecError, RecursionError, UnicodeError):
+        return []

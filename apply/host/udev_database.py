@@ -34,6 +34,11 @@ def udev_record(number: str, root: Path) -> str:
     return read_or_empty(root / "run/udev/data" / f"b{number}")
 
 
+def character_record(number: str, root: Path) -> str:
+    """Return the record of the character device with this number, or an empty string."""
+    return read_or_empty(root / "run/udev/data" / f"c{number}")
+
+
 def udev_links(number: str, root: Path) -> list[str]:
     """Return the paths of the links that udev has created for a block device."""
     return [f"/dev/{line[2:]}" for line in udev_record(number, root).splitlines() if line.startswith("S:")]

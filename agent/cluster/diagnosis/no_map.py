@@ -13,6 +13,10 @@ from store.shell import shell_command
 
 _MAIN_FILE = "/etc/multipath.conf"
 _LOG = "If the map stays missing, read `journalctl -u multipathd`"
+_TURN_ON_NATIVE = (
+    "For native multipath, remove nvme_core.multipath=N from the kernel's command line, or the option from /etc/modprobe.d and the "
+    "initramfs. Then reboot when the host is empty. That applies to all namespaces, so their maps end, and their devices get other names"
+)
 _CAUSES = frozenset(cause.value for cause in Cause)
 
 
@@ -61,8 +65,14 @@ def explain_no_map(lun: UnmappedLun) -> NoMap:
     if group.users:
         causes.append(Cause.IN_USE.value)
         reasons.append(f"a path is in use ({'; '.join(group.users)})")
+    refusal = _refusal(lun, group, groups)
+    step = refusal or _step(lun, group, groups)
+    if group.native_is_off:
+        causes.insert(0, Cause.NATIVE_OFF.value)
+        reasons.insert(0, "native NVMe multipath is turned off by nvme_core.multipath=N")
+        step = refusal or f"{_TURN_ON_NATIVE}. {step}"
     why = ", and ".join(reasons) or "nothing in the host's settings forbids it"
-    return NoMap(tuple(dict.fromkeys(causes)), why, _refusal(lun, group, groups) or _step(lun, group, groups))
+    return NoMap(tuple(dict.fromkeys(causes)), why, step)
 
 
 def _describe(obstacle: Obstacle) -> str:

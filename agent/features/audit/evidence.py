@@ -8,8 +8,10 @@ from typing import Any
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import SanNode
 from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san.index import san_of_cells
+from agent.features.audit.namespaces import NodeNamespaces
 from apply.cells.audit.facts import FactsT, Reading, read_facts
 from store.codes.finding import Finding
 from store.codes.maps import DETACHING
@@ -78,15 +80,15 @@ class AuditEvidence:
                     mapped[node].update(wwids)
         return mapped
 
-    def unmapped_luns(self, node: str) -> dict[str, int]:
-        """Return the number of paths of each SAN LUN that a node's multipathd sees and has no map for."""
-        maps = self.cells.maps(node)
-        visible = (lun for lun in self.cells.visible_luns(node) if not lun.local and not lun.retired)
-        luns = {lun.wwid: lun.paths for lun in visible if lun.wwid not in maps.cells}
-        for situation, wwids in maps.groups.items():
-            if situation.fields.state == "missing" and situation.detail.paths["visible"]:
-                luns |= dict.fromkeys(wwids, situation.detail.paths["visible"])
-        return luns
+    @cached_property
+    def without_map(self) -> UnmappedLuns:
+        """The SAN LUNs to which the nodes have paths and no map."""
+        return UnmappedLuns(self.cells, self.config, self.skipped)
+
+    @cached_property
+    def namespaces(self) -> Mapping[str, NodeNamespaces]:
+        """The native NVMe namespaces of each checked node."""
+        return {node: NodeNamespaces(self.cells, node) for node in self.nodes}
 
     def reading(self, node: str, facts_type: type[FactsT]) -> Reading[FactsT]:
         """Return a node's facts of one subject, with the reason if they are missing or out of date."""

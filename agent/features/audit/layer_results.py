@@ -16,13 +16,14 @@ from store.codes.audit.boot import LAYER_NOT_PERSISTENT
 from store.codes.entry import Code
 
 _REPORTING_CODES = frozenset(
-    {boot.SERVICE_NOT_ENABLED, boot.MAP_NOT_PERSISTENT, boot.INTERFACE_NOT_STARTED}
+    {boot.SERVICE_NOT_ENABLED, boot.MAP_NOT_PERSISTENT, boot.INTERFACE_NOT_STARTED, boot.INITIATOR_NAME_CHANGED}
     | {mounts.MOUNT_SOURCE_WRONG, mounts.GUEST_DISK_UNSTABLE, mounts.VG_HIDDEN, mounts.VOLUME_NOT_ACTIVATED}
 )
 _FAULTS_OF_NAMES = (ELSEWHERE, KERNEL_NAME, MISSING, PATH_DEVICE)
 _MALFORMED = Verdict(evidence="this version of Pathmesh cannot read the layer", cure="Run the audit on that node", is_unreadable=True)
 _NOUNS = {"device-name": "the name", "iscsi-session": "the session to", "nvme-controller": "the controller of", "swap": "the"}
 _NOUNS |= {"luks": "encrypted volume", "md": "md array", "zfs-pool": "ZFS pool", "unknown": "device", "service": "", "software": "package"}
+_NOUNS |= {"host-nqn": "the host NQN"}
 
 
 class NodeLayers:

@@ -153,7 +153,7 @@ class LunGroup(Detail, frozen=True):
 
 
 class GuestGroup(Detail, frozen=True):
-    """A guest's volume group. `volumes`, in the order of removal, and the guest's `disks` are device-mapper names."""
+    """A guest's volume group. `volumes`, in the order of removal, and the guest's `disks` are device-mapper names or paths."""
 
     name: str = ""
     volumes: Sequence[str] = ()

@@ -31,6 +31,8 @@ class Kind(StrEnum):
     """A LUN that is used without a map."""
     SESSION = "iscsi-session"
     CONTROLLER = "nvme-controller"
+    HOST_NQN = "host-nqn"
+    """The host NQN, together with the host ID."""
     ADAPTER = "adapter"
     """A SCSI host whose driver finds its disks, as with Fibre Channel and SAS."""
     ROUTE = "route"

@@ -2,17 +2,20 @@
 
 from collections.abc import Sequence
 
+import msgspec
+
 from apply.cells.audit.boot import Service
 from apply.cells.audit.facts import Facts
 from apply.cells.storage_lock import StorageLock
 from store.health.detail import Detail
 
 NO_NETDEV, OPTIONAL_NO_NETDEV, EARLY_SWAP = "no-netdev", "optional-no-netdev", "early-swap"
-"""The faults of an entry on iSCSI. The boot does not wait for an optional one. For swap, older versions of systemd ignore `_netdev`."""
+"""The faults of an entry on a network. The boot does not wait for an optional one. For swap, an older systemd ignores `_netdev`."""
 PATH_DEVICE, KERNEL_NAME, MISSING, ELSEWHERE, OTHER_TYPE = "path-device", "kernel-name", "missing", "elsewhere", "other-type"
 NOT_OPENED = "not-opened"
 """The faults of an entry's source."""
 NATIVE_NVME = "this check does not cover native NVMe multipath"
+"""Only older versions report this doubt."""
 ABSENT_SOURCE = "the source does not exist"
 ON_ACCESS = "the source does not exist, but may be set up on the first access"
 INITRAMFS = "the initramfs may log in to the target"
@@ -35,7 +38,8 @@ class MountEntry(Detail, frozen=True):
     source_fault: str = ""
     stable_source: str = ""
     """A lasting name of the device that is mounted at the target, if the source has a fault."""
-    is_iscsi: bool = False
+    needs_network: bool = msgspec.field(name="is_iscsi", default=False)
+    """Whether the source is on iSCSI, or on NVMe over TCP or RDMA. It is sent as `is_iscsi`."""
     order_fault: str = ""
     source_doubt: str = ""
     order_doubt: str = ""

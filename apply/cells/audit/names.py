@@ -3,6 +3,8 @@
 import re
 from collections.abc import Sequence
 
+from msgspec import UNSET, UnsetType
+
 from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
 
@@ -37,3 +39,5 @@ class NameFacts(Facts, frozen=True):
     names: Sequence[UsedName] = ()
     unknown: str = ""
     """The reason why further names may be in use."""
+    absent_links: Sequence[UsedName] | UnsetType = UNSET
+    """The paths in /dev/disk that may stand for an NVMe namespace, and that no device has. Older versions do not report them."""

@@ -23,6 +23,13 @@ def attachment_of(sysfs: Path, dev: str) -> Attachment:
     return _attachment_at(location)
 
 
+def controllers_of_namespace(sysfs: Path, dev: str) -> set[str]:
+    """Return the NVMe controllers below a device: its own, or with native multipath those of its subsystem."""
+    if not dev.startswith("nvme"):
+        return set()
+    return {attachment_of(sysfs, dev).endpoint, *nvme.subsystem_controllers(sysfs, dev)} - {""}
+
+
 def attachment_of_host(sysfs: Path, scsi_host: str) -> Attachment:
     """Return how a SCSI host is attached. The endpoints of a fabric are below their host, so its bus is never `FC` or `ISCSI`."""
     return _attachment_at(device_location(sysfs, f"{sysfs}/class/scsi_host/{scsi_host}"))

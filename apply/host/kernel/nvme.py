@@ -36,6 +36,11 @@ def namespace_address(sysfs: Path, dev: str) -> NvmeAddress | None:
     return nvme_address(transport, read_attribute(f"{sysfs}/block/{dev}/device/address")) if transport else None
 
 
+def is_multipath_off(sysfs: Path) -> bool:
+    """Return whether native multipath is turned off, so that each controller has its own device for a namespace."""
+    return read_attribute(f"{sysfs}/module/nvme_core/parameters/multipath") == "N"
+
+
 def is_native(sysfs: Path, dev: str) -> bool:
     """Return whether the kernel lists paths of a namespace. Only recent kernels do that for native multipath."""
     return (sysfs / "block" / dev / "multipath").exists()
@@ -50,16 +55,6 @@ def is_native_over_fabric(sysfs: Path, dev: str) -> bool:
 def subsystem_controllers(sysfs: Path, dev: str) -> list[str]:
     """Return the controllers of a namespace of native multipath."""
     return list(filter(CONTROLLER_NAME.fullmatch, list_names(f"{sysfs}/block/{dev}/device")))
-
-
-def fabric_controllers(sysfs: Path) -> Iterator[tuple[str, str, str]]:
-    """Yield the name, the subsystem's NQN and the target's address of each I/O controller that is not local."""
-    for name in list_names(f"{sysfs}/class/nvme"):
-        transport, kind, nqn, address = (
-            read_attribute(f"{sysfs}/class/nvme/{name}/{attribute}") for attribute in ("transport", "cntrltype", "subsysnqn", "address")
-        )
-        if transport not in (PCIE, "") and kind != "discovery" and not nqn.endswith(".discovery"):
-            yield name, nqn, address.partition(",")[0].removeprefix("traddr=")
 
 
 def chosen_sources(sysfs: Path) -> Iterator[tuple[NvmeAddress, str]]:

@@ -2,18 +2,21 @@
 
 import os
 from collections.abc import Iterator, Mapping
+from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.identity.path_identity import nvme_identity
 from apply.host.kernel import disks
-from apply.host.kernel.files import list_names, read_attribute
+from apply.host.kernel.files import list_names, read_attribute, read_bytes_or_empty
+from apply.host.kernel.iscsi import Connection
 from apply.host.kernel.nvme import CONTROLLER_NAME, controller_works
-from apply.host.path_facts import nvme_address
+from apply.host.path_facts import NvmeAddress, nvme_address
 
 FABRIC_TRANSPORTS = frozenset({"tcp", "rdma", "fc"})
 TIMEOUT_OPTIONS = {"ctrl-loss-tmo": ("ctrl_loss_tmo", 600), "reconnect-delay": ("reconnect_delay", 10), "keep-alive-tmo": ("kato", 5)}
 """The options of `nvme connect`, each with its attribute and its default. nvme-cli 2.8 has none for `fast_io_fail_tmo`."""
+_DISCOVERY_NQN = "nqn.2014-08.org.nvmexpress.discovery"
 _KEY_PREFIX = b"DHHC"
 """The beginning of every key in the notation of the NVMe specification. Without a key, the attribute reads `none`."""
 
@@ -30,27 +33,43 @@ class FabricController(NamedTuple):
     has_key: bool
     has_tls: bool
     timeouts: Mapping[str, int]
+    name: str
+    number: str
+    """The `major:minor` of its character device."""
+    address: NvmeAddress
+    source: str
+    """The host's address. Unless it was given, only TCP shows it, since Linux 6.1 and while the controller is connected."""
+
+    @property
+    def connection(self) -> Connection | None:
+        """The connection over an IP network, if both of its addresses are known."""
+        try:
+            peer, source = ip_address(self.address.traddr), ip_address(self.source)
+            return Connection(str(peer), int(self.address.trsvcid), str(source), 0, self.interface)
+        except ValueError:
+            return None
 
 
 def fabric_controllers(sysfs: Path) -> Iterator[FabricController]:
     """Yield the controllers of all subsystems except those for discovery, with or without native multipath."""
-    for subsystem, nqn in _subsystems(sysfs):
-        for name in filter(CONTROLLER_NAME.fullmatch, list_names(subsystem)):
-            directory = f"{subsystem}/{name}"
-            transport, address = read_attribute(f"{directory}/transport"), read_attribute(f"{directory}/address")
-            if transport not in FABRIC_TRANSPORTS:
-                continue
-            yield FabricController(
-                path=nvme_identity(nvme_address(transport, address)).text(),
-                nqn=nqn,
-                works=controller_works(read_attribute(f"{directory}/state")) is True,
-                interface=address.partition("host_iface=")[2].partition(",")[0],
-                host_nqn=read_attribute(f"{directory}/hostnqn"),
-                host_id=read_attribute(f"{directory}/hostid"),
-                has_key=_has_key(directory),
-                has_tls=bool(read_attribute(f"{directory}/tls_key")),  # the serial number of the key in the kernel's keyring
-                timeouts=dict(_changed_timeouts(directory)),
-            )
+    return _controllers(sysfs, for_discovery=False)
+
+
+def discovery_controllers(sysfs: Path) -> Iterator[FabricController]:
+    """Yield the discovery controllers that were left connected."""
+    return _controllers(sysfs, for_discovery=True)
+
+
+def is_in_boot_table(sysfs: Path, controller: FabricController) -> bool:
+    """Return whether the firmware's table (NBFT) has a controller's subsystem and address. It stores each address as one of IPv6."""
+    try:
+        peer = ip_address(controller.address.traddr)
+    except ValueError:
+        return False
+    packed = (peer if peer.version == 6 else IPv6Address(f"::ffff:{peer}")).packed
+    directory = f"{sysfs}/firmware/acpi/tables"
+    tables = (read_bytes_or_empty(f"{directory}/{name}") for name in list_names(directory, "NBFT"))
+    return any(packed in table and controller.nqn.encode() + b"\0" in table for table in tables)
 
 
 def namespace_devices(sysfs: Path, nqn: str) -> list[str]:
@@ -65,12 +84,38 @@ def subsystem_of_map(sysfs: Path, dev: str) -> str:
     return next(filter(None, names), "")
 
 
-def _subsystems(sysfs: Path) -> Iterator[tuple[str, str]]:
-    """Yield the directory and the NQN of each subsystem that can have namespaces."""
+def _controllers(sysfs: Path, *, for_discovery: bool) -> Iterator[FabricController]:
+    for subsystem, nqn in _subsystems(sysfs, for_discovery=for_discovery):
+        for name in filter(CONTROLLER_NAME.fullmatch, list_names(subsystem)):
+            directory = f"{subsystem}/{name}"
+            transport, text = read_attribute(f"{directory}/transport"), read_attribute(f"{directory}/address")
+            if transport not in FABRIC_TRANSPORTS:
+                continue
+            address = nvme_address(transport, text)
+            yield FabricController(
+                path=nvme_identity(address).text(),
+                nqn=nqn,
+                works=controller_works(read_attribute(f"{directory}/state")) is True,
+                interface=text.partition("host_iface=")[2].partition(",")[0],
+                host_nqn=read_attribute(f"{directory}/hostnqn"),
+                host_id=read_attribute(f"{directory}/hostid"),
+                has_key=_has_key(directory),
+                has_tls=bool(read_attribute(f"{directory}/tls_key")),  # the serial number of the key in the kernel's keyring
+                timeouts=dict(_changed_timeouts(directory)),
+                name=name,
+                number=read_attribute(f"{directory}/dev"),
+                address=address,
+                source=address.host_traddr or text.partition("src_addr=")[2].partition(",")[0],
+            )
+
+
+def _subsystems(sysfs: Path, *, for_discovery: bool = False) -> Iterator[tuple[str, str]]:
+    """Yield the directory and the NQN of each subsystem that can have namespaces, or of each other one."""
     for name in list_names(f"{sysfs}/class/nvme-subsystem"):
         directory = f"{sysfs}/class/nvme-subsystem/{name}"
-        if read_attribute(f"{directory}/subsystype") != "discovery":
-            yield directory, read_attribute(f"{directory}/subsysnqn")
+        nqn = read_attribute(f"{directory}/subsysnqn")
+        if for_discovery == (nqn == _DISCOVERY_NQN or read_attribute(f"{directory}/subsystype") == "discovery"):
+            yield directory, nqn
 
 
 def _changed_timeouts(directory: str) -> Iterator[tuple[str, int]]:

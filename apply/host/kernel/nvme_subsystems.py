@@ -32,7 +32,7 @@ class NvmeSysfs:
         """Return the subsystems that hosts may share or that have several controllers, or none if native multipath is disabled."""
         if not os.access(f"{self.root}/class/nvme-subsystem", os.F_OK):  # fast path for most hosts, on every poll
             return NvmeScan()
-        if read_attribute(self.root / "module/nvme_core/parameters/multipath") == "N":
+        if nvme.is_multipath_off(self.root):
             return NvmeScan()
         try:
             directories = _matching(self.root / "class" / "nvme-subsystem", _SUBSYSTEM)
@@ -71,7 +71,7 @@ class NvmeSysfs:
             read_attribute(path / "firmware_rev"),
             read_attribute(path / "iopolicy"),
             tuple(controllers.values()),
-            tuple(sorted(heads, key=lambda head: head.nsid)),
+            tuple(sorted(filter(None, heads), key=lambda head: head.nsid)),
         )
 
     def _controller(self, path: Path) -> Controller:
@@ -79,7 +79,7 @@ class NvmeSysfs:
         identity = nvme_identity(nvme_address(transport, read_attribute(path / "address")))
         return Controller(path.name, identity.text(), transport, read_attribute(path / "state"))
 
-    def _namespace(self, path: Path, head: Path, controllers: dict[str, Controller]) -> Namespace:
+    def _namespace(self, path: Path, head: Path, controllers: dict[str, Controller]) -> Namespace | None:
         """Read a namespace head and its paths. `nvme0c1n2` is head `nvme0n2` via controller `nvme1`. `ana_state` requires ANA."""
         instance = head.name.rpartition("n")[2]
         states: dict[str, str] = {}
@@ -91,10 +91,12 @@ class NvmeSysfs:
         return _read_namespace(head, states)
 
 
-def _read_namespace(device: Path, states: dict[str, str]) -> Namespace:
+def _read_namespace(device: Path, states: dict[str, str]) -> Namespace | None:
+    """Return a namespace, or None if the kernel is just removing it. The number in its device's name is not its NSID."""
     size, nsid = read_attribute(device / "size"), read_attribute(device / "nsid")
-    number = int(nsid if nsid.isdigit() else device.name.rpartition("n")[2])
-    return Namespace(number, read_attribute(device / "wwid"), int(size) * SECTOR_BYTES if size.isdigit() else None, states)
+    if not nsid.isdecimal():
+        return None
+    return Namespace(int(nsid), read_attribute(device / "wwid"), int(size) * SECTOR_BYTES if size.isdigit() else None, states)
 
 
 def _matching(directory: Path, pattern: re.Pattern[str]) -> list[Path]:

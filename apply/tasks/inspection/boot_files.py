@@ -42,7 +42,7 @@ class Reference(NamedTuple):
     storage: str = ""
     """The storage of Proxmox VE whose volume the device is."""
     target: str = ""
-    """The lower-case iSCSI target to which that storage logs in when the guest starts."""
+    """The lower-case iSCSI target or NVMe subsystem to which that storage connects when the guest starts."""
     is_unsaved: bool = False
     """Whether a running guest has the disk, but its stored configuration does not."""
 

@@ -71,7 +71,11 @@ def _disks(value: str, storages: Mapping[str, ProxmoxStorage]) -> Iterator[Refer
         elif device := _device_of(word, volume, storage):
             # A storage activates its base first.
             base = storages.get(storage.base.partition(":")[0], storage) if storage is not None else None
-            yield Reference(device, "", storage=name, target=base.target.lower() if base is not None and base.type == "iscsi" else "")
+            yield Reference(device, "", storage=name, target=_target_of(base) if base is not None else "")
+
+
+def _target_of(storage: ProxmoxStorage) -> str:
+    return (storage.target if storage.type == "iscsi" else storage.subsysnqn).lower()
 
 
 def _device_of(word: str, volume: str, storage: ProxmoxStorage | None) -> str:

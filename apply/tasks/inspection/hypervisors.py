@@ -24,7 +24,9 @@ from store.threads import run_in_thread
 READ_SECONDS = 10.0
 _MISSING = "No such file or directory"
 _GREP = ("grep", "--recursive", "--with-filename", "--text", "--include=*.conf", "--extended-regexp")
-_DISK_LINE = r"^((ide|sata|scsi|virtio|efidisk|tpmstate|unused|mp|dev)[0-9]+|rootfs|args|lxc\.mount\.entry) *[:=].*(/dev/|scsi-|mpath-)"
+_DISK_LINE = (
+    r"^((ide|sata|scsi|virtio|efidisk|tpmstate|unused|mp|dev)[0-9]+|rootfs|args|lxc\.mount\.entry) *[:=].*(/dev/|scsi-|mpath-|:nvme-)"
+)
 _GUEST_LINE = re.compile(r"/(local|nodes/[^/]+)/(qemu-server|lxc)/([0-9]+)\.conf:[\w.]+ *[:=](.*)")
 _CLUSTER_WIDE = re.compile(r"/dev/(?:disk/by-id/|mapper/(?!mpath[a-z]+\b))")
 """The paths that mean the same disk on every host."""

@@ -5,7 +5,11 @@ from collections.abc import Iterator
 from functools import cached_property
 from typing import NamedTuple
 
+from apply.host.kernel import disks as kernel_disks
+from apply.host.kernel import nvme
+from apply.host.kernel.files import list_names
 from apply.multipathd.topology import sanitize
+from apply.volumes.boot.entries import stable_name
 from apply.volumes.direct.disks import HostDisks, IdentifyPath
 from apply.volumes.inventory.model import BlockDevice, whole_disk
 from apply.volumes.inventory.reader import Inventory
@@ -16,10 +20,25 @@ PLUGIN_MOUNT = re.compile(
     r"/(?:kubelet|kubernetes\.io|csi|docker/plugins|docker/volumes|docker-volumes|rexray|lib/nova/mnt|lib/lxc|storage-pools)/|^/(?:rhev|run)/"
 )
 """The places where platforms and volume plugins mount the volumes that they attach."""
+_NAMESPACE = re.compile(r"nvme[0-9]+n[0-9]+")
+
+
+def namespace_wwid(inventory: Inventory, kernel: str) -> str:
+    """Return the WWID of a native NVMe namespace in a fabric, given its name or that of a partition. It is empty for other devices."""
+    sysfs, disk = inventory.root / "sys", whole_disk(kernel)
+    return sanitize(kernel_disks.wwid(sysfs, disk)) if nvme.is_native_over_fabric(sysfs, disk) else ""
+
+
+def lasting_name(inventory: Inventory, device: BlockDevice) -> str:
+    """Return a name that survives a reboot for a native namespace, its partition, or a device of the device mapper, or else ""."""
+    if wwid := namespace_wwid(inventory, device.kernel):
+        partition = device.kernel.partition("p")[2]
+        return f"/dev/disk/by-id/nvme-{wwid}" + (f"-part{partition}" if partition else "")
+    return stable_name(device)
 
 
 class Backing(NamedTuple):
-    """The LUNs below a device, and their path devices."""
+    """The LUNs below a device, and their path devices. A native NVMe namespace is a LUN, and its own only path device."""
 
     luns: frozenset[str] = frozenset()
     disks: frozenset[str] = frozenset()
@@ -42,7 +61,7 @@ class Backings:
                 continue
             disks.add(device.kernel)
             mpath = self.map_of_path(device.kernel)
-            if wwid := mpath.wwid if mpath else self._disks.fabric_wwid(device.kernel):
+            if wwid := mpath.wwid if mpath else self._disks.fabric_wwid(device.kernel) or namespace_wwid(self.inventory, device.kernel):
                 luns.add(sanitize(wwid))
         return Backing(frozenset(luns), frozenset(disks))
 
@@ -53,11 +72,27 @@ class Backings:
 
     def visible_luns(self) -> set[str]:
         """Return the LUNs to which the host has a path, with or without a map. Raises OSError."""
-        return {disk.wwid for disk in self._disks.possible_paths()}
+        return {*(disk.wwid for disk in self._disks.possible_paths()), *self._namespaces.values()}
 
     def has_fabric_disk(self) -> bool:
         """Return whether the host has a disk in a fabric. Raises OSError."""
-        return any(disk.in_fabric for disk in self._disks.possible_paths())
+        return any(disk.in_fabric for disk in self._disks.possible_paths()) or bool(self._namespaces)
+
+    @cached_property
+    def nvme_disks(self) -> list[str]:
+        """The kernel names of all NVMe namespaces, including the local ones."""
+        return list(filter(_NAMESPACE.fullmatch, list_names(self.inventory.root / "sys/block", "nvme")))
+
+    @cached_property
+    def carriers(self) -> list[BlockDevice]:
+        """The devices that a volume group or a pool on a LUN can have as members: those of the device mapper, and native namespaces."""
+        of_namespaces = (device for disk in self._namespaces for device in self.inventory.with_partitions(disk))
+        return [*self.inventory.mapper_devices(), *of_namespaces]
+
+    @cached_property
+    def _namespaces(self) -> dict[str, str]:
+        """The WWID of each native namespace in a fabric, by its kernel name."""
+        return {disk: wwid for disk in self.nvme_disks if (wwid := namespace_wwid(self.inventory, disk))}
 
     @cached_property
     def mapped_luns(self) -> frozenset[str]:

@@ -43,7 +43,7 @@ def _devices_of_luns(backings: Backings) -> Iterator[tuple[BlockDevice, str]]:
             paths.update(inventory.below(device.kernel))
             yield device, sanitize(device.wwid)
     for disk in sorted(disks.inodes(inventory.root / "sys").keys() - paths):
-        for wwid in backings.of(disk).luns if disk.startswith("sd") else ():
+        for wwid in backings.of(disk).luns if disk.startswith("sd") or disk in backings.nvme_disks else ():
             yield from ((device, wwid) for device in inventory.with_partitions(disk))
 
 

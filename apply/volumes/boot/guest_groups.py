@@ -9,7 +9,8 @@ from apply.cells.audit.boot import GuestGroup
 from apply.host.kernel.disks import number_below
 from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import sanitize
-from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
+from apply.volumes.boot.backing import lasting_name, namespace_wwid
+from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name, whole_disk
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.usage import classify_device
 
@@ -24,10 +25,11 @@ class ActiveGroup(NamedTuple):
 
     volumes: Sequence[BlockDevice]
     below: Sequence[BlockDevice]
+    luns: Sequence[str]
 
 
 def active_groups(inventory: Inventory) -> list[ActiveGroup]:
-    """Return the active volume groups that are on LUNs with a map."""
+    """Return the active volume groups that are on LUNs with a map, or on native NVMe namespaces."""
     by_id: dict[str, list[BlockDevice]] = defaultdict(list)
     for device in inventory.mapper_devices():
         if device.volume:
@@ -40,8 +42,8 @@ def active_groups(inventory: Inventory) -> list[ActiveGroup]:
             seen |= lower
             pending += lower
         below = sorted(seen.difference(volumes))
-        if any(device.wwid for device in below):
-            groups.append(ActiveGroup(sorted(volumes, key=lambda volume: len(inventory.above([volume]))), below))
+        if luns := sorted({sanitize(device.wwid) or namespace_wwid(inventory, device.kernel) for device in below} - {""}):
+            groups.append(ActiveGroup(sorted(volumes, key=lambda volume: len(inventory.above([volume]))), below, luns))
     return groups
 
 
@@ -57,10 +59,10 @@ def guest_groups(inventory: Inventory, groups: Sequence[ActiveGroup], configured
 
     inside = []
     for group in groups:
-        if disks := [sanitize(device.name) for device in group.below if device.name and is_guest_disk(device)]:
+        names = {device: sanitize(device.name) or lasting_name(inventory, device) for device in group.below}
+        if disks := [name for device, name in names.items() if name and is_guest_disk(device)]:
             volumes = [sanitize(volume.name) for volume in group.volumes]
-            luns = sorted({sanitize(device.wwid) for device in group.below if device.wwid})
-            inside.append(GuestGroup(vg_in_dm_name(volumes[0]), volumes, sorted(disks), luns))
+            inside.append(GuestGroup(vg_in_dm_name(volumes[0]), volumes, sorted(disks), group.luns))
     return inside
 
 
@@ -71,6 +73,9 @@ def _lower_devices(inventory: Inventory, device: BlockDevice) -> Iterator[BlockD
     for name in inventory.below(device.kernel):
         if name.startswith(("dm-", "md")):
             yield inventory.device(name)
+            continue
+        if namespace_wwid(inventory, name):
+            yield from {inventory.device_or_partition(name), inventory.device(whole_disk(name))}
             continue
         number = number_below(inventory.root / "sys", device.kernel, name)
         if wwid := classify_device(number, inventory.root)[1]:

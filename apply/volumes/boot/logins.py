@@ -17,7 +17,7 @@ from apply.options.portals import DEFAULT_INTERFACE
 from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord
 from apply.volumes.boot.login_owners import firmware_portals, libvirt_pools, pool_logs_in
 from apply.volumes.boot.record_faults import has_credentials, record_faults
-from apply.volumes.boot.session_stacks import NamedDevices, session_devices
+from apply.volumes.boot.session_stacks import NamedDevices, devices_on
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.reader import Inventory
 
@@ -106,7 +106,7 @@ class LoginScan:
         for session in self._sessions:
             owner = self._owner(session)
             # Both hypervisors start after the mounts, which would wait for the session in vain.
-            in_fstab = owner in (PROXMOX, LIBVIRT) and bool(self._fstab.on(session))
+            in_fstab = owner in (PROXMOX, LIBVIRT) and bool(self._fstab.on(session.disks))
             if self._lacks_device(session):
                 state = Login.NO_DEVICE
             elif owner and not in_fstab and (owner != LIBVIRT or self._pool_logs_in(session)):
@@ -168,12 +168,12 @@ class LoginScan:
         disks, guests_by_device = NamedDevices(self._inventory, self._users.guests_by_device), self._users.guests_by_device
         provided = set()
         for session, logins in entries:
-            for disk in disks.on(session):
+            for disk in disks.on(session.disks):
                 logs_in = logins.owner == PROXMOX and (guests_by_device[disk], session.target.lower()) in self._users.guest_targets
                 if session.number in early or logs_in:
                     provided.add(disk)
         for session, logins in entries:
-            guests = {sanitize(guests_by_device[disk]) for disk in disks.on(session) - provided}
+            guests = {sanitize(guests_by_device[disk]) for disk in disks.on(session.disks) - provided}
             yield session, replace(logins, guests=tuple(sorted(guests)[:_MAX_GUESTS]))
 
     def _is_early(self, session: SessionDetail, logins: Logins) -> bool:
@@ -208,7 +208,7 @@ class LoginScan:
 
     def _is_mounted_by_host(self, session: SessionDetail) -> bool:
         """Return whether the session carries a file system that is not a volume of the platform."""
-        for device in session_devices(self._inventory, session):
+        for device in devices_on(self._inventory, session.disks):
             places = self._inventory.mount_points(device)
             if places and not any(map(_PLATFORM_MOUNT.search, places)):
                 return True

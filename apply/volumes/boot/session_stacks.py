@@ -1,9 +1,8 @@
-"""The devices, volume groups and ZFS pools that lie on the disks of iSCSI sessions. All calls block."""
+"""The devices, volume groups and ZFS pools that lie on the disks of an iSCSI session or an NVMe controller. All calls block."""
 
 from collections.abc import Iterable
 
 from apply.host.kernel.files import KernelFiles, kernel_name
-from apply.host.kernel.iscsi import SessionDetail
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory
 
@@ -11,10 +10,10 @@ _ONLINE_VOLUMES = "run/lvm/pvs_online"
 """LVM's note of each physical volume's device number and group. It also shows the groups without an active volume."""
 
 
-def session_devices(inventory: Inventory, session: SessionDetail) -> list[BlockDevice]:
-    """Return a session's disks, their partitions, and everything that is stacked on them."""
-    disks = [device for disk in session.disks for device in inventory.with_partitions(disk)]
-    return [*disks, *inventory.above(disks)]
+def devices_on(inventory: Inventory, disks: Iterable[str]) -> list[BlockDevice]:
+    """Return these disks, their partitions, and everything that is stacked on them."""
+    devices = [device for disk in disks for device in inventory.with_partitions(disk)]
+    return [*devices, *inventory.above(devices)]
 
 
 class NamedDevices:
@@ -25,12 +24,12 @@ class NamedDevices:
         self._kernel_names = {path: kernel_name(path, inventory.root) for path in paths}
         self._groups_by_number = online_groups(KernelFiles(inventory.root)) if self._kernel_names else {}
 
-    def on(self, session: SessionDetail) -> set[str]:
-        """Return the paths whose devices lie on the session's disks."""
+    def on(self, disks: Iterable[str]) -> set[str]:
+        """Return the paths whose devices lie on these disks."""
         if not self._kernel_names:
             return set()
         names, directories = set[str](), set[str]()
-        for device in session_devices(self._inventory, session):
+        for device in devices_on(self._inventory, disks):
             names.update(self._inventory.members(device))
             if group := vg_in_dm_name(device.name) if device.volume else self._groups_by_number.get(device.number):
                 directories.add(f"/dev/{group}/")

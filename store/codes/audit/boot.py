@@ -19,14 +19,15 @@ RECORD_WITHOUT_SESSION = AUDIT_BOOT_CODES.warning(
 )
 INITIATOR_NAME_CHANGED = AUDIT_BOOT_CODES.warning(
     "initiator-name-changed",
-    "the iSCSI initiator name in the file differs from that of the sessions",
-    "der iSCSI-Initiatorname in der Datei weicht von dem der Sitzungen ab",
-    "Put the name that the array knows into /etc/iscsi/initiatorname.iscsi. Do not restart iscsid while its LUNs are in use",
+    "the next boot uses another iSCSI initiator name or NVMe host NQN than the host does now",
+    "der nächste Start verwendet einen anderen iSCSI-Initiatornamen oder eine andere NVMe-Host-NQN als der Host jetzt",
+    "Put the name that the array knows into /etc/iscsi/initiatorname.iscsi or /etc/nvme/hostnqn. "
+    "Do not restart iscsid while its LUNs are in use",
 )
 SERVICE_NOT_ENABLED = AUDIT_BOOT_CODES.warning(
     "service-not-enabled",
-    "multipathd or iscsid would not start at boot",
-    "multipathd oder iscsid würde beim Booten nicht starten",
+    "a service that the storage needs would not start at boot",
+    "ein Dienst, den der Speicher benötigt, würde beim Booten nicht starten",
     "Enable the service",
 )
 MAP_NOT_PERSISTENT = AUDIT_BOOT_CODES.warning(
@@ -68,8 +69,8 @@ SESSIONS_WITHOUT_ISCSID = AUDIT_BOOT_CODES.warning(
 )
 INTERFACE_NOT_STARTED = AUDIT_BOOT_CODES.warning(
     "interface-not-started",
-    "the network interface of an iSCSI session would not come up at boot",
-    "die Netzwerkschnittstelle einer iSCSI-Sitzung würde beim Booten nicht gestartet",
+    "the network interface of an iSCSI session or NVMe controller would not come up at boot",
+    "die Netzwerkschnittstelle einer iSCSI-Sitzung oder eines NVMe-Controllers würde beim Booten nicht gestartet",
     "Let the network manager start the interface at boot. With ifupdown, add an `auto` line before its stanza",
 )
 DISK_CLAIMED_AT_BOOT = AUDIT_BOOT_CODES.warning(

@@ -6,8 +6,8 @@ AUDIT_MOUNTS_CODES = CodeGroup("Audit: file systems and volume groups return aft
 
 MOUNT_WITHOUT_NETDEV = AUDIT_MOUNTS_CODES.warning(
     "mount-without-netdev",
-    "a file system on iSCSI lacks the option _netdev",
-    "einem Dateisystem auf iSCSI fehlt die Option _netdev",
+    "a file system on network storage lacks the option _netdev",
+    "einem Dateisystem auf Netzwerkspeicher fehlt die Option _netdev",
     "Add `_netdev` to the entry's options, then run `systemctl daemon-reload`",
 )
 MOUNT_SOURCE_WRONG = AUDIT_MOUNTS_CODES.warning(
@@ -20,7 +20,7 @@ GUEST_DISK_UNSTABLE = AUDIT_MOUNTS_CODES.warning(
     "guest-disk-unstable",
     "a guest's disk has a name that does not last, or that is one path of a map",
     "der Name des Datenträgers eines Gasts ist nicht dauerhaft oder nur ein Pfad einer Map",
-    "In the guest's configuration, use the intended LUN's name in /dev/disk/by-id that begins with dm-uuid. "
+    "In the guest's configuration, use the intended LUN's name in /dev/disk/by-id that begins with dm-uuid or nvme. "
     "The present name may already lead to another LUN",
 )
 VG_HIDDEN = AUDIT_MOUNTS_CODES.warning(
@@ -64,5 +64,5 @@ FILE_SYSTEM_COPIED = AUDIT_MOUNTS_CODES.warning(
     "file-system-copied",
     "two LUNs contain the same file system",
     "zwei LUNs enthalten dasselbe Dateisystem",
-    "Before the next boot, make sure that the entry's source is the intended LUN's name in /dev/disk/by-id that begins with dm-uuid",
+    "Before the next boot, make the entry's source the intended LUN's name in /dev/disk/by-id that begins with dm-uuid or nvme",
 )

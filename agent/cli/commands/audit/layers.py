@@ -12,6 +12,7 @@ _LABELS = {"returns": "returns", "does-not-return": "fails", "not-checked": "not
 _WORST_FIRST = ("fails", "not-checked", "accepted", "returns")
 _NOUNS = {"iscsi-session": "iSCSI session", "nvme-controller": "NVMe controller", "zfs-pool": "ZFS pool", "luks": "encrypted volume"}
 _NOUNS |= {"md": "md array", "swap": "swap area", "unknown": "device", "software": "package", "address": "IP address"}
+_NOUNS |= {"host-nqn": "host NQN"}
 
 
 class Row(NamedTuple):

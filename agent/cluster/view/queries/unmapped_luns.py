@@ -10,6 +10,7 @@ from agent.cluster.diagnosis.no_map import Entry, UnmappedLun
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.audit.facts import read_facts
+from apply.cells.audit.failover import FailoverFacts
 from apply.cells.unmapped import UnmappedDisk, UnmappedFacts, UnmappedGroup
 from store.health.cells import AUDIT_FACTS
 
@@ -32,6 +33,11 @@ def sightings_on(cells: ReportedCells, node: str) -> dict[str, Sighting]:
         if situation.fields.state == "missing" and (paths := situation.detail.paths["visible"]):
             sightings |= {wwid: Sighting(UnmappedDisk(wwid), paths) for wwid in wwids}
     facts, error = read_facts(cells.cell(node, AUDIT_FACTS, UnmappedFacts.SUBJECT), UnmappedFacts)
+    if facts is None or facts.omitted:  # older versions report only which LUNs have several paths
+        older = read_facts(cells.cell(node, AUDIT_FACTS, FailoverFacts.SUBJECT), FailoverFacts).facts or FailoverFacts()
+        for wwid in older.unmapped:
+            if wwid not in sightings or sightings[wwid].paths < 2:
+                sightings[wwid] = Sighting(UnmappedDisk(wwid), 2)
     for group in facts.groups if facts is not None else ():
         shared = replace(group, luns=(), unknown=group.unknown or error)
         sightings |= {disk.wwid: Sighting(disk, len(disk.devs), shared) for disk in group.luns}
@@ -64,6 +70,12 @@ class UnmappedLuns:
     def sightings(self, wwid: str) -> list[Sighting]:
         """Return what the nodes that lack a LUN's map see of it."""
         return [sightings[wwid] for sightings in self.by_node.values() if wwid in sightings]
+
+    def path_counts(self, node: str) -> dict[str, int]:
+        """Return the number of paths of each LUN without a map on a node, except for the retired LUNs."""
+        retired_here = {lun.wwid for lun in self._cells.visible_luns(node) if lun.retired}
+        sightings = self.by_node.get(node, {}).items()
+        return {wwid: seen.paths for wwid, seen in sightings if wwid not in retired_here and self.entry(wwid) is not Entry.RETIRED}
 
     def with_device(self, node: str, dev: str) -> str:
         """Return the WWID of the LUN that had this path device on a node, or an empty string. That may be too old for a write."""

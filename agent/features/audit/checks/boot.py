@@ -1,6 +1,7 @@
 """The checks that storage returns after a reboot and survives one failure."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from pathlib import PurePosixPath
 
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks import boot_logins
@@ -66,7 +67,7 @@ def _guest_groups(evidence: AuditEvidence) -> Iterator[Result]:
         for group in facts.guest_groups:
             # Unlike vgchange, dmsetup cannot select the host's group of the same name. It refuses a volume that is open.
             remove = shell_command("dmsetup", "remove", "--", *group.volumes)
-            rules = ", ".join(f'"r|^/dev/mapper/{disk}(-part[0-9]+)?$|"' for disk in group.disks)
+            rules = ", ".join(f'"r|^{PurePosixPath("/dev/mapper", disk)}(-part[0-9]+)?$|"' for disk in group.disks)
             cure = (
                 f"Add {rules} at the start of `global_filter` in /etc/lvm/lvm.conf. "
                 'Remove or narrow patterns that accept another name of the disk. A final "a|.*|" is not needed. '
@@ -139,8 +140,8 @@ CHECKS: tuple[Check, ...] = (
     ),
     Check(
         codes.INITIATOR_NAME_CHANGED,
-        "The iSCSI initiator name stays the same after a reboot",
-        "Der iSCSI-Initiatorname bleibt nach einem Neustart gleich",
+        "The iSCSI initiator name and the NVMe host NQN stay the same after a reboot",
+        "Der iSCSI-Initiatorname und die NVMe-Host-NQN bleiben nach einem Neustart gleich",
         "After a reboot, the array may refuse the login or present other LUNs",
         boot_logins.initiator_names,
         needs=(BootFacts,),

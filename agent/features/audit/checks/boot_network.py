@@ -34,7 +34,7 @@ def _interfaces(evidence: AuditEvidence) -> Iterator[Result]:
 def _sessions_on_network(layers: NodeLayers) -> int:
     sessions = 0
     for position, group in enumerate(layers.groups):
-        if group.kind == Kind.SESSION and any(layers.groups[lower].kind in _NETWORK for lower in layers.below(position)):
+        if group.kind in (Kind.SESSION, Kind.CONTROLLER) and any(layers.groups[lower].kind in _NETWORK for lower in layers.below(position)):
             sessions += max(group.count, 0)
     return sessions
 
@@ -54,8 +54,8 @@ def _of_older_agent(node: str, facts: BootNetworkFacts) -> Iterator[Result]:
 CHECKS = (
     Check(
         INTERFACE_NOT_STARTED,
-        "The network interface of every iSCSI session comes up at boot",
-        "Die Netzwerkschnittstelle jeder iSCSI-Sitzung wird beim Booten gestartet",
+        "The network interface of every iSCSI session and NVMe controller comes up at boot",
+        "Die Netzwerkschnittstelle jeder iSCSI-Sitzung und jedes NVMe-Controllers wird beim Booten gestartet",
         "After a reboot, the sessions' paths are missing, and their logins delay all network mounts by minutes",
         _interfaces,
         about_boot=True,

@@ -1,7 +1,7 @@
 """The checks that file systems and volume groups return after a reboot, and that the needed LUNs have returned."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 
 from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
 from agent.features.audit.checks import returned, volumes
@@ -36,7 +36,7 @@ from store.codes.table import STOPS_IO
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP
 
-_SWAP_CONSEQUENCE = "The boot waits 90 seconds for the device before it starts the network, and other mounts on iSCSI can time out"
+_SWAP_CONSEQUENCE = "The boot waits 90 seconds for the device before it starts the network, and other network mounts can time out"
 _SOURCE_FAULTS = {
     PATH_DEVICE: "is one path of a multipath map",
     KERNEL_NAME: "is a name that the kernel assigns again at each boot",
@@ -50,8 +50,8 @@ _SETTLED_BY_ADMIN = {
     ABSENT_SOURCE: "Restore the source or correct the entry, unless the source is no LUN",
     ON_ACCESS: "Check that the first access sets the source up",
     INITRAMFS: "Add `_netdev` to the entry, unless the initramfs logs in to its target",
-    OWN_ORDER: "Add `_netdev` to the entry, or check that it starts after the iSCSI login",
-    UNKNOWN_SYSTEMD: "Check that the swap area is enabled after the iSCSI login",
+    OWN_ORDER: "Add `_netdev` to the entry, or check that it starts after the login",
+    UNKNOWN_SYSTEMD: "Check that the swap area is enabled after the login",
 }
 
 
@@ -60,7 +60,9 @@ def _doubt(node: str, entry: MountEntry, reason: str) -> NotChecked:
     return NotChecked(node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=bool(settle))
 
 
-def _lacks_paths(evidence: AuditEvidence, node: str, luns: Iterable[str]) -> bool:
+def _lacks_paths(evidence: AuditEvidence, node: str, luns: Sequence[str]) -> bool:
+    if not evidence.namespaces[node].dead.isdisjoint(luns):
+        return True
     cells = (evidence.cells.cell(node, MULTIPATH_MAP, wwid) for wwid in luns)
     return any(cell is not None and not STOPS_IO.isdisjoint(cell.reasons) for cell in cells)
 
@@ -69,7 +71,9 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(MountFacts).items():
         examined = 0
         for entry in facts.entries:
-            need = f"needs {entry.depends_on}, which is mounted after the network has started" if entry.depends_on else "is on iSCSI"
+            need = (
+                f"needs {entry.depends_on}, which is mounted after the network has started" if entry.depends_on else "is on network storage"
+            )
             subject = f"the entry for {entry.target} in {entry.file} {need}"
             problem = f"{subject}, but lacks the option _netdev"
             if entry.order_fault == EARLY_SWAP:
@@ -81,13 +85,13 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
             elif entry.order_doubt:
                 yield _doubt(node, entry, entry.order_doubt)
                 continue
-            elif not entry.is_iscsi and not entry.depends_on:
+            elif not entry.needs_network and not entry.depends_on:
                 continue
             elif _lacks_paths(evidence, node, entry.luns):
                 yield NotChecked(node, NO_WORKING_PATH, entry.luns)
                 continue
             elif entry.order_fault:
-                yield Note(node, f"{problem}. The boot continues, but nothing orders the entry after the iSCSI login", entry.luns)
+                yield Note(node, f"{problem}. The boot continues, but nothing orders the entry after the login", entry.luns)
             examined += 1
         yield from totals(node, examined, facts.unknown)
 
@@ -139,7 +143,9 @@ def _source_cure(entry: MountEntry) -> str:
     if entry.source_fault == OTHER_TYPE:
         return _edit("Replace the entry's type with the one that `lsblk --fs` shows")
     if entry.source_fault == NOT_OPENED:
-        return _edit("Add the volume to /etc/crypttab, with `_netdev` if it is on iSCSI. If you open it by hand, add `noauto` to the entry")
+        return _edit(
+            "Add the volume to /etc/crypttab, with `_netdev` if it is on a network. If you open it by hand, add `noauto` to the entry"
+        )
     if entry.source_fault == MISSING:
         return _edit("Restore the device, activate it if it is a logical volume, correct the source, or remove the entry")
     # The name may already belong to another LUN, so its present map is no safe replacement.
@@ -169,7 +175,7 @@ def _missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
 
 def _has_other_problem(evidence: AuditEvidence, node: str, wwid: str) -> bool:
     """Return whether the status already reports the LUN as lost on the node, or reports the stopped multipathd that explains it."""
-    if evidence.cells.node_facts(node).daemon == "down":
+    if evidence.cells.node_facts(node).daemon == "down" or wwid in evidence.namespaces[node].lost:
         return True
     cell = evidence.cells.cell(node, MULTIPATH_MAP, wwid)
     if cell is None or cell.state != "missing":
@@ -181,8 +187,8 @@ def _has_other_problem(evidence: AuditEvidence, node: str, wwid: str) -> bool:
 CHECKS: tuple[Check, ...] = (
     Check(
         codes.MOUNT_WITHOUT_NETDEV,
-        "File systems on iSCSI are mounted after the network has started",
-        "Dateisysteme auf iSCSI werden nach dem Start des Netzwerks eingehängt",
+        "File systems on iSCSI or NVMe over IP are mounted after the network has started",
+        "Dateisysteme auf iSCSI oder NVMe über IP werden nach dem Start des Netzwerks eingehängt",
         "The boot waits for the device before it starts the network. The mount fails, and the host can end in emergency mode",
         _netdev,
         needs=(MountFacts,),

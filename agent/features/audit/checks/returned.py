@@ -47,7 +47,9 @@ def _missing_mounts(evidence: AuditEvidence) -> Iterator[Result]:
 def _has_paths(evidence: AuditEvidence, node: str, wwid: str) -> bool:
     """Return whether a LUN has just returned. The node reports its map before it scans its mounts again."""
     cell = evidence.cells.maps(node).cells.get(wwid)
-    return cell is not None and cell.situation.detail.paths["usable"] > 0
+    if cell is None:
+        return wwid in evidence.namespaces[node].working
+    return cell.situation.detail.paths["usable"] > 0
 
 
 def _mount_step(evidence: AuditEvidence, node: str, mount: MissingMount) -> str:
@@ -78,6 +80,8 @@ def _why_peer_may_mount(evidence: AuditEvidence, peer: str, mount: MissingMount)
         cell = evidence.cells.maps(peer).cells.get(wwid)
         if cell is not None and cell.state != "missing" and cell.situation.fields.in_use is not False:
             return "uses the LUN" if cell.situation.fields.in_use else "does not report the users of the LUN"
+    if any(map(evidence.namespaces[peer].may_have, mount.luns)):
+        return "may use the namespace"
     is_complete = direct.complete and (peer not in evidence.map_gaps or evidence.lacks_tools(peer))
     if not is_complete or error or facts is None or facts.returned is None or facts.returned.unknown:
         return "does not report all of its mounts"

@@ -15,7 +15,6 @@ from agent.features.audit.layers.raid import Array
 from agent.features.audit.layers.volumes import GROUP_UUID, Volumes
 from agent.features.audit.layers.zfs import import_verdict
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, Verdict
-from apply.host.kernel import disks, nvme
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import present_device
@@ -156,11 +155,8 @@ class Devices:
         return self._inventory.below(device.kernel)
 
     def _disk(self, device: BlockDevice) -> Layer | None:
-        sysfs = self.boot.root / "sys"
         if mpath := self.backings.map_of_path(device.kernel):
             return self.of(mpath.kernel)
-        if nvme.is_native_over_fabric(sysfs, device.kernel):
-            return self._maps.disk(device, disks.wwid(sysfs, device.kernel) or device.kernel)
         luns = self.backings.of(device.kernel).luns
         return self._maps.disk(device, min(luns)) if luns else None
 
@@ -188,7 +184,7 @@ class Devices:
     @cached_property
     def _pool_members(self) -> dict[str, list[str]]:
         members = defaultdict(list)
-        for device in self._inventory.mapper_devices():
+        for device in self.backings.carriers:
             if pool := self._inventory.pool(device):
                 members[pool].append(device.kernel)
         return members

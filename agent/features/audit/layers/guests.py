@@ -72,6 +72,8 @@ class Guests:
             below: list[Layer | None] = []
             if storage.type == "iscsi":
                 below += [layer for session, layer in self._wires.sessions if session.target.lower() == storage.target.lower()]
+            elif storage.subsysnqn:
+                below += self._wires.controllers.of_subsystem(storage.subsysnqn)
             elif storage.vgname:
                 below.append(self._devices.group(storage.vgname, Setup()))
             elif storage.type == "zfspool":

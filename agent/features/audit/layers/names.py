@@ -20,7 +20,7 @@ _STANDARD_LINK = re.compile(r"/dev/disk/by-(?:id|uuid|label|partuuid|partlabel|p
 _BY_ORDER = re.compile(r"/dev/(?:disk/by-diskseq|block)/")
 _IDENTITIES = {"/dev/disk/by-label": "ID_FS_UUID", "/dev/disk/by-partlabel": "ID_PART_ENTRY_UUID"}
 """The property in udev's database that tells two devices with the same label apart."""
-_USE_UUID = "Use the UUID that `lsblk --fs` shows, or the LUN's name in /dev/disk/by-id that begins with dm-uuid"
+_USE_UUID = "Use the UUID that `lsblk --fs` shows, or the LUN's name in /dev/disk/by-id that begins with dm-uuid or nvme"
 
 
 class Names:

@@ -1,17 +1,18 @@
-"""The network's layers below an iSCSI session: its route, its address and its interfaces."""
+"""The network's layers below an iSCSI session or an NVMe controller: its route, its address and its interfaces."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from ipaddress import ip_address
 from pathlib import Path
+from typing import NamedTuple
 
 from agent.features.audit.layers.model import Layer, not_checked, returns, unreadable
 from agent.features.audit.layers.network_verdicts import NetworkVerdicts
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.host.readers.source import AuditHost
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind
-from apply.host.kernel.iscsi import Connection, SessionDetail
+from apply.host.kernel.iscsi import Connection
 from apply.host.run_command import ProgramOutput
 from apply.volumes.boot.iscsi_settings import initramfs_may_log_in, read_kernel_options
 from apply.volumes.boot.network.managers import read_plans, watched_paths
@@ -25,11 +26,19 @@ _MODULES = {BOND: "bonding", VLAN: "8021q"}
 _OPEN_VSWITCH_UNITS = ("openvswitch-switch.service", "openvswitch.service")
 
 
+class Peer(NamedTuple):
+    """The target of a session or a controller. `connection` is None if the kernel does not show it."""
+
+    portal: str
+    connection: Connection | None
+    is_connected: bool = False
+
+
 async def network_layers(
-    host: AuditHost, boot: NextBoot, sessions: Sequence[SessionDetail], netlink: Netlink | None = None
-) -> Mapping[int, Sequence[Layer]]:
-    """Return the layers directly below each session, by its number. The firmware's sessions are not among the `sessions`."""
-    connections = {session.connection for session in sessions if session.connection is not None}
+    host: AuditHost, boot: NextBoot, peers: Mapping[int | str, Peer], netlink: Netlink | None = None
+) -> Mapping[int | str, Sequence[Layer]]:
+    """Return the layers directly below each session, by its number, and each controller, by its name. Leave out the firmware's."""
+    connections = {peer.connection for peer in peers.values() if peer.connection is not None}
     layers: Mapping[Connection, Layer] = {}
     if connections:
         options = await boot.tools.ask("cmdline", lambda programs: read_kernel_options(boot.root, programs))
@@ -39,11 +48,15 @@ async def network_layers(
             layers = await run_in_thread(reading.layers, connections)
         finally:
             questions.is_cancelled = True
-    unconnected = unreadable("the session is not connected, or does not show its address", "Restore the session", INTERFACE_NOT_STARTED)
-    return {
-        session.number: [layers[session.connection] if session.connection else Layer(Kind.ROUTE, f"to {session.portal}", unconnected)]
-        for session in sessions
-    }
+    return {key: [layers[peer.connection] if peer.connection else _unknown_route(peer)] for key, peer in peers.items()}
+
+
+def _unknown_route(peer: Peer) -> Layer:
+    verdict = unreadable("the session is not connected, or does not show its address", "Restore the session", INTERFACE_NOT_STARTED)
+    if peer.is_connected:
+        settle = "Check that the boot starts the interface that leads there. The kernel shows an address that was given with --host-traddr"
+        verdict = not_checked("the kernel does not show the host's address", settle, INTERFACE_NOT_STARTED)
+    return Layer(Kind.ROUTE, f"to {peer.portal}", verdict)
 
 
 class _Questions:

@@ -53,7 +53,7 @@ def groups_on_luns(backings: Backings) -> Members:
     def has_lun(name: str) -> bool:
         return any(backings.of(kernel).luns for _, kernel in members[name])
 
-    for device in inventory.mapper_devices():
+    for device in backings.carriers:
         if device.number in online and not any(holder.volume for holder in inventory.holders(device)):
             idle.append(device)
         uuid = device.uuid[GROUP_UUID]

@@ -4,13 +4,14 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
+from agent.features.audit.layers.controllers import Controllers
 from agent.features.audit.layers.hypervisors import storage_starters
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, PROXMOX, BootFacts, Login, Logins, RecordFault
 from apply.cells.audit.layers import RETURNS, Kind, Verdict, session_name
-from apply.host.kernel import disks, nvme, scsi_hosts
-from apply.host.kernel.attachment import attachment_of
+from apply.host.kernel import disks, scsi_hosts
+from apply.host.kernel.attachment import attachment_of, controllers_of_namespace
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
 from apply.host.path_facts import Attachment, Bus
 from apply.multipathd.topology import sanitize
@@ -46,7 +47,15 @@ _WITHOUT_HARDWARE = re.compile(r"/devices/(?:pseudo|virtual|tcm_loop)|/vport-")
 class Wires:
     """The layers below the disks of one host. `network` has those below each session. All methods block."""
 
-    def __init__(self, boot: NextBoot, sessions: Sequence[SessionDetail], facts: BootFacts, network: Mapping[int, Sequence[Layer]]) -> None:
+    def __init__(
+        self,
+        boot: NextBoot,
+        sessions: Sequence[SessionDetail],
+        facts: BootFacts,
+        network: Mapping[int | str, Sequence[Layer]],
+        controllers: Controllers,
+    ) -> None:
+        self.controllers = controllers
         self._boot = boot
         self._sysfs = boot.root / "sys"
         self._facts = facts
@@ -60,24 +69,13 @@ class Wires:
         """Return the layers directly below a path device, or below a namespace of native NVMe multipath."""
         if disk in self._by_disk:
             return [self._by_disk[disk]]
+        own = controllers_of_namespace(self._sysfs, disk)
+        if controllers := [layer for name, layer in self.controllers.layers.items() if name in own]:
+            return controllers
         attachment = attachment_of(self._sysfs, disk)
-        if attachment.bus is Bus.NVME_FABRIC or disk.startswith("nvme"):
-            own = {attachment.endpoint, *nvme.subsystem_controllers(self._sysfs, disk)}
-            if controllers := [layer for name, layer in self.controllers.items() if name in own]:
-                return controllers
         driver = sanitize(scsi_hosts.driver_of(self._sysfs, attachment.scsi_host)) or attachment.bus.name.lower()
         verdict = self._adapter_verdict(disk, attachment, driver)
         return [self._adapters.setdefault((driver, verdict), Layer(Kind.ADAPTER, driver, verdict))]
-
-    @cached_property
-    def controllers(self) -> dict[str, Layer]:
-        """The NVMe controllers in a fabric, by their kernel names."""
-        verdict = not_checked(
-            "the audit does not examine what connects NVMe controllers at boot",
-            "Check that an enabled service connects it, such as nvmf-autoconnect.service with an entry in /etc/nvme",
-        )
-        controllers = nvme.fabric_controllers(self._sysfs)
-        return {name: Layer(Kind.CONTROLLER, sanitize(f"{nqn} at {address}"), verdict) for name, nqn, address in controllers}
 
     def daemon(self, unit: str, socket: str) -> Layer:
         """Return the layer of multipathd or iscsid, which can also be started on demand or turned off by a kernel option."""

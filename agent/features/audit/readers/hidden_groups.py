@@ -8,6 +8,7 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
+from agent.features.audit.namespaces import NodeNamespaces
 from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts
 from agent.features.audit.readers.shared_groups import require_usable_lvm, storage_cfg_text
 from agent.host.readers.source import AuditHost, Source, root_of
@@ -20,8 +21,8 @@ from apply.host.names import host_names
 from apply.multipathd.topology import sanitize
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.storage_lock import storage_lock_in
-from apply.volumes.boot.backing import Backings
-from apply.volumes.boot.entries import INITRAMFS_MOUNTS, stable_name
+from apply.volumes.boot.backing import Backings, lasting_name
+from apply.volumes.boot.entries import INITRAMFS_MOUNTS
 from apply.volumes.boot.guest_groups import active_groups
 from apply.volumes.inventory.model import BlockDevice, lv_in_dm_name, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
@@ -92,18 +93,19 @@ class NeededGroupReader:
         for group in active_groups(inventory):
             name = vg_in_dm_name(group.volumes[0].name)
             if name in of_storages or any(device.kernel in used for device in (*group.volumes, *inventory.above(group.volumes))):
-                luns = sorted({sanitize(device.wwid) for device in group.below if device.wwid})
                 needed = [volume for volume in group.volumes if _carries(inventory, volume, of_entries)]
                 volumes = [NeededVolume(sanitize(lv_in_dm_name(volume.name))) for volume in needed]
                 lower = {kernel for volume in group.volumes for kernel in inventory.below(volume.kernel)}
-                devices = [stable_name(device) for device in group.below if device.kernel in lower]
-                entry = NeededGroup(sanitize(name), luns, volumes=volumes, devices=sorted(filter(None, devices)))
+                devices = [lasting_name(inventory, device) for device in group.below if device.kernel in lower]
+                entry = NeededGroup(sanitize(name), group.luns, volumes=volumes, devices=sorted(filter(None, devices)))
                 groups[group.volumes[0].uuid[_GROUP_UUID]] = entry
         return groups, describe_unread([*unread, *inventory.unread])
 
     def _is_readable(self, wwid: str) -> bool:
         cell = self._host.cells.cell(self._host.node, MULTIPATH_MAP, wwid)
-        return cell is not None and cell.state != "unknown" and cell.read(MapDetail).paths["usable"] > 0
+        if cell is None:
+            return NodeNamespaces(self._host.cells, self._host.node).works(wwid)
+        return cell.state != "unknown" and cell.read(MapDetail).paths["usable"] > 0
 
     async def _complete_groups(self, lvm: Lvm) -> set[str]:
         """Return the UUIDs of the groups of which LVM finds every physical volume. Raises UnavailableError."""

@@ -10,16 +10,18 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from agent.features.audit.layers.controllers import Controllers, Owners
 from agent.features.audit.layers.devices import Devices
 from agent.features.audit.layers.folding import layer_facts
 from agent.features.audit.layers.guests import Guests, Hypervisor
 from agent.features.audit.layers.maps import Maps, MapState
 from agent.features.audit.layers.model import Layer, returns
 from agent.features.audit.layers.mounts import Mounts
-from agent.features.audit.layers.network import network_layers
+from agent.features.audit.layers.network import Peer, network_layers
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.volumes import LvmAnswer, Members, Volumes, groups_on_luns
 from agent.features.audit.layers.wires import Wires
+from agent.features.audit.namespaces import NodeNamespaces
 from agent.features.audit.readers.boot import BootReader
 from agent.features.audit.readers.mounts import shows_mounts
 from agent.features.audit.readers.shared_groups import require_usable_lvm
@@ -31,8 +33,8 @@ from apply.cells.audit.mounts import MountFacts, NeededGroupFacts
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import BaseVolumeGroupDetail
 from apply.health.identify_paths import identify_path
-from apply.host.kernel import nvme
 from apply.host.kernel.iscsi import SessionDetail, session_details
+from apply.host.kernel.nvme_connections import FabricController, fabric_controllers, is_in_boot_table
 from apply.host.names import host_names
 from apply.host.run_command import ProgramRunner
 from apply.multipathd.topology import sanitize
@@ -65,6 +67,7 @@ class _Scan(NamedTuple):
 
     backings: Backings
     sessions: Sequence[SessionDetail]
+    controllers: Sequence[FabricController]
     device_uuids: frozenset[str]
     groups: Members
     has_storage: bool
@@ -77,7 +80,7 @@ class _Answers(NamedTuple):
 
     boot: NextBoot
     logins: BootFacts
-    network: Mapping[int, Sequence[Layer]]
+    network: Mapping[int | str, Sequence[Layer]]
     maps: MapState
     hypervisor: Hypervisor
     own_groups: Sequence[tuple[str, str]]
@@ -104,11 +107,11 @@ class LayerReader:
 
     def _scan(self) -> _Scan:
         root, backings = self._root, Backings(Inventory(self._root, self._host.devices), identify_path)
-        sessions = session_details(root / "sys")
-        has_storage = bool(sessions or backings.mapped_luns or any(nvme.fabric_controllers(root / "sys")) or backings.has_fabric_disk())
+        sessions, controllers = session_details(root / "sys"), list(fabric_controllers(root / "sys"))
+        has_storage = bool(sessions or backings.mapped_luns or controllers or backings.has_fabric_disk())
         uuids = frozenset(device.uuid for device in backings.inventory.mapper_devices())
         is_simulated = not self._host.access.is_real and not (root / "etc/systemd").is_dir()
-        return _Scan(backings, sessions, uuids, groups_on_luns(backings) if has_storage else {}, has_storage, is_simulated)
+        return _Scan(backings, sessions, controllers, uuids, groups_on_luns(backings) if has_storage else {}, has_storage, is_simulated)
 
     async def _ask(self, scan: _Scan) -> _Answers:
         host, root, tools = self._host, self._root, self._tools
@@ -116,9 +119,8 @@ class LayerReader:
         if not scan.is_simulated:
             state = ([(session.number, session.target) for session in scan.sessions], self._published(BootFacts))
             logins = await tools.ask("logins", lambda _: self._logins.read(True), files=_ISCSI_FILES, state=state)
-            firmware = await run_in_thread(firmware_portals, root)
-            if sessions := [session for session in scan.sessions if not is_from_firmware(session, firmware)]:
-                network = dict(await network_layers(host, boot, sessions))
+            if peers := await run_in_thread(_peers, root, scan):
+                network = dict(await network_layers(host, boot, peers))
         hypervisor = Hypervisor()
         if await run_in_thread(can_run_guests, root):
             guests = (await run_in_thread(running_guests, root), self._published(BootFacts), self._published(MountFacts))
@@ -175,6 +177,7 @@ class LayerReader:
         host = self._host
         cells = host.cells.cells_of(host.node, MULTIPATH_MAP)
         dead = {wwid for wwid, cell in cells.items() if cell.state == "unknown" or not cell.read(MapDetail).paths["usable"]}
+        dead |= NodeNamespaces(host.cells, host.node).dead
         try:
             require_usable_lvm(host)
             if host.access.is_real and os.geteuid():
@@ -184,6 +187,18 @@ class LayerReader:
         except UnavailableError as error:
             return LvmAnswer(error=error)
         return answer._replace(dead_luns=dead)
+
+
+def _peers(root: Path, scan: _Scan) -> dict[int | str, Peer]:
+    """Return the sessions and controllers whose network the boot must start. This call blocks."""
+    firmware, peers = firmware_portals(root), dict[int | str, Peer]()
+    for session in scan.sessions:
+        if not is_from_firmware(session, firmware):
+            peers[session.number] = Peer(session.portal, session.connection)
+    for controller in scan.controllers:
+        if controller.address.transport != "fc" and not is_in_boot_table(root / "sys", controller):
+            peers[controller.name] = Peer(sanitize(controller.address.traddr), controller.connection, controller.works)
+    return peers
 
 
 async def _read_lvm(root: Path, programs: ProgramRunner) -> LvmAnswer:
@@ -207,7 +222,9 @@ async def _read_lvm(root: Path, programs: ProgramRunner) -> LvmAnswer:
 def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer) -> LayerFacts:
     """Return the facts. This call blocks."""
     boot, inventory, hypervisor, platform = answers.boot, scan.backings.inventory, answers.hypervisor, answers.maps.platform
-    wires, volumes = Wires(boot, scan.sessions, answers.logins, answers.network), Volumes(boot, scan.groups, lvm)
+    owners = Owners(hypervisor.storages, hypervisor.disks, platform)
+    controllers = Controllers(boot, scan.backings, scan.controllers, answers.network, owners)
+    wires, volumes = Wires(boot, scan.sessions, answers.logins, answers.network, controllers), Volumes(boot, scan.groups, lvm)
     devices = Devices(boot, scan.backings, Maps(boot, inventory, wires, answers.maps), volumes)
     mounts = Mounts(devices, platform, {storage.pool.partition("/")[0] for storage in hypervisor.storages if storage.type == "zfspool"})
     guests = Guests(devices, mounts, wires, hypervisor, platform)
@@ -215,7 +232,7 @@ def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer) -> LayerFacts:
     # A host is emptied before its reboot, so what nothing uses now must return too.
     maps = sorted((device for device in inventory.mapper_devices() if device.is_map), key=lambda device: device.name)
     tops += [layer for device in maps if (layer := devices.of(device.kernel)) is not None]
-    tops += [*(layer for _, layer in wires.sessions), *wires.controllers.values()]
+    tops += [*(layer for _, layer in wires.sessions), *controllers.layers.values()]
     reasons = [hypervisor.unknown, *boot.unread_tables.values(), *describe_unread(inventory.unread)]
     unknown = sanitize(next(filter(None, reasons), ""))
     return layer_facts(tops, unknown, _judge_simulated) if scan.is_simulated else layer_facts(tops, unknown)
@@ -223,7 +240,7 @@ def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer) -> LayerFacts:
 
 def _judge_simulated(layer: Layer) -> Verdict | None:
     """Return the verdict on a layer of a host without a boot. Only multipathd's files decide anything there."""
-    if layer.kind in (Kind.SERVICE, Kind.SOFTWARE):
+    if layer.kind in (Kind.SERVICE, Kind.SOFTWARE, Kind.HOST_NQN):
         return None
     return layer.verdict if layer.kind is Kind.MAP else _SIMULATED
 

@@ -20,7 +20,6 @@ from apply.cells.audit.mounts import (
     INITRAMFS,
     KERNEL_NAME,
     MISSING,
-    NATIVE_NVME,
     NOT_OPENED,
     ON_ACCESS,
     OTHER_TYPE,
@@ -29,14 +28,16 @@ from apply.cells.audit.mounts import (
     MountFacts,
 )
 from apply.health.identify_paths import identify_path
-from apply.host.kernel import nvme, system
+from apply.host.kernel import system
+from apply.host.kernel.attachment import controllers_of_namespace
 from apply.host.kernel.files import kernel_name
 from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail, session_details
+from apply.host.kernel.nvme_connections import FabricController, fabric_controllers, is_in_boot_table
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference, read_references
-from apply.volumes.boot.backing import Backing, Backings
-from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, BootEntry, is_unstable_name, present_device, stable_name
+from apply.volumes.boot.backing import Backing, Backings, lasting_name, namespace_wwid
+from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, BootEntry, is_unstable_name, present_device
 from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
@@ -152,20 +153,20 @@ class _EntryScan:
         if not source and not luns:
             return self._examine_missing(facts, entry, device)
         if not luns:
-            is_nvme = any(nvme.is_native_over_fabric(self._root / "sys", disk) for disk in backing.disks)
-            return replace(facts, source_doubt=NATIVE_NVME, order_doubt=NATIVE_NVME) if is_nvme else None
+            return None
         if not source and device.startswith(_BY_CONTENT) and self._is_unknown_to_udev(mounted):
             return self._examine_order(replace(facts, source_doubt=UNSEEN), entry, backing)
         fault = "" if source else MISSING
         if of_source.luns:
             fault = self._fault_of_name(device, source)
         # udev can point a lasting name at a path for a moment, and a file system that is mounted through a path has its own problem.
-        is_same_lun = of_source.luns == of_mount.luns and not (source.startswith("dm-") and mounted.startswith("dm-"))
+        is_same_lun = of_source.luns == of_mount.luns and not (self._is_no_path(source) and self._is_no_path(mounted))
         is_opened = bool(present_device(device, self._root))
         if not fault and mounted and is_opened and not is_same_lun and source not in self._members(mounted):
             fault = ELSEWHERE
         if fault:
-            facts = replace(facts, source_fault=fault, stable_source=stable_name(self._inventory.device(mounted)) if of_mount.luns else "")
+            stable = lasting_name(self._inventory, self._inventory.device(mounted)) if of_mount.luns else ""
+            facts = replace(facts, source_fault=fault, stable_source=stable)
         elif mounted and _types_differ(entry.kind, self._inventory.file_system_type(self._inventory.device(mounted))):
             facts = replace(facts, source_fault=OTHER_TYPE)
         elif "nofail" not in entry.options and not entry.is_automount and self._stays_encrypted(source):
@@ -196,6 +197,9 @@ class _EntryScan:
     def _resolve(self, device: str) -> str:
         """Return the kernel name of a source. A closed LUKS mapping stands for its encrypted device."""
         return present_device(device, self._root) or present_device(self._encrypted.get(device, ""), self._root)
+
+    def _is_no_path(self, kernel: str) -> bool:
+        return kernel.startswith("dm-") or bool(namespace_wwid(self._inventory, kernel))
 
     def _stays_encrypted(self, kernel: str) -> bool:
         """Return whether a device needs an encrypted volume that neither crypttab nor the initramfs opens."""
@@ -244,14 +248,17 @@ class _EntryScan:
         if not backing.disks:
             return replace(facts, order_doubt=NO_PATH)
         sessions = [self._sessions[disk] for disk in backing.disks if disk in self._sessions]
-        facts = replace(facts, is_iscsi=bool(sessions))
+        controllers = [controller for controller in self._controllers_of(backing) if controller.address.transport != "fc"]
+        facts = replace(facts, needs_network=bool(sessions or controllers))
+        is_early = all(map(self._is_attached_early, sessions)) and all(map(self._is_connected_early, controllers))
+        may_be_early = self._initramfs_logs_in and not controllers
         if not waits_for_network(entry):
-            if all(map(self._is_attached_early, sessions)):
+            if is_early:
                 return facts
-            if self._initramfs_logs_in:
+            if may_be_early:
                 return replace(facts, order_doubt=INITRAMFS)
         fault, doubt = order_verdict(entry, self._root)
-        if entry.kind == SWAP and (self._initramfs_logs_in or all(map(self._is_attached_early, sessions))):
+        if entry.kind == SWAP and (may_be_early or is_early):
             return facts
         if not doubt:
             self._late[entry] = facts.luns
@@ -259,6 +266,19 @@ class _EntryScan:
 
     def _is_attached_early(self, session: SessionDetail) -> bool:
         return session.driver == FIRMWARE_DRIVER or session.target.lower() in self._early_targets
+
+    def _is_connected_early(self, controller: FabricController) -> bool:
+        of_initramfs = (self._backings.of(self._backings.mounts.get(where, "")) for where in INITRAMFS_MOUNTS)
+        has_system = any(controller in self._controllers_of(backing) for backing in of_initramfs)
+        return has_system or is_in_boot_table(self._root / "sys", controller)
+
+    def _controllers_of(self, backing: Backing) -> list[FabricController]:
+        names = {name for disk in backing.disks for name in controllers_of_namespace(self._root / "sys", disk)}
+        return [controller for controller in self._controllers if controller.name in names]
+
+    @cached_property
+    def _controllers(self) -> list[FabricController]:
+        return list(fabric_controllers(self._root / "sys"))
 
     @cached_property
     def _sessions(self) -> dict[str, SessionDetail]:

@@ -3,6 +3,7 @@
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
+from pathlib import Path
 
 import msgspec
 
@@ -12,6 +13,7 @@ from apply.cells.storage import BaseVolumeGroupDetail
 from apply.host.kernel.files import KernelFiles
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference, read_references
+from apply.volumes.boot.entries import present_device
 from apply.volumes.inventory.model import BlockDevice, lv_in_dm_name, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.usage import can_run_guests
@@ -23,6 +25,7 @@ TOO_MANY = "more names are in use than the node can report"
 INACTIVE_VOLUME = "it may be an inactive logical volume"
 ON_DEMAND = "its entry has the option noauto, so it may be set up only when it is needed"
 _NAMED_DEVICE = re.compile(r"/dev/(?:mapper/|disk/by-id/dm-name-)([^/]+)")
+_MAY_BE_A_NAMESPACE = ("/dev/disk/by-id/nvme-", "/dev/disk/by-uuid/")
 _NEVER_A_MAP = re.compile(r"control|dm-[0-9]+|luks-[0-9a-f-]{36}")
 """The control node, a volume of libvirt's `mpath` pools, and the name that systemd and udisks give to a LUKS mapping."""
 _GROUP_DIRECTORIES = ("etc/lvm/backup", "run/lvm/vgs_online")
@@ -79,8 +82,18 @@ class NameReader:
             # The unread source may be the one that explains a name.
             names = [name if name.map else msgspec.structs.replace(name, doubt=name.doubt or sanitize(unread[0])) for name in names]
             unknown = unknown or unread[0]
-        listed = _bounded(names)
-        return NameFacts(listed, sanitize(unknown) or (TOO_MANY if len(listed) < len(names) else ""))
+        listed, links = _bounded(names, 0.75), _bounded(_absent_links(references, self._root), 0.125)
+        return NameFacts(listed, sanitize(unknown) or (TOO_MANY if len(listed) < len(names) else ""), links or msgspec.UNSET)
+
+
+def _absent_links(references: Iterable[Reference], root: Path) -> list[UsedName]:
+    """Return the links that guests or the boot need, and that may be missing because the host lacks a namespace."""
+    users = defaultdict(set)
+    for reference in references:
+        is_needed = bool(reference.guest) or not reference.on_demand
+        if is_needed and reference.device.startswith(_MAY_BE_A_NAMESPACE) and not present_device(reference.device, root):
+            users[reference.device].add(sanitize(reference.text))
+    return [UsedName(sanitize(link), sorted(users[link])) for link in sorted(users)]
 
 
 def _used_names(
@@ -121,9 +134,9 @@ def _doubt(name: str, users: Sequence[Reference], files: KernelFiles, groups: Co
     return ON_DEMAND if all(user.on_demand for user in users) else ""
 
 
-def _bounded(names: Iterable[UsedName]) -> list[UsedName]:
-    """Return as many names as fit into a cell, beginning with those that the audit warns of."""
-    listed, room = [], limit("cell_bytes") * 3 // 4
+def _bounded(names: Iterable[UsedName], share: float) -> list[UsedName]:
+    """Return as many names as fit into this share of a cell, beginning with those that the audit warns of."""
+    listed, room = [], limit("cell_bytes") * share
     for name in sorted(names, key=lambda name: bool(name.map or name.doubt)):
         size = len(msgspec.msgpack.encode(name))
         if size <= room:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from agent.cluster.view.expiry.timers import read_clocks
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.checks.returned import copy_warning
+from agent.features.audit.namespaces import NodeNamespaces
 from agent.features.audit.readers.boot_guests import read_boot_guests
 from agent.features.audit.readers.missing_mounts import BootMounts
 from agent.features.audit.readers.mounts import fit_into_cell, is_name_of_content, read_boot_entries, shows_mounts
@@ -100,7 +101,8 @@ class NeededLunReader:
         if self._first_read_at is None:
             self._first_read_at = now
         maps, san_entries = host.cells.maps(host.node), host.san_entries()
-        has_changed = maps is not self._scanned_inputs[0] or san_entries != self._scanned_inputs[1]
+        other_inputs = (san_entries, NodeNamespaces(host.cells, host.node).working)
+        has_changed = maps is not self._scanned_inputs[0] or other_inputs != self._scanned_inputs[1]
         is_due = requested or _is_waiting(self._facts) or has_changed or now - self._scanned_at >= SCAN_SECONDS
         if host.is_local or not is_due or not shows_mounts(host):
             return self._facts
@@ -124,7 +126,7 @@ class NeededLunReader:
         self._memory = _Memory(needs, origins, mounts)
         await self._store()
         self._facts = _facts(needs, scan, state.unknown, _return_facts(state, len(mounts), missing, copies))
-        self._scanned_inputs, self._scanned_at = (maps, san_entries), now
+        self._scanned_inputs, self._scanned_at = (maps, other_inputs), now
         return self._facts
 
     async def _load(self) -> None:

@@ -16,7 +16,7 @@ from apply.files.render import MAIN_DROP_IN
 from apply.health.identify_paths import identify_path
 from apply.host.identity.path_identity import parse_path_identity
 from apply.host.identity.transports import is_in_session
-from apply.host.kernel import disks
+from apply.host.kernel import disks, nvme
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.persistence import read_files
@@ -119,6 +119,7 @@ class UnmappedReader:
                 obstacles=tuple(rules.obstacles(paths)) if rules is not None else (Obstacle(Cause.NO_DAEMON.value, str(daemon)),),
                 manager=self._manager(paths[0].dev, targets),
                 is_retired=wwid in retired,
+                native_is_off=len(paths) > 1 and paths[0].dev.startswith("nvme") and nvme.is_multipath_off(self._sysfs),
             )
             groups[group].append(UnmappedDisk(wwid, tuple(path.dev for path in paths), paths[0].size_bytes, targets))
         return replace(_bounded(groups), has_managed_files=(host_paths.conf_dir / MAIN_DROP_IN).exists())

@@ -70,8 +70,8 @@ BLIND_SPOTS = (
     BlindSpot(
         "nvme",
         [_NATIVE_NVME],
-        "Whether native NVMe connections return after a reboot, and their authentication keys.",
-        "Ob native NVMe-Verbindungen nach einem Neustart zurückkehren, und ihre Schlüssel zur Authentifizierung.",
+        "Whether the NVMe discovery controllers answer and list the subsystems at the next boot, and whether stored keys are right.",
+        "Ob die NVMe-Discovery-Controller beim nächsten Start antworten und die Subsysteme nennen, und ob gespeicherte Schlüssel stimmen.",
     ),
     BlindSpot(
         "guests",

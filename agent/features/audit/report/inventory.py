@@ -100,7 +100,8 @@ def _path_counts(evidence: AuditEvidence, san: San, node: str) -> Iterator[tuple
         if count and group.pattern.attachment is not Attachment.DIRECT:
             seen.update(group.luns)
             yield count, group.luns
-    others = {disk.wwid or disk.dev: disk.paths for disk in evidence.cells.direct_disks(node).disks} | evidence.unmapped_luns(node)
+    others = {disk.wwid or disk.dev: disk.paths for disk in evidence.cells.direct_disks(node).disks}
+    others |= evidence.without_map.path_counts(node)
     others |= {wwid: 0 for wwid in evidence.mapped[node] - seen if wwid not in others}
     yield from ((count, frozenset([wwid])) for wwid, count in others.items() if wwid not in seen)
 

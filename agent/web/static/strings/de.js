@@ -752,6 +752,7 @@ export default {
   "audit.kind.map": "Map",
   "audit.kind.disk": "Disk",
   "audit.kind.iscsi-session": "iSCSI-Sitzung",
+  "audit.kind.host-nqn": "Host-NQN",
   "audit.kind.nvme-controller": "NVMe-Controller",
   "audit.kind.adapter": "Adapter",
   "audit.kind.route": "Route",

@@ -752,6 +752,7 @@ export default {
   "audit.kind.map": "map",
   "audit.kind.disk": "disk",
   "audit.kind.iscsi-session": "iSCSI session",
+  "audit.kind.host-nqn": "host NQN",
   "audit.kind.nvme-controller": "NVMe controller",
   "audit.kind.adapter": "adapter",
   "audit.kind.route": "route",

@@ -53,6 +53,14 @@ def test_paths_of_different_sizes_are_rescanned_before_any_map():
     assert "different disks" in text
 
 
+def test_native_multipath_is_named_first_if_it_is_off():
+    off = replace(NOT_ALLOWED, native_is_off=True)
+    found = explain_no_map(UnmappedLun("uuid.1", off))
+    assert found.causes == ("native-multipath-off", "allow-list") and "nvme_core.multipath" in found.why
+    assert "nvme_core.multipath" in step(off) and commands_in(step(off)) == commands_in(step(NOT_ALLOWED))
+    assert "nvme_core" not in step(NOT_ALLOWED) + step(replace(off, is_boot_disk=True))
+
+
 def test_only_a_lun_without_an_obstacle_points_to_the_log():
     assert "journalctl -u multipathd" in step(UnmappedGroup()) and "journalctl" not in step(NOT_ALLOWED)
 

@@ -97,7 +97,6 @@ async def results(host, code, *facts):
         (unit(enabled="other.mount"), ""),
         (unit("[Unit]", "DefaultDependencies=no"), "NotChecked"),
         ({"etc/fstab/unreadable": ""}, "NotChecked"),
-        (fstab("/dev/nvme0n1") | {"dev/nvme0n1": "", "sys/block/nvme0n1/device/nvme0/transport": "tcp"}, "NotChecked"),
         (fstab("/dev/nvme0n1") | {"dev/nvme0n1": "", "sys/block/nvme0n1/device/nvme0/transport": "pcie"}, ""),
     ],
 )

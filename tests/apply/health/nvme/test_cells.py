@@ -286,6 +286,8 @@ def test_the_nsid_comes_from_sysfs_and_not_from_the_device_name(host: Host) -> N
         host.write(f"{controller}/nvme0n2/{name}", text)  # A private namespace has no multipath head.
     [found] = host.sysfs.scan().subsystems
     assert [(each.nsid, each.ana) for each in found.namespaces] == [(7, {"nvme0": "optimized"}), (9, {"nvme0": ""})]
+    host.write(f"{place}/nvme0n1/nsid", "")
+    assert [each.nsid for each in host.sysfs.scan().subsystems[0].namespaces] == [9]
 
 
 @pytest.mark.parametrize(("non_optimized", "reasons"), [(True, ()), (False, ("no-optimized",))])

@@ -2,16 +2,16 @@
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from agent.cluster.diagnosis.no_map import Entry, explain_no_map
+from agent.cluster.diagnosis.no_map import explain_no_map
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
 from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unchecked_maps, values_by_node
+from agent.features.audit.checks.peers.namespaces import absent_paths, missing_namespaces, subsystems_of
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.results import NEEDS_CLUSTER
-from apply.cells.audit.failover import FailoverFacts
 from apply.cells.guests import Guests
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import Situation, split_cell
@@ -23,6 +23,7 @@ from store.health.cells import NVME_SUBSYSTEM, STORAGE
 
 _NO_MAP = "the LUN has no map on this node"
 _NO_FAILOVER = "the LUN has several paths but no map, so it has no failover on this node"
+_UNMASK = "The node is connected to further controllers. On the array, present the namespace to this host through all of them"
 _OPENSTACK_GUEST = re.compile(r"instance-[0-9a-f]{8}")
 
 
@@ -33,10 +34,12 @@ class _Paths(NamedTuple):
     visible: int
     accepted: bool
     in_use: bool
+    is_masked: bool = False
+    """Whether a connected controller does not present the namespace. Otherwise the warning of its subsystem covers a namespace."""
 
 
 def missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
-    """Find the LUNs that a storage or the configuration needs on a node that does not have them."""
+    """Find the LUNs that a storage, the configuration or a user of a namespace needs on a node that does not have them."""
     yield from unchecked_maps(evidence)
     reported: set[tuple[str, str]] = set()
     wanted: dict[str, set[str]] = defaultdict(set)
@@ -60,6 +63,7 @@ def missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
         if needed := [wwid for wwid in luns if node in _expected_nodes(evidence, wwid) and (node, wwid) not in reported]:
             yield Warn(node, "the LUN is expected on the node, but no path leads to it", luns=needed)
             reported.update((node, wwid) for wwid in needed)
+    yield from missing_namespaces(evidence, reported)
     yield from (Examined(node, count) for node, count in Counter(node for node, _ in reported).items())
     yield from count_examined(evidence, {node: [lun for lun in luns if (node, lun) not in reported] for node, luns in wanted.items()})
 
@@ -69,7 +73,7 @@ def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
     yield from unchecked_maps(evidence)
     columns = values_by_node(evidence, has_map)
     yield from count_examined(evidence, columns)
-    mapped, without_map = set[str]().union(*columns.values()), UnmappedLuns(evidence.cells, evidence.config, evidence.skipped)
+    mapped, without_map = set[str]().union(*columns.values()), evidence.without_map
     for node in evidence.nodes:
         maps = evidence.cells.maps(node)
         seen: set[str] = set()
@@ -88,7 +92,7 @@ def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
         if affected := _meant_for(evidence, node, seen):
             yield Warn(node, "the node has paths to the LUN but no map, and another node has a map", luns=affected)
             yield Examined(node, len(affected))
-        several_paths = _unmapped_luns(evidence, node, without_map)
+        several_paths = {wwid for wwid, paths in without_map.path_counts(node).items() if paths > 1}
         yield from _notes_without_map(node, several_paths, affected, without_map)
         if evidence.config is None and (others := sorted(several_paths.difference(affected))):
             yield NotChecked(node, NEEDS_CLUSTER, others)
@@ -110,24 +114,8 @@ def _notes_without_map(node: str, several_paths: set[str], warned_of: Sequence[s
     yield from (Note(node, texts[luns[0]] if len(luns) == 1 else text, luns) for text, luns in alike.items())
 
 
-def _unmapped_luns(evidence: AuditEvidence, node: str, without_map: UnmappedLuns) -> set[str]:
-    """Return the LUNs that have several paths and no map, according to multipathd or to the kernel."""
-    facts, visible = evidence.reading(node, FailoverFacts).facts, list(evidence.cells.visible_luns(node))
-    luns = set(facts.unmapped if facts is not None else ())
-    luns.update(wwid for wwid, sighting in without_map.by_node[node].items() if sighting.group is not None and sighting.paths > 1)
-    if node not in evidence.map_gaps:
-        luns.update(lun.wwid for lun in visible if lun.paths > 1 and not lun.local)
-    for situation, wwids in evidence.cells.maps(node).groups.items():
-        if situation.fields.state != "missing":
-            luns.difference_update(wwids)
-        elif situation.detail.paths["visible"] > 1:
-            luns.update(wwids)
-    luns.difference_update(lun.wwid for lun in visible if lun.retired)
-    return {wwid for wwid in luns if without_map.entry(wwid) is not Entry.RETIRED}
-
-
 def fewer_paths(evidence: AuditEvidence) -> Iterator[Result]:
-    """Find the nodes that have fewer paths to a LUN or an NVMe subsystem than another node has."""
+    """Find the nodes that have fewer paths to a LUN, an NVMe subsystem or a namespace than another node has."""
     yield from unchecked_maps(evidence, with_native=True)
     compared: dict[str, set[str]] = defaultdict(set)
     columns = values_by_node(evidence, _paths)
@@ -136,19 +124,36 @@ def fewer_paths(evidence: AuditEvidence) -> Iterator[Result]:
             if has_map(situation := split_cell(cell).situation):
                 columns[node][name] = _paths(situation)
     for paths, luns in shared_luns(columns):
-        most = max(peer.visible for peer in paths.values())
-        for node, own in paths.items():
+        for node in paths:
             compared[node].update(luns)
-            if own.accepted or own.cabled >= most:
-                continue
-            better = [peer for peer in paths.values() if peer.visible > own.cabled]
-            if all(peer.accepted for peer in better) and 2 * len(better) <= len(paths):
-                continue  # an admin has accepted that these few nodes have more paths
-            if affected := _meant_for(evidence, node, luns if own.in_use else without_volumes(evidence, luns)):
-                yield Warn(
-                    node, f"the node has {amount(own.cabled, 'path')}, but another node has {most}", luns=affected, key=str(own.cabled)
-                )
+        yield from _path_warnings(evidence, paths, luns)
+    for paths, luns in shared_luns({node: _paths_of_namespaces(evidence, node, columns[node]) for node in evidence.nodes}):
+        yield from (warning for warning in _path_warnings(evidence, paths, luns) if paths[warning.node].is_masked)
     yield from count_examined(evidence, compared, with_native=True)
+
+
+def _path_warnings(evidence: AuditEvidence, paths: Mapping[str, _Paths], luns: Sequence[str]) -> Iterator[Warn]:
+    most = max(peer.visible for peer in paths.values())
+    for node, own in paths.items():
+        if own.accepted or own.cabled >= most:
+            continue
+        better = [peer for peer in paths.values() if peer.visible > own.cabled]
+        if all(peer.accepted for peer in better) and 2 * len(better) <= len(paths):
+            continue  # an admin has accepted that these few nodes have more paths
+        if affected := _meant_for(evidence, node, luns if own.in_use else without_volumes(evidence, luns)):
+            cure = _UNMASK if own.is_masked else ""
+            yield Warn(node, f"the node has {amount(own.cabled, 'path')}, but another node has {most}", cure, affected, str(own.cabled))
+
+
+def _paths_of_namespaces(evidence: AuditEvidence, node: str, of_subsystems: Mapping[str, _Paths]) -> dict[str, _Paths]:
+    """Return the paths of each namespace: those of its subsystem, without the controllers that do not present it."""
+    by_wwid = {}
+    for nqn, subsystem in subsystems_of(evidence, node).items():
+        for namespace in subsystem.namespaces or () if nqn in of_subsystems else ():
+            paths, absent = of_subsystems[nqn], absent_paths(subsystem, namespace)
+            by_wwid[namespace.wwid] = paths._replace(cabled=paths.cabled - absent, visible=paths.visible - absent, is_masked=absent > 0)
+    by_wwid.pop("", None)
+    return by_wwid
 
 
 def _paths(situation: Situation) -> _Paths:

@@ -13,8 +13,8 @@ def host(tmp_path, monkeypatch):
     """The host, with a network that returns. The real one would be this machine's."""
     interface = Layer(Kind.INTERFACE, "eth1", returns("its manager starts it"))
 
-    async def network_layers(host, boot, sessions):
-        return {session.number: [interface] for session in sessions}
+    async def network_layers(host, boot, peers):
+        return {key: [interface] for key in peers}
 
     monkeypatch.setattr(layer_readers, "network_layers", network_layers)
     return LayerHost(tmp_path / "host")

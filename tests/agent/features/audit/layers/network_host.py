@@ -10,7 +10,7 @@ from ipaddress import ip_interface
 from pathlib import Path
 from types import SimpleNamespace
 
-from agent.features.audit.layers.network import network_layers
+from agent.features.audit.layers.network import Peer, network_layers
 from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS
 from apply.host.kernel.iscsi import Connection
@@ -138,10 +138,10 @@ class NetworkHost:
         """Return all layers by their names."""
         self.tools.begin(requested=requested)
         boot = NextBoot(self.root, self.tools, LastBoot(self.root, self.booted, BOOT_SECONDS), Units(self.root))
-        sessions = [
-            SimpleNamespace(number=number, portal=f"{peer}:3260", connection=Connection(peer, 3260, source, 40000, "") if source else None)
+        sessions = {
+            number: Peer(f"{peer}:3260", Connection(peer, 3260, source, 40000, "") if source else None)
             for number, (source, peer) in enumerate(self.peers.items())
-        ]
+        }
         netlink = Netlink(self.addresses.values, self.details.__getitem__, lambda connection: self.routes[connection.source])
         host = SimpleNamespace(access=SimpleNamespace(is_proxmox_host=self.is_proxmox))
         layers = [layer for below in (await network_layers(host, boot, sessions, netlink)).values() for layer in below]

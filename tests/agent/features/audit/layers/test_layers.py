@@ -403,10 +403,3 @@ async def test_a_driver_logs_in_by_itself_unless_a_program_sets_it_up(host, driv
     host.change({f"sys/devices/{location}/7:0:0:1/x": "", "sys/block/sdd/device": Path(f"sys/devices/{location}/7:0:0:1")})
     host.change({"sys/block/dm-0/slaves/sdd": "", "sys/class/scsi_host/host7/proc_name": driver})
     assert await host.faults() == expected
-
-
-async def test_an_nvme_controller_in_a_fabric_is_not_checked(host):
-    host.write("sys/class/nvme/nvme0", transport="pcie", subsysnqn="nqn.local")
-    assert await host.faults() == ""
-    host.write("sys/class/nvme/nvme1", transport="tcp", subsysnqn="nqn.array", address="traddr=10.0.1.10,trsvcid=4420")
-    assert await host.faults() == "nvme-controller?"

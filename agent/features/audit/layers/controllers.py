@@ -1,0 +1,321 @@
+"""The layers of the NVMe controllers in a fabric. `nvme connect` stores nothing, so something must repeat it at each boot.
+
+The first of these that applies is the evidence:
+
+| who connects | evidence |
+|--|--|
+| the firmware | Its table has the subsystem and the address. |
+| udev, for Fibre Channel | The rule and its units are installed. |
+| a unit with an entry | The controller appeared during the last boot, and the files have not changed since. |
+| the same | The entry has the controller's addresses and port, or those of a discovery controller that is connected there. |
+| Proxmox VE | A storage has the subsystem and the portal, and nothing needs it earlier. |
+| a platform such as Kubernetes | The host itself mounts none of its namespaces. |
+
+A discovery controller lists other addresses than its own, so a controller fails only if no entry can lead to it.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import NamedTuple
+
+from agent.features.audit.layers.host_nqn import host_nqn_layers
+from agent.features.audit.layers.hypervisors import storage_starters
+from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
+from agent.features.audit.layers.next_boot import NextBoot
+from apply.cells.audit.boot import PROXMOX
+from apply.cells.audit.layers import RETURNS, Kind, Verdict
+from apply.cells.connections import NVME_CONFIG
+from apply.host.kernel.attachment import controllers_of_namespace
+from apply.host.kernel.nvme_connections import FabricController, discovery_controllers, is_in_boot_table
+from apply.host.nvme_config import stored_controllers, stored_hosts
+from apply.host.udev_database import character_record, handled_at
+from apply.multipathd.topology import sanitize
+from apply.options.portals import canonical_portal
+from apply.syntax.storage_cfg import ProxmoxStorage
+from apply.tasks.inspection.boot_files import Reference
+from apply.volumes.boot.backing import PLUGIN_MOUNT, Backings
+from apply.volumes.boot.entries import read_entries
+from apply.volumes.boot.nvme_connectors import (
+    AUTOCONNECT,
+    DAEMONS,
+    DISCOVERY_CONF,
+    DISCOVERY_PORT,
+    NVME_DIRECTORY,
+    Connector,
+    Entry,
+    read_connectors,
+)
+from apply.volumes.boot.session_stacks import NamedDevices, devices_on
+from apply.volumes.boot.tools import host_path
+from store.codes.audit.boot import SERVICE_NOT_ENABLED
+from store.errors import abbreviate_list
+from store.shell import shell_command
+
+_NETWORK_ONLINE = "network-online.target"
+_FC_UNITS = ("nvmefc-boot-connections.service", "nvmf-connect@.service")
+_FILES_OF_DAEMONS = {"stacd.service": ["/etc/stas"]}
+_BY_LAST_BOOT = "it was connected during the last boot, and the files have not changed since"
+_REBOOT_ONCE = "Reboot once while the host is empty"
+
+
+class Owners(NamedTuple):
+    """The software that connects on demand: the enabled storages of Proxmox VE with the guests' disks, and a platform."""
+
+    storages: Sequence[ProxmoxStorage] = ()
+    guest_disks: Sequence[Reference] = ()
+    platform: str = ""
+
+
+class _Origin(NamedTuple):
+    """The verdict on a controller, and the unit and the entry that it is based on, if any."""
+
+    verdict: Verdict
+    unit: str = ""
+    entry: Entry | None = None
+    sets_names: bool = False
+    """Whether the next boot is known to use the names that the controller has now, whatever the files contain."""
+    owner: str = ""
+
+
+class Controllers:
+    """The controllers of one host. `network` has the layers below each, by its name. All methods block."""
+
+    def __init__(
+        self,
+        boot: NextBoot,
+        backings: Backings,
+        controllers: Sequence[FabricController],
+        network: Mapping[int | str, Sequence[Layer]],
+        owners: Owners,
+    ) -> None:
+        self._boot = boot
+        self._backings = backings
+        self._controllers = controllers
+        self._network = network
+        self._owners = owners
+        self.layers = {controller.name: self._layer(controller) for controller in controllers}
+
+    def of_subsystem(self, nqn: str) -> list[Layer]:
+        """Return the layers of a subsystem's controllers."""
+        return [self.layers[controller.name] for controller in self._controllers if controller.nqn == nqn]
+
+    def _layer(self, controller: FabricController) -> Layer:
+        name, network = sanitize(f"{controller.nqn} at {controller.address.traddr}"), self._network.get(controller.name, ())
+        if is_in_boot_table(self._boot.root / "sys", controller):
+            return Layer(Kind.CONTROLLER, name, returns("the firmware connects it"))
+        try:
+            origin = self._origin(controller)
+        except OSError as error:
+            return Layer(Kind.CONTROLLER, name, unreadable(sanitize(f"{error.filename} cannot be read: {error.strerror}")), network)
+        below = [*self._starters(controller, origin.unit), *storage_starters(self._boot, origin.owner), *network]
+        if not origin.sets_names:
+            below += host_nqn_layers(self._boot.root, controller, origin.entry)
+        # Only a unit that runs `nvme` itself has connected when it has started. Proxmox VE also connects for a guest's start.
+        is_awaitable = self._boot.units.starts(origin.unit) and origin.unit not in (*DAEMONS, *_FC_UNITS)
+        is_on_demand = bool(self._storages(controller)) and not self._early_users(controller)
+        return Layer(Kind.CONTROLLER, name, origin.verdict, below, unit=origin.unit if is_awaitable and not is_on_demand else "")
+
+    def _origin(self, controller: FabricController) -> _Origin:
+        own = self._by_udev(controller) if controller.address.transport == "fc" else self._by_units(controller)
+        if own.verdict.result == RETURNS and (not own.unit or self._boot.units.starts(own.unit)):
+            return own
+        return self._by_proxmox(controller, own) or self._by_platform(controller) or own
+
+    # -- nvme-cli -----------------------------------------------------------------------------------------------------
+
+    def _by_udev(self, controller: FabricController) -> _Origin:
+        unit = next(filter(self._boot.units.starts, DAEMONS), _FC_UNITS[0])
+        if self._came_up(controller, unit):
+            return _Origin(returns(_BY_LAST_BOOT), unit, sets_names=True)
+        if unit in DAEMONS:
+            return _Origin(not_checked(f"it is unknown whether {unit} connects it", _REBOOT_ONCE), unit)
+        if self._boot.units.is_masked(_FC_UNITS[1]):
+            return _Origin(fails(f"{_FC_UNITS[1]} is masked", f"Run `{shell_command('systemctl', 'unmask', _FC_UNITS[1])}`"), unit)
+        return _Origin(self._key_obstacle(controller, None) or returns("udev connects it when the adapter has logged in"), unit)
+
+    def _by_units(self, controller: FabricController) -> _Origin:
+        candidates = [(item.unit, entry) for item in self._connectors for entry in item.entries if _may_lead_to(entry, controller)]
+        if not candidates:
+            return self._without_entry(controller)
+        candidates.sort(key=lambda candidate: (not self._boot.units.starts(candidate[0]), not self._leads_to(candidate[1], controller)))
+        unit, entry = candidates[0]
+        if self._boot.units.starts(unit) and self._came_up(controller, unit):
+            return _Origin(returns(_BY_LAST_BOOT), unit, entry, sets_names=True)
+        verdict = self._key_obstacle(controller, entry) or self._entry_doubt(controller, unit, entry)
+        return _Origin(verdict or returns(f"{unit} connects to its address, which {entry.place} has"), unit, entry)
+
+    def _without_entry(self, controller: FabricController) -> _Origin:
+        if self._came_up(controller, ""):
+            reason = "nvme-cli has no entry for it, but something else connected it during the last boot"
+            return _Origin(not_checked(reason, "Check that this script or the initramfs still does that"), sets_names=True)
+        return _Origin(fails("nothing connects it at boot, because nvme-cli has no entry for it", self._add_entry(controller)))
+
+    def _entry_doubt(self, controller: FabricController, unit: str, entry: Entry) -> Verdict | None:
+        """Return the verdict unless an entry is evidence enough without a boot."""
+        if not self._leads_to(entry, controller):
+            reason = f"it is unknown whether the entries of {sanitize(entry.place)} lead to it, and no boot has shown that"
+            return not_checked(reason, f"{_REBOOT_ONCE}, or check that `nvme discover` lists its address")
+        if controller.has_tls:
+            return not_checked("it is unknown whether the boot loads its TLS key", _REBOOT_ONCE)
+        was_tried = self._boot.last.seconds and self._boot.units.starts(unit) and not self._boot.last.changed(self._files(unit))
+        if was_tried and not any(map(self._appeared_during_boot, self._controllers)):
+            reason = f"{unit} had the same entries at the last boot, but no controller is left from that boot"
+            return not_checked(reason, f"Look for a failure with `{shell_command('journalctl', '--boot', '--unit', unit)}`")
+        if not self._waits_for_network(unit):
+            settle = f"Add Wants={_NETWORK_ONLINE} and After={_NETWORK_ONLINE} with `{shell_command('systemctl', 'edit', '--', unit)}`"
+            return not_checked(f"{unit} tries only once, and may run before the network is up", settle)
+        return None
+
+    def _leads_to(self, entry: Entry, controller: FabricController) -> bool:
+        """Return whether an entry has the controller's ends, and a port that is known to accept connections."""
+        if entry.address is None or entry.interface != controller.interface:
+            return False
+        own, listed = controller.address, entry.address
+        has_source = listed.host_traddr in (own.host_traddr, controller.source)
+        if not has_source or _portal(listed.traddr, "1") != _portal(own.traddr, "1"):
+            return False
+        return listed.trsvcid == own.trsvcid or (not entry.nqn and _portal(listed.traddr, listed.trsvcid) in self._discovery_portals)
+
+    def _key_obstacle(self, controller: FabricController, entry: Entry | None) -> Verdict | None:
+        if not controller.has_key or (entry is not None and (entry.has_key or entry.address is None)):
+            return None
+        if any(host.has_key and host.nqn == controller.host_nqn for host in stored_hosts(self._boot.root)):
+            return None
+        for stored in stored_controllers(self._boot.root):
+            if stored.has_key and (stored.nqn, stored.address.traddr) == (controller.nqn, controller.address.traddr):
+                return None
+        cure = (
+            f"Add the key as `dhchap_key` to the host's entry in {NVME_CONFIG}, and let only root read that file. "
+            "Until the reboot, the controller's directory in /sys/class/nvme has the key"
+        )
+        return fails(f"it authenticates with a key that {NVME_CONFIG} lacks", cure)
+
+    def _waits_for_network(self, unit: str) -> bool:
+        """Return whether a unit starts after the network. Its order has no effect unless something also wants the target."""
+        units = self._boot.units
+        if unit == AUTOCONNECT and not units.exists(_NETWORK_ONLINE):
+            return True
+        is_ordered = unit == AUTOCONNECT or any(_NETWORK_ONLINE in value.split() for value in units.values(unit, "Unit.After"))
+        mounts = (name for name in units.started if name.endswith(".mount"))
+        return is_ordered and (units.starts(_NETWORK_ONLINE) or any("_netdev" in units.value(name, "Mount.Options") for name in mounts))
+
+    def _add_entry(self, controller: FabricController) -> str:
+        address = controller.address
+        values = {"transport": address.transport, "traddr": address.traddr, "trsvcid": address.trsvcid}
+        values |= {"host-traddr": address.host_traddr, "host-iface": controller.interface}
+        options = [sanitize(f"--{name}={value}") for name, value in values.items() if value]
+        cure = (
+            f"Check that `{shell_command('nvme', 'discover', *options)}` lists the subsystem. Many arrays need the port {DISCOVERY_PORT} "
+            f"for that. Add these options as a line to {DISCOVERY_CONF}. The boot then connects every subsystem in that list"
+        )
+        if not self._boot.units.starts(AUTOCONNECT):
+            cure += f". Also run `{shell_command('systemctl', 'enable', AUTOCONNECT)}`"
+        return cure
+
+    def _starters(self, controller: FabricController, unit: str) -> Iterator[Layer]:
+        if not unit:
+            return
+        yield self._boot.service(unit, code=SERVICE_NOT_ENABLED)
+        transport = controller.address.transport
+        rules = ["70-nvmf-autoconnect"] if unit == _FC_UNITS[0] else []
+        programs = [] if unit in DAEMONS else ["nvme"]
+        modules = ["nvme_fabrics", f"nvme_{transport}"]
+        yield from self._boot.software(f"nvme-cli for {transport}", programs=programs, rules=rules, modules=modules)
+
+    @cached_property
+    def _connectors(self) -> list[Connector]:
+        return read_connectors(self._boot.root, self._boot.units)
+
+    @cached_property
+    def _discovery_portals(self) -> set[str]:
+        connected = (item.address for item in discovery_controllers(self._boot.root / "sys") if item.works)
+        return {_portal(address.traddr, address.trsvcid) for address in connected}
+
+    # -- the last boot ------------------------------------------------------------------------------------------------
+
+    def _came_up(self, controller: FabricController, unit: str) -> bool:
+        return self._appeared_during_boot(controller) and not self._boot.last.changed(self._files(unit))
+
+    def _appeared_during_boot(self, controller: FabricController) -> bool:
+        """Return whether udev first saw the controller during the boot. It stays the same device while it reconnects."""
+        return self._boot.last.includes(handled_at(character_record(controller.number, self._boot.root)))
+
+    def _files(self, unit: str) -> list[str]:
+        """Return the admin's files that decide what a unit connects."""
+        of_unit = [host_path(self._boot.root, file) for file in self._boot.units.files(unit)] if unit else []
+        return [NVME_DIRECTORY, *_FILES_OF_DAEMONS.get(unit, ()), *(file for file in of_unit if file.startswith("/etc/"))]
+
+    # -- other software -----------------------------------------------------------------------------------------------
+
+    def _by_proxmox(self, controller: FabricController, own: _Origin) -> _Origin | None:
+        """Return the origin if a storage has the subsystem. `own` is the result without it."""
+        storages = self._storages(controller)
+        if not storages:
+            return None
+        if users := self._early_users(controller):
+            if own.unit:
+                return own
+            problem = f"only Proxmox VE connects it, which is too late for {abbreviate_list(users, 3)}"
+            cure = f"A guest also starts if its `lvm` storage has the namespace as its `base`. {self._add_entry(controller)}"
+            return _Origin(fails(problem, cure))
+        portal = _portal(controller.address.traddr, controller.address.trsvcid)
+        if not any(portal in storage.portals for storage in storages):
+            reason = "a storage of Proxmox VE has its subsystem, but not its address"
+            return own if own.unit else _Origin(not_checked(reason, "Add the address to the storage's `portals`"))
+        if controller.has_key or controller.has_tls:
+            return _Origin(not_checked("it is unknown whether Proxmox VE has its key", _REBOOT_ONCE))
+        return _Origin(returns("a storage of Proxmox VE connects it"), owner=PROXMOX)
+
+    def _storages(self, controller: FabricController) -> list[ProxmoxStorage]:
+        storages = self._owners.storages if controller.address.transport == "tcp" else ()
+        return [storage for storage in storages if storage.subsysnqn == controller.nqn]
+
+    def _early_users(self, controller: FabricController) -> list[str]:
+        """Return the mounts and guests that need a controller before the status daemon of Proxmox VE connects it."""
+        nqn = controller.nqn.lower()
+        guests = [(disk.device, disk.guest) for disk in self._owners.guest_disks if not disk.on_demand and disk.target != nqn]
+        users = [*self._boot_entries, *guests]
+        needed = NamedDevices(self._backings.inventory, (device for device, _ in users)).on(self._disks[controller.name])
+        return sorted({sanitize(user) for device, user in users if device in needed})
+
+    def _by_platform(self, controller: FabricController) -> _Origin | None:
+        if not self._owners.platform:
+            return None
+        inventory, disks = self._backings.inventory, self._disks[controller.name]
+        if NamedDevices(inventory, (device for device, _ in self._boot_entries)).on(disks):
+            return None
+        for device in devices_on(inventory, disks):
+            places = inventory.mount_points(device)
+            if places and not any(map(PLUGIN_MOUNT.search, places)):
+                return None
+        return _Origin(returns(f"{self._owners.platform} connects it when it attaches a volume"), sets_names=True)
+
+    @cached_property
+    def _boot_entries(self) -> list[tuple[str, str]]:
+        return [(entry.device, entry.target) for entry in read_entries(self._boot.root)[0] if entry.starts_at_boot]
+
+    @cached_property
+    def _disks(self) -> Mapping[str, list[str]]:
+        """The namespaces of each controller."""
+        disks = defaultdict(list)
+        for disk in self._backings.nvme_disks:
+            for controller in controllers_of_namespace(self._boot.root / "sys", disk):
+                disks[controller].append(disk)
+        return disks
+
+
+def _may_lead_to(entry: Entry, controller: FabricController) -> bool:
+    if entry.address is None:
+        return True
+    if entry.address.transport != controller.address.transport or not entry.address.traddr:
+        return False
+    if not entry.nqn:
+        return True
+    portal = canonical_portal(_portal(entry.address.traddr, entry.address.trsvcid))  # it is empty for a host name
+    return entry.nqn == controller.nqn and portal in ("", _portal(controller.address.traddr, controller.address.trsvcid))
+
+
+def _portal(address: str, port: str) -> str:
+    text = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+    return canonical_portal(text) or text

@@ -1,0 +1,38 @@
+"""The layer of the names by which an NVMe subsystem knows the host. All calls block."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from agent.features.audit.layers.model import Layer, fails, returns
+from apply.cells.audit.layers import Kind, Verdict
+from apply.cells.connections import NVME_CONFIG
+from apply.host.kernel.nvme_connections import FabricController
+from apply.host.nvme_config import HOST_ID_FILE, HOST_NQN_FILE, StoredHost, default_host, stored_hosts
+from apply.multipathd.topology import sanitize
+from apply.volumes.boot.nvme_connectors import DISCOVERY_CONF, Entry
+from store.codes.audit.boot import INITIATOR_NAME_CHANGED
+
+
+def host_nqn_layers(root: Path, controller: FabricController, entry: Entry | None) -> Iterator[Layer]:
+    """Yield the layer of the host NQN and the host ID, unless only the firmware's UUID determines them."""
+    running = StoredHost(controller.host_nqn, controller.host_id)
+    default = default_host(root)
+    expected = StoredHost(entry.host_nqn or default.nqn, entry.host_id or default.id) if entry is not None else default
+    if not running.nqn or not expected.nqn:
+        return
+    verdict = returns("the next boot uses the same host NQN and host ID", INITIATOR_NAME_CHANGED)
+    is_configured = any(host.nqn == running.nqn for host in stored_hosts(root)) and (entry is None or entry.place != DISCOVERY_CONF)
+    if expected.nqn != running.nqn and not is_configured:
+        verdict = _other_name("host NQN", running.nqn, expected.nqn, HOST_NQN_FILE)
+    elif expected.nqn == running.nqn and running.id and expected.id and expected.id.lower() != running.id.lower():
+        verdict = _other_name("host ID", running.id, expected.id, HOST_ID_FILE)
+    yield Layer(Kind.HOST_NQN, sanitize(running.nqn), verdict)
+
+
+def _other_name(noun: str, running: str, expected: str, file: str) -> Verdict:
+    problem = f"controllers use the {noun} {sanitize(running)}, but the next boot uses {sanitize(expected)}"
+    cure = (
+        f"If the new {noun} is intended, allow it on the array before you reboot. Otherwise, put the present one into {file}, "
+        f"and into {NVME_CONFIG} if that file has a host, because its first host takes precedence"
+    )
+    return fails(problem, cure, INITIATOR_NAME_CHANGED)

@@ -1,0 +1,286 @@
+"""An NVMe controller returns only with evidence, and the users of its namespaces are judged like those of a map."""
+
+import json
+from ipaddress import ip_address
+from pathlib import Path
+
+import pytest
+
+from agent.features.audit.readers import layers as layer_readers
+from tests.agent.features.audit.boot_host import UNITS, WANTS
+from tests.agent.features.audit.layers.layer_host import RULES
+from tests.agent.features.audit.layers.nvme_host import (
+    AUTOCONNECT,
+    CONF,
+    HOST_ID,
+    HOST_NQN,
+    KEY,
+    LINK,
+    NAMESPACE,
+    NQN,
+    SUBSYSTEM,
+    add_namespace,
+    add_nvme_cli,
+    boot,
+    config_json,
+    controllers,
+    lines,
+    subsystem_cell,
+)
+from tests.agent.features.audit.mount_host import GROUP_UUID, WORKING
+from tests.agent.pasting import commands_in
+
+pytestmark = pytest.mark.anyio
+
+FAILS, UNKNOWN = "nvme-controller!", "nvme-controller?"
+MOUNT = "UUID=u2 /srv/data ext4 _netdev 0 0"
+NO_ENTRY = {CONF: "# -t tcp -a 10.0.1.10 -s 4420"}
+ELSEWHERE = {CONF: "--transport=tcp --traddr=10.0.9.9"}
+WITH_KEY = controllers(dhchap_secret=KEY)
+DISABLED = {f"{WANTS}/{AUTOCONNECT}": None}
+STORAGE = f"nvmeof: fabric\n\tsubsysnqn {NQN}\n\tportals 10.0.1.10,10.0.2.10:4420\n\nlvm: san\n\tvgname vg\n"
+GROUP = {"vg_name": "vg", "vg_uuid": GROUP_UUID, "vg_missing_pv_count": "0", "vg_exported": "", "vg_lock_type": "", "vg_systemid": ""}
+VM = "etc/pve/nodes/n1/qemu-server/150.conf"
+
+
+@pytest.fixture
+def host(host):
+    add_namespace(host)
+    add_nvme_cli(host)
+    host.enable("pve-guests.service", f"[Unit]\nAfter={AUTOCONNECT}")
+    host.use("nvme0n1p1", MOUNT)
+    return host
+
+
+def own_unit(command, after="After=network-online.target"):
+    commands = lines(f"ExecStart={command}")
+    return {**NO_ENTRY, f"{UNITS}/san.service": f"[Unit]\n{after}\n[Service]\n{commands}", f"{WANTS}/san.service": ""}
+
+
+def discovery_controllers(state):
+    top, files = "sys/class/nvme-subsystem/nvme-subsys9", {}
+    for net in (1, 2):
+        attributes = {"transport": "tcp", "state": state, "address": f"traddr=10.0.{net}.10,trsvcid=8009"}
+        files |= {f"{top}/nvme{net + 5}/{name}": value for name, value in attributes.items()}
+    return {f"{top}/subsystype": "discovery", CONF: lines("-t tcp -a {}"), **files}
+
+
+def add_group(host):
+    """Add the active volume vg/lv, which is dm-2, on the namespace."""
+    host.device(2, "vg-lv", f"LVM-{GROUP_UUID}{'b' * 32}", "nvme0n1")
+    host.change({"dev/vg/lv": Path("dev/dm-2")})
+    host.groups = [GROUP]
+    flags = {"vg_autoactivation": "enabled", "lv_autoactivation": "enabled", "lv_skip_activation": ""}
+    host.volumes = [{"vg_name": "vg", "lv_name": "lv", "vg_tags": "", "lv_tags": "", **flags}]
+
+
+async def warnings(host):
+    return {check["code"]: check["warnings"] for check in (await host.report())["checks"] if check["warnings"]}
+
+
+async def test_a_sound_mount_shows_its_controllers_and_their_network(host):
+    [stack] = [stack for stack in (await host.report())["layers"] if stack["kind"] == "mount"]
+    assert (stack["luns"], stack["result"]) == ([NAMESPACE], "returns")
+    kinds = [layer["kind"] for layer in stack["layers"]]
+    assert kinds[:7] == ["mount", "device-name", "partition", "disk", "nvme-controller", "host-nqn", "interface"]
+    assert await host.faults() == ""
+
+
+SETUPS = {
+    "no entry": (NO_ENTRY, FAILS),
+    "no file": ({CONF: None}, FAILS),
+    "entries of another transport": ({CONF: lines("-t rdma -a {} -s 4420")}, FAILS),
+    "long options": ({CONF: lines("--transport=tcp --traddr {} --trsvcid=4420 -l -1 -p")}, ""),
+    "another address": (ELSEWHERE, UNKNOWN),
+    "one of two addresses": ({CONF: "-t tcp -a 10.0.1.10 -s 4420"}, UNKNOWN),
+    "a port that may be closed": ({CONF: lines("-t tcp -a {}")}, UNKNOWN),
+    "a connected discovery controller": (discovery_controllers("live"), ""),
+    "a lost discovery controller": (discovery_controllers("connecting"), UNKNOWN),
+    "an unknown option": ({CONF: lines("-t tcp -a {} -s 4420 --ctrl-los-tmo=9")}, UNKNOWN),
+    "another interface": ({CONF: lines("-t tcp -a {} -s 4420 -f eth9")}, UNKNOWN),
+    "another source": ({CONF: lines("-t tcp -a {} -s 4420 -w 10.0.1.11")}, UNKNOWN),
+    "both sources": ({CONF: "\n".join(f"-t tcp -a 10.0.{net}.10 -s 4420 -w 10.0.{net}.11" for net in (1, 2))}, ""),
+    "unreadable": ({CONF: None, "etc/nvme/config.json/x": ""}, UNKNOWN),
+    "config.json": (NO_ENTRY | config_json(), ""),
+    "config.json of an application": (NO_ENTRY | config_json(subsystem={"application": "other"}), FAILS),
+    "the files of nvme-cli 3": ({CONF: None, "etc/nvme/nvme-fabrics.conf": "[Subsystem]"}, UNKNOWN),
+    "disabled": (DISABLED, "service!"),
+    "masked": ({f"etc/systemd/system/{AUTOCONNECT}": Path("/dev/null")}, "service!"),
+    "blacklisted module": ({"etc/modprobe.d/x.conf": "blacklist nvme-fabrics"}, "software?"),
+    "own unit": (own_unit(f"/usr/sbin/nvme connect -t tcp -a {{}} -n {NQN}") | DISABLED, ""),
+    "own unit for another subsystem": (own_unit("/usr/sbin/nvme connect -t tcp -a {} -n nqn.other"), FAILS),
+    "own unit for another port": (own_unit(f"/usr/sbin/nvme connect -t tcp -a {{}} -s 4421 -n {NQN}"), FAILS),
+    "own unit before the network": (own_unit(f"/usr/sbin/nvme connect -t tcp -a {{}} -n {NQN}", ""), UNKNOWN),
+    "own unit with a variable": (own_unit("/usr/sbin/nvme connect -t tcp -a {} -n $NQN"), UNKNOWN),
+    "a daemon": ({**NO_ENTRY, f"{UNITS}/stacd.service": "[Unit]", f"{WANTS}/stacd.service": ""}, UNKNOWN),
+    "a key that is stored nowhere": (WITH_KEY, FAILS),
+    "a key that nvme-cli ignores": (WITH_KEY | {CONF: lines(f"-t tcp -a {{}} -s 4420 -S {KEY}")}, FAILS),
+    "the host's key": (WITH_KEY | config_json(dhchap_key=KEY, subsystems=[]), ""),
+    "the ports' keys": (WITH_KEY | config_json(port={"dhchap_key": KEY}), ""),
+    "tls": (controllers(tls_key="0badc0de"), UNKNOWN),
+    "another host NQN": ({"etc/nvme/hostnqn": f"{HOST_NQN}x"}, "host-nqn!"),
+    "another host ID": ({"etc/nvme/hostid": HOST_ID.replace("1", "3")}, "host-nqn!"),
+    "the host ID in upper case": ({"etc/nvme/hostid": HOST_ID.upper()}, ""),
+    "a name from config.json": ({"etc/nvme/hostnqn": f"{HOST_NQN}x"} | config_json(subsystems=[]), ""),
+    "another name in config.json": (config_json(f"{HOST_NQN}x", subsystems=[]), "host-nqn!"),
+    "a name from the firmware": ({"etc/nvme/hostnqn": None, "etc/nvme/hostid": None}, ""),
+    "a name from the unit": (own_unit(f"/usr/sbin/nvme connect -t tcp -a {{}} -n {NQN} -q {HOST_NQN}") | {"etc/nvme/hostnqn": "nqn.x"}, ""),
+    "no _netdev": ({"etc/fstab": "UUID=u2 /srv/data ext4 defaults", f"{WANTS}/network-online.target": ""}, "mount!"),
+    "no entry in fstab": ({"etc/fstab": "", f"{WANTS}/network-online.target": ""}, "mount!"),
+    "the kernel's name": ({"etc/fstab": "/dev/nvme0n1p1 /srv/data ext4 _netdev"}, "device-name!"),
+    "another part of the namespace": ({"etc/fstab": f"{LINK} /srv/data ext4 _netdev"}, "device-name!"),
+    "nothing waits for the network": ({"etc/fstab": "", "proc/self/mountinfo": ""}, UNKNOWN),
+    "a unit waits for the network": ({"etc/fstab": "", "proc/self/mountinfo": "", f"{WANTS}/network-online.target": ""}, ""),
+}
+
+
+@pytest.mark.parametrize("name", SETUPS)
+async def test_the_verdict_from_the_files(host, name):
+    files, expected = SETUPS[name]
+    host.change(files)
+    host.install({file: text for file, text in files.items() if file.startswith(UNITS)})
+    assert await host.faults() == expected
+    assert "a-secret-key" not in json.dumps(await host.report())
+
+
+@pytest.mark.parametrize(
+    ("before", "connected_at", "after", "expected"),
+    [
+        (ELSEWHERE, 10, {}, ""),
+        (ELSEWHERE | WITH_KEY | {"etc/nvme/hostnqn": "nqn.x"}, 10, {}, ""),
+        (ELSEWHERE, 40, {}, UNKNOWN),
+        (ELSEWHERE, 10, {CONF: "-t tcp -a 10.0.9.8"}, UNKNOWN),
+        (ELSEWHERE, 10, NO_ENTRY, FAILS),
+        (ELSEWHERE, 10, DISABLED, f"{UNKNOWN} service!"),
+        ({}, 10, {"etc/nvme/hostnqn": "nqn.x"}, "host-nqn!"),
+        ({}, 40, {}, UNKNOWN),
+        (NO_ENTRY, 40, {CONF: lines()}, ""),
+        (NO_ENTRY, 10, {}, UNKNOWN),
+        (NO_ENTRY, 40, {}, FAILS),
+    ],
+)
+async def test_the_last_boot_is_evidence_while_its_files_are_unchanged(host, monkeypatch, before, connected_at, after, expected):
+    host.change(before)
+    boot(host, monkeypatch, connected_at)
+    host.change(after)
+    assert await host.faults() == expected
+
+
+async def test_the_cures_make_the_host_sound(host):
+    host.change({**NO_ENTRY, "etc/fstab": "/dev/nvme0n1p1 /srv/data ext4 _netdev"})
+    found = await warnings(host)
+    commands = [command for warning in found["layer-not-persistent"] for command in commands_in(warning["cure"])]
+    assert f"{LINK}-part1" in found["mount-source-wrong"][0]["cure"]
+    host.change({CONF: "\n".join(" ".join(command[2:]) for command in commands), "etc/fstab": MOUNT})
+    assert await host.faults() == ""
+
+
+async def test_a_changed_name_is_one_warning_as_for_iscsi(host):
+    host.change({"etc/nvme/hostnqn": "nqn.x"})
+    assert {code: len(found) for code, found in (await warnings(host)).items()} == {"initiator-name-changed": 1}
+
+
+async def test_the_network_is_asked_for_each_controller(host, monkeypatch):
+    asked = {}
+
+    async def network_layers(_host, _boot, peers):
+        asked.update(peers)
+        return {}
+
+    monkeypatch.setattr(layer_readers, "network_layers", network_layers)
+    host.change({f"{SUBSYSTEM}/nvme1/address": "traddr=10.0.2.10,trsvcid=4420"})
+    await host.report()
+    assert asked["nvme0"].connection == ("10.0.1.10", 4420, "10.0.1.11", 0, "")
+    assert asked["nvme1"] == ("10.0.2.10", None, True)
+
+
+@pytest.mark.parametrize(("nets", "expected"), [((1, 2), ""), ((1,), f"mount! {FAILS}")])
+async def test_the_firmware_connects_the_addresses_in_its_table(host, nets, expected):
+    host.change({**NO_ENTRY, "etc/fstab": "UUID=u2 /srv/data ext4", "sys/firmware/acpi/tables/NBFT": ""})
+    table = b"".join(ip_address(f"::ffff:10.0.{net}.10").packed for net in nets) + NQN.encode() + b"\0"
+    (host.root / "sys/firmware/acpi/tables/NBFT").write_bytes(table)
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ({}, ""),
+        ({f"{WANTS}/nvmefc-boot-connections.service": None}, "service!"),
+        ({f"{RULES}/70-nvmf-autoconnect.rules": None}, "software!"),
+        ({"etc/systemd/system/nvmf-connect@.service": Path("/dev/null")}, FAILS),
+    ],
+)
+async def test_fibre_channel_needs_neither_an_entry_nor_netdev(host, files, expected):
+    host.enable("nvmefc-boot-connections.service")
+    host.install({f"{RULES}/70-nvmf-autoconnect.rules": "# rules"})
+    host.change({**NO_ENTRY, **controllers(transport="fc", address="traddr=nn-0x1:pn-0x2"), "etc/fstab": "UUID=u2 /srv/data ext4", **files})
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(("place", "expected"), [("/var/lib/kubelet/plugins/x", ""), ("/srv/data", f"mount! {FAILS}")])
+async def test_a_platform_connects_only_its_own_volumes(host, place, expected):
+    host.change({**NO_ENTRY, "var/lib/kubelet/x": "", **controllers(hostnqn="nqn.of-the-plugin" if not expected else HOST_NQN)})
+    host.use("nvme0n1p1", "", place)
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ({}, ""),
+        ({CONF: lines(), **DISABLED}, ""),
+        ({"etc/pve/storage.cfg": STORAGE.replace("\tportals", "\tdisable\n\tportals")}, FAILS),
+        ({"etc/pve/storage.cfg": STORAGE.replace("10.0.1.10,", "")}, UNKNOWN),
+        (WITH_KEY, UNKNOWN),
+        ({"etc/fstab": "/dev/vg/lv /srv/data ext4 _netdev"}, FAILS),
+        ({"etc/fstab": "/dev/vg/lv /srv/data ext4 _netdev", CONF: lines()}, ""),
+        ({VM: "scsi0: san:lv"}, ""),
+        ({VM: "onboot: 1\nscsi0: san:lv"}, FAILS),
+        ({VM: "onboot: 1\nscsi0: san:lv", "etc/pve/storage.cfg": f"{STORAGE}\tbase fabric:nvme-{NAMESPACE}"}, ""),
+        ({VM: f"onboot: 1\nscsi0: fabric:nvme-{NAMESPACE}"}, ""),
+        ({VM: f"onboot: 1\nscsi0: {LINK}"}, FAILS),
+        ({VM: "onboot: 1\nscsi0: /dev/nvme0n1", CONF: lines(), f"{WANTS}/network-online.target": ""}, "device-name!"),
+    ],
+)
+async def test_proxmox_connects_its_storages_but_only_after_the_mounts_and_guests(host, files, expected):
+    add_group(host)
+    host.use("", "")
+    host.change({**NO_ENTRY, VM: "", "etc/pve/local": Path("etc/pve/nodes/n1"), "etc/pve/storage.cfg": STORAGE, **files})
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(("order", "expected"), [(f"After={AUTOCONNECT}", ""), ("", "guest!")])
+async def test_a_guest_must_start_after_the_unit_that_connects(host, order, expected):
+    host.enable("pve-guests.service", f"[Unit]\n{order}")
+    host.change({VM: f"onboot: 1\nscsi0: {LINK}", "etc/pve/local": Path("etc/pve/nodes/n1")})
+    assert await host.faults() == expected
+
+
+async def test_a_volume_group_on_a_namespace_is_judged_like_one_on_a_map(host):
+    add_group(host)
+    host.use("dm-2", "/dev/vg/lv /srv/data ext4 _netdev")
+    assert await host.faults() == ""
+    host.volumes[0]["lv_autoactivation"] = ""
+    assert list(await warnings(host)) == ["volume-not-activated"]
+    host.groups = []
+    [hidden] = (await warnings(host))["vg-hidden"]
+    assert ["lvm", "lvmdevices", "--adddev", LINK] in commands_in(hidden["cure"])
+    host.cells["n1"] = [WORKING, subsystem_cell("failed")]
+    assert not await warnings(host) and (await host.report())["strict"]["not_checked"]
+
+
+async def test_a_storage_without_an_active_volume_still_needs_its_controllers(host):
+    host.use("", "")
+    host.groups = [GROUP]
+    host.change({"run/lvm/pvs_online/x": "259:1\nvg:vg", "etc/pve/storage.cfg": "lvm: san\n\tvgname vg", **NO_ENTRY})
+    [stack] = [stack for stack in (await host.report())["layers"] if stack["kind"] == "storage"]
+    assert (stack["luns"], stack["result"]) == ([NAMESPACE], "does-not-return")
+
+
+@pytest.mark.parametrize("is_guest_disk", [True, False])
+async def test_a_guests_group_on_a_namespace_must_not_be_active(host, is_guest_disk):
+    add_group(host)
+    host.change({VM: f"scsi0: {LINK}" if is_guest_disk else "", "etc/pve/local": Path("etc/pve/nodes/n1")})
+    cures = [result.cure for code, result in await host.results() if code == "guest-vg-active" and hasattr(result, "cure")]
+    assert [f'"r|^{LINK}(-part' in cure for cure in cures] == [True] * is_guest_disk

@@ -1,0 +1,150 @@
+"""The audit's rules for NVMe namespaces that compare the nodes, or that apply after a boot."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from agent.features.audit.check import NotChecked, Note, Warn
+from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns
+from agent.features.audit.readers.unmapped import UnmappedReader
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.mounts import MountEntry, MountFacts, NeededLunFacts, ReturnFacts
+from apply.cells.audit.names import NameFacts, UsedName
+from apply.cells.direct_disks import direct_disk_cells
+from apply.cells.multipath_map import no_paths
+from apply.files.host_paths import HostPaths
+from store.codes.audit.mounts import FILE_SYSTEM_COPIED, LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT
+from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
+from tests.agent.features.audit.evidence import evidence_of
+from tests.agent.features.audit.layers.nvme_host import LINK, NAMESPACE, NQN, SUBSYSTEM, add_namespace, subsystem_cell
+from tests.agent.features.audit.test_names import OWN_VM, reader_of
+from tests.agent.features.audit.test_returned import RUNNING
+from tests.agent.features.audit.test_returned import host as host
+
+pytestmark = pytest.mark.anyio
+
+BOTH = {NAMESPACE: "ab"}
+
+
+def subsystem(namespaces, controllers="ab", state="live", nqn=NQN, **more):
+    """Return a cell. `namespaces` has the controllers of each WWID as letters."""
+    paths = [{"id": name, "class": "active" if state == "live" else "failed", "state": state} for name in controllers]
+    listed = [{"wwid": wwid, "state": "healthy", "paths": dict.fromkeys(names, "optimized")} for wwid, names in namespaces.items()]
+    detail = {"path_list": paths, "paths": no_paths() | {"visible": len(paths)}, "namespaces": listed, **more}
+    return Cell(NVME_SUBSYSTEM, nqn, "healthy" if state == "live" else "failed", (), detail)
+
+
+def needs(link):
+    return NameFacts(absent_links=[UsedName(link, ["VM 150"])])
+
+
+def results(rule, *cells):
+    peer = [subsystem(BOTH), MountFacts([MountEntry(source="UUID=u2", luns=[NAMESPACE])])]
+    found = (result for result in rule(evidence_of(n1=peer, n2=list(cells))) if isinstance(result, Warn | Note | NotChecked))
+    return [(type(result), result.node, *result.luns) for result in found]
+
+
+@pytest.mark.parametrize(
+    ("cells", "kind"),
+    [
+        ([subsystem({})], Note),
+        ([subsystem({}), needs(LINK)], Warn),
+        ([subsystem({}), needs(f"{LINK}-part2")], Warn),
+        ([subsystem({}), needs("/dev/disk/by-uuid/u2")], Warn),
+        ([subsystem({}), needs("/dev/disk/by-uuid/u3")], Note),
+        ([subsystem({}), needs(f"{LINK}0")], Note),
+        ([subsystem({}, namespace_count=99)], NotChecked),
+        ([subsystem(BOTH)], None),
+        ([subsystem({}), subsystem(BOTH, nqn="nqn.other")], None),
+        ([subsystem({}, nqn="nqn.other")], None),
+        ([subsystem({}, state="connecting")], None),
+        ([], None),
+    ],
+)
+def test_a_connected_node_that_lacks_a_namespace_is_named(cells, kind):
+    assert results(missing_luns, *cells) == ([(kind, "n2", NAMESPACE)] if kind else [])
+
+
+@pytest.mark.parametrize(
+    ("cell", "warned"),
+    [(subsystem(BOTH), None), (subsystem({NAMESPACE: "a"}), NAMESPACE), (subsystem({NAMESPACE: "a"}, "a"), NQN), (subsystem({}), None)],
+)
+def test_fewer_paths_are_one_warning_for_the_subsystem_or_the_namespace(cell, warned):
+    assert results(fewer_paths, cell) == ([(Warn, "n2", warned)] if warned else [])
+
+
+def test_a_lost_path_of_a_namespace_is_left_to_the_status():
+    cell = subsystem({NAMESPACE: "a"})
+    cell.detail["namespaces"][0]["missing_paths"] = ["b"]
+    assert results(fewer_paths, cell) == []
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ({OWN_VM: f"scsi0: {LINK}0"}, [f"{LINK}0"]),
+        ({OWN_VM: f"scsi0: fabric:nvme-{NAMESPACE}0"}, [f"{LINK}0"]),
+        ({"etc/fstab": "UUID=u3 /srv ext4 _netdev"}, ["/dev/disk/by-uuid/u3"]),
+        ({"etc/fstab": "UUID=u3 /srv ext4 noauto"}, []),
+        ({OWN_VM: f"scsi0: {LINK}", "etc/fstab": "UUID=u2 /srv ext4"}, []),
+    ],
+)
+async def test_a_node_reports_the_links_that_it_needs_and_lacks(host, files, expected):
+    add_namespace(host)
+    host.change(files)
+    assert [link.name for link in (await reader_of(host).read(True)).absent_links or ()] == expected
+
+
+def use_namespace(host):
+    add_namespace(host)
+    host.change({"etc/fstab": "UUID=u2 /srv ext4 _netdev"})
+    host.mount({"/srv": "nvme0n1p1"})
+
+
+@pytest.mark.parametrize("is_in_status", [False, True])
+async def test_a_needed_namespace_that_stays_away_is_one_problem(host, is_in_status):
+    use_namespace(host)
+    assert await host.problems() == {}
+    shutil.rmtree(host.root / "sys/block/nvme0n1")
+    host.change({"dev/nvme0n1": None, "dev/nvme0n1p1": None})
+    host.cells["n1"] = [subsystem({}, lost_namespaces=[{"wwid": NAMESPACE}])] if is_in_status else []
+    await host.reboot()
+    assert list(await host.problems()) == ([] if is_in_status else [LUN_MISSING_AFTER_BOOT])
+    assert [(code, item.luns) for code, item in host.last if isinstance(item, Warn)] == [(LUN_MISSING_AFTER_BOOT, [NAMESPACE])]
+
+
+@pytest.mark.parametrize("peer_has_it", [False, True])
+async def test_a_missing_mount_gets_no_command_if_a_peer_may_use_the_namespace(host, peer_has_it):
+    use_namespace(host)
+    await host.problems()
+    await host.reboot()
+    peer = facts_cell(NeededLunFacts.SUBJECT, NeededLunFacts(returned=ReturnFacts()))
+    host.cells["n2"] = [RUNNING, peer, *direct_disk_cells([], 0), *([subsystem_cell()] if peer_has_it else [])]
+    [(code, warning)] = (await host.problems()).items()
+    assert (code, "`mount /srv`" in warning.cure) == (MOUNT_MISSING_AFTER_BOOT, not peer_has_it)
+
+
+@pytest.mark.parametrize(("uuid", "expected"), [("u2", [FILE_SYSTEM_COPIED]), ("u3", [])])
+async def test_a_snapshot_of_a_namespace_is_a_copy(host, uuid, expected):
+    use_namespace(host)
+    host.write("sys/block/nvme0n2", dev="259:2", wwid="uuid.3")
+    host.change({"sys/block/nvme0n2/device": Path(SUBSYSTEM)})
+    host.change({f"run/udev/data/b259:{minor}": f"E:ID_FS_TYPE=ext4\nE:ID_FS_UUID={own}" for minor, own in ((1, "u2"), (2, uuid))})
+    assert list(await host.problems()) == expected
+
+
+@pytest.mark.parametrize(("value", "devices", "expected"), [("N", 2, True), ("N", 1, False), ("Y", 2, False)])
+async def test_several_devices_of_a_namespace_show_that_native_multipath_is_off(host, value, devices, expected):
+    host.write("sys/module/nvme_core/parameters", multipath=value)
+    for number in range(devices):
+        host.write(f"sys/block/nvme{number}n1", dev=f"259:{number}", wwid=NAMESPACE)
+        host.write(f"sys/block/nvme{number}n1/device", transport="tcp", address=f"traddr=10.0.{number}.10,trsvcid=4420")
+    host.cells["n1"], host.access.paths = (
+        [Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "not-installed"})],
+        HostPaths(host.root, host.root),
+    )
+    audit_host = host.audit_host()
+    audit_host.retired = set
+    [group] = (await UnmappedReader(audit_host).read(True)).groups
+    assert group.native_is_off is expected
