@@ -38,10 +38,13 @@ def record_faults(sysfs: Path, session: SessionDetail, record: names.Values, cou
 
 
 def has_credentials(values: Mapping[str, str], running: LoginValues) -> bool:
-    """Return whether the settings have CHAP under the user names of the session, if the session has any."""
+    """Return whether the settings have CHAP under the user names of the session, if the session has any.
+
+    open-iscsi uses CHAP whenever a record has a password, whatever its `authmethod` is.
+    """
     if not running.user:
         return True
-    if values.get(names.METHOD) != "CHAP" or not _ALGORITHM.search(values.get(names.ALGORITHMS, "MD5")):
+    if not _ALGORITHM.search(values.get(names.ALGORITHMS, "MD5")):
         return False
     for suffix, user in (("", running.user), ("_in", running.target_user)):
         if values.get(names.USER + suffix, "") != user or (user and names.PASSWORD + suffix not in values):

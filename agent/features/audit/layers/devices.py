@@ -40,14 +40,14 @@ class Setup(NamedTuple):
 class Devices:
     """The layers of one host's block devices. All methods block."""
 
-    def __init__(self, boot: NextBoot, backings: Backings, maps: Maps, volumes: Volumes) -> None:
+    def __init__(self, boot: NextBoot, backings: Backings, maps: Maps, volumes: Volumes, names: Names) -> None:
         self.boot = boot
         self.backings = backings
         self.manager = ClusterManager(boot.root)
         self._inventory = backings.inventory
         self._maps = maps
         self._volumes = volumes
-        self._names = Names(boot, backings, maps)
+        self._names = names
         self._layers: dict[tuple[str, Setup], Layer | None] = {}
         self._groups: dict[tuple[str, str, Setup], Layer | None] = {}
 

@@ -14,6 +14,7 @@ from apply.host.kernel.files import read_or_empty
 from apply.multipathd.topology import sanitize
 from apply.options.wwid import FRIENDLY_NAME
 from apply.reconcile.maps.persistence import has_users
+from apply.reconcile.maps.unread_settings import UnreadSettings
 from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.inventory.reader import Inventory
 from store.codes.audit.boot import MAP_NOT_PERSISTENT
@@ -30,6 +31,7 @@ class MapState(NamedTuple):
     obstacles: Mapping[str, str] = {}
     unknown: str = ""
     platform: str = ""
+    unread: UnreadSettings = UnreadSettings()
 
 
 class Maps:
@@ -78,7 +80,7 @@ class Maps:
         if obstacle is None:
             return unreadable(state.unknown or "multipathd does not list the map", "Start multipathd, and repeat the audit")
         if obstacle in ("", NO_PARTITIONS):
-            return returns("multipathd's files claim the LUN under this name")
+            return self._unread_obstacle(device) or returns("multipathd's files claim the LUN under this name")
         if has_users(self._inventory, device):
             code: str = MAP_NOT_PERSISTENT
         elif state.platform:
@@ -92,6 +94,18 @@ class Maps:
         else:
             problem, cure = f"the rule at {obstacle} blacklists its paths", "narrow the rule, or add an exception"
         return fails(problem, f"If the host needs the map after a reboot, {cure}", code)
+
+    def _unread_obstacle(self, device: BlockDevice) -> Verdict | None:
+        unread = self._state.unread
+        if keyword := unread.other_wwids.get(device.wwid):
+            cure = (
+                f"Undo the change of {keyword} in /etc/multipath.conf or /etc/multipath/conf.d. Do not reconfigure multipathd before that"
+            )
+            return fails(f"the files on disk have another {keyword} than the running multipathd, so the LUN gets another WWID", cure)
+        if unread.rule:
+            settle = "Remove the rule, or check with `multipath -d -v3` that it excludes no path, and then reconfigure multipathd"
+            return not_checked(f"multipathd has not read the rule at {unread.rule}, which may blacklist its paths", settle)
+        return None
 
     @cached_property
     def _delimiter(self) -> str | None:

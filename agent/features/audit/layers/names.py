@@ -2,10 +2,11 @@
 
 import re
 from collections import defaultdict
+from collections.abc import Mapping
 from functools import cached_property
 
 from agent.features.audit.layers.maps import Maps
-from agent.features.audit.layers.model import fails, not_checked, returns
+from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.raid import Array
 from apply.cells.audit.layers import Verdict
@@ -13,6 +14,7 @@ from apply.host.udev_database import udev_links, udev_properties, udev_record_ti
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import device_path, is_unstable_name, stable_name
+from apply.volumes.boot.signatures import Signature, is_from_signature
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name, whole_disk
 from store.shell import shell_command
 
@@ -26,11 +28,12 @@ _USE_UUID = "Use the UUID that `lsblk --fs` shows, or the LUN's name in /dev/dis
 class Names:
     """The names of one host. All methods block."""
 
-    def __init__(self, boot: NextBoot, backings: Backings, maps: Maps) -> None:
+    def __init__(self, boot: NextBoot, backings: Backings, maps: Maps, signatures: Mapping[str, Signature]) -> None:
         self._boot = boot
         self._backings = backings
         self._inventory = backings.inventory
         self._maps = maps
+        self._signatures = signatures
 
     def verdict(self, path: str, kernel: str, expected: str, code: str) -> Verdict:
         """Return the verdict on a name that leads to the device `kernel`, and whose user has the device `expected`. Each can be empty."""
@@ -68,6 +71,8 @@ class Names:
             return fails("udev has not created this link, so it is lost at a reboot", _USE_UUID)
         if self._is_ambiguous(path, device):
             return fails("another device has the same label, so the name can lead to either of them", _USE_UUID)
+        if is_from_signature(path) and (signature := self._signatures.get(device.kernel)):
+            return _of_signature(path, signature)
         if _STANDARD_LINK.match(path):
             return returns("udev derives this link from the device's identity or content")
         if not boot.has_udev:
@@ -93,3 +98,12 @@ class Names:
             for link in udev_links(device.number, self._boot.root):
                 claimants[device_path(link)].append(device.number)
         return claimants
+
+
+def _of_signature(path: str, signature: Signature) -> Verdict:
+    if signature.unknown:
+        return unreadable(signature.unknown)
+    if device_path(path) not in signature.links:
+        trigger = shell_command("udevadm", "trigger", "--settle", path)
+        return fails("the device has got another label or UUID since udev created this link", f"Run `{trigger}`. {_USE_UUID}")
+    return returns("blkid finds this UUID or label on the device")

@@ -1,7 +1,6 @@
 """The layer and the names of an md array. mdadm has no dry run, so the evidence is the last boot, or else mdadm.conf(5)."""
 
 import re
-import socket
 from collections.abc import Sequence
 from fnmatch import fnmatch
 from functools import cached_property
@@ -11,6 +10,7 @@ from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.layers import Verdict
 from apply.host.kernel.files import read_or_empty
 from apply.host.udev_database import udev_links, udev_properties
+from apply.volumes.boot.host_names import HOSTNAME, next_host_name
 from apply.volumes.inventory.model import BlockDevice
 from store.shell import shell_command
 
@@ -60,14 +60,14 @@ class Array:
             return fails("mdadm.conf gives the array another name", "Use the UUID of its content, or correct the ARRAY line")
         is_taken = any(_short(words[0]) == _short(path) for words in self._lines("ARR") if words)
         has_other_host = any(words != ["<system>"] for words in self._lines("HOM"))
-        if self._properties.get("MD_NAME") == f"{socket.gethostname()}:{_short(path)}" and not is_taken and not has_other_host:
+        if self._properties.get("MD_NAME") == f"{next_host_name(self._boot.root)}:{_short(path)}" and not is_taken and not has_other_host:
             return returns("the array's metadata has this name, and the name of this host")
         return not_checked("mdadm.conf does not give the array this name, so it may get another", self._add_line)
 
     @cached_property
     def _is_proven(self) -> bool:
         files = [path for path in ("/etc/mdadm", "/etc/mdadm.conf", "/etc/mdadm.conf.d") if (self._boot.root / path[1:]).exists()]
-        return self._boot.came_up(self._device.number, [*(files or ["/etc/mdadm"]), "/etc/hostname"])
+        return self._boot.came_up(self._device.number, [*(files or ["/etc/mdadm"]), HOSTNAME])
 
     def _is_scanned(self, member: BlockDevice) -> bool:
         patterns = [word for words in self._lines("DEV") for word in words]

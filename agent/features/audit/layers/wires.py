@@ -16,6 +16,7 @@ from apply.host.kernel.iscsi import FIRMWARE_DRIVER, SessionDetail
 from apply.host.path_facts import Attachment, Bus
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot import record_values as names
+from apply.volumes.boot.host_names import HOSTS, as_address, listed_addresses
 from apply.volumes.boot.logins import logs_in
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.shell import shell_command
@@ -103,7 +104,7 @@ class Wires:
                 verdict = returns(f"{facts.platform} logs in when it attaches a volume")
             return Layer(Kind.SESSION, name, verdict, [*self._software(session), *network] if facts.platform else network)
         keys = [session.initiator] if session.initiator in facts.other_initiators else []
-        below, unit = [*self._software(session), *network], ""
+        below, unit = [*self._software(session), *self._portal_name(session), *network], ""
         if logins.state is Login.MANAGED:
             evidence = _OWNERS.get(logins.owner, "a program logs in")
             below += storage_starters(self._boot, logins.owner)
@@ -125,6 +126,21 @@ class Wires:
             verdict = not_checked("none of its commands is known to log in to the automatic records", "Check that its commands do that")
             return Layer(Kind.SERVICE, unit, verdict)
         return layer
+
+    def _portal_name(self, session: SessionDetail) -> Iterator[Layer]:
+        """Yield the layer of the host name in a session's portal, if it has one. No name server is asked."""
+        boot, name = self._boot, session.portal.rpartition(":")[0]
+        if not name or as_address(name) or session.driver == FIRMWARE_DRIVER:
+            return
+        appeared = min(filter(None, (boot.appeared_at(disks.number(self._sysfs, disk)) for disk in session.disks)), default=0.0)
+        if session.connection is not None and listed_addresses(boot.root, name) == {session.connection.peer}:
+            verdict = returns(f"{HOSTS} gives the portal's name the address that the session uses")
+        elif boot.last.includes(appeared) and not boot.last.changed([HOSTS, "/etc/nsswitch.conf"], after=appeared):
+            verdict = returns(f"the last boot has resolved the portal's name, and {HOSTS} has not changed since")
+        else:
+            settle = f"Add the name to {HOSTS}, or check that a name server knows it and is reachable before the login"
+            verdict = not_checked(f"{HOSTS} does not give this name of a portal the address that the session uses", settle)
+        yield Layer(Kind.ADDRESS, sanitize(name), verdict)
 
     def _software(self, session: SessionDetail) -> Iterator[Layer]:
         if session.driver == FIRMWARE_DRIVER:

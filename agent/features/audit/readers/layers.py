@@ -17,6 +17,7 @@ from agent.features.audit.layers.guests import Guests, Hypervisor
 from agent.features.audit.layers.maps import Maps, MapState
 from agent.features.audit.layers.model import Layer, returns
 from agent.features.audit.layers.mounts import Mounts
+from agent.features.audit.layers.names import Names
 from agent.features.audit.layers.network import Peer, network_layers
 from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.volumes import LvmAnswer, Members, Volumes, groups_on_luns
@@ -25,7 +26,9 @@ from agent.features.audit.namespaces import NodeNamespaces
 from agent.features.audit.readers.boot import BootReader
 from agent.features.audit.readers.mounts import shows_mounts
 from agent.features.audit.readers.shared_groups import require_usable_lvm
+from agent.features.audit.readers.signatures import read_signatures
 from agent.host.readers.source import AuditHost, Source, root_of
+from agent.host.storage.lvm_cache import may_block_io
 from apply.cells.audit.boot import BootFacts
 from apply.cells.audit.facts import Facts
 from apply.cells.audit.layers import Kind, LayerFacts, Verdict
@@ -39,14 +42,17 @@ from apply.host.names import host_names
 from apply.host.run_command import ProgramRunner
 from apply.multipathd.topology import sanitize
 from apply.reconcile.maps.persistence import map_obstacles
+from apply.reconcile.maps.unread_settings import unread_settings
 from apply.syntax.storage_cfg import read_storage_cfg
 from apply.tasks.inspection.boot_guests import running_guests
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import CRYPTTAB, FSTAB
 from apply.volumes.boot.generators import generate_units
+from apply.volumes.boot.host_names import HOSTNAME, next_host_name
 from apply.volumes.boot.last_boot import read_last_boot
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.logins import is_from_firmware, volume_platform
+from apply.volumes.boot.signatures import Signature
 from apply.volumes.boot.tools import Tools, run_tool
 from apply.volumes.boot.units import GeneratedUnits, Units
 from apply.volumes.inventory.reader import Inventory, describe_unread
@@ -59,7 +65,7 @@ from store.threads import run_in_thread
 
 _SIMULATED = returns("the simulated host restores it from its LUN file")
 _ISCSI_FILES = ("/etc/iscsi", "/var/lib/iscsi")
-_LVM_FILES = ("/etc/lvm/lvm.conf", "/etc/lvm/lvmlocal.conf", "/etc/lvm/devices/system.devices", "/usr/sbin/lvm")
+_LVM_FILES = ("/etc/lvm/lvm.conf", "/etc/lvm/lvmlocal.conf", "/etc/lvm/devices/system.devices", "/usr/sbin/lvm", HOSTNAME)
 
 
 class _Scan(NamedTuple):
@@ -84,6 +90,7 @@ class _Answers(NamedTuple):
     maps: MapState
     hypervisor: Hypervisor
     own_groups: Sequence[tuple[str, str]]
+    signatures: Mapping[str, Signature]
 
 
 class LayerReader:
@@ -126,7 +133,18 @@ class LayerReader:
             guests = (await run_in_thread(running_guests, root), self._published(BootFacts), self._published(MountFacts))
             hypervisor = await tools.ask("hypervisor", self._read_hypervisor, files=["/etc/libvirt", "/run/libvirt/qemu"], state=guests)
         groups = [(name, cell.read(BaseVolumeGroupDetail).vg) for name, cell in host.cells.cells_of(host.node, STORAGE).items()]
-        return _Answers(boot, logins, network, await self._map_state(scan), hypervisor, [item for item in groups if item[1]])
+        signatures = {}
+        if host.access.has_tools:  # otherwise udev's links are the evidence
+            signatures = await read_signatures(boot, scan.backings, [disk.device for disk in hypervisor.disks], self._blocked_luns())
+        return _Answers(boot, logins, network, await self._map_state(scan), hypervisor, [item for item in groups if item[1]], signatures)
+
+    def _blocked_luns(self) -> set[str]:
+        """Return the LUNs that are not known to answer a read."""
+        host, blocked = self._host, set()
+        for wwid, cell in host.cells.cells_of(host.node, MULTIPATH_MAP).items():
+            if cell.state == "unknown" or not cell.read(MapDetail).paths["usable"] or may_block_io(cell):
+                blocked.add(wwid)
+        return blocked | NodeNamespaces(host.cells, host.node).dead
 
     def _published(self, facts: type[Facts]) -> object:
         cell = self._host.cells.cell(self._host.node, AUDIT_FACTS, facts.SUBJECT)
@@ -154,11 +172,12 @@ class LayerReader:
         try:
             snapshot = await self._host.snapshot()
             obstacles = await run_in_thread(map_obstacles, snapshot, self._host.access.paths)
+            unread = await run_in_thread(unread_settings, snapshot, self._host.access.paths)
         except OSError as error:
             return MapState(unknown=sanitize(f"{error.filename}: {error.strerror}"), platform=platform)
         except PathmeshError as error:
             return MapState(unknown=sanitize(error.message), platform=platform)
-        return MapState({wwid: obstacles.get(wwid, "") for wwid in snapshot.maps}, platform=platform)
+        return MapState({wwid: obstacles.get(wwid, "") for wwid in snapshot.maps}, platform=platform, unread=unread)
 
     async def _read_hypervisor(self, programs: ProgramRunner) -> Hypervisor:
         from apply.tasks.inspection.hypervisors import Hypervisors  # imported lazily, because it loads an XML parser
@@ -174,10 +193,7 @@ class LayerReader:
             return Hypervisor((), storages, f"the configurations of guests cannot be read: {error.message}")
 
     async def _ask_lvm(self, scan: _Scan) -> LvmAnswer:
-        host = self._host
-        cells = host.cells.cells_of(host.node, MULTIPATH_MAP)
-        dead = {wwid for wwid, cell in cells.items() if cell.state == "unknown" or not cell.read(MapDetail).paths["usable"]}
-        dead |= NodeNamespaces(host.cells, host.node).dead
+        host, dead = self._host, self._blocked_luns()
         try:
             require_usable_lvm(host)
             if host.access.is_real and os.geteuid():
@@ -205,9 +221,7 @@ async def _read_lvm(root: Path, programs: ProgramRunner) -> LvmAnswer:
     lvm = Lvm(programs, root)
     fields = ("vg_name", "vg_uuid", "vg_missing_pv_count", "vg_exported", "vg_lock_type", "vg_systemid")
     rows = await lvm.rows("vgs", fields, "--readonly", "--foreign", "--shared", only=())
-    own_id = ""
-    if any(row["vg_systemid"] for row in rows):
-        own_id = (await run_tool(programs, "lvm", "systemid")).stdout.partition("system ID:")[2].strip()
+    own_id = await _next_system_id(root, programs) if any(row["vg_systemid"] for row in rows) else ""
     complete, reserved = set(), {}
     for row in rows:
         if row["vg_missing_pv_count"] == "0" and not row["vg_exported"]:
@@ -215,8 +229,15 @@ async def _read_lvm(root: Path, programs: ProgramRunner) -> LvmAnswer:
         if row["vg_lock_type"] not in ("", "none"):
             reserved[row["vg_name"]] = "needs the locks of lvmlockd"
         elif row["vg_systemid"] not in ("", own_id):
-            reserved[row["vg_name"]] = "has another system ID than this host"
+            reserved[row["vg_name"]] = "has another system ID than this host has after a reboot"
     return LvmAnswer(complete, await lvm.boot_obstacles(), reserved=reserved)
+
+
+async def _next_system_id(root: Path, programs: ProgramRunner) -> str:
+    """Return LVM's system ID after the next boot (lvmsystemid(7)). Only the host's name can differ from what LVM reads now."""
+    if "uname" in (await run_tool(programs, "lvm", "lvmconfig", "global/system_id_source")).stdout:
+        return await run_in_thread(next_host_name, root)
+    return (await run_tool(programs, "lvm", "systemid")).stdout.partition("system ID:")[2].strip()
 
 
 def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer) -> LayerFacts:
@@ -225,13 +246,14 @@ def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer) -> LayerFacts:
     owners = Owners(hypervisor.storages, hypervisor.disks, platform)
     controllers = Controllers(boot, scan.backings, scan.controllers, answers.network, owners)
     wires, volumes = Wires(boot, scan.sessions, answers.logins, answers.network, controllers), Volumes(boot, scan.groups, lvm)
-    devices = Devices(boot, scan.backings, Maps(boot, inventory, wires, answers.maps), volumes)
+    maps = Maps(boot, inventory, wires, answers.maps)
+    devices = Devices(boot, scan.backings, maps, volumes, Names(boot, scan.backings, maps, answers.signatures))
     mounts = Mounts(devices, platform, {storage.pool.partition("/")[0] for storage in hypervisor.storages if storage.type == "zfspool"})
     guests = Guests(devices, mounts, wires, hypervisor, platform)
     tops = [*mounts.layers(), *guests.guests(), *guests.storages(answers.own_groups)]
     # A host is emptied before its reboot, so what nothing uses now must return too.
-    maps = sorted((device for device in inventory.mapper_devices() if device.is_map), key=lambda device: device.name)
-    tops += [layer for device in maps if (layer := devices.of(device.kernel)) is not None]
+    mapped = sorted((device for device in inventory.mapper_devices() if device.is_map), key=lambda device: device.name)
+    tops += [layer for device in mapped if (layer := devices.of(device.kernel)) is not None]
     tops += [*(layer for _, layer in wires.sessions), *controllers.layers.values()]
     reasons = [hypervisor.unknown, *boot.unread_tables.values(), *describe_unread(inventory.unread)]
     unknown = sanitize(next(filter(None, reasons), ""))

@@ -76,8 +76,10 @@ BLIND_SPOTS = (
     BlindSpot(
         "guests",
         [_GUESTS],
-        "The inside of guests: their disk timeouts, their file systems and their own SAN connections.",
-        "Das Innere der Gäste: ihre Timeouts für Datenträger, ihre Dateisysteme und ihre eigenen SAN-Verbindungen.",
+        "The inside of guests: their disk timeouts, their file systems and their own SAN connections. "
+        "Also whether a guest that starts directly after the login overtakes udev, which creates its disk.",
+        "Das Innere der Gäste: ihre Timeouts für Datenträger, ihre Dateisysteme und ihre eigenen SAN-Verbindungen. "
+        "Außerdem, ob ein Gast, der direkt nach der Anmeldung startet, udev beim Anlegen seines Datenträgers überholt.",
     ),
     BlindSpot(
         "shutdown",

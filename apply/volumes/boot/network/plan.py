@@ -12,6 +12,7 @@ from apply.host.network.routes import MAIN_TABLE
 from apply.host.run_command import ProgramOutput
 from apply.volumes.boot.last_boot import LastBoot
 from apply.volumes.boot.network.running import HARDWARE, IpAddress, Link
+from apply.volumes.boot.tools import host_path
 from apply.volumes.boot.units import Units
 
 BOND_MODES = ("balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb")
@@ -48,7 +49,7 @@ class NetworkHost:
 
     def name_of(self, file: Path) -> str:
         """Return the path that a file has on the host."""
-        return f"/{file.relative_to(self.root)}"
+        return host_path(self.root, file)
 
 
 class Obstacle(NamedTuple):

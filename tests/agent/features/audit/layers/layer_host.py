@@ -42,6 +42,8 @@ class LayerHost(MountHost):
         super().__init__(root)
         self.access.paths = HostPaths(root / "etc/multipath", root)
         self.started = []
+        self.signature = ProgramOutput(0, "ID_FS_UUID_ENC=u1\nID_FS_UUID_ENC=in\nID_FS_LABEL_ENC=data\n", "")
+        """blkid's answer on every device."""
         for name in ("dm/name", "dm/uuid"):  # the second LUN is unknown to its multipathd
             (root / "sys/block/dm-9" / name).unlink()
         self.change({"sys/block/dm-0/slaves/sdb": Path("sys/block/sdb"), "sys/block/sdb/holders/dm-0": "", "run/systemd/system/x": ""})
@@ -93,6 +95,8 @@ class LayerHost(MountHost):
 
     async def run(self, program, *arguments, seconds):
         self.started.append(program)
+        if program == "blkid":
+            return self.signature
         if (program, *arguments) == ("lvm", "systemid"):
             return ProgramOutput(0, "  system ID: n1\n", "")
         return await super().run(program, *arguments, seconds=seconds)
@@ -109,6 +113,12 @@ class LayerHost(MountHost):
 
     async def report(self, stored=None):
         return report_json(*await self.outcomes(stored), cluster=None, refreshed=True, strict_node="n1")
+
+    async def reasons(self):
+        """Return a line with the kind, the mark and the evidence of each layer that the reader alone does not find returning."""
+        facts = await layer_readers.LayerReader(self.audit_host()).read(True)
+        verdicts = [(layer.kind, facts.verdicts[layer.verdict]) for layer in facts.layers]
+        return "\n".join(f"{kind}{_MARKS[verdict.result]} {verdict.evidence}" for kind, verdict in verdicts if verdict.result in _MARKS)
 
     async def faults(self):
         """Return the kinds of the layers that do not return, with `!`, and of those that are not checked, with `?`.

@@ -8,6 +8,7 @@ import pytest
 
 from agent.features.audit.readers import layers as layer_readers
 from apply.volumes.boot.last_boot import LastBoot
+from store.health.cells import STORAGE, Cell
 from tests.agent.features.audit.boot_host import UNITS, WANTS, WWID
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
 from tests.apply.host.iscsi_tree import TARGET
@@ -190,3 +191,20 @@ async def test_a_disk_that_the_last_boot_created_too_late_is_a_doubt(host, monke
     host.change({"run/libvirt/qemu/autostarted": "", **files})
     os.utime(host.root / "run/libvirt/qemu/autostarted", (0, last.started + 20))
     assert await host.faults() == expected
+
+
+async def test_a_mount_without_default_dependencies_has_no_place_in_the_order(host):
+    add_guest(host, "")
+    host.use("dm-0", "")
+    host.change({"etc/libvirt/qemu/db.xml": "<domain><disk><source file='/srv/data/db.img'/></disk></domain>"})
+    for line, expected in (("", ""), ("DefaultDependencies=no", "guest!")):
+        host.enable("srv-data.mount", f"[Unit]\n{line}\n[Mount]\nWhat=/dev/mapper/data\nOptions=_netdev")
+        assert await host.faults() == expected
+
+
+async def test_only_the_storages_on_luns_have_a_layer(host):
+    host.use("", "")
+    host.add_group()
+    host.change({"etc/pve/storage.cfg": "lvm: vms\n\tvgname vg\n\nlvm: local\n\tvgname pve\n"})
+    host.cells["n1"] += [Cell(STORAGE, name, "healthy", (), {"vg": group}) for name, group in (("same", "vg"), ("absent", "other"))]
+    assert [name for stack in (await host.report())["layers"] for name in stack["names"]] == ["vms"]

@@ -8,7 +8,7 @@ import pytest
 
 from agent.features.audit.layers import cluster_manager
 from apply.host.kernel.files import read_or_empty
-from tests.agent.features.audit.boot_host import SECRET, UNITS, WANTS, WWID, pool
+from tests.agent.features.audit.boot_host import ALIAS_FILE, SECRET, UNITS, WANTS, WWID, pool
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE, GENERATOR_DIRECTORY, LOGIN_UNIT, RULES
 
 pytestmark = pytest.mark.anyio
@@ -89,11 +89,35 @@ async def test_one_change_below_a_mount(host, files, expected):
     assert await host.faults() == expected
 
 
-@pytest.mark.parametrize("files", [fstab("/dev/mapper/data", "UUID=u2"), {"etc/multipath/wwids": ""}, {f"{WANTS}/remote-fs.target": None}])
-async def test_a_known_mistake_keeps_its_one_warning(host, files):
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        (fstab("/dev/mapper/data", "UUID=u2"), "mount-source-wrong"),
+        (fstab("/dev/mapper/data", "/dev/sda"), "mount-source-wrong"),
+        (fstab("/dev/mapper/data", "/dev/disk/by-path/ip-a") | {"dev/disk/by-path/ip-a": Path("dev/sda")}, "mount-source-wrong"),
+        (fstab("_netdev", "defaults"), "mount-without-netdev"),
+        ({"etc/multipath/wwids": ""}, "map-not-persistent"),
+        ({"etc/multipath.conf": f"blacklist {{\nwwid {WWID}\n}}"}, "map-not-persistent"),
+        ({ALIAS_FILE: None}, "map-not-persistent"),
+        ({"etc/iscsi/initiatorname.iscsi": "InitiatorName=iqn.2001-05.com.example:other"}, "initiator-name-changed"),
+        ({f"{WANTS}/remote-fs.target": None}, "service-not-enabled"),
+        ({"etc/systemd/system/iscsid.service": NULL}, "service-not-enabled"),
+        ({f"{WANTS}/open-iscsi.service": None}, "session-not-persistent"),
+    ],
+)
+async def test_a_known_mistake_keeps_its_one_warning(host, files, expected):
+    """The tests in guests paste the cure of each warning, and expect no other code."""
     host.change(files)
-    [(code, _)] = warnings_of(await host.report())
-    assert code != "layer-not-persistent"
+    assert [code for code, _ in warnings_of(await host.report())] == [expected]
+
+
+@pytest.mark.parametrize(("is_found", "expected"), [(True, "volume-not-activated"), (False, "vg-hidden")])
+async def test_a_known_mistake_of_lvm_keeps_its_one_warning(host, is_found, expected):
+    host.add_group(lv_skip_activation="skip activation")
+    host.use("dm-2", FSTAB_LINE.replace("mapper/data", "vg/lv"))
+    host.groups = host.groups if is_found else []
+    [(code, warning)] = warnings_of(await host.report())
+    assert code == expected and "`lv" in warning["cure"]
 
 
 @pytest.mark.parametrize(("reloaded", "started", "expected"), [(5, 5, ""), (-5, 5, "service?"), (5, -5, "service?")])
@@ -345,7 +369,7 @@ async def test_a_group_must_be_complete_and_belong_to_the_host(host, fields, exp
         (CHAP, True),
         ((), False),
         (CHAP[:1], False),
-        (CHAP[1:], False),
+        (CHAP[1:], True),
         ((CHAP[0], "node.session.auth.username = host2"), False),
         ((*CHAP, "node.session.auth.username_in = array"), False),
         ((*CHAP, "node.session.scan = manual"), False),

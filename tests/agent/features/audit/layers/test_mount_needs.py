@@ -1,11 +1,14 @@
 """A mount returns only with everything that it needs: its conditions, the mounts that it requires, and the files that it shows."""
 
 import os
+from pathlib import Path
 
 import pytest
 
 from apply.host.kernel.files import read_or_empty
+from apply.host.run_command import ProgramOutput
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
+from tests.agent.features.audit.mount_host import DEAD
 
 pytestmark = pytest.mark.anyio
 
@@ -84,3 +87,20 @@ async def test_no_cure_adds_swap_on_iscsi_to_fstab(host):
     host.change({"proc/swaps": "Filename Type\n/srv/data/swap file 1 0 -2"})
     [warning] = [warning for check in (await host.report())["checks"] for warning in check["warnings"]]
     assert warning["cure"].startswith("Move it to a local disk")
+
+
+@pytest.mark.parametrize(
+    ("status", "label", "expected"), [(0, r"my\x20data", ""), (0, "new", "device-name!"), (2, r"my\x20data", "device-name?")]
+)
+async def test_a_label_must_still_be_on_the_device(host, status, label, expected):
+    host.udev("253:0", r"S:disk/by-label/my\x20data")
+    host.change({"etc/fstab": r"LABEL=my\040data /srv/data ext4 _netdev", r"dev/disk/by-label/my\x20data": Path("dev/dm-0")})
+    host.signature = ProgramOutput(status, f"ID_FS_LABEL_ENC={label}\n", "")
+    assert await host.faults() == expected
+
+
+async def test_no_program_opens_a_lun_without_paths(host):
+    host.use("dm-0", FSTAB_LINE.replace("/dev/mapper/data", "UUID=u1"))
+    host.cells["n1"] = [DEAD]
+    assert "device-name? the device is not read" in await host.reasons()
+    assert "blkid" not in host.started

@@ -1,0 +1,51 @@
+"""The settings on disk that decide whether a LUN gets its map, and that the running multipathd has not read.
+
+A setting that it has read is proven by the maps that exist.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from apply.files.host_paths import HostPaths
+from apply.multipathd.topology import DaemonSnapshot, sanitize
+from apply.reconcile.maps.persistence import read_files
+from apply.syntax.effective_value import array_settings, effective_lun_settings
+from apply.syntax.reader import Statement, read_conf
+
+_SOURCE_OF_WWID = {"uid_attribute": "ID_SERIAL", "uid_attrs": ""}
+"""The keywords that select the property of udev that is the WWID, with their defaults."""
+_UNEVALUATED_RULES = {"blacklist": ("property", "protocol"), "blacklist_exceptions": ("property",)}
+"""The rules that can exclude a path, and that `map_obstacles` cannot match against it."""
+
+
+class UnreadSettings(NamedTuple):
+    """The keyword that gives each LUN another WWID at the next start, and the place of a rule that may blacklist any path."""
+
+    other_wwids: Mapping[str, str] = {}
+    rule: str = ""
+
+
+def unread_settings(snapshot: DaemonSnapshot, paths: HostPaths) -> UnreadSettings:
+    """Compare the files with the running daemon. Raises OSError. This call blocks."""
+    files = {name: read_conf(text) for name, text in read_files(paths).items()}
+    stored = Statement("", None, children=[statement for file in files.values() for statement in file.children])
+    keywords = {model: _changed_source(snapshot.config, stored, *model) for model in {mpath.device for mpath in snapshot.maps.values()}}
+    other_wwids = {wwid: keywords[mpath.device] for wwid, mpath in snapshot.maps.items() if keywords[mpath.device]}
+    known = {(section, rule.keyword, rule.value) for section, rule in _rules(snapshot.config)}
+    for name, file in files.items():
+        for section, rule in _rules(file):
+            if (section, rule.keyword, rule.value) not in known:
+                return UnreadSettings(other_wwids, sanitize(f"{name}:{rule.line}"))
+    return UnreadSettings(other_wwids)
+
+
+def _changed_source(running: Statement, stored: Statement, vendor: str, product: str) -> str:
+    of_array = array_settings(running, vendor, product)  # only multipathd knows the built-in entries
+    now = effective_lun_settings(running, of_array, {})
+    later = effective_lun_settings(stored, of_array | array_settings(stored, vendor, product), {})
+    return next((name for name, usual in _SOURCE_OF_WWID.items() if now.get(name, usual).split() != later.get(name, usual).split()), "")
+
+
+def _rules(config: Statement) -> Iterator[tuple[str, Statement]]:
+    for section in config.sections(*_UNEVALUATED_RULES):
+        yield from ((section.keyword, rule) for rule in section.children if rule.keyword in _UNEVALUATED_RULES[section.keyword])
