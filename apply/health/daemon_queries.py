@@ -7,7 +7,7 @@ from dataclasses import replace
 import msgspec
 
 from apply.health.classify import is_daemon_idle
-from apply.multipathd.client import MultipathdError
+from apply.multipathd.client import MalformedReply, MultipathdError
 from apply.multipathd.facts import CommandClient, DaemonFacts, read_facts, unreachable_facts
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND, LunPaths, Topology
@@ -57,7 +57,7 @@ class DaemonPoller:
             return self._on_failure(DAEMON_TIMEOUT, now)
         try:
             topology = self._reply_cache.read_maps(await daemon.ask("show maps json"))
-            lun_paths = self._reply_cache.read_paths(await daemon.ask(PATHS_COMMAND))
+            lun_paths = self._reply_cache.read_paths(_checked_listing(await daemon.ask(PATHS_COMMAND)))
             sizes = self._reply_cache.read_sizes(await daemon.ask(SIZES_COMMAND))
         except MultipathdError as error:
             self.facts = replace(unreachable_facts(error, self.facts), answered=answered)
@@ -77,3 +77,10 @@ class DaemonPoller:
             self.facts = replace(self.facts, state="busy", doing=self._last_status)
             return msgspec.structs.replace(self._last[1], fresh=False)
         return PollReplies(None, failure=code)
+
+
+def _checked_listing(text: str) -> str:
+    """Return the reply to `PATHS_COMMAND`. Raises MalformedReply if it has another format, which would look like a host without paths."""
+    if "|" not in text and text.strip() not in ("", "ok"):
+        raise MalformedReply("multipathd's list of paths cannot be parsed")
+    return text

@@ -51,7 +51,7 @@ class ReasonReader:
         self._programs = host.access.programs.sibling()
         self._storage_cfg = ""
         """The last text that could be read, so that a plugin keeps its paths while pmxcfs hangs."""
-        self._examiner = Examiner(_examined_host(host))
+        self._examiner = Examiner(examined_host(host))
         self._suspects_by_cell: dict[int, tuple[Cell, list[Suspect]]] = {}
         self._suspects: list[Suspect] = []
         self._results: _Results = {}
@@ -178,7 +178,8 @@ def _with_reason(suspects: Sequence[Suspect], results: _Results, reason: Reason)
     return [item for item in suspects if item.key in results and results[item.key].verdict.reason == reason]
 
 
-def _examined_host(host: AuditHost) -> ExaminedHost:
+def examined_host(host: AuditHost) -> ExaminedHost:
+    """Return the sources of the evidence on a real or a simulated host."""
     if host.access.is_real:
         return ExaminedHost(Path("/"), port_sysfs(None), KernelNetwork, path_ends)
     root = root_of(host)

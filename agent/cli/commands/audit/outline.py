@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.text import impact_lines
-from agent.features.audit.report.settling import step_for
+from agent.features.audit.report.settling import needs_cluster, step_for
 from agent.responses.audit import AuditCheckJson, AuditNoteJson, AuditPlaceJson, AuditReportJson, AuditWarningJson
 from agent.responses.problems import ListedProblemJson
 from store.errors import amount
@@ -129,9 +129,11 @@ def problem_texts(problem: ListedProblemJson, report: AuditReportJson) -> list[t
     warnings = (warning for check in report["checks"] if check["code"] == problem["code"] for warning in check["warnings"])
     consequences = dict.fromkeys(warning["consequence"] for warning in warnings if problem["id"] in warning.get("problems", ()))
     texts += [("Consequence", consequence) for consequence in consequences]
-    texts.append(("Since", f"{'before ' if problem['since_before'] else ''}{problem['since']}"))
+    has_agent = report["cluster"] is not None  # only an agent knows the start, and accepts the ID
+    texts += [("Since", f"{'before ' if problem['since_before'] else ''}{problem['since']}")] if has_agent else []
     texts += [("Next step", problem["hint"])] if problem["hint"] else []
-    return [*((label[:1].lower() + label[1:], text) for label, text in texts), ("ID", problem["id"])]
+    texts = [(label[:1].lower() + label[1:], text) for label, text in texts]
+    return [*texts, ("ID", problem["id"])] if has_agent else texts
 
 
 def warning_texts(warning: AuditWarningJson, where: str) -> list[tuple[str, str]]:
@@ -143,17 +145,31 @@ def warning_texts(warning: AuditWarningJson, where: str) -> list[tuple[str, str]
 
 
 def gaps(report: AuditReportJson) -> list[Gap]:
-    """Return each reason once. If there is nothing to check, the verdict is the only reason that matters."""
+    """Return each reason once, except that of `cluster_checks`. If there is nothing to check, only the verdict matters."""
     if verdict_of(report) == "nothing-to-check":
         return []
     by_text: dict[str, Gap] = {}
     for check in report["checks"]:
         for gap in check["not_checked"]:
+            if needs_cluster(gap["reason"]):
+                continue
             text = located(gap["reason"], gap)
             entry = by_text.setdefault(text, Gap(text, gap.get("cure") or step_for(gap["reason"]), [], []))
             entry.checks.append(check)
             entry.ids.extend((item["node"], item["id"]) for item in gap.get("accept", ()))
     return list(by_text.values())
+
+
+def cluster_checks(report: AuditReportJson) -> list[AuditCheckJson]:
+    """Return the checks that the audit of a single host has left out. An admin can do nothing about them there."""
+    if verdict_of(report) == "nothing-to-check":
+        return []
+    return [check for check in report["checks"] if any(needs_cluster(gap["reason"]) for gap in check["not_checked"])]
+
+
+def cluster_checks_text(checks: list[AuditCheckJson]) -> str:
+    """Return the one sentence about these checks."""
+    return f"{amount(len(checks), 'check')} that only `pathmesh audit` with the agents of a cluster can make"
 
 
 def gap_texts(gap: Gap, report: AuditReportJson) -> list[tuple[str, str]]:

@@ -103,6 +103,9 @@ def _gaps(report: AuditReportJson) -> Iterator[str]:
         titles = "All checks" if is_all else "".join(_list(check["title"] for check in gap.checks))
         yield _definitions(outline.gap_texts(gap, report), f"<dt>not proven</dt><dd>{titles}</dd>")
         yield "</section>"
+    if checks := outline.cluster_checks(report):
+        text = _markup(outline.cluster_checks_text(checks))
+        yield f'<section class="not-checked"><h3><b>not checked</b><span>{text}</span></h3></section>'
 
 
 def _layers(report: AuditReportJson) -> Iterator[str]:

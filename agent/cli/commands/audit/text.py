@@ -79,6 +79,9 @@ def _gap_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
         is_all = len(gap.checks) == len(report["checks"]) > _MAX_LISTED_CHECKS
         yield _labelled(console, "not-checked", f"{gap.text} ({'all checks' if is_all else codes})")
         yield from _entry_lines(outline.gap_texts(gap, report))
+    if checks := outline.cluster_checks(report):
+        codes = f" ({', '.join(check['code'] for check in checks)})" if console.verbose else ""
+        yield _labelled(console, "not-checked", outline.cluster_checks_text(checks) + codes)
 
 
 def _layer_lines(report: AuditReportJson, console: Console) -> Iterator[str]:
@@ -123,7 +126,7 @@ def _advice_lines(report: AuditReportJson) -> Iterator[str]:
     if not report["refreshed"]:
         yield "Some facts can be several minutes old. To read them again, run `pathmesh audit --refresh`."
     faults = outline.faults(report, accepted=False)
-    if any(fault.problem for fault in faults):
+    if report["cluster"] is not None and any(fault.problem for fault in faults):
         yield "Run `pathmesh status ID` for the symptoms and paths of a problem."
     if report["cluster"] is not None and any(warning["accept_command"] for fault in faults for warning in fault.warnings):
         yield "If a warning describes an intended setup, run `pathmesh accept ID --reason TEXT`."

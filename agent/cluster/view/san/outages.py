@@ -6,7 +6,7 @@ from functools import cache
 from typing import Protocol
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
-from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
+from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages, Rows
 from agent.cluster.diagnosis.symptoms import Blame, explain_rows
 from agent.cluster.san.checks.dependence import Dependence
 from agent.cluster.san.checks.exposure import Exposures
@@ -95,23 +95,8 @@ class SanOutages:
         san = self._view.san()
         rows = [row for kind in (RESOURCE_KINDS if parts else [STORAGE]) for row in self._view.matrix.rows(kind).values()]
         if self._cached is None or self._cached[0] is not san or self._cached[1:4] != (causes, parts, rows):
-            self._cached = (san, causes, parts, rows, self._build(san, causes, parts))
+            self._cached = (san, causes, parts, rows, build_outages(san, causes, parts, self._view.matrix.rows_by_kind()))
         return self._cached[4]
-
-    def _build(self, san: San, causes: Sequence[Cause], parts: Sequence[Part]) -> Outages:
-        on_working_links = failed_on_working_links(san, causes)
-        if not causes and not parts:
-            return Outages(on_working_links=on_working_links)
-        blames = _Blames(san, causes, parts)
-        down = {link for cause in causes for link in cause.links | cause.failing_links}
-        return Outages(
-            causes=[_outage(san, cause, blames) for cause in causes if cause.parts],
-            explained=explain_rows({kind: self._view.matrix.rows(kind) for kind in RESOURCE_KINDS}, blames.of_path, blames.of_portal),
-            maintenance=[part.title for part in parts],
-            lun_causes=[_outage(san, cause, blames) for cause in causes if not cause.parts],
-            on_working_links=on_working_links,
-            behind_failed_parts={} if all(cause.paths_left for cause in causes) else fully_explained(san, down),
-        )
 
     def unknown_links(self) -> Callable[[tuple[str, str, str]], bool]:
         """Return a test of whether a link is still expected, but no node reports its state. Use it without yielding to the event loop."""
@@ -130,6 +115,23 @@ class SanOutages:
         blames = _Blames(self._view.san(), (), parts.values())
         paths = {path["id"] for cell in cells if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) for path in cell.detail.get("path_list", ())}
         return frozenset(path for path in paths if blames.of_path(node, path).planned)
+
+
+def build_outages(san: San, causes: Sequence[Cause], parts: Sequence[Part], rows: Rows) -> Outages:
+    """Return the outages of these causes, and the rows that they and the `parts` in maintenance explain."""
+    on_working_links = failed_on_working_links(san, causes)
+    if not causes and not parts:
+        return Outages(on_working_links=on_working_links)
+    blames = _Blames(san, causes, parts)
+    down = {link for cause in causes for link in cause.links | cause.failing_links}
+    return Outages(
+        causes=[_outage(san, cause, blames) for cause in causes if cause.parts],
+        explained=explain_rows({kind: rows[kind] for kind in RESOURCE_KINDS}, blames.of_path, blames.of_portal),
+        maintenance=[part.title for part in parts],
+        lun_causes=[_outage(san, cause, blames) for cause in causes if not cause.parts],
+        on_working_links=on_working_links,
+        behind_failed_parts={} if all(cause.paths_left for cause in causes) else fully_explained(san, down),
+    )
 
 
 def _ports(link: Link) -> list[tuple[str, str]]:

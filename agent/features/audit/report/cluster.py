@@ -8,7 +8,7 @@ from typing import NamedTuple
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.nagios import diagnose_current
 from agent.cluster.problems.collector import Problems, stale_view_reason
-from agent.cluster.problems.documents import problems_including
+from agent.cluster.problems.documents import listed_problem_json, problems_including
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import CellsSnapshot
 from agent.cluster.view.san.path_labels import port_labeller
@@ -68,7 +68,7 @@ async def audit_report_json(
     audit = await run_audit(view, await problems.copy(including=strict_node), facts.late if facts else (), strict_node)
     build = partial(report_json, cluster=cluster, refreshed=facts is not None, strict_node=strict_node, with_inventory=inventory)
     report = await run_in_thread(partial(build, audit.outcomes, audit.evidence, san=await view.prepare_san()))
-    add_problems(report, audit.links, problems)
+    add_problems(report, audit.links, partial(listed_problem_json, source=problems))
     if facts is not None:
         report["refresh"] = {"request": facts.request, "waiting": facts.waiting}
     used = {item.id for outcome in audit.outcomes for item in outcome.warnings}

@@ -11,12 +11,10 @@ The report and `pathmesh accept` use the same links, so a problem is described a
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.text import impact_lines
-from agent.cluster.problems.collector import Problems
-from agent.cluster.problems.documents import listed_problem_json
 from agent.features.audit.check import Check
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK, SAN_CHECK
 from agent.features.audit.results import FoldedWarning, Outcome
@@ -115,9 +113,9 @@ def needs_own_acceptance(problem: Problem) -> bool:
     return problem.severity is Severity.ERROR or problem.outage is not None or is_about_paths or is_about_disk
 
 
-def add_problems(report: AuditReportJson, links: ProblemLinks, source: Problems) -> None:
+def add_problems(report: AuditReportJson, links: ProblemLinks, problem_json: Callable[[Problem], ListedProblemJson]) -> None:
     """Add the problems to a report of these outcomes, and give the warnings that repeat them their harm and their next step."""
-    documents = {problem.id: listed_problem_json(problem, source) for problem in links.problems}
+    documents = {problem.id: problem_json(problem) for problem in links.problems}
     report["problems"] = list(documents.values())
     warnings = {check["code"]: check["warnings"] for check in report["checks"]}
     for outcome in links.outcomes:

@@ -2,7 +2,7 @@
 
 import os
 import time
-from asyncio import sleep
+from asyncio import gather, sleep
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
@@ -12,11 +12,12 @@ from agent.cluster.diagnosis.direct_use import direct_use_findings, single_path_
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.rows import ROW_KINDS
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit.acceptances import Acceptances
+from agent.features.audit.acceptances import Acceptances, Place
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.readers.table import SOURCES
-from agent.features.audit.report.document import report_json
+from agent.features.audit.report.document import report_json, status_of
+from agent.features.audit.report.local_problems import add_local_problems, explain_hint, read_reasons
 from agent.features.audit.results import run_check
 from agent.features.audit.table import CHECKS
 from agent.host.access import HostAccess
@@ -46,11 +47,11 @@ from store.codes.table import lookup_condition
 from store.errors import PathmeshError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.kv import MemoryRecords
-from store.shell import shell_command
 from store.threads import run_in_thread
 
 _CONFIRM_SECONDS = 3.0
 """How long the use of a device must last. A shorter one may be a probe, or part of attaching a volume."""
+_UNREADABLE = "Pathmesh does not understand the replies of this multipathd"
 
 
 async def local_report_json(settings: Settings, *, strict: bool = False, inventory: bool = False) -> AuditReportJson:
@@ -72,7 +73,8 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     direct = await _scan_direct_disks(access, collector)
     host = AuditHost(name, settings, access, GivenCells({name: polled}), records, SharedSnapshot(access.daemon_control), is_local=True)
     subjects = [SubjectReader(source, host, lambda: None) for source in SOURCES]
-    await ReaderRunner([subject.job for subject in subjects]).refresh(READ_TIMEOUT_SECONDS)
+    readers = ReaderRunner([subject.job for subject in subjects])
+    _, reasons = await gather(readers.refresh(READ_TIMEOUT_SECONDS), read_reasons(host, polled))
 
     disks = direct_disk_cells(direct.disks, time.time(), unread=direct.unread) if direct is not None else []
     if direct is None and not access.is_real:  # a simulated host without devices uses no disk directly, as its agent also reports
@@ -86,8 +88,13 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]
     if direct is not None and direct.unread:
         outcomes[CHECKS.index(DOCTOR_CHECK)].not_checked[f"cannot read {abbreviate_list(direct.unread, 3)}"] = []
+    if cells.node_facts(name).daemon == "garbage":  # it may be a release that Pathmesh does not know, so no check can vouch for the host
+        gap = {_UNREADABLE: [Place((name,), ())]}
+        outcomes = [item._replace(not_checked=gap, examined=0) if status_of(item) == "passed" else item for item in outcomes]
     san, strict_node = evidence.san, name if strict else ""
-    return report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
+    report = report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
+    add_local_problems(report, outcomes, evidence, reasons)
+    return report
 
 
 async def _with_users(cells: list[Cell], access: HostAccess) -> list[Cell]:
@@ -135,13 +142,6 @@ def _problems(cells: GivenCells, name: str, direct: DirectDiskReport | None) -> 
     reported += [(cell.reasons, [nqn]) for nqn, cell in cells.cells_of(name, NVME_SUBSYSTEM).items()]
     for codes, luns in reported:
         for code in filter(lookup_condition, codes):
-            # The usual hints name commands that need an agent.
-            yield finding(
-                code,
-                hint=f"Run `multipath -ll` to see the paths, and `{shell_command('pathmesh', 'explain', code)}` for the causes",
-                about=Subject.LUN,
-                ids=luns,
-                nodes=[name],
-            )
+            yield finding(code, hint=explain_hint(code), about=Subject.LUN, ids=luns, nodes=[name])
     if direct is not None:
         yield from direct_use_findings(single_path_uses({name: direct.disks}), {kind: {} for kind in ROW_KINDS})

@@ -9,10 +9,11 @@ import re
 _WAIT = "Repeat the audit in a few minutes"
 _CHECK_YOURSELF = "The audit cannot check this"
 _LABEL = "`pathmesh san label`"
+_NEEDS_CLUSTER = "needs the agents"
 
 _STEPS = (
     # The node as a whole.
-    ("needs the agents|only `pathmesh audit` without", "Run `pathmesh audit` without `--local` on a node of a cluster"),
+    (f"{_NEEDS_CLUSTER}|only `pathmesh audit` without", "Run `pathmesh audit` without `--local` on a node of a cluster"),
     ("is in maintenance", "End the node's maintenance, or run `pathmesh audit --strict` on that node"),
     ("no current report|is unreachable|has not reported", "Start the node and its agent, or run `pathmesh audit --local` there"),
     ("did not read its facts again", "Repeat the audit. If the node is late again, run `pathmesh doctor` there, and check its version"),
@@ -26,6 +27,7 @@ _STEPS = (
     ("multipath-tools is not installed", "If the host has SCSI LUNs, install multipath-tools"),
     ("multipathd is not running", "Start multipathd, unless it was stopped on purpose"),
     ("multipathd does not answer|maps from multipathd", "Check `systemctl status multipathd` on that node, and run Pathmesh as root"),
+    ("does not understand the replies", "Upgrade multipath-tools, or report its version as a bug of Pathmesh"),
     ("takes too long|timed out", "Check whether a dead LUN or mount blocks programs on that node, and repeat the audit"),
     ("does not report all disks", "Run Pathmesh as root on that node, with `multipath.storage_tools` on, and repeat the audit"),
     ("more paths than a report", "Check the paths with `multipath -ll`, or present the LUN through fewer ports"),
@@ -37,7 +39,7 @@ _STEPS = (
     ("^the state of |paths are unknown", f"{_WAIT}. If the state remains, run `pathmesh doctor` on that node"),
     ("the warning |no map has the name .*; .*cannot be read", "Fix that cause, and repeat the audit"),
     ("has no (working )?path|a working path|no path is known|not come back|may block I/O", "Restore the LUN's paths, or remove the LUN"),
-    ("a path is down", "Restore the path. If it is up, check its `prio` with `multipath -ll`"),
+    ("a path is down", "Restore the path. If it is up, check the array's `prio` in `multipathd show config`"),
     ("no connection|is not connected|port is unknown|interface of the session|unknown origin", "Repeat the audit while all paths are up"),
     ("further paths|outside their map", "Add the missing paths to the map, and repeat the audit"),
     ("lead to (different|another) disk|leads to another disk", "Follow the next step that `pathmesh status` shows for the LUN"),
@@ -73,6 +75,11 @@ _STEPS = (
 """The first pattern that a reason contains decides."""
 ANY_OTHER_STEP = "Remove this cause on that node, and repeat the audit as root"
 """The step for an error of the system or of a program, whose text names the cause."""
+
+
+def needs_cluster(reason: str) -> bool:
+    """Return whether the reason is that the check compares nodes, which `pathmesh audit --local` cannot do."""
+    return _NEEDS_CLUSTER in reason
 
 
 def step_for(reason: str) -> str:

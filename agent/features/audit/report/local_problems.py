@@ -1,0 +1,101 @@
+"""The problems that `pathmesh status` would show for the LUNs of a host without an agent: their causes, and why paths are down."""
+
+import re
+import time
+from asyncio import sleep, timeout
+from collections.abc import Sequence
+
+from agent.cluster.diagnosis.cluster import NO_ROWS, Evidence
+from agent.cluster.diagnosis.grouped.listing import ProblemList
+from agent.cluster.diagnosis.grouped.problem import Problem
+from agent.cluster.diagnosis.reasons.lookup import Reasons
+from agent.cluster.diagnosis.rows.builder import diagnosed_rows
+from agent.cluster.san.faults.causes import find_causes
+from agent.cluster.san.patterns import may_have_down_paths
+from agent.cluster.san.ports import path_ends
+from agent.cluster.view.matrix.state_since import StateSince
+from agent.cluster.view.san.outages import build_outages
+from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
+from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.report.linked_problems import ProblemLinks, add_problems
+from agent.features.audit.results import Outcome
+from agent.host.health.path_reasons import examined_host
+from agent.host.readers.runner import READ_TIMEOUT_SECONDS
+from agent.host.readers.source import AuditHost
+from agent.responses.audit import AuditReportJson
+from agent.responses.problems import ListedProblemJson
+from apply.cells.path_reasons import PathReasons
+from apply.health.reasons.examiner import Examiner, Permissions
+from apply.health.reasons.history import BRIEF_SECONDS
+from apply.health.reasons.suspects import path_reasons, suspects_of
+from store.codes.entry import Code
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
+from store.health.matrix import Freshness, RowInputs
+from store.shell import shell_command
+from store.threads import run_in_thread
+
+_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM)
+_PAUSES = 2
+"""The pauses between the readings of down paths. The array's refusal of a LUN shows only after two."""
+_PAUSE_SECONDS = 1.05 * BRIEF_SECONDS / _PAUSES
+_SENTENCE_END = re.compile(r"(?<=\.) ")
+
+
+async def read_reasons(host: AuditHost, polled: Sequence[Cell]) -> PathReasons:
+    """Return why paths are down, as far as a few seconds show it.
+
+    No repair of a device is advised, because only an agent knows whether its LUN is being retired.
+    """
+    suspects = [suspect for cell in polled if cell.kind in _KINDS and may_have_down_paths(cell) for suspect in suspects_of(cell)]
+    if not suspects:
+        return PathReasons()
+    examiner, ports = Examiner(examined_host(host)), host.cells.port_facts(host.node)
+    try:
+        async with timeout(READ_TIMEOUT_SECONDS):
+            results = await run_in_thread(examiner.examine, suspects, ports, Permissions(), time.monotonic())
+            for _ in range(_PAUSES if examiner.is_sampling else 0):
+                await sleep(_PAUSE_SECONDS)
+                results = await run_in_thread(examiner.examine, suspects, ports, Permissions(), time.monotonic())
+    except OSError:  # this includes the timeout; the report still names the failed paths
+        return PathReasons()
+    return path_reasons(zip(suspects, results, strict=True), path_ends)
+
+
+def explain_hint(code: Code) -> str:
+    """Return the next step for a problem of a LUN. Its usual hint may name commands that need an agent."""
+    return f"Run `{shell_command('pathmesh', 'explain', code)}` for the usual causes"
+
+
+def add_local_problems(report: AuditReportJson, outcomes: Sequence[Outcome], evidence: AuditEvidence, reasons: PathReasons) -> None:
+    """Add the problems behind the report's warnings about LUNs. They add no warning, and change neither an answer nor the verdict."""
+    warnings = [item for outcome in outcomes if outcome.check is DOCTOR_CHECK for item in outcome.warnings]
+    if not any(place.luns for item in warnings for place in item.places):
+        return
+    links = ProblemLinks(ProblemList(_status_evidence(evidence, reasons)).problems, outcomes)
+    repeated = {problem for item in warnings for problem in links.problems_of(DOCTOR_CHECK, item)}
+    problems = [problem for problem in links.problems if problem in repeated]
+    add_problems(report, ProblemLinks(problems, outcomes), _problem_json)
+
+
+def _status_evidence(evidence: AuditEvidence, reasons: PathReasons) -> Evidence:
+    [node], san = evidence.nodes, evidence.san
+    reporters, rows = {node: Freshness.FRESH}, dict(NO_ROWS)
+    for kind in _KINDS:
+        inputs = RowInputs({node: evidence.cells.cells_of(node, kind)}, reporters)
+        rows[kind] = {row.id: row for row in diagnosed_rows(kind, inputs, {})}
+    outages = build_outages(san, find_causes(san, evidence.name_of), (), rows)
+    return Evidence(rows, reporters, name_of=evidence.name_of, node_count=1, outages=outages, reasons=Reasons(san, {node: reasons}))
+
+
+def _problem_json(problem: Problem) -> ListedProblemJson:
+    document = problem.json(StateSince(time.time(), before=True).json())
+    return {**document, "hint": _next_step(problem), "acceptable": False, "codes": list(problem.notable_codes)}
+
+
+def _next_step(problem: Problem) -> str:
+    if problem.reason_step is not None:
+        sentences = _SENTENCE_END.split(problem.reason_step.text)
+        return " ".join(sentence for sentence in sentences if "`pathmesh " not in sentence).removesuffix(".")
+    if problem.outage is not None and problem.outage.parts and not problem.outage.sick:
+        return problem.outage.finding().hint
+    return explain_hint(problem.notable_codes[0] if problem.notable_codes else problem.code)
