@@ -70,9 +70,14 @@ EVERYDAY_COMMANDS = frozenset(
 def _show_version(ctx: click.Context, param: click.Parameter | None, value: bool) -> None:
     if not value or ctx.resilient_parsing:
         return
-    from agent import __version__
+    from platform import python_version
 
-    click.echo(f"pathmesh {__version__}")
+    from agent import __version__
+    from agent.base.standalone import standalone_kind
+
+    kind = standalone_kind()
+    build = f" (standalone {kind}, with Python {python_version()})" if kind else ""
+    click.echo(f"pathmesh {__version__}{build}")
     ctx.exit()
 
 
@@ -124,13 +129,13 @@ root = _Program(
         "max_content_width": 120,
     },
     no_args_is_help=True,
-    help="""Manage and monitor multipath storage across a cluster of Linux hosts.
+    help="""Audit, monitor and configure the multipath storage of Linux hosts.
 
     \b
-    pathmesh status                    Show the health of the cluster.
-    pathmesh doctor                    Check this node for problems.
-    pathmesh audit                     Check failover and reboot on all hosts.
-    pathmesh lun scan                  List LUNs that are not configured yet.
+    pathmesh audit --local             Check failover and reboot, without an agent.
+    pathmesh status                    Show what has failed, and for which guests.
+    pathmesh incidents                 List past outages.
+    pathmesh san ok-to-stop PART       Check whether a part of the SAN can stop.
     pathmesh lun add WWID --alias A    Add a LUN as /dev/mapper/A.
     pathmesh COMMAND --help            Show a command's options and examples.
 

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from agent.base.settings.file import SettingIssue
 from agent.base.settings.schema import Settings
+from agent.base.standalone import standalone_kind
 from store.codes.finding import Finding, finding
 from store.codes.host import ALERT_FAILED
 from store.limits import limit
@@ -20,6 +21,7 @@ from store.text_decoding import InvalidText, read_text
 
 SETTING = "alerts.notify"
 APPRISE_MISSING = "Apprise is not installed"
+_REINSTALL = "install Pathmesh again, because its standalone build contains Apprise"
 _MAX_FILE_BYTES = 65_536
 _DEBIAN_DIRECTORY = Path("/usr/lib/pathmesh")
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9]*://\S*")
@@ -85,11 +87,19 @@ def notify_findings(settings: Settings) -> list[Finding]:
 
 def apprise_issues() -> list[SettingIssue]:
     """Return an issue with the installation command if Apprise is missing."""
-    return [] if find_spec("apprise") else [SettingIssue(SETTING, APPRISE_MISSING, f"Run `{install_command()}`")]
+    if find_spec("apprise"):
+        return []
+    step = install_step()
+    return [SettingIssue(SETTING, APPRISE_MISSING, step[0].upper() + step[1:])]
+
+
+def install_step(verb: str = "run ") -> str:
+    """Return how to install Apprise, for use within a sentence. `verb` precedes a command."""
+    return _REINSTALL if standalone_kind() else f"{verb}`{install_command()}`"
 
 
 def install_command() -> str:
-    """Return the command that installs Apprise for this installation of Pathmesh."""
+    """Return the command that installs Apprise for an installation that is not standalone."""
     if Path(__file__).is_relative_to(_DEBIAN_DIRECTORY):  # the package runs on the system's Python
         return "apt install apprise"
     if Path(sys.prefix, "pipx_metadata.json").exists():

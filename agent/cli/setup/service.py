@@ -6,8 +6,9 @@ from pathlib import Path
 
 from agent.base.settings import file
 from agent.base.settings.schema import Settings
+from agent.base.standalone import Standalone, standalone_kind
 from agent.cli.setup.terminal import Terminal
-from agent.cli.setup.unit import INSTALL_COMMAND, is_unit_installed
+from agent.cli.setup.unit import INSTALL_COMMAND, NEEDS_ARCHIVE, is_unit_installed
 from store.codes.cluster import AGENT_UNREACHABLE
 from store.errors import UnavailableError
 
@@ -35,6 +36,8 @@ def missing_unit_hint() -> str:
     """Return the instruction to install the unit, or an empty string if the host has the unit or no systemd."""
     if is_unit_installed() or not SYSTEMD_RUNTIME_DIR.is_dir():
         return ""
+    if standalone_kind() is Standalone.FILE:
+        return NEEDS_ARCHIVE
     return f"To install the systemd unit, first run `{INSTALL_COMMAND}`"
 
 

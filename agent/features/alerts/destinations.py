@@ -30,6 +30,7 @@ import msgspec
 from agent.base.settings.notify_file import SETTING, read_notify_file
 from agent.base.settings.schema import AlertsSettings
 from agent.base.settings.value_types import is_url
+from agent.base.standalone import host_certificates
 from agent.features.alerts.message import AlertMessage
 from agent.features.alerts.notify.client import notify
 from agent.features.alerts.short_message import short_document
@@ -119,8 +120,8 @@ def _send_mail(settings: AlertsSettings, to: str, message: AlertMessage, seconds
     mail["Auto-Submitted"] = "auto-generated"  # RFC 3834: suppresses out-of-office replies
     mail.set_content(message["text"], cte="quoted-printable")
     host, _, port = settings.smtp.rpartition(":")
-    connect = partial(smtplib.SMTP_SSL, context=ssl.create_default_context()) if settings.encryption == "tls" else smtplib.SMTP
     try:
+        connect = partial(smtplib.SMTP_SSL, context=_tls_context()) if settings.encryption == "tls" else smtplib.SMTP
         with contextlib.closing(connect(host.strip("[]"), int(port), host_name, timeout=seconds)) as server:
             _log_in(server, settings)
             server.send_message(mail, sender, [to])
@@ -140,10 +141,18 @@ def _send_mail(settings: AlertsSettings, to: str, message: AlertMessage, seconds
         raise DeliveryError(f"{settings.smtp}: {_describe_error(error)}") from None
 
 
+def _tls_context() -> ssl.SSLContext:
+    """Return a context that trusts the host's certificate authorities. Raises OSError."""
+    context = ssl.create_default_context()
+    if (certificates := host_certificates()) is not None:
+        context.load_verify_locations(certificates)
+    return context
+
+
 def _log_in(server: smtplib.SMTP, settings: AlertsSettings) -> None:
     if settings.encryption == "starttls":
         try:
-            server.starttls(context=ssl.create_default_context())
+            server.starttls(context=_tls_context())
         except smtplib.SMTPNotSupportedError:
             raise DeliveryError(f'{settings.smtp} does not support STARTTLS (set alerts.smtp_tls = "off" to send unencrypted)') from None
     if settings.smtp_user is not None and settings.smtp_password_file is not None:
@@ -216,14 +225,22 @@ def _post_webhook(webhook: str, message: AlertMessage, seconds: float) -> Shorte
     return shortened
 
 
+def _connection(url: SplitResult, seconds: float) -> HTTPConnection:
+    """Return a connection that is not open yet. Raises OSError or HTTPException."""
+    host = url.hostname or ""
+    if url.scheme != "https":
+        return HTTPConnection(host, url.port or HTTPConnection.default_port, timeout=seconds)
+    context = _tls_context() if host_certificates() else None
+    return HTTPSConnection(host, url.port or HTTPSConnection.default_port, timeout=seconds, context=context)
+
+
 def _post(url: SplitResult, message: AlertMessage, seconds: float) -> tuple[int, str]:
     """Post a document. Return the status and, unless it is a success, the server's explanation."""
     headers = {"Content-Type": "application/json", "User-Agent": "pathmesh"}
     if url.username is not None:
         headers["Authorization"] = "Basic " + base64.b64encode(unquote_to_bytes(f"{url.username}:{url.password or ''}")).decode()
-    connect = HTTPSConnection if url.scheme == "https" else HTTPConnection
     try:
-        with contextlib.closing(connect(url.hostname or "", url.port or connect.default_port, timeout=seconds)) as server:
+        with contextlib.closing(_connection(url, seconds)) as server:
             server.request("POST", (url.path or "/") + (f"?{url.query}" if url.query else ""), msgspec.json.encode(message), headers)
             with server.getresponse() as response:
                 body = b""

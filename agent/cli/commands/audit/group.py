@@ -1,5 +1,6 @@
 """The `pathmesh audit` and `pathmesh audit accept` commands."""
 
+import os
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -118,8 +119,12 @@ def _local_report(console: Console, *, strict: bool, inventory: bool) -> "AuditR
 
     from agent.base.settings.file import check_settings
     from agent.base.settings.schema import Settings
+    from agent.base.standalone import scratch_directory
     from agent.features.audit.report.local import local_report_json
 
+    if (scratch := scratch_directory()) is not None:  # as under the agent's unit, the readers put their temporary files there
+        scratch.mkdir(exist_ok=True)
+        os.environ["RUNTIME_DIRECTORY"] = str(scratch)
     settings = Settings()
     if console.config:
         settings = console.settings()

@@ -7,7 +7,8 @@ from typing import Any
 import msgspec
 
 from agent.base.settings.file import SettingIssue
-from agent.base.settings.notify_file import APPRISE_MISSING, SETTING, install_command, invalid_line, notify_issues, read_notify_file
+from agent.base.settings.notify_file import APPRISE_MISSING, SETTING, install_step, invalid_line, notify_issues, read_notify_file
+from agent.base.standalone import host_certificates
 from agent.features.alerts.message import AlertMessage
 from agent.features.alerts.short_message import short_body, short_title
 from apply.host.run_command import HostProgramRunner
@@ -53,7 +54,7 @@ class Reply(msgspec.Struct, frozen=True):
     def reason(self) -> str:
         """The cause of a failure, without any secret."""
         if self.missing:
-            return f"{APPRISE_MISSING} (run `{install_command()}`)"
+            return f"{APPRISE_MISSING} ({install_step()})"
         if self.crash:
             return f"Apprise failed ({self.crash})"
         if self.invalid:
@@ -77,12 +78,14 @@ async def check_notify_file(file: Path) -> list[SettingIssue]:
         return issues
     reply, numbers = await _ask({"urls": list(content.urls.values())}, _CHECK_SECONDS), list(content.urls)
     if reply.missing or reply.crash:
-        return [*issues, SettingIssue(SETTING, reply.reason, f"Check the installation of Apprise (`{install_command()}`)")]
+        return [*issues, SettingIssue(SETTING, reply.reason, f"Check the installation of Apprise ({install_step(verb='')})")]
     return [invalid_line(number) for number in sorted([*content.malformed, *(numbers[index] for index in reply.invalid)])]
 
 
 async def _ask(request: dict[str, Any], seconds: float) -> Reply:
     program, *arguments = WORKER_COMMAND
+    if (certificates := host_certificates()) is not None:
+        request = {**request, "certificates": str(certificates)}
     try:
         output = await HostProgramRunner().run_with_input(program, msgspec.json.encode(request), *arguments, seconds=seconds)
     except PathmeshError as error:

@@ -63,8 +63,13 @@ def fit(title: str, body: str, title_limit: int, body_limit: int) -> tuple[str, 
     return _cut(title, title_limit) if title_limit > 0 else title, _cut(body, room)
 
 
-def _trust_host_certificates() -> None:
-    """Use the host's certificate authorities, as mail and the webhook do. An Apprise from pip would use its own list."""
+def _trust_host_certificates(file: str | None) -> None:
+    """Use the host's certificate authorities, as mail and the webhook do. An Apprise from pip would use its own list.
+
+    `file` is their location, if OpenSSL does not know it.
+    """
+    if file:
+        os.environ["SSL_CERT_FILE"] = file
     if bundle := ssl.get_default_verify_paths().cafile:
         os.environ.setdefault("REQUESTS_CA_BUNDLE", bundle)
 
@@ -86,7 +91,7 @@ def _handle(request: dict[str, Any]) -> dict[str, Any]:
     invalid = [index for index, service in enumerate(services) if service is None or not service.enabled]
     if invalid or "body" not in request:
         return {"invalid": invalid}
-    _trust_host_certificates()
+    _trust_host_certificates(request.get("certificates"))
     observer.watch_requests()
     logging.getLogger("apprise").addHandler(observer)
     title, body = fit(request["title"], request["body"], services[0].title_maxlen, services[0].body_maxlen)

@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from agent.base import standalone
 from agent.base.settings.file import check_settings
 from agent.base.settings.schema import AlertsSettings, effective_settings
 from agent.features.alerts.destinations import DeliveryError, configured_destinations, full_host_name
@@ -127,6 +128,24 @@ async def test_tls_and_login(mailbox: Any, hook: Any, tls: ssl.SSLContext, tmp_p
     assert [await try_delivery(**way) for way in ways] == ["", "", ""]
     write_file(password, "s3cret2")
     assert "rejected the user name or password" in await try_delivery(**login)
+
+
+@pytest.mark.anyio
+async def test_only_a_standalone_build_looks_for_the_certificates_of_the_host(
+    mailbox: Any, hook: Any, tls: ssl.SSLContext, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(standalone, "KIND_FILE", tmp_path / "standalone")
+    monkeypatch.setattr(standalone, "CERTIFICATE_FILES", (tmp_path / "missing", tmp_path / "pem"))
+    ways: Any = [
+        {"mail_to": ["root"], "smtp": mailbox(tls_context=tls).address, "smtp_tls": "starttls"},
+        {"mail_to": ["root"], "smtp": mailbox(ssl_context=tls).address, "smtp_tls": "tls"},
+        {"webhook": hook(tls).url},
+    ]
+    assert all(["certificate is untrusted" in await try_delivery(**way) for way in ways])
+    standalone.KIND_FILE.write_text("archive\n")
+    assert [await try_delivery(**way) for way in ways] == ["", "", ""]
+    (tmp_path / "pem").write_text("damaged")
+    assert all([await try_delivery(**way) for way in ways])
 
 
 @pytest.mark.slow
