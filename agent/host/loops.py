@@ -291,6 +291,7 @@ class Host:
         if self._reasons.follow(maps):
             self._readers.wake(self._reasons.job)
         cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells(), *(subject.cell for subject in self._subjects)]
+        cells += [cell for subject in self._subjects for cell in subject.former_cells]
         cells += self._reasons.cells()
         if self._proxmox is not None:
             return [*self._proxmox.cells(cells), self._proxmox.members_cell(cells)]

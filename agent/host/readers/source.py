@@ -62,3 +62,5 @@ class Source(NamedTuple):
     interval: float = READ_INTERVAL_SECONDS
     follows_maps: bool = False
     """Whether to read again soon after this node's maps have changed."""
+    former: Callable[[Reader], Facts] | None = None
+    """Returns a reader's last result as the facts of the subject that it has replaced, which older agents still need."""

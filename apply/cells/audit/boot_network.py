@@ -1,4 +1,4 @@
-"""The facts in which older agents report whether the interfaces of their iSCSI sessions come up at boot. Layers have replaced them."""
+"""The facts about the interfaces of iSCSI sessions that older agents report and read. Layers have replaced them."""
 
 from collections.abc import Sequence
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from agent.features.audit.layers.model import Layer, not_checked, returns, unreadable
 from agent.features.audit.layers.network_verdicts import NetworkVerdicts
 from agent.features.audit.layers.next_boot import NextBoot
+from agent.features.audit.layers.older_network import InterfaceLayer
 from agent.host.readers.source import AuditHost
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind
 from apply.host.kernel.iscsi import Connection
@@ -142,7 +143,9 @@ class _Reading:
                 below.append(self._boot.service(service.unit, code=INTERFACE_NOT_STARTED, state=service))
             if link.kind == OPEN_VSWITCH:
                 below += [self._boot.service(unit) for unit in _OPEN_VSWITCH_UNITS if self._boot.units.exists(unit)]
-            self._layers[Kind.INTERFACE, name] = Layer(Kind.INTERFACE, name, verdict, below)
+            self._layers[Kind.INTERFACE, name] = InterfaceLayer(
+                Kind.INTERFACE, name, verdict, below, service=service, unmarked_in=self._verdicts.unmarked_in(name)
+            )
         return self._layers[Kind.INTERFACE, name]
 
 

@@ -21,7 +21,7 @@ from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.layers import RETURNS, Verdict
 from apply.host.network.routes import MAIN_TABLE, Route
 from apply.volumes.boot.network.files import mentioning, mentions, with_contents
-from apply.volumes.boot.network.naming import lost_name, mtu_from_udev, naming_doubt, naming_evidence
+from apply.volumes.boot.network.naming import lost_name, mtu_from_udev, naming_doubt, naming_evidence, rule_doubt
 from apply.volumes.boot.network.plan import BOND_MODES, NetworkHost, Obstacle, Plan, PlannedLink
 from apply.volumes.boot.network.routing import planned_routes
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, OPEN_VSWITCH, VLAN, Flow, Link, stack_of
@@ -246,6 +246,7 @@ class NetworkVerdicts:
             yield planned.doubt
         if len(managers) > 1:
             yield f"both {managers[0]} and {managers[1]} configure {link.name}"
+        yield from filter(None, [rule_doubt(self._host, link)])
         if planned.kind == OPEN_VSWITCH:
             return
         if link.kind not in (HARDWARE, BOND, BRIDGE, VLAN):

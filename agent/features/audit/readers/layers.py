@@ -7,6 +7,7 @@ facts of those readers have changed.
 import os
 from collections.abc import Mapping, Sequence
 from functools import partial
+from operator import attrgetter
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,6 +21,7 @@ from agent.features.audit.layers.mounts import Mounts
 from agent.features.audit.layers.names import Names
 from agent.features.audit.layers.network import Peer, network_layers
 from agent.features.audit.layers.next_boot import NextBoot
+from agent.features.audit.layers.older_network import boot_network_facts
 from agent.features.audit.layers.volumes import LvmAnswer, Members, Volumes, groups_on_luns
 from agent.features.audit.layers.wires import Wires
 from agent.features.audit.namespaces import NodeNamespaces
@@ -30,6 +32,7 @@ from agent.features.audit.readers.signatures import read_signatures
 from agent.host.readers.source import AuditHost, Source, root_of
 from agent.host.storage.lvm_cache import may_block_io
 from apply.cells.audit.boot import BootFacts
+from apply.cells.audit.boot_network import BootNetworkFacts
 from apply.cells.audit.facts import Facts
 from apply.cells.audit.layers import Kind, LayerFacts, Verdict
 from apply.cells.audit.mounts import MountFacts, NeededGroupFacts
@@ -101,14 +104,18 @@ class LayerReader:
         self._root = root_of(host)
         self._tools = Tools(self._root, host.access.programs)
         self._logins = BootReader(host)
+        self.for_older_agents = BootNetworkFacts()
+        """The part of the last facts that agents without layers read."""
 
     async def read(self, requested: bool) -> LayerFacts:
         """Return the current facts."""
         self._tools.begin(requested=requested)
         scan = await run_in_thread(self._scan) if shows_mounts(self._host) else None
         if scan is None or not scan.has_storage:
+            self.for_older_agents = BootNetworkFacts()
             return LayerFacts()
         answers = await self._ask(scan)
+        self.for_older_agents = boot_network_facts(answers.network.get(session.number, ()) for session in scan.sessions)
         lvm = await self._ask_lvm(scan) if scan.groups and not scan.is_simulated else LvmAnswer()
         return await run_in_thread(_walk, scan, answers, lvm)
 
@@ -267,4 +274,4 @@ def _judge_simulated(layer: Layer) -> Verdict | None:
     return layer.verdict if layer.kind is Kind.MAP else _SIMULATED
 
 
-SOURCES: tuple[Source, ...] = (Source(LayerFacts, LayerReader),)
+SOURCES: tuple[Source, ...] = (Source(LayerFacts, LayerReader, former=attrgetter("for_older_agents")),)

@@ -7,7 +7,7 @@ from pathlib import Path
 from apply.cells.audit.boot import Service, Start
 from apply.volumes.boot.network import ifupdown, ifupdown2, interfaces_files, netplan, network_manager, networkd
 from apply.volumes.boot.network.files import with_contents
-from apply.volumes.boot.network.naming import naming_files
+from apply.volumes.boot.network.naming import naming_files, setting_rules
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan
 from apply.volumes.boot.units import is_nulled
 from store.errors import UnavailableError
@@ -47,7 +47,8 @@ def watched_paths(root: Path, *, is_proxmox: bool) -> list[Path]:
         *network_manager.SETTINGS,
         *(name for names in _OTHER_MANAGERS.values() for name in names),
     )
-    return [*interfaces_files.configuration(root, is_proxmox=is_proxmox), *with_contents(root, *names), *naming_files(root)]
+    of_udev = [*naming_files(root), *setting_rules(root)]
+    return [*interfaces_files.configuration(root, is_proxmox=is_proxmox), *with_contents(root, *names), *of_udev]
 
 
 def read_plans(host: NetworkHost) -> list[Plan]:

@@ -1,9 +1,11 @@
-"""What udev does to network hardware before any manager starts: it gives the name, and can set the MTU (systemd.link(5)).
+"""What udev does to network hardware before any manager starts: it gives the name, can set the MTU (systemd.link(5)), and can keep a
+manager away.
 
 udev cannot be asked, because its test applies the settings. Its record shows what it did when the hardware appeared.
 """
 
 import re
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 from apply.volumes.boot.network.files import Section, first_with, last, mentioning, merged, sections_of, text_of, with_contents
@@ -14,6 +16,8 @@ from apply.volumes.boot.network.running import HARDWARE, Link
 _RULES = "etc/udev/rules.d"
 _STANDARD_NAMES = ("ID_NET_NAME_ONBOARD", "ID_NET_NAME_SLOT", "ID_NET_NAME_PATH", "ID_NET_NAME_MAC")
 _INTERFACE_NAME = re.compile(r"[\w.-]{1,15}")
+_SETTING_RULE = r'^(?=[^#\n]*(?:=="net"|NM_UNMANAGED|ID_NET_))[^#\n]*\b(?:ENV|ATTR)\{[^}]*\}[:+]?="[^\n]*'
+"""A rule that sets a property or an attribute of network interfaces."""
 _KERNEL_NAME = re.compile(r"(eth|ib|vec)\d+")
 
 
@@ -24,10 +28,33 @@ def naming_files(root: Path) -> list[Path]:
     return links + rules
 
 
+def setting_rules(root: Path) -> list[Path]:
+    """Return the admin's files of rules that give interfaces a property or an attribute, such as `NM_UNMANAGED` or the MTU."""
+    return [path for path in with_contents(root, _RULES) if first_with([path], _SETTING_RULE)]
+
+
+def rule_doubt(host: NetworkHost, link: Link) -> str:
+    """Return the doubt if a rule that is newer than a link may apply to it, or an empty string."""
+    rules = [file for file in setting_rules(host.root) if _rules_may_apply(file, link)] if link.udev.properties else []
+    changed = host.changed_since(rules, link.udev.appeared)
+    return f"{changed} may set up {link.name} differently at the next boot" if changed else ""
+
+
+def _rules_may_apply(file: Path, link: Link) -> bool:
+    """Return whether a file has a setting that is not limited to other interfaces by their kernel's name."""
+    if link.kind == HARDWARE and not _KERNEL_NAME.fullmatch(link.name):
+        return True
+    for rule in re.findall(_SETTING_RULE, text_of(file), re.MULTILINE):
+        names = re.search(r'\bKERNEL=="([^"]*)"', rule)
+        if names is None or any(fnmatchcase(link.name, pattern) for pattern in names[1].split("|")):
+            return True
+    return False
+
+
 def naming_evidence(host: NetworkHost) -> list[Path]:
     """Return the paths that must be unchanged for the last boot to vouch for the names. A directory shows that a file was removed."""
     has_own_names = any(link.kind == HARDWARE and _has_own_name(link) for link in host.links.values())
-    return with_contents(host.root, _RULES, *DIRECTORIES[:2]) if has_own_names else naming_files(host.root)
+    return with_contents(host.root, _RULES, *DIRECTORIES[:2]) if has_own_names else naming_files(host.root) + setting_rules(host.root)
 
 
 def lost_name(host: NetworkHost, link: Link) -> Obstacle | None:

@@ -308,6 +308,8 @@ def apply_settings(host: NetworkHost, plan: Plan) -> None:
                 link.obstacle = Obstacle(f"{host.name_of(file)} keeps NetworkManager from managing {name}", "Correct that file")
             elif is_selected or (is_selected is None and not is_loaded):
                 link.doubt = f"{host.name_of(file)} may keep NetworkManager from managing {name}"
+        if is_true(host.links[name].udev.properties.get("NM_UNMANAGED", "")):
+            link.doubt = f"a rule of udev may keep NetworkManager from managing {name}"
         stanza = first_with(interfaces, rf"^\s*iface\s+{re.escape(name)}\s")
         if stanza is not None and host.changed_since([stanza], started):
             link.doubt = f"{host.name_of(stanza)} may keep NetworkManager from managing {name}"

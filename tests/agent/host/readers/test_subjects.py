@@ -8,6 +8,7 @@ import pytest
 from agent.host.readers.runner import ReaderRunner
 from agent.host.readers.source import Source
 from agent.host.readers.subjects import STILL_READING, SubjectReader
+from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.files import FileFacts
 from scripts.golden.host.audit import FILE_FACTS
@@ -31,6 +32,20 @@ async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_ha
     assert sent == [(FILE_FACTS, ""), (FILE_FACTS, "reading the facts takes too long")]
     answers.put_nowait(FILE_FACTS)
     await eventually("the late result is sent", lambda: sent[2:] == [(FILE_FACTS, "")])
+
+
+async def test_older_agents_get_the_same_reading_under_their_subject():
+    answers, former = asyncio.Queue(), BootNetworkFacts([SourceAddress(sessions=2)])
+    reader = SimpleNamespace(read=lambda _: answers.get())
+    subject = SubjectReader(Source(FileFacts, lambda _: reader, former=lambda _: former), None, lambda: None)
+    readers, sent = ReaderRunner([subject.job]), [*subject.former_cells]
+    answers.put_nowait(FILE_FACTS)
+    for seconds in (10, 0):
+        await readers.refresh(seconds)
+        sent += subject.former_cells
+    assert {cell.id for cell in sent} == {"boot-network"}
+    assert [read_facts(cell, BootNetworkFacts) for cell in sent] == [(None, STILL_READING[0]), (former, ""), (former, STILL_READING[1])]
+    answers.put_nowait(FILE_FACTS)
 
 
 async def test_a_reading_that_began_before_a_request_does_not_end_its_timeout(eventually):

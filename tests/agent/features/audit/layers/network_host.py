@@ -67,7 +67,7 @@ class NetworkHost:
         }
         self.peers = {"10.0.1.11": "10.9.0.10", "10.0.2.11": "10.0.2.10", "10.0.3.11": "10.0.3.10"}
         self.routes = {"10.0.1.11": Route("eth1", "10.0.1.1"), "10.0.2.11": Route("br0"), "10.0.3.11": Route("bond0.5")}
-        self.details = {}
+        self.details, self.below = {}, {}
         for number in range(1, 5):
             self.add_link(f"eth{number}", InterfaceDetails(macs=(f"02:00:00:00:00:0{number}",)))
         self.add_link("tap0", InterfaceDetails("tun"))
@@ -144,7 +144,8 @@ class NetworkHost:
         }
         netlink = Netlink(self.addresses.values, self.details.__getitem__, lambda connection: self.routes[connection.source])
         host = SimpleNamespace(access=SimpleNamespace(is_proxmox_host=self.is_proxmox))
-        layers = [layer for below in (await network_layers(host, boot, sessions, netlink)).values() for layer in below]
+        self.below = await network_layers(host, boot, sessions, netlink)
+        layers = [layer for below in self.below.values() for layer in below]
         for layer in layers:  # the list grows
             layers += layer.below
         return {layer.name: layer for layer in layers}

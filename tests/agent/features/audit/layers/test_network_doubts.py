@@ -8,12 +8,16 @@ from types import SimpleNamespace
 
 import pytest
 
+from agent.features.audit.check import Examined, NotChecked, Warn
+from agent.features.audit.checks.boot_network import CHECKS
 from agent.features.audit.layers.network import _Questions
+from agent.features.audit.layers.older_network import boot_network_facts
 from apply.host.network.interfaces import InterfaceDetails, LocalAddress
 from apply.host.network.routes import Route
 from apply.volumes.boot.network.plan import PlannedLink
 from apply.volumes.boot.network.routing import planned_routes
 from apply.volumes.boot.network.running import Flow
+from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.network_host import BOOT_SECONDS, UNITS, WANTS, NetworkHost
 from tests.agent.features.audit.layers.test_network import ALL_ABSENT, ALL_DOUBTED, NETWORK, PROFILE
 
@@ -254,6 +258,49 @@ async def test_a_new_link_file_concerns_only_the_hardware_that_it_may_match(tmp_
     host.change({f"{NETWORKD}/{name}": text for name, text in files.items()})
     assert await host.verdict() == verdict
     assert verdict != "eth1?" or "may rename eth1 to san1" in (await host.layers())["eth1"].verdict.evidence
+
+
+@pytest.mark.parametrize(
+    ("rule", "verdict"),
+    [
+        ('SUBSYSTEM=="net", KERNEL=="eth[23]|bond0", ENV{NM_UNMANAGED}="1"', "bond0? eth2?"),
+        ('ENV{ID_NET_DRIVER}=="ixgbe", ENV{NM_UNMANAGED}="1"', "bond0? eth1? eth2?"),
+        ('SUBSYSTEM=="net", KERNEL=="eth1", ATTR{mtu}="1400"', "eth1?"),
+        ('SUBSYSTEM=="net", KERNEL=="eth9", ENV{NM_UNMANAGED}="1"', ""),
+        ('SUBSYSTEM=="block", ATTR{queue/scheduler}="none"', ""),
+        ('# SUBSYSTEM=="net", ENV{NM_UNMANAGED}="1"', ""),
+    ],
+)
+async def test_a_rule_of_udev_needs_the_last_boot(tmp_path, rule, verdict):
+    host = NetworkHost(tmp_path, MANAGER)
+    host.change({f"run/udev/data/n{index}": "I:2000000\nE:ID_NET_DRIVER=ixgbe" for index in (1, 2, 7)})
+    host.change({"etc/udev/rules.d/90-own.rules": rule})
+    assert await host.verdict() == verdict
+    host.reboot()
+    assert await host.verdict() == ""
+
+
+async def test_network_manager_may_manage_a_device_only_until_the_next_boot(tmp_path):
+    host = NetworkHost(tmp_path, MANAGER)
+    host.change({"run/udev/data/n1": "I:2000000\nE:NM_UNMANAGED=1"})
+    assert await host.verdict() == "eth1?"
+
+
+@pytest.mark.parametrize(
+    ("variant", "files", "results"),
+    [
+        ("sound", {}, [(Examined, 3)]),
+        ("no-auto", {}, [(Examined, 3), (Warn, "eth1")]),
+        ("sound", {f"{WANTS}/networking.service": None}, [(Examined, 3), (Warn, "networking.service")]),
+        ("comment-after-mtu", {}, [(NotChecked, ""), (Examined, 2)]),
+    ],
+)
+async def test_an_agent_without_layers_judges_the_node_by_its_former_facts(tmp_path, variant, files, results):
+    host = NetworkHost(tmp_path, "ifupdown", variant)
+    host.change(files)
+    await host.layers()
+    found = CHECKS[0].run(evidence_of(n1=[boot_network_facts([*host.below.values(), ()])]))
+    assert [(type(result), getattr(result, "objects", getattr(result, "key", ""))) for result in found] == results
 
 
 async def test_renamed_hardware_may_have_had_any_name(tmp_path):
