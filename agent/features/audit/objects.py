@@ -94,6 +94,7 @@ OBJECTS: Mapping[Code, Objects] = {
     usable.FILE_SYSTEM_ERRORS: MAPS,
     mounts.MOUNT_WITHOUT_NETDEV: Objects("mount"),
     mounts.MOUNT_SOURCE_WRONG: Objects("mount"),
+    mounts.MOUNT_ON_SEVERAL_NODES: Objects("mount"),
     mounts.GUEST_DISK_UNSTABLE: Objects("guest disk"),
     mounts.VG_HIDDEN: Objects("volume group"),
     mounts.VOLUME_NOT_ACTIVATED: Objects("logical volume"),

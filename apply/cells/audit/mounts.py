@@ -46,6 +46,18 @@ class MountEntry(Detail, frozen=True):
     """The reasons why the source, or the need for `_netdev`, cannot be checked."""
     depends_on: str = ""
     """The mount point above the entry's source or target, if the entry is listed only because that is mounted after the network."""
+    has_copy: bool = False
+    """Whether the source leads to another device with the same file system as the mounted one."""
+
+
+class ExclusiveMount(Detail, frozen=True):
+    """A mount, or with `at_boot` an entry, of a file system on LUNs that only one host may mount."""
+
+    uuid: str = ""
+    luns: Sequence[str] = ()
+    target: str = ""
+    at_boot: bool = False
+    read_only: bool = False
 
 
 class MountFacts(Facts, frozen=True):
@@ -61,6 +73,8 @@ class MountFacts(Facts, frozen=True):
     guest_disks: Sequence[MountEntry] = ()
     """The disks on LUNs of the guests that start at boot. The `target` of each is its guest."""
     guests_unknown: str = ""
+    exclusive: Sequence[ExclusiveMount] | None = None
+    """Older versions do not report them."""
 
 
 class NeededVolume(Detail, frozen=True):

@@ -1,4 +1,4 @@
-"""The cell with a node's layers, and the faults of records and the greedy claims in the other cells about a boot."""
+"""The cell with a node's layers, and the faults of records, the greedy claims and the exclusive mounts in the other cells about a boot."""
 
 from collections.abc import Iterator
 
@@ -8,6 +8,7 @@ from apply.cells.audit.boot import BootFacts, Login, Logins
 from apply.cells.audit.boot_disks import DiskClaimFacts
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.layers import LayerFacts, LayerGroup, Verdict
+from apply.cells.audit.mounts import ExclusiveMount, MountEntry, MountFacts
 
 _LUN = "36001405000000000000000000000000a"
 FACTS = (
@@ -26,6 +27,9 @@ FACTS = (
     ),
     BootFacts(logins=[Logins("10.0.1.10:3260", "default", Login.AUTOMATIC, targets=["iqn.2001-05.com.example:a"], faults=["chap"])]),
     DiskClaimFacts(claimed=[_LUN], unlisted=[_LUN]),
+    MountFacts(
+        [MountEntry(target="/srv", has_copy=True)], exclusive=[ExclusiveMount("1111", [_LUN], "/srv", at_boot=True, read_only=True)]
+    ),
 )
 
 

@@ -16,6 +16,12 @@ MOUNT_SOURCE_WRONG = AUDIT_MOUNTS_CODES.warning(
     "die Quelle eines Mounts würde nach einem Neustart fehlen oder ein anderes Gerät sein",
     "Use the map or the UUID of the file system as the entry's source, then run `systemctl daemon-reload`",
 )
+MOUNT_ON_SEVERAL_NODES = AUDIT_MOUNTS_CODES.warning(
+    "mount-on-several-nodes",
+    "a boot would mount a file system that another node mounts too",
+    "ein Bootvorgang würde ein Dateisystem einhängen, das auch ein anderer Knoten einhängt",
+    "Add `noauto` to the entry, or remove it, on each node that does not own the file system. If two nodes have it mounted, stop its users",
+)
 GUEST_DISK_UNSTABLE = AUDIT_MOUNTS_CODES.warning(
     "guest-disk-unstable",
     "a guest's disk has a name that does not last, or that is one path of a map",

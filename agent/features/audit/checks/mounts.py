@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
-from agent.features.audit.checks import returned, volumes
+from agent.features.audit.checks import exclusive_mounts, returned, volumes
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.evidence import AuditEvidence
@@ -37,6 +37,10 @@ from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP
 
 _SWAP_CONSEQUENCE = "The boot waits 90 seconds for the device before it starts the network, and other network mounts can time out"
+_CHOOSE_COPY = (
+    "Two LUNs have this file system, and the mounted one may be a snapshot. Keep both as they are, and find out which has the current "
+    "data. Then replace the source with that LUN's name in /dev/disk/by-id that begins with dm-uuid or nvme"
+)
 _SOURCE_FAULTS = {
     PATH_DEVICE: "is one path of a multipath map",
     KERNEL_NAME: "is a name that the kernel assigns again at each boot",
@@ -108,7 +112,8 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
                 yield _doubt(node, entry, "see the warning name-without-map")
             elif entry.source_fault:
                 problem = f"the source of {entry.target} in {entry.file}, {entry.source}, {_describe_fault(entry)}"
-                yield Warn(node, problem, _source_cure(entry), entry.luns, f"{entry.target} {entry.source_fault}")
+                cure = _CHOOSE_COPY if _may_be_on_copy(evidence, node, entry) else _source_cure(entry)
+                yield Warn(node, problem, cure, entry.luns, f"{entry.target} {entry.source_fault}")
                 examined += 1
             elif entry.source_doubt:
                 yield _doubt(node, entry, entry.source_doubt)
@@ -135,6 +140,15 @@ def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
 
 def _describe_fault(entry: MountEntry) -> str:
     return _SOURCE_FAULTS.get(entry.source_fault, "has a fault that this version of Pathmesh does not know")
+
+
+def _may_be_on_copy(evidence: AuditEvidence, node: str, entry: MountEntry) -> bool:
+    """Return whether the mounted file system exists twice, and is not known to be mounted from its original."""
+    returned = (evidence.reading(node, NeededLunFacts).facts or NeededLunFacts()).returned
+    copies = [content for content in returned.copies if content.place == entry.target] if returned else []
+    if not copies:
+        return entry.has_copy
+    return any(content.strayed or list(content.used) != [content.original] for content in copies)
 
 
 def _source_cure(entry: MountEntry) -> str:
@@ -212,6 +226,7 @@ CHECKS: tuple[Check, ...] = (
         needs=(MountFacts,),
         about_boot=True,
     ),
+    exclusive_mounts.CHECK,
     *volumes.CHECKS,
     Check(
         codes.LUN_MISSING_AFTER_BOOT,

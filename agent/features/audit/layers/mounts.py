@@ -41,6 +41,7 @@ _MOVE_SWAP = (
     "Before version 261, systemd would wait for an entry in /etc/fstab before it starts the network"
 )
 _OTHER_NETWORK_DEVICES = ("/dev/rbd", "/dev/nbd", "/dev/drbd")
+_BIND = frozenset({"bind", "rbind"})
 _EXT = ("ext2", "ext3", "ext4")
 
 
@@ -117,9 +118,9 @@ class Mounts:
             below, obstacle = [named] if named else self._loops(kernel), self._type_obstacle(unit, source, mount)
         else:
             below, obstacle = self._other_source(unit, source, mount, kernel)
-        if not below and mount is None and self._may_have_lost_lun(unit, source):
-            reason = f"its source {sanitize(source)} is on a network and does not exist, so it may be a LUN"
-            return Layer(Kind.MOUNT, name, not_checked(reason, "Restore the source, or correct the entry", MOUNT_SOURCE_WRONG))
+        if not below and (danger := self._danger_of_absence(unit, source, mount)):
+            reason = f"its source {sanitize(source)} does not exist, and {danger}"
+            return Layer(Kind.MOUNT, name, not_checked(reason, "Restore the source, or correct or remove the entry", MOUNT_SOURCE_WRONG))
         if not below:
             return None
         if (where := self._units.value(unit, "Mount.Where")) and unit_name(where, "mount") != unit:
@@ -150,9 +151,16 @@ class Mounts:
         files = {file: self.holding(file) for file in loop_files(self._devices.backings, kernel)}
         return [Layer(Kind.UNKNOWN, sanitize(file), verdict, [mount]) for file, mount in files.items() if mount is not None]
 
-    def _may_have_lost_lun(self, unit: str, source: str) -> bool:
-        is_on_network = "_netdev" in self._units.value(unit, "Mount.Options").split(",")
-        return is_on_network and self._is_absent(source) and not source.startswith(_OTHER_NETWORK_DEVICES)
+    def _danger_of_absence(self, unit: str, source: str, mount: Mount | None) -> str:
+        """Return why a missing source matters although it is not known to be on a LUN, or an empty string."""
+        options = set(self._units.value(unit, "Mount.Options").split(","))
+        if not self._is_absent(source) or not options.isdisjoint(_BIND):
+            return ""
+        if "_netdev" in options and mount is None and not source.startswith(_OTHER_NETWORK_DEVICES):
+            return "it may be a LUN, because the entry has `_netdev`"
+        if "nofail" not in options and "local-fs.target" in self._units.generated_parents(unit) and self._boot.has_udev:
+            return "without it the boot ends in emergency mode, before it starts any storage"
+        return ""
 
     def _is_absent(self, source: str) -> bool:
         return source.startswith("/dev/") and not present_device(source, self._boot.root)
@@ -163,7 +171,7 @@ class Mounts:
         if mount is None or (mount.kind == "zfs" and source == mount.source):
             return below, None
         options = self._units.value(unit, "Mount.Options")
-        is_bind = not {"bind", "rbind"}.isdisjoint(options.split(","))
+        is_bind = not _BIND.isdisjoint(options.split(","))
         if not is_bind and (paths := self._paths_below(mount, kernel)):
             if paths in ([source], overlay_directories(options)):
                 return below, None

@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from agent.features.audit.readers.boot_guests import read_boot_guests
+from agent.features.audit.readers.exclusive_mounts import exclusive_mounts, file_system_uuid
 from agent.features.audit.readers.mount_order import SWAP, dependents, order_verdict, waits_for_network
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Service
@@ -70,7 +71,7 @@ class MountReader:
     async def read(self, requested: bool) -> MountFacts:
         """Return the current facts."""
         if not shows_mounts(self._host):
-            return MountFacts()
+            return MountFacts(exclusive=())
         if self._kernel_options is None:
             self._kernel_options = await read_kernel_options(self._root, self._programs)
         needs = decode_needs((await self._host.records.load(NEEDS_RECORD_KIND)).get(NEEDS_RECORD, b""))
@@ -86,11 +87,14 @@ class MountReader:
         disks = [disk for reference in guests if (disk := scan.examine_guest_disk(reference)) is not None]
         listed = fit_into_cell(entries, lambda entry: bool(entry.source_fault or entry.order_fault), share=0.5)
         listed_disks = fit_into_cell(disks, lambda disk: bool(disk.source_fault), share=0.25)
-        gaps = [*describe_unread([*unread, *scan.unread]), *([TOO_MANY] if len(listed) < len(entries) else [])]
+        exclusive = exclusive_mounts(scan.backings, (item.entry for item in references if item.entry))
+        listed_exclusive = fit_into_cell(exclusive, lambda mount: mount.at_boot, share=0.2)
+        omits_entry = len(listed) < len(entries) or len(listed_exclusive) < len(exclusive)
+        gaps = [*describe_unread([*unread, *scan.unread]), *([TOO_MANY] if omits_entry else [])]
         omits_fault = any(disk.source_fault and disk not in listed_disks for disk in disks)
         guest_gaps = [*describe_unread(scan.unread), *([TOO_MANY] if omits_fault else [])] if guests else []
         unknown, guests_unknown = (sanitize(next(iter(reasons), "")) for reasons in (gaps, guest_gaps))
-        return MountFacts(listed, unknown, scan.starter(), listed_disks, guests_unknown)
+        return MountFacts(listed, unknown, scan.starter(), listed_disks, guests_unknown, listed_exclusive)
 
 
 def shows_mounts(host: AuditHost) -> bool:
@@ -127,7 +131,7 @@ class _EntryScan:
     def __init__(self, root: Path, references: Collection[Reference], needs: Collection[Need], has_iscsi_option: bool) -> None:
         self._root = root
         self._inventory = Inventory(root)
-        self._backings = Backings(self._inventory, identify_path)
+        self.backings = Backings(self._inventory, identify_path)
         self._encrypted = {f"/dev/mapper/{item.creates}": item.device for item in references if item.creates}
         self._earlier_luns: dict[str, set[str]] = {}
         for need in needs:
@@ -146,8 +150,8 @@ class _EntryScan:
         entry, device = reference.entry, reference.device
         if entry is None or not entry.starts_at_boot or not device.startswith("/dev/"):
             return None
-        source, mounted = self._resolve(device), self._backings.mounts.get(entry.target, "")
-        of_source, of_mount = self._backings.of(source), self._backings.of(mounted)
+        source, mounted = self._resolve(device), self.backings.mounts.get(entry.target, "")
+        of_source, of_mount = self.backings.of(source), self.backings.of(mounted)
         backing, luns = of_source if source else of_mount, of_source.luns | of_mount.luns
         facts = _facts_of(entry, luns)
         if not source and not luns:
@@ -163,7 +167,8 @@ class _EntryScan:
         is_same_lun = of_source.luns == of_mount.luns and not (self._is_no_path(source) and self._is_no_path(mounted))
         is_opened = bool(present_device(device, self._root))
         if not fault and mounted and is_opened and not is_same_lun and source not in self._members(mounted):
-            fault = ELSEWHERE
+            fault, uuid = ELSEWHERE, file_system_uuid(self.backings, mounted)
+            facts = replace(facts, has_copy=bool(uuid) and uuid == file_system_uuid(self.backings, source))
         if fault:
             stable = lasting_name(self._inventory, self._inventory.device(mounted)) if of_mount.luns else ""
             facts = replace(facts, source_fault=fault, stable_source=stable)
@@ -176,7 +181,7 @@ class _EntryScan:
     def examine_guest_disk(self, disk: Reference) -> MountEntry | None:
         """Return the facts of a guest's disk, or None if its name does not lead to a LUN."""
         kernel = present_device(disk.device, self._root)
-        luns = sorted(self._backings.of(kernel).luns)
+        luns = sorted(self.backings.of(kernel).luns)
         if not luns:
             return None
         fault = self._fault_of_name(disk.device, kernel)
@@ -203,7 +208,7 @@ class _EntryScan:
 
     def _stays_encrypted(self, kernel: str) -> bool:
         """Return whether a device needs an encrypted volume that neither crypttab nor the initramfs opens."""
-        of_initramfs = {name for where in INITRAMFS_MOUNTS for name in self._stack(self._backings.mounts.get(where, ""))}
+        of_initramfs = {name for where in INITRAMFS_MOUNTS for name in self._stack(self.backings.mounts.get(where, ""))}
         devices = map(self._inventory.device, set(self._stack(kernel)) - of_initramfs)
         return any(device.uuid.startswith("CRYPT-LUKS") and f"/dev/mapper/{device.name}" not in self._encrypted for device in devices)
 
@@ -230,7 +235,7 @@ class _EntryScan:
         facts = replace(facts, luns=sorted(luns), order_doubt="" if "_netdev" in entry.options else ABSENT_SOURCE)
         # multipathd's udev rules delete the partitions of a path.
         disk = kernel_name(re.sub(r"-part[0-9]+$", "", device) if device.startswith(_BY_PATH) else _whole_node(device), self._root)
-        if disk and (mpath := self._backings.map_of_path(disk)):
+        if disk and (mpath := self.backings.map_of_path(disk)):
             return replace(facts, luns=[sanitize(mpath.wwid)], source_fault=PATH_DEVICE)
         if not luns and not _FABRIC_PATH.match(device):
             delays_boot = "_netdev" in entry.options and "nofail" not in entry.options and not entry.is_automount
@@ -239,7 +244,7 @@ class _EntryScan:
 
     def _fault_of_name(self, device: str, source: str) -> str:
         is_kernel_name = is_unstable_name(device)
-        if (is_kernel_name or device.startswith(_BY_PATH)) and self._backings.map_of_path(source):
+        if (is_kernel_name or device.startswith(_BY_PATH)) and self.backings.map_of_path(source):
             return PATH_DEVICE
         return KERNEL_NAME if is_kernel_name else ""
 
@@ -268,7 +273,7 @@ class _EntryScan:
         return session.driver == FIRMWARE_DRIVER or session.target.lower() in self._early_targets
 
     def _is_connected_early(self, controller: FabricController) -> bool:
-        of_initramfs = (self._backings.of(self._backings.mounts.get(where, "")) for where in INITRAMFS_MOUNTS)
+        of_initramfs = (self.backings.of(self.backings.mounts.get(where, "")) for where in INITRAMFS_MOUNTS)
         has_system = any(controller in self._controllers_of(backing) for backing in of_initramfs)
         return has_system or is_in_boot_table(self._root / "sys", controller)
 
@@ -288,7 +293,7 @@ class _EntryScan:
     @cached_property
     def _early_targets(self) -> set[str]:
         """The lower-case targets of the firmware, and those of the file systems that the initramfs has mounted."""
-        disks = [disk for where in INITRAMFS_MOUNTS for disk in self._backings.of(self._backings.mounts.get(where, "")).disks]
+        disks = [disk for where in INITRAMFS_MOUNTS for disk in self.backings.of(self.backings.mounts.get(where, "")).disks]
         return {*firmware_portals(self._root), *(self._sessions[disk].target.lower() for disk in disks if disk in self._sessions)}
 
 

@@ -48,7 +48,9 @@ _DOUBTS_FAILOVER = frozenset(
     | {peers.PATH_COUNTS_DIFFER, peers.ALUA_IGNORED, peers.NODE_WITHOUT_AGENT}
     | {*FOLLOWS_PATH_LOSS, *NAMES_PATH_FAULT, *TOO_FEW_PATHS, *STOPS_IO, *LACKS_DEVICE}
 )
-_REFUTES_REBOOT = frozenset({files.NAME_WITHOUT_MAP, mounts.LUN_MISSING_AFTER_BOOT, mounts.MOUNT_MISSING_AFTER_BOOT, host.BOOT_NAME})
+_REFUTES_REBOOT = frozenset(
+    {files.NAME_WITHOUT_MAP, mounts.LUN_MISSING_AFTER_BOOT, mounts.MOUNT_MISSING_AFTER_BOOT, mounts.MOUNT_ON_SEVERAL_NODES, host.BOOT_NAME}
+)
 """The checks that are `about_boot` refute it too."""
 _DOUBTS_REBOOT = frozenset(
     {mounts.RUNNING_ON_COPY, mounts.DATA_ON_OTHER_LUN, mounts.FILE_SYSTEM_COPIED, usable.IO_FAILING, usable.FILE_SYSTEM_ERRORS}

@@ -202,6 +202,14 @@ async def test_a_mount_without_default_dependencies_has_no_place_in_the_order(ho
         assert await host.faults() == expected
 
 
+async def test_an_automount_without_default_dependencies_has_no_place_in_the_order(host):
+    add_guest(host, "")
+    host.use("dm-0", FSTAB_LINE.replace("_netdev", "_netdev,nofail,x-systemd.automount"))
+    host.change({"etc/libvirt/qemu/db.xml": "<domain><disk><source file='/srv/data/db.img'/></disk></domain>"})
+    host.change({"etc/systemd/system/srv-data.automount.d/a.conf": "[Unit]\nDefaultDependencies=no"})
+    assert await host.faults() == "guest!"
+
+
 async def test_only_the_storages_on_luns_have_a_layer(host):
     host.use("", "")
     host.add_group()

@@ -56,9 +56,12 @@ async def test_what_a_mount_requires_must_be_able_to_start(host, option, other_l
         ("/dev/sdz1 /srv/a ext4 _netdev,nofail", ""),
         ("/dev/rbd/pool/image /srv/a ext4 _netdev,nofail", ""),
         ("LABEL=usb /srv/a ext4 nofail", ""),
+        ("LABEL=usb /srv/a ext4 x-systemd.automount", ""),
+        ("/dev/shm/a /srv/a none bind", ""),
+        ("LABEL=removed /srv/a ext4 defaults", "mount?"),
     ],
 )
-async def test_an_entry_whose_source_on_a_network_is_gone_does_not_vanish(host, line, expected):
+async def test_an_entry_without_a_source_counts_if_it_may_be_a_lun_or_stops_the_boot(host, line, expected):
     host.change({"etc/fstab": f"{FSTAB_LINE}\n{line}"})
     assert await host.faults() == expected
 
