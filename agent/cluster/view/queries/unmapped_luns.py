@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from agent.cluster.diagnosis.no_map import Entry, UnmappedLun
 from agent.cluster.view.config_view import ConfigView
+from agent.cluster.view.queries.retired_luns import retired_luns_on
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.failover import FailoverFacts
@@ -62,7 +63,7 @@ class UnmappedLuns:
 
     @cached_property
     def _retired(self) -> set[str]:
-        retired = {lun.wwid for node in self.by_node for lun in self._cells.visible_luns(node) if lun.retired}
+        retired = {wwid for node in self.by_node for wwid in retired_luns_on(self._cells, node)}
         for sightings in self.by_node.values():
             retired.update(wwid for wwid, seen in sightings.items() if seen.group is not None and seen.group.is_retired)
         return retired.union(_retired_by_tasks(self._config) if self._config is not None else ())
@@ -73,7 +74,7 @@ class UnmappedLuns:
 
     def path_counts(self, node: str) -> dict[str, int]:
         """Return the number of paths of each LUN without a map on a node, except for the retired LUNs."""
-        retired_here = {lun.wwid for lun in self._cells.visible_luns(node) if lun.retired}
+        retired_here = retired_luns_on(self._cells, node)
         sightings = self.by_node.get(node, {}).items()
         return {wwid: seen.paths for wwid, seen in sightings if wwid not in retired_here and self.entry(wwid) is not Entry.RETIRED}
 
