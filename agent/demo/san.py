@@ -15,8 +15,16 @@ from functools import cached_property
 from pathlib import Path
 
 from agent.demo.setups.catalogue import SETUPS, sample
-from agent.demo.setups.host_files import host_port_lines, local_disk_lines, path_end_lines, raid_wwid, write_nvme_tree
+from agent.demo.setups.host_files import (
+    host_port_lines,
+    local_disk_lines,
+    path_end_lines,
+    raid_wwid,
+    write_namespace_users,
+    write_nvme_tree,
+)
 from agent.demo.setups.wiring import Link, Pool, Port, Wiring
+from apply.simulated.users import GuestSpec, Users
 
 STATE_FILE = "san.json"
 RAW_LUN, RAW_LUN_INDEX = "raw-01", 199
@@ -303,11 +311,15 @@ class SimulatedSan:
 
     def _write_namespaces(self, node: str) -> None:
         """Show the LUNs as NVMe namespaces. An NVMe array announces its changes, so they need no rescan."""
-        namespaces = {}
+        namespaces, links, root = {}, self._link_states(node), self.directory / node / "multipathd.sock.host"
+        is_connected = any(state != "removed" for state in links.values())
         for index, lun in enumerate(self.wwids):
-            if lun not in self.unmapped:
+            if is_connected and lun not in self.unmapped:
                 namespaces[index + 1] = (self.sizes.get(lun, _first_size(index)), self._state([lun]))
-        write_nvme_tree(self.directory / node / "multipathd.sock.host/sys", self.pool(0), self._link_states(node), namespaces)
+        if self.guests:
+            users = {index + 1: Users(volume_group=_group(index), guests=self._guests(node, index)) for index in range(len(self.wwids))}
+            write_namespace_users(root, users, [nsid for nsid, (_, state) in namespaces.items() if state != "removed"])
+        write_nvme_tree(root / "sys", self.pool(0), links, namespaces)
 
     def _array_changes(self, lun: str, index: int) -> Iterator[str]:
         """Yield the lines that describe the changes to a LUN that a host does not notice automatically."""
@@ -321,19 +333,30 @@ class SimulatedSan:
             yield f'reused_by = "{self.reused[lun]}"'
 
     def _users(self, node: str, index: int) -> Iterator[str]:
-        """Yield the lines that describe a LUN's users. Each of the first `luns` has one guest, spread over the nodes."""
+        """Yield the lines that describe a LUN's users."""
         if not self.guests or index >= self.luns:
             return
-        yield f'volume_group = "vg{index + 1:02}"'
-        if node == self.node_names[index % self.nodes]:
-            role = ("web", "db", "mail", "files")[index % 4]
-            yield f'guest = [{{id = {101 + index}, name = "{role}{index // 4 + 1}", type = "{"ct" if index % 6 == 5 else "vm"}"}}]'
+        yield f'volume_group = "{_group(index)}"'
+        for guest in self._guests(node, index):
+            yield f'guest = [{{id = {guest.id}, name = "{guest.name}", type = "{guest.type}"}}]'
+
+    def _guests(self, node: str, index: int) -> tuple[GuestSpec, ...]:
+        """Return a LUN's guests on a node. Each of the first `luns` has one guest, spread over the nodes."""
+        if index >= self.luns or node != self.node_names[index % self.nodes]:
+            return ()
+        role = ("web", "db", "mail", "files")[index % 4]
+        return (GuestSpec("ct" if index % 6 == 5 else "vm", 101 + index, f"{role}{index // 4 + 1}", "lv", running=True),)
 
     def _check(self, parts: tuple[str, ...]) -> None:
         links = [link for node in self.node_names for link in self.links(node)]
         for part in parts:
             if part not in (*self.wwids, *self.wiring.parts) and not any(link.uses(part) for link in links):
                 raise ValueError(f"unknown part {part!r} (examples: {', '.join(self.wiring.parts)})")
+
+
+def _group(index: int) -> str:
+    """Return the name of the volume group on a LUN."""
+    return f"vg{index + 1:02}"
 
 
 def _first_size(index: int) -> int:

@@ -5,7 +5,7 @@ from dataclasses import replace
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.nagios import PluginResult, PluginStatus, check_cluster, check_lun_health
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
-from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node, scope_to_nodes, scope_to_resources
+from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_disks, scope_to_node, scope_to_nodes, scope_to_resources
 from agent.cluster.diagnosis.silence_text import describe_acceptances, name_windows
 from agent.cluster.problems.collector import stale_view_reason
 from agent.cluster.view.cluster_view import ClusterView
@@ -29,7 +29,7 @@ from store.threads import run_in_thread
 def scope_to_storage(whole: Evidence, storage: StorageJson) -> Evidence:
     """Narrow the evidence to one entry of `storages_json` and its LUNs, on the nodes that should have the storage."""
     name, status = storage["id"], storage["status"]
-    part = scope_to_nodes(scope_to_resources(whole, {STORAGE: (name,), MULTIPATH_MAP: [lun["wwid"] for lun in storage["luns"]]}), status)
+    part = scope_to_nodes(scope_to_disks(whole, {lun["wwid"] for lun in storage["luns"]}, [name]), status)
     reporters = {node: freshness for node, freshness in whole.reporters.items() if node in status}
     if not part.rows[STORAGE] and any(status[node]["state"] == CellState.UNKNOWN for node in reporters):
         part = replace(part, rows={**part.rows, STORAGE: {name: Row(STORAGE, name, RollUp.UNKNOWN, {})}})

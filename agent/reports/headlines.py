@@ -8,6 +8,7 @@ from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.impact.collect import impact_on_node
+from agent.cluster.diagnosis.impact.namespaces import rows_on_node
 from agent.cluster.problems.causes import causes_json
 from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.cluster_view import ClusterView
@@ -92,9 +93,10 @@ def _headline(view: ClusterView, evidence: Evidence, error: Finding) -> Headline
     down = [row for row in rows if row.state in (RollUp.FAILED, RollUp.PARTIAL)]
     first = min((view.matrix.state_since(row.kind, row.id) for row in down), default=None)
     affects = []
-    for name in error.nodes if rows else ():
+    for name in error.nodes if rows or error.about is Subject.SUBSYSTEM else ():
+        affected = rows or rows_on_node(evidence.rows, name, error.ids, lambda codes: error.code in codes)
         disks = [disk for disk in view.direct_disks(name).disks if disk.wwid in error.ids]
-        affects.append(impact_on_node(name, rows, evidence.storages_on, disks))
+        affects.append(impact_on_node(name, affected, evidence.storages_on, disks))
     return {
         "code": error.code,
         "message": error.message,

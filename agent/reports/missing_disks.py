@@ -16,6 +16,7 @@ from apply.cells.connections import ConnectionFacts
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail, SubsystemMeasures
 from apply.cells.unmapped import UnmappedFacts
+from apply.health.nvme.luns import lists_all
 from apply.host.identity.path_identity import parse_path_identity
 from apply.host.identity.transports import Medium, is_in_session, medium_of
 from apply.host.kernel.nvme_records import controller_works
@@ -71,7 +72,7 @@ def lun_absences(view: ClusterView, luns: UnmappedLuns, wwid: str) -> list[Absen
             routes.update(Route(port, target) for port in sighting.group.array_ports for target in sighting.disk.targets or [""])
         elif node in fresh:
             routes.update(map(_route, paths))
-        if sighting is None and not paths:
+        if sighting is None and not paths and wwid not in _native_namespaces(view, node):
             lacking.append(node)
     routes = {route for route in routes if route.port}
     if not routes or luns.entry(wwid) is Entry.RETIRED:
@@ -94,18 +95,27 @@ def namespace_absences(view: ClusterView, nqn: str, namespace: str = "") -> list
     absences = []
     for node in _members(view):
         detail = details.get(node, SubsystemDetail())
-        own = {listed.wwid for listed in detail.namespaces or ()}
-        missing = sorted(wwid for wwid in routes if routes[wwid] and wwid not in own)
+        missing = sorted({wwid for wwid in routes if routes[wwid]} - _present_disks(view, node))
         if not missing:
             continue
         devs = read_detail(cells[node].measures, SubsystemMeasures).devs if node in cells else {}
         live = [devs.get(path.id, "") for path in detail.path_list if controller_works(path.state)]
-        is_partial = (detail.namespace_count or 0) > len(own) or view.node_facts(node).omits_maps
+        is_partial = not lists_all(detail) or view.node_facts(node).omits_maps
         gap = _NOT_CURRENT if node not in fresh else "it does not list all its namespaces" if is_partial else ""
         lacking = _lacking_node(view, san, node)._replace(gap=gap, controller=next(iter(live), ""))
         all_routes = set[Route]().union(*(routes[wwid] for wwid in missing))
         absences.append(_absence_json(node, missing, explain_absence(lacking, all_routes, san.port_name)))
     return absences
+
+
+def _native_namespaces(view: ClusterView, node: str) -> set[str]:
+    return {wwid for wwid, cell in view.namespaces(node).items() if cell.state != "missing"}
+
+
+def _present_disks(view: ClusterView, node: str) -> set[str]:
+    """Return a node's disks. It may have a namespace through another subsystem, or without native multipath."""
+    maps = (wwid for wwid, cell in view.maps(node).cells.items() if cell.state != "missing")
+    return _native_namespaces(view, node).union(maps, sightings_on(view, node))
 
 
 def _members(view: ClusterView) -> Iterator[str]:

@@ -2,13 +2,16 @@
 
 from collections.abc import Collection, Mapping
 
+from agent.cluster.diagnosis.impact.collect import guests_json
+from agent.cluster.diagnosis.impact.namespaces import namespace_rows
+from agent.cluster.diagnosis.rows.nvme import lacking_namespaces
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.matrix.cell_json import cell_json, map_cell_json
-from agent.responses.status import NamespaceJson, SubsystemCellJson, SubsystemJson
+from agent.responses.status import NamespaceCellJson, NamespaceJson, SubsystemCellJson, SubsystemJson
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from apply.host.kernel.nvme_records import controller_works
 from store.health.cells import NVME_SUBSYSTEM
-from store.health.matrix import CellState, EffectiveCell, Expectation, Row, read_state, roll_up
+from store.health.matrix import CellState, EffectiveCell, Expectation, Row, roll_up
 
 
 def subsystem_json(view: ClusterView, row: Row) -> SubsystemJson:
@@ -70,8 +73,11 @@ def _node_json(view: ClusterView, row: Row, name: str, effective: EffectiveCell)
 
 def _namespaces(row: Row, details: Mapping[str, SubsystemDetail], excluded: Collection[str]) -> list[NamespaceJson]:
     namespaces: dict[str, NamespaceJson] = {}
+    rows, lacking = namespace_rows([row]), lacking_namespaces(row.nodes, details)
 
     def add(node: str, namespace: ListedNamespace) -> None:
+        if namespace.wwid not in rows or node not in rows[namespace.wwid].nodes:
+            return
         entry = namespaces.setdefault(
             namespace.wwid, {"nsid": namespace.nsid, "wwid": namespace.wwid, "size_bytes": None, "nodes": {}, "state": "unknown"}
         )
@@ -79,17 +85,20 @@ def _namespaces(row: Row, details: Mapping[str, SubsystemDetail], excluded: Coll
         # The ANA state of a controller that is not live is outdated, so the controller's own state is shown instead.
         down = {path.id: path.state for path in details[node].path_list if not controller_works(path.state)}
         paths = {controller: down.get(controller, state) for controller, state in namespace.paths.items()}
-        state = CellState.UNKNOWN if row.nodes[node].state is CellState.UNKNOWN else read_state(namespace.state)
-        if row.nodes[node].state is CellState.PENDING and state is not CellState.HEALTHY:
-            state = CellState.PENDING
-        entry["nodes"][node] = {"state": state.value, "paths": paths | dict.fromkeys(namespace.missing_paths or (), "missing")}
+        effective = rows[namespace.wwid].nodes[node]
+        cell: NamespaceCellJson = {"state": effective.state.value, "paths": paths | dict.fromkeys(namespace.missing_paths or (), "missing")}
+        if (guests := guests_json([effective])) is not None:
+            cell["guests"] = guests
+        entry["nodes"][node] = cell
 
     for node, detail in sorted(details.items()):
         for namespace in detail.namespaces or ():
             add(node, namespace)
         for lost in detail.lost_namespaces or ():
-            add(node, ListedNamespace(lost.nsid, lost.wwid, state=CellState.MISSING))
+            add(node, ListedNamespace(lost.nsid, lost.wwid))
     for entry in namespaces.values():
         states = {node: CellState(cell["state"]) for node, cell in entry["nodes"].items() if node not in excluded}
         entry["state"] = roll_up(states, Expectation(frozenset(states), wanted=True)).value
+        if nodes := sorted(node for node, wwids in lacking.items() if entry["wwid"] in wwids):
+            entry["not_visible_on"] = nodes
     return sorted(namespaces.values(), key=lambda entry: (entry["nsid"], entry["wwid"]))

@@ -7,6 +7,7 @@ import msgspec
 
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.impact.collect import impact_json
+from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.learning import luns_being_learned
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.problems.causes import causes_json
@@ -79,6 +80,7 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
     rows = view.matrix.rows(MULTIPATH_MAP)
     evidence = node.problems.snapshot()
     diagnosis = node.problems.diagnose(evidence)
+    troubled_namespaces = namespace_rows(row for row in evidence.rows[NVME_SUBSYSTEM].values() if row.findings)
     document: StatusJson = {
         "schema": STATUS_SCHEMA,
         "generated": format_timestamp(time.time()),
@@ -97,7 +99,7 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
         "causes": causes_json(view),
         "path_labels": path_labels(view, (cell for cell in sample_cells(view, view.node_names()) if cell.state != "healthy")),
         "drift": status_drift(view),
-        "affects": impact_json(evidence.rows[MULTIPATH_MAP].values(), storages_on(view)),
+        "affects": impact_json([*evidence.rows[MULTIPATH_MAP].values(), *troubled_namespaces.values()], storages_on(view)),
         "counts": count_states(rows.values()),
         "luns": luns,
         "subsystems": [subsystem_json(view, row) for row in view.matrix.rows(NVME_SUBSYSTEM).values()],

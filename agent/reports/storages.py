@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 
 from agent.cluster.diagnosis.cluster import resource_findings
+from agent.cluster.diagnosis.impact.namespaces import lun_rows
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.cluster_view import ClusterView
 from agent.node import Node
@@ -28,9 +29,9 @@ def storages_json(node: Node) -> list[StorageJson]:
     view = node.view
     model = view.config.model
     expectations = {name: Expectation(_enabled_nodes(storage, view), wanted=True) for name, storage in model.storages.items()}
-    rows = view.matrix.rows(STORAGE)
-    storages = [_storage_json(storage, expectations[name], rows.get(name), view) for name, storage in sorted(model.storages.items())]
-    storages += [_proxmox_json(name, kind, rows.get(name), view) for name, kind in sorted(view.proxmox.storages.items())]
+    rows, luns = view.matrix.rows(STORAGE), lun_rows(view.matrix.rows_by_kind())
+    storages = [_storage_json(storage, expectations[name], rows.get(name), luns, view) for name, storage in sorted(model.storages.items())]
+    storages += [_proxmox_json(name, kind, rows.get(name), luns, view) for name, kind in sorted(view.proxmox.storages.items())]
     if troubled := [storage for storage in storages if storage["id"] in rows and rows[storage["id"]].findings]:
         evidence = node.problems.of_resources()
         for storage in troubled:
@@ -40,9 +41,9 @@ def storages_json(node: Node) -> list[StorageJson]:
     return storages
 
 
-def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> StorageJson:
+def _proxmox_json(name: str, kind: str, row: Row | None, rows: Mapping[str, Row], view: ClusterView) -> StorageJson:
     """Return a Proxmox VE storage in the same format as a managed one. Every node that should have the storage reports it."""
-    rows, nodes = view.matrix.rows(MULTIPATH_MAP), view.proxmox.nodes_of(name)
+    nodes = view.proxmox.nodes_of(name)
     luns = sorted({wwid for wwids in nodes.values() for wwid in wwids})
     return {
         "id": name,
@@ -59,10 +60,13 @@ def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> S
     }
 
 
-def _storage_json(storage: Storage, expectation: Expectation, row: Row | None, view: ClusterView) -> StorageJson:
-    config, rows = view.config, view.matrix.rows(MULTIPATH_MAP)
+def _storage_json(storage: Storage, expectation: Expectation, row: Row | None, rows: Mapping[str, Row], view: ClusterView) -> StorageJson:
+    config = view.config
     luns = set(volumes_of(storage, config.model))
     luns |= {wwid for wwid, entry in config.expected.items() if any(storage.id in (c.storage, c.via) for c in entry.consumers)}
+    if storage.base is None and storage.enabled:  # a namespace is never configured
+        group = storage.options.get("vgname")
+        luns |= {wwid for wwid, groups in view.volume_groups.groups.items() if group in groups and wwid in rows} - config.expected.keys()
     status = {name: _node_status(name, storage, sorted(luns), row, rows, view) for name in sorted(expectation.nodes)}
     counted = {name: CellState(entry["state"]) for name, entry in status.items() if name not in view.maintenance()}
     return {

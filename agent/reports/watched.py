@@ -41,10 +41,10 @@ def _guests(view: ClusterView, problems: Sequence[Problem]) -> Counter[str]:
     for problem in problems:
         if problem.severity is Severity.INFO:
             continue
-        for node, names in problem.places.items():
-            harmed[node].update(names)
-        for node, names in problem.places_without_disk.items():
-            lost[node].update(names)
+        for node in problem.places:
+            harmed[node] |= problem.harmed_disks(node)
+        for node in problem.places_without_disk:
+            lost[node] |= problem.lost_disks(node)
     counts = Counter[str]()
     for guest in running_guests(view, view.fresh_nodes()):
         if not guest.current:

@@ -81,16 +81,18 @@ class NamespaceCellJson(TypedDict):
 
     state: str
     paths: dict[str, str]
+    guests: NotRequired[GuestsJson]
 
 
 class NamespaceJson(TypedDict):
-    """A namespace of an NVMe subsystem."""
+    """A namespace of an NVMe subsystem. `not_visible_on` are the connected nodes that never had it."""
 
     nsid: int
     wwid: str
     size_bytes: int | None
     nodes: dict[str, NamespaceCellJson]
     state: str
+    not_visible_on: NotRequired[list[str]]
 
 
 class SubsystemJson(SinceJson):
@@ -110,6 +112,7 @@ class SubsystemDetailsJson(SubsystemJson):
 
     wwid: str
     findings: list[FindingJson]
+    affects: NotRequired[list[ImpactJson]]
     path_labels: NotRequired[dict[str, str]]
     not_visible: NotRequired[list[AbsenceJson]]
 

@@ -4,13 +4,18 @@ The path fields have the same form as in `apply.cells.multipath_map`, and are re
 """
 
 from collections.abc import Mapping, Sequence
+from typing import Annotated
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from apply.cells.guests import Guests
 from apply.cells.multipath_map import PathCounts, ReportedAcceptance, no_paths
 from store.codes.entry import Code
-from store.health.detail import Detail
+from store.health.detail import ALL_OR_NOTHING, Detail
+
+FORMER_SUFFIX = "/former-device"
+"""After a namespace's WWID, the name of a device that the kernel has removed, and that its users may still hold."""
 
 
 class ListedController(Detail, frozen=True):
@@ -44,6 +49,13 @@ class LostNamespace(Detail, frozen=True):
     wwid: str = ""
 
 
+class NamespaceUsers(Detail, frozen=True):
+    """The users and the running guests of a namespace's device, as in `MapDetail`."""
+
+    used_by: Annotated[Sequence[str], ALL_OR_NOTHING] | UnsetType = UNSET
+    guests: Guests | UnsetType = UNSET
+
+
 class SubsystemDetail(Detail, frozen=True):
     """One subsystem. If it is gone, it has only `lost_namespaces`. The lists may be truncated, but the counts are complete."""
 
@@ -66,6 +78,8 @@ class SubsystemDetail(Detail, frozen=True):
     """The admin's acceptance of changed paths that is in force on this node, if any."""
     lost_namespaces: Sequence[LostNamespace] | UnsetType = UNSET
     lost_namespace_count: int | UnsetType = UNSET
+    namespace_users: Mapping[str, NamespaceUsers] | UnsetType = UNSET
+    """By WWID, with or without `FORMER_SUFFIX`. The users of any other device are unknown, as with an older version."""
 
 
 class SubsystemMeasures(Detail, frozen=True):

@@ -187,6 +187,11 @@ _SIZE = re.compile(r"([0-9]{1,4}(?:\.[0-9]+)?)([KMGTP])")  # the tools switch to
 _UUID = re.compile(r'"uuid"\s*:\s*"([^"\n]*)"')
 
 
+def namespace_wwid(attribute: str) -> str:
+    """Return the WWID under which an NVMe namespace is reported, given its attribute in sysfs."""
+    return sanitize(attribute).replace(" ", "_")
+
+
 def sanitize(text: str) -> str:
     """Make a string from the daemon safe to display and to use as a name: truncated, on one line, without control characters."""
     text = text[:MAX_DAEMON_TEXT]

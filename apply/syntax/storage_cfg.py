@@ -16,12 +16,12 @@ from store.limits import limit
 
 NVMEOF = "nvmeof"
 """The storage type that connects each of its nodes to the TCP portals of one NVMe subsystem."""
-BLOCK_TYPES = frozenset({"lvm", "lvmthin", "iscsi", "iscsidirect", "zfspool"})
+BLOCK_TYPES = frozenset({"lvm", "lvmthin", "iscsi", "iscsidirect", NVMEOF, "zfspool"})
 """Storage types whose data may be on a LUN of this host."""
 PATHLESS_TYPES = frozenset({"iscsidirect", "zfs"})
 """Storage types whose guests connect to the portal themselves. `zfs` is ZFS over iSCSI."""
 PROXMOX_TYPES = BLOCK_TYPES | frozenset(
-    {"btrfs", "cephfs", "cifs", "dir", "drbd", "esxi", "glusterfs", "nfs", NVMEOF, "pbs", "rbd", "sheepdog", "zfs"}
+    {"btrfs", "cephfs", "cifs", "dir", "drbd", "esxi", "glusterfs", "nfs", "pbs", "rbd", "sheepdog", "zfs"}
 )
 """All storage types in current and past Proxmox VE documentation."""
 READ_PROPERTIES = ("vgname", "pool", "base", "portal", "target", "subsysnqn", "portals", "nodes", "shared", "disable", "managed-multipath")

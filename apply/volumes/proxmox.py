@@ -14,7 +14,7 @@ from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.config.model import Model, Storage
 from apply.host.identity.path_identity import parse_path_identity
 from apply.host.identity.transports import is_in_session
-from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, wwid_in_base
+from apply.syntax.storage_cfg import NVMEOF, ProxmoxStorage, lun_link, namespace_in_base, wwid_in_base
 from apply.volumes.vg_health import LvmState, group_cell
 from store.codes.entry import Code
 from store.codes.maps import NOT_REPORTED
@@ -33,9 +33,9 @@ _MAX_LISTED = 16
 class LocalStorageView:
     """The storage resources that a node currently sees.
 
-    `maps` contains the cells of its maps by WWID. The next three fields are None if the host is not polled. `groups` is the LVM
-    state, `sessions` contains the lower-case names of the logged-in iSCSI targets, and `pools` contains the LUNs of each ZFS pool.
-    `imported` contains the pools in use.
+    `maps` contains the cells of its maps and NVMe namespaces by WWID. The next three fields are None if the host is not polled.
+    `groups` is the LVM state, `sessions` contains the lower-case names of the logged-in iSCSI targets, and `pools` contains the LUNs of
+    each ZFS pool. `imported` contains the pools in use.
     """
 
     maps: Mapping[str, Cell]
@@ -43,6 +43,13 @@ class LocalStorageView:
     sessions: Collection[str] | None = None
     pools: Mapping[str, Collection[str]] | None = None
     imported: Collection[str] = frozenset()
+    subsystems: Mapping[str, str] = field(default_factory=dict)
+    """The NQN of each namespace in `maps`."""
+    omits_namespaces: bool = False
+
+    def namespaces_of(self, nqn: str) -> set[str]:
+        """Return the present and the lost namespaces of a subsystem."""
+        return {wwid for wwid, own in self.subsystems.items() if own == nqn}
 
     @cached_property
     def luns_by_target(self) -> Mapping[str, set[str]]:
@@ -80,7 +87,7 @@ def is_monitored(storage: ProxmoxStorage, model: Model, names: Collection[str]) 
         return bool(storage.vgname) and all(options.get("vgname") != storage.vgname for options in managed)
     if storage.type == "iscsi":
         return bool(storage.target) and all(options.get("target", "").lower() != storage.target.lower() for options in managed)
-    return bool(storage.pool)
+    return bool(storage.subsysnqn if storage.type == NVMEOF else storage.pool)
 
 
 def is_shared_storage(storage: ProxmoxStorage) -> bool:
@@ -103,12 +110,14 @@ def nodes_needing_luns(storage: ProxmoxStorage, names: Collection[str]) -> list[
 
 
 def luns_of_shared_storage(storage: ProxmoxStorage, local: LocalStorageView, previous_luns: Collection[str]) -> set[str] | None:
-    """Return this node's LUNs, configured or not, that an `iscsi` or `lvm` storage is on. Return None if LVM could not be asked."""
+    """Return this node's LUNs, configured or not, that a shared storage is on. Return None if LVM could not be asked."""
+    if storage.type == NVMEOF:
+        return local.namespaces_of(storage.subsysnqn)
     if storage.type == "iscsi":
         return local.luns_by_target.get(storage.target.lower(), set())
     report = local.groups.report if local.groups is not None else None
     groups = report.named(storage.vgname) if report is not None else ()
-    luns = {wwid_in_base(storage.base)}
+    luns = {wwid_in_base(storage.base) or namespace_in_base(storage.base)}
     if report is not None:
         luns.update(device.wwid for group in groups for device in report.members(group))
     if not groups or any(group.missing for group in groups):  # LVM cannot read a LUN without paths
@@ -126,7 +135,7 @@ def never_seen(wwid: str, local: LocalStorageView) -> bool:
 def base_lun(storage: ProxmoxStorage, model: Model) -> str:
     """Return the configured LUN that the storage's `base` refers to, such as `san:0.0.1.dm-uuid-mpath-3600…`, or an empty string."""
     name = lun_link(storage.base)
-    for prefix in ("dm-uuid-mpath-", "scsi-"):
+    for prefix in ("dm-uuid-mpath-", "scsi-", "nvme-"):
         if name.startswith(prefix) and _is_managed(name.removeprefix(prefix), model):
             return name.removeprefix(prefix)
     return ""
@@ -151,6 +160,10 @@ def diagnose_proxmox_storage(
             if local.sessions is not None and storage.target.lower() not in local.sessions:
                 return ProxmoxHealth(_cell(storage, "missing", [PROXMOX_NO_SESSION], detail, wall), luns)
             return _with_lun_health(_cell(storage, "healthy", [], detail, wall), luns, model, local)
+        case "nvmeof":
+            # A host may be given only some of a subsystem's namespaces, so those of other nodes count only if it has none.
+            luns = frozenset(local.namespaces_of(storage.subsysnqn)) or previous_luns
+            return _with_lun_health(_cell(storage, "healthy", [], detail, wall), luns, model, local) if luns else None
         case _:
             pool = storage.pool.partition("/")[0]
             pool_luns = frozenset(wwid for wwid in (local.pools or {}).get(pool, ()) if _is_managed(wwid, model))
@@ -181,7 +194,7 @@ def _diagnose_group(
     if report is None or groups:
         as_managed = Storage(PROXMOX_PREFIX + storage.id, storage.type, options={"vgname": storage.vgname})
         return _with_lun_health(group_cell(as_managed, model, local.groups, wall), luns, model, local)
-    ignored = luns.isdisjoint(device.wwid for device in report.devices)
+    ignored = luns.isdisjoint(device.wwid for device in report.devices) and luns.isdisjoint(local.subsystems)  # its hint is for a map
     return _with_lun_health(_cell(storage, "missing", [LVM_IGNORES_MAP if ignored else PROXMOX_MISSING], detail, wall), luns, model, local)
 
 
@@ -209,6 +222,8 @@ def _with_lun_health(cell: Cell, luns: frozenset[str], model: Model, local: Loca
             reasons = (PROXMOX_LUN_LOST, *(code for code in reasons if code not in (PROXMOX_MISSING, LVM_IGNORES_MAP)))
         case CellState.DEGRADED:
             reasons = (PROXMOX_LUN_DEGRADED, *reasons)
+            # The subsystem has the findings that explain this one, also in older versions.
+            affected = list(dict.fromkeys(local.subsystems.get(wwid, wwid) for wwid in affected))
         case CellState.UNKNOWN | CellState.PENDING:
             lun_cell = local.maps.get(affected[0])
             reasons = tuple(dict.fromkeys((*(lun_cell.reasons if lun_cell is not None else (NOT_REPORTED,)), *reasons)))

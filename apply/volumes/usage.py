@@ -1,4 +1,4 @@
-"""The users of each map on this host, in the form in which a node reports them.
+"""The users of each map and NVMe namespace on this host, in the form in which a node reports them.
 
 A use is a short string of the form `<kind>:<name>`:
 
@@ -22,9 +22,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from types import MappingProxyType
 
-from apply.host.kernel import disks
+from apply.host.kernel import disks, nvme
+from apply.multipathd.topology import namespace_wwid
 from apply.volumes.inventory.device_cache import DeviceCache
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, UseKind, vg_in_dm_name
+from apply.volumes.inventory.namespaces import former_devices, present_devices
 from apply.volumes.inventory.reader import Inventory
 
 _LV_UUID = re.compile(r"LVM-(?P<group>[A-Za-z0-9]{32})[A-Za-z0-9]{32}(?P<layer>-.*)?")
@@ -40,7 +42,7 @@ OPEN_COUNTS_COMMAND = ("dmsetup", "info", "--columns", "--noheadings", "--separa
 class HostUsage:
     """The result of one scan of the host.
 
-    `devices` contains the maps and their partitions, and `uses` the sorted uses of each LUN by WWID. `active` and `direct` are
+    `devices` contains the maps, namespaces and partitions, and `uses` the sorted uses of each LUN by WWID. `active` and `direct` are
     keyed by volume group UUID without dashes. `active` lists the active logical volumes, and `direct` the disks (name, WWID) that
     they use without a map. `fingerprint` changes when devices appear, disappear or are stacked, and when maps are mounted.
     """
@@ -58,6 +60,8 @@ class HostUsage:
     """The devices above each LUN's `devices`, such as logical volumes and thin pools, by WWID."""
     unread: tuple[str, ...] = ()
     """The sources that could not be read. If there are any, no map is known to be unused."""
+    namespaces: tuple[BlockDevice, ...] = ()
+    """Those of the `devices` that belong to native NVMe namespaces, or did (see `apply.volumes.inventory.namespaces`)."""
 
     @property
     def all_devices(self) -> list[BlockDevice]:
@@ -69,11 +73,18 @@ class HostUsage:
         return {device.number: device.wwid for device in self.devices}
 
 
-def scan_usage(root: Path = Path("/"), cache: DeviceCache | None = None) -> HostUsage:
-    """Scan the host whose /sys and /proc are below `root`. It visits no process, so the caller must also check the open counts."""
+def scan_usage(root: Path = Path("/"), cache: DeviceCache | None = None, before: HostUsage | None = None) -> HostUsage:
+    """Scan the host whose /sys and /proc are below `root`. It visits no process, so the caller must also check the open counts.
+
+    The namespaces of the scan `before` stay in the result if the kernel has removed their devices.
+    """
     inventory = Inventory(root, cache)
     mapper_devices = inventory.mapper_devices()
-    maps = tuple(device for device in mapper_devices if device.wwid)
+    namespaces = present_devices(inventory)
+    if before is not None and before.namespaces:
+        uuids = {device.kernel: device.uuid for device in before.all_devices}
+        namespaces += list(former_devices(inventory, namespaces, before.namespaces, uuids))
+    maps = (*(device for device in mapper_devices if device.wwid), *namespaces)
     by_wwid: dict[str, list[BlockDevice]] = {}
     for device in maps:
         by_wwid.setdefault(device.wwid, []).append(device)
@@ -91,8 +102,8 @@ def scan_usage(root: Path = Path("/"), cache: DeviceCache | None = None) -> Host
     listed = {wwid: bounded_uses(uses) for wwid, uses in texts.items()}
     active, direct = _active_volumes(inventory)
     topology = tuple((device.kernel, device.uuid) for device in mapper_devices)
-    fingerprint = hash((topology, tuple((device.holders, explained[device.number]) for device in maps)))
-    return HostUsage(maps, listed, active, direct, explained, fingerprint, mounted, stacked, inventory.unread)
+    fingerprint = hash((topology, tuple((device.wwid, device.holders, explained[device.number]) for device in maps)))
+    return HostUsage(maps, listed, active, direct, explained, fingerprint, mounted, stacked, inventory.unread, tuple(namespaces))
 
 
 def _active_volumes(inventory: Inventory) -> tuple[dict[str, tuple[str, ...]], dict[str, frozenset[tuple[str, str]]]]:
@@ -121,7 +132,10 @@ def with_groups(
 
 
 def classify_device(number: str, root: Path = Path("/")) -> tuple[str, str]:
-    """Return a block device's kind and its LUN's WWID, if any. The kind is `map`, `partition` (of a map), `path` or `other`."""
+    """Return a block device's kind and its LUN's WWID, if any.
+
+    The kind is `map`, `partition` (of a map), `namespace` (of native NVMe multipath, or a partition of it), `path` or `other`.
+    """
     device = disks.with_number(root / "sys", number)
     if device is None:
         return "other", ""
@@ -129,6 +143,8 @@ def classify_device(number: str, root: Path = Path("/")) -> tuple[str, str]:
         if match := MAP_UUID.fullmatch(device.dm_uuid):
             return "partition" if device.dm_uuid.startswith("part") else "map", match[1]
         return "other", ""
+    if device.wwid and nvme.is_native_over_fabric(root / "sys", device.name):
+        return "namespace", namespace_wwid(device.wwid)
     inventory = Inventory(root)
     holders = inventory.holders(inventory.device(device.name))
     wwid = next((holder.wwid for holder in holders if holder.wwid), device.wwid)

@@ -25,7 +25,8 @@ AUTOACTIVATION = "vg_autoactivation"
 class LvmDevice:
     """A device that LVM scans. `number` is `major:minor`, or empty for a missing physical volume. `group` is empty if it has none.
 
-    `kind` is `map`, `partition` (of a map), `path` or `other`, and `wwid` identifies its LUN. `is_pv` means that it is a physical
+    `kind` is `map`, `partition` (of a map), `namespace`, `path` or `other`, and `wwid` identifies its LUN.
+    `is_pv` means that it is a physical
     volume. `used` means that its header assigns it to a group, whose metadata may be on other devices. Physical volumes with the
     same `uuid` are either one device seen twice, or copies.
     """
@@ -82,10 +83,10 @@ class LvmReport:
         return {uuid: devices for uuid, devices in by_uuid.items() if len({device.wwid for device in devices}) > 1}
 
     def by_wwid(self) -> dict[str, frozenset[str]]:
-        """Return the names of the groups on each LUN's map."""
+        """Return the names of the groups on each LUN's map or namespace."""
         names: dict[str, set[str]] = {}
         for device in self.devices:
-            if device.kind in ("map", "partition") and device.group:
+            if device.kind in ("map", "partition", "namespace") and device.group:
                 names.setdefault(device.wwid, set()).add(device.group)
         return {wwid: frozenset(groups) for wwid, groups in names.items()}
 

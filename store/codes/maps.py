@@ -244,6 +244,17 @@ NAMESPACE_LOST = MAP_CODES.error(
     stops_io=True,
     lacks_device=True,
 )
+NAMESPACE_NOT_VISIBLE = MAP_CODES.info(
+    "namespace-not-visible",
+    "the node is connected to the NVMe subsystem, but lacks a namespace that other nodes have",
+    "der Knoten ist mit dem NVMe-Subsystem verbunden, aber ihm fehlt ein Namespace, den andere Knoten haben",
+)
+NAMESPACE_REPLACED = MAP_CODES.error(
+    "namespace-replaced",
+    "I/O fails on the old device of an NVMe namespace that has returned as a new one",
+    "I/O schlägt auf dem alten Gerät eines NVMe-Namespace fehl, der als neues zurückgekehrt ist",
+    "Stop the guests, unmount the file systems and deactivate the logical volumes that use the old device. Then start them again",
+)
 ANA_INACCESSIBLE = MAP_CODES.warning(
     "ana-inaccessible",
     "an NVMe namespace is inaccessible through one of the controllers",

@@ -12,6 +12,8 @@ from agent.cluster.diagnosis.cluster import resource_findings
 from agent.cluster.diagnosis.disks import identity_of
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
+from agent.cluster.diagnosis.impact.collect import guests_json, impact_json
+from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.matrix.cell_json import cell_json, map_json
@@ -39,6 +41,7 @@ from agent.responses.luns import (
     VisibleLunJson,
 )
 from agent.responses.status import LunDetailsJson, SubsystemDetailsJson
+from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from apply.cells.situations import split_cell
 from apply.health.disk_identity import DiskConfirmation
 from apply.health.unconfigured_luns import is_local
@@ -158,8 +161,10 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     labels = path_labels(view, (effective.cell for effective in row.nodes.values()))
     if kind == NVME_SUBSYSTEM:
         absent = namespace_absences(view, wwid, namespace)
+        shown = (lun for name, lun in namespace_rows([row]).items() if namespace in ("", name.removesuffix(FORMER_SUFFIX)))
+        subsystem, affects = subsystem_json(view, row), impact_json(shown, evidence.storages_on)
         return json_response(
-            {"wwid": wwid, **subsystem_json(view, row), "findings": problems, "path_labels": labels, "not_visible": absent}
+            {"wwid": wwid, **subsystem, "findings": problems, "affects": affects, "path_labels": labels, "not_visible": absent}
         )
     lun, no_map = with_disk_of_paths(lun_json(node, row), unmapped), no_map_json(view, unmapped, wwid)
     absent = lun_absences(view, unmapped, wwid)
@@ -179,6 +184,8 @@ async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJs
         document = cell_json(EffectiveCell(effective.state, effective.reasons, cell), node.view.seq(name, kind, wwid))
         age = node.view.host_age_seconds(name)
         nodes[name] = {**document, **map_json(cell), "age_seconds": None if age is None else round(age, 1)}
+        if kind == NVME_SUBSYSTEM:
+            nodes[name]["guests"] = guests_json(lun.nodes[name] for lun in namespace_rows([row], [name]).values())
         if reasons and effective.cell is not None:
             nodes[name]["path_reasons"] = reasons_by_path(reasons, name, wwid, split_cell(effective.cell).situation.detail)
     return untyped_response({"kind": kind, "wwid": wwid, "nodes": nodes})

@@ -60,6 +60,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "namespace-lost": (
         "The namespace was deleted, disabled or detached on the array, or the whole subsystem was removed after `ctrl_loss_tmo`."
     ),
+    "namespace-replaced": "The kernel removed the device while it was in use, after `ctrl_loss_tmo` or because the array detached it.",
     "ana-inaccessible": "The array has set the ANA state of this path to `inaccessible` or `persistent-loss`.",
     "flapping": "The link is unreliable, or the same switch or controller was restarted several times.",
     "map-vanished": (

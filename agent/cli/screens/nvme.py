@@ -9,6 +9,7 @@ from agent.cli.screens.missing_disks import absence_lines
 from agent.cli.screens.sort_order import cell_rank, lun_rank
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import (
+    CELL_SEVERITY,
     LUN_SEVERITY,
     MISSING,
     TableCell,
@@ -21,6 +22,7 @@ from agent.cli.terminal.output import (
     severity_rank,
     state_cell,
 )
+from agent.cluster.diagnosis.impact.text import ALL_GUESTS, describe_guests, describe_impact
 from agent.cluster.diagnosis.path_text import labeller_of
 from store.errors import list_nodes
 
@@ -54,7 +56,7 @@ def nvme_status_lines(console: Console, subsystems: "Sequence[SubsystemJson]", n
                 f"namespace {entry['nsid']}",
                 entry["wwid"],
                 format_size(entry["size_bytes"]),
-                _unhealthy_summary(entry, node_count),
+                _node_summary(entry, node_count),
             ]
             for entry in listed_namespaces
         ]
@@ -118,6 +120,7 @@ def _show_lines(console: Console, subsystem: "SubsystemDetailsJson") -> Iterator
             name,
             state_cell(cell["state"]),
             _path_states(cell),
+            describe_guests(cell.get("guests")),
         ]
         for namespace in subsystem["namespaces"]
         for name, cell in namespace["nodes"].items()
@@ -125,7 +128,7 @@ def _show_lines(console: Console, subsystem: "SubsystemDetailsJson") -> Iterator
     for header, rows in (
         (("NODE", "STATE", "LIVE", "LAST REPORT", "PROBLEMS"), nodes),
         (("NODE", "CONTROLLER", "STATE"), controllers),
-        (("NSID", "NAMESPACE", "SIZE", "NODE", "STATE", "PATHS"), namespaces),
+        (("NSID", "NAMESPACE", "SIZE", "NODE", "STATE", "PATHS", "GUESTS"), namespaces),
     ):
         if rows:
             yield from ("", *console.table_lines(header, rows))
@@ -135,6 +138,8 @@ def _show_lines(console: Console, subsystem: "SubsystemDetailsJson") -> Iterator
             yield printable_line(f"{name} monitors {omitted} more namespaces that are not listed here.")
     if subsystem["findings"]:
         yield from ("", *wrap_lines(console, console.finding_lines(subsystem["findings"])))
+    if impact := describe_impact(subsystem.get("affects") or (), ALL_GUESTS):
+        yield from wrap_lines(console, [printable_line(impact)])
     yield from absence_lines(console, subsystem.get("not_visible") or (), with_wwids=True)
 
 
@@ -179,8 +184,11 @@ def _unhealthy(entry: "SubsystemJson | NamespaceJson") -> list[tuple[str, str]]:
     return sorted((name, cell["state"]) for name, cell in entry["nodes"].items() if cell["state"] != "healthy")
 
 
-def _unhealthy_summary(namespace: "NamespaceJson", node_count: int) -> str:
+def _node_summary(namespace: "NamespaceJson", node_count: int) -> str:
+    """Return the nodes that have a namespace by its state there, the worst first, and the connected nodes that lack it."""
     nodes: dict[str, list[str]] = {}
-    for name, state in _unhealthy(namespace):
-        nodes.setdefault(state, []).append(name)
-    return "; ".join(f"{state} on {list_nodes(names, node_count, 3)}" for state, names in nodes.items())
+    for name, cell in sorted(namespace["nodes"].items(), key=lambda item: (severity_rank(item[1]["state"], CELL_SEVERITY), item[0])):
+        nodes.setdefault(cell["state"], []).append(name)
+    nodes["not visible"] = namespace.get("not_visible_on") or []
+    parts = (f"{state} on {list_nodes(names, node_count, 3)}" for state, names in nodes.items() if names)
+    return "; ".join(parts).removeprefix("healthy ")

@@ -14,7 +14,9 @@ from agent.cluster.diagnosis.learning import luns_being_learned
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, is_last_path
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, path_counts, rank_affected_nodes, usable_paths
 from store.codes.entry import Severity
+from store.codes.maps import NAMESPACE_NOT_VISIBLE
 from store.errors import abbreviate_list, amount, list_nodes
+from store.health.cells import NVME_SUBSYSTEM
 from store.health.matrix import CellState, Freshness, RollUp, Row
 
 _MAX_LISTED = 3
@@ -73,6 +75,8 @@ def check_cluster(evidence: Evidence, without_map: Collection[str] = ()) -> Plug
         parts.append(f"{LAST_PATH_LABEL}: {abbreviate_list(last, _MAX_LISTED)}")
     if learning := list(map(evidence.name_of, luns_being_learned(rows, evidence.reporters, evidence.learning_nodes))):
         parts.append(f"expected paths not learned yet: {learning[0] if len(learning) == 1 else f'{len(learning)} LUNs'}")
+    if lacking := _nodes_lacking_namespaces(evidence):
+        parts.append(f"connected, but without some namespaces of other nodes: {abbreviate_list(lacking, _MAX_LISTED)}")
     if evidence.recent:
         parts.append(f"in the last hour: {abbreviate_list([finding.code for finding in evidence.recent], _MAX_LISTED)}")
     return PluginResult(status, "; ".join(parts), values)
@@ -95,6 +99,11 @@ def check_lun_health(row: Row, evidence: Evidence, without_map: Collection[str] 
     elif status is not PluginStatus.OK and evidence.outages.behind(evidence.rows) and (affected := rank_affected_nodes(row)):
         summary = f"{_describe_paths(row, affected, evidence)}; {summary}"
     return PluginResult(status, summary, {name: value for name, value in values.items() if not name.startswith("luns")})
+
+
+def _nodes_lacking_namespaces(evidence: Evidence) -> list[str]:
+    cells = (item for row in evidence.rows[NVME_SUBSYSTEM].values() for item in row.nodes.items())
+    return sorted({node for node, cell in cells if node in evidence.reporters and NAMESPACE_NOT_VISIBLE in cell.reasons})
 
 
 def _is_reachable(row: Row, evidence: Evidence) -> bool:
@@ -179,8 +188,12 @@ def _lun_rows(evidence: Evidence) -> list[Row]:
     return [row for kind in KINDS_WITH_PATHS for row in evidence.rows[kind].values()]
 
 
+def _has_no_namespace(row: Row) -> bool:
+    return row.kind == NVME_SUBSYSTEM and all(cell.state is CellState.ABSENT for cell in row.nodes.values())
+
+
 def _healthy_summary(evidence: Evidence, rows: Sequence[Row], without_map: Collection[str]) -> list[str]:
-    used = [row for row in rows if row.state is not RollUp.UNUSED]
+    used = [row for row in rows if row.state is not RollUp.UNUSED and not _has_no_namespace(row)]
     direct = [f"{amount(len(without_map), 'LUN')} in use without a map"] if without_map else []
     if not used:
         return direct or [f"{evidence.name_of(rows[0].id)} is not in use" if len(rows) == 1 else "no LUN is in use"]

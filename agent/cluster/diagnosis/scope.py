@@ -4,13 +4,14 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
 from agent.cluster.diagnosis.san_errors import errors_of
 from store.codes.finding import Finding
 from store.codes.table import RISKS_DATA, needs_action
 from store.document import STORAGE_PREFIX, WWID_PREFIX
-from store.health.cells import MULTIPATH_MAP, STORAGE
-from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
+from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up, worst
 
 _KEY_PREFIXES = {MULTIPATH_MAP: WWID_PREFIX, STORAGE: STORAGE_PREFIX}
 
@@ -91,6 +92,30 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
         learning_nodes=evidence.learning_nodes,
         whole=evidence.whole,
     )
+
+
+def scope_to_disks(evidence: Evidence, wwids: Collection[str], storages: Collection[str]) -> Evidence:
+    """Return the evidence for these LUNs, namespaces and storages. A subsystem keeps only the problems of these namespaces."""
+    subsystems = {}
+    for nqn, row in evidence.rows[NVME_SUBSYSTEM].items():
+        if namespaces := [namespace for name, namespace in namespace_rows([row]).items() if name in wwids]:
+            subsystems[nqn] = _subsystem_of(row, namespaces)
+    rows = {**evidence.rows, NVME_SUBSYSTEM: subsystems}
+    part = scope_to_resources(replace(evidence, rows=rows), {MULTIPATH_MAP: sorted(wwids), NVME_SUBSYSTEM: subsystems, STORAGE: storages})
+    if not subsystems:
+        return part
+    lun_causes = [cause for cause in part.outages.lun_causes if any(wwid in wwids for wwid in cause.luns)]
+    return replace(part, outages=replace(part.outages, lun_causes=lun_causes))
+
+
+def _subsystem_of(row: Row, namespaces: Collection[Row]) -> Row:
+    """Return the row of a subsystem as if it had only these namespaces."""
+    affected = {(item.code, node) for namespace in namespaces for item in namespace.findings for node in item.nodes}
+    findings = []
+    for item in row.findings:
+        if nodes := tuple(node for node in item.nodes if (item.code, node) in affected):
+            findings.append(item._replace(nodes=nodes))
+    return with_rank(Row(row.kind, row.id, worst(namespace.state for namespace in namespaces), row.nodes, tuple(findings)))
 
 
 def evidence_per_lun(evidence: Evidence) -> Iterator[tuple[Row, Evidence]]:

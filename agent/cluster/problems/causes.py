@@ -4,13 +4,13 @@ from functools import cache
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.impact.collect import impact_on_node
+from agent.cluster.diagnosis.impact.namespaces import lun_rows
 from agent.cluster.problems.collector import storages_on
 from agent.cluster.problems.san_errors import disks_on
 from agent.cluster.san.faults.causes import Cause
 from agent.cluster.view.cluster_view import ClusterView
 from agent.responses.cells import ImpactJson
 from agent.responses.status import OutageJson
-from store.health.cells import MULTIPATH_MAP
 
 
 class PortCounts(NamedTuple):
@@ -35,7 +35,7 @@ def affected_by(view: ClusterView, cause_id: str) -> list[ImpactJson]:
 
 
 def _affects(view: ClusterView, cause: Cause) -> list[ImpactJson]:
-    rows, lookup = view.matrix.rows(MULTIPATH_MAP), storages_on(view)
+    rows, lookup = lun_rows(view.matrix.rows_by_kind()), storages_on(view)
     rows_of = cache(lambda wwids: [rows[wwid] for wwid in sorted(wwids) if wwid in rows])  # most nodes have the same LUNs
     return [
         impact_on_node(node, rows_of(frozenset(wwids)), lookup, disks_on(view, node, cause.direct))

@@ -39,13 +39,14 @@ from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.config.checks.shadowed_options import check_ignored_options, defaults_needing_level
 from apply.config.checks.unseen_luns import check_mistyped_wwids
 from apply.config.expected_portals import is_enabled_on
+from apply.health.nvme.luns import namespace_cells
 from store.codes.cluster import LEVEL_ABOVE
 from store.codes.distributions import Distribution, reported_distribution
 from store.codes.finding import Finding, decode_note, encode_note
 from store.codes.host import ALERT_FAILED
 from store.codes.table import HIDES_STATE, OUTDATES_VIEW
 from store.document import STORAGE_PREFIX
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import Freshness, Row
 from store.limits import limit
 
@@ -274,12 +275,24 @@ def _needs_no_multipath(view: ClusterView, name: str) -> bool:
 
 
 def storages_on(view: ClusterView) -> StoragesOn:
-    """Return a lookup of the storages that use a LUN on a node. It reads a snapshot, so a worker thread may call it."""
-    config, proxmox_users = view.config, view.proxmox.users
+    """Return a lookup of the storages that use a LUN, a namespace or a subsystem on a node.
+
+    It reads a snapshot, so a worker thread may call it.
+    """
+    config, proxmox_users, groups = view.config, view.proxmox.users, view.volume_groups.groups
+    subsystems = dict(view.matrix.rows(NVME_SUBSYSTEM))
 
     def find(wwid: str, node: str) -> list[str]:
+        if wwid not in subsystems:
+            return of_lun(wwid, node)
+        cell = subsystems[wwid].nodes[node].cell if node in subsystems[wwid].nodes else None
+        return sorted({name for namespace in (namespace_cells(cell) if cell is not None else ()) for name in of_lun(namespace, node)})
+
+    def of_lun(wwid: str, node: str) -> list[str]:
         expected, storages = config.expected.get(wwid), config.model.storages
         names = {consumer.storage for consumer in expected.consumers} & storages.keys() if expected else set()
+        if expected is None and wwid in groups:  # a namespace is never configured
+            names = {name for name, storage in storages.items() if storage.base is None and storage.options.get("vgname") in groups[wwid]}
         proxmox = {consumer.storage for consumer, nodes in proxmox_users.get(wwid, {}).items() if node in nodes.reporting}
         return sorted(proxmox.union(name for name in names if is_enabled_on(storages[name], node)))
 
@@ -289,6 +302,6 @@ def storages_on(view: ClusterView) -> StoragesOn:
     def users_of(wwid: str) -> int:
         expected = config.expected.get(wwid)
         users = (tuple(expected.consumers) if expected else (), tuple(proxmox_users.get(wwid, {}).items()))
-        return kinds.setdefault(users, len(kinds))  # a number is cheaper to hash
+        return kinds.setdefault((users, groups.get(wwid), wwid if wwid in subsystems else ""), len(kinds))  # a number is cheaper to hash
 
     return StoragesOn(find, users_of)

@@ -159,7 +159,12 @@ def subsystem_patterns(cell: CellView) -> tuple[dict[str, Pattern], bool]:
         return Pattern(tuple(all_paths), in_use, 1, known, Attachment.NVME, truncated, has_one_by_design=_expects_one(detail.paths))
 
     controllers, listed = detail.path_list[:_MAX_PATHS], (detail.namespaces or ())[: limit("nvme_namespaces")]
-    patterns = {entry.wwid or f"{cell.id}/{entry.nsid}": pattern(_namespace_paths(entry, controllers)) for entry in listed}
+    # A process that has just opened a namespace may not have been found yet, so none is known to be unused.
+    in_use = {wwid: InUse.YES for wwid, users in (detail.namespace_users or {}).items() if users.used_by}
+    patterns = {
+        entry.wwid or f"{cell.id}/{entry.nsid}": pattern(_namespace_paths(entry, controllers), in_use.get(entry.wwid, InUse.UNKNOWN))
+        for entry in listed
+    }
     for gone in (detail.lost_namespaces or ())[: limit("nvme_namespaces")]:
         patterns.setdefault(gone.wwid, pattern(SanPath(*path_ends(controller.id), PathState.LOST) for controller in controllers))
     if not patterns:

@@ -64,8 +64,8 @@ class ClusterView(ReportedCells):
         """The snapshot of the local multipathd from the last apply."""
         self.device_names: Callable[[], Mapping[str, str]] = dict
         """Returns the current local device names, each with the WWID of its LUN."""
-        self._volume_groups = ReportedVolumeGroups()
-        self._volume_groups.update(engine.health.streams)
+        self.volume_groups = ReportedVolumeGroups()
+        self.volume_groups.update(engine.health.streams)
         self.proxmox = ReportedProxmoxStorages()
         """The Proxmox VE storages that nodes report on LUNs."""
         self.proxmox.update(engine.health.streams)
@@ -95,7 +95,7 @@ class ClusterView(ReportedCells):
             for node in change.health:
                 self.maps(node)  # on arrival, so that no reader has to decode the reports of all nodes at once
             self.link_age_arrivals.update(streams, change.health, boottime_ms() / 1000)
-            if self._volume_groups.update(streams, change.health) | self.proxmox.update(streams, change.health):
+            if self.volume_groups.update(streams, change.health) | self.proxmox.update(streams, change.health):
                 self._config = None
             if self._proxmox_luns.update(streams, change.health):
                 self._config = None
@@ -109,7 +109,7 @@ class ClusterView(ReportedCells):
         if self._config is None:
             registry = self._engine.replica.registry
             members = [member.name for member in registry.active]
-            registers, inferred = self._engine.replica.registers, self._volume_groups.groups
+            registers, inferred = self._engine.replica.registers, self.volume_groups.groups
             self._config = ConfigView(
                 registers,
                 members,

@@ -5,6 +5,9 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from agent.demo.setups.wiring import Link, Pool, Port, Wiring
+from apply.simulated.tree.maps import MapLayout
+from apply.simulated.tree.writer import TreeWriter
+from apply.simulated.users import Users
 
 
 def host_port_lines(wiring: Wiring, port: Port, down: Collection[str]) -> list[str]:
@@ -54,6 +57,14 @@ def local_disk_lines(node: str) -> list[str]:
         *("[[lun.path]]", 'dev = "sdzzb"', 'hcil = "91:0:0:0"', 'host_adapter = "0000:02:00.0"'),
         *(f'target_wwnn = "0x{disk}1"', 'protocol = "scsi:sas"'),
     ]
+
+
+def write_namespace_users(root: Path, users: Mapping[int, Users], present: Collection[int]) -> None:
+    """Write the guests of each namespace, by NSID, below a host's root. Only the `present` namespaces have a block device."""
+    layout = MapLayout(root.absolute(), {}, {})
+    for nsid, of_namespace in users.items():
+        layout.add_namespace(f"nvme0n{nsid}", f"259:{nsid}", of_namespace, exists=nsid in present)
+    TreeWriter(root, "namespaces").write(layout.finish(with_users=True))
 
 
 def write_nvme_tree(root: Path, pool: Pool, links: Mapping[Link, str], namespaces: Mapping[int, tuple[int, str]]) -> None:

@@ -15,6 +15,7 @@ from agent.base.statedir.node_identity import NodeIdentity
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.impact.collect import impact_on_node
+from agent.cluster.diagnosis.impact.namespaces import rows_on_node
 from agent.cluster.problems.causes import affected_by
 from agent.cluster.problems.collector import Problems, storages_on
 from agent.cluster.problems.documents import problem_since
@@ -35,8 +36,9 @@ from store.codes.entry import Severity
 from store.codes.finding import encode_note
 from store.codes.host import ALERT_FAILED
 from store.codes.node_lifecycle import CLONED
+from store.codes.table import needs_action
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_MAP, Cell
+from store.health.cells import Cell
 from store.health.matrix import Freshness
 from store.kv import Records
 from store.limits import limit
@@ -245,8 +247,8 @@ class Alerts:
 
     def _impact_of(self, wwid: str, node: str) -> ImpactJson:
         view = self._view
-        row = view.matrix.rows(MULTIPATH_MAP).get(wwid)
-        return impact_on_node(node, [row] if row is not None else [], storages_on(view))
+        rows = rows_on_node(view.matrix.rows_by_kind(), node, [wwid], lambda codes: any(map(needs_action, codes)))
+        return impact_on_node(node, rows, storages_on(view))
 
     def _publish(self) -> None:
         cells = [

@@ -64,6 +64,8 @@ class EventFilter:
         self._filters = query.filters(recorder.view)
         self._windows: list[_Window] = []
         self._present_disks: list[GuestDisk] = []
+        self._subsystems: dict[str, str] = {}
+        """The NQN of each namespace, because events name only that."""
         self._links = {link for part in query.parts(recorder.view) for link in part.links} if query.part else set()
 
     async def select(self, events: Sequence[LoggedEvent]) -> tuple[LoggedEvent, ...]:
@@ -80,8 +82,9 @@ class EventFilter:
         await scan(self._recorder, self.query._replace(since=since - TRAIL_SECONDS, until=self.query.until + LEAD_SECONDS), self._add)
         if "guest" in self._filters:
             self._present_disks = []
+            self._subsystems = {wwid: nqn for node in view.san().nodes.values() for wwid, nqn in node.subsystems.items()}
             for node in view.node_names():
-                disks, _ = guest_disks(view, node, view.maps(node).cells.keys())
+                disks, _ = guest_disks(view, node, view.maps(node).cells.keys() | view.namespaces(node).keys())
                 self._present_disks += self._wanted(disks)
 
     def _matches(self, event: LoggedEvent) -> bool:
@@ -104,6 +107,7 @@ class EventFilter:
         if name == "guest":
             disks = [disk for window in windows for disk in window.disks] or self._present_disks
             luns = [disk.lun.lower() for disk in disks if fields.node in (None, disk.node)]
+            luns += [self._subsystems[disk.lun].lower() for disk in disks if disk.lun in self._subsystems and fields.node == disk.node]
             return bool(luns) and (fields.kind == "node" or fields.concerns(luns))
         if fields.cause.lower() in terms or any(key.lower().endswith(f"/{term}") for key in fields.keys for term in terms):
             return True

@@ -5,12 +5,14 @@ from collections.abc import Set
 from agent.cluster.diagnosis.impact.collect import bounded_guests
 from agent.cluster.view.cluster_view import ClusterView
 from agent.features.incidents.model import GuestDisk
+from apply.cells.situations import split_cell
 
 
 def guest_disks(view: ClusterView, node: str, luns: Set[str]) -> tuple[list[GuestDisk], bool]:
     """Return the guests that a node has last reported on these LUNs, and whether they are all of them."""
     cells = view.maps(node).cells
     reports = [(lun, cells[lun].inventory.guests) for lun in luns if lun in cells]
+    reports += [(lun, split_cell(cell).inventory.guests) for lun, cell in view.namespaces(node).items() if lun in luns]
     reports += [(lun, disk.guests or None) for disk in view.direct_disks(node).disks if (lun := disk.wwid or disk.dev) in luns]
     disks, is_complete = [], len(dict(reports)) == len(luns)
     for lun, reported in reports:

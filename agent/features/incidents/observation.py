@@ -10,6 +10,8 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
+from agent.cluster.diagnosis.grouped.attribution import restricted_to
+from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import Reasons
 from agent.cluster.problems.collector import Problems
@@ -27,14 +29,15 @@ from agent.features.incidents.model import ACCESS, ANY, SICK, SILENT, UNREACHABL
 from agent.features.incidents.part_faults import PartFaults, not_working
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import SessionsDetail
+from apply.health.nvme.luns import disk_cells
 from store.codes import maps
 from store.codes.entry import Code, Severity
 from store.codes.finding import decode_note
 from store.codes.host import DAEMON_CODES
 from store.codes.table import FOLLOWS_LUN, FOLLOWS_PATH_LOSS, HANGS_IO, LACKS_DEVICE, NO_INCIDENT, STOPS_IO, lookup_condition
 from store.errors import abbreviate_list
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
-from store.health.matrix import CellState, Freshness
+from store.health.cells import MULTIPATH_APPLY, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
+from store.health.matrix import CellState, Freshness, Row
 
 MAX_NAMED = 3
 """A step lists this many LUNs or nodes."""
@@ -143,14 +146,14 @@ class Observation:
     def guest_terms(self, node: str) -> set[str]:
         """Return the lower-case IDs and names of the guests that a node has last reported, with `ANY` if it may have others."""
         luns = self._view.maps(node).cells.keys() | {disk.wwid or disk.dev for disk in self._view.direct_disks(node).disks}
-        disks, is_complete = guest_disks(self._view, node, luns)
-        has_nvme = any(node in row.nodes for row in self._rows[NVME_SUBSYSTEM].values())  # its guests are not reported
+        disks, is_complete = guest_disks(self._view, node, luns.union(self._view.namespaces(node)))
         terms = {name.lower() for disk in disks for name in (disk.id, disk.name) if name}
-        return terms if is_complete and not has_nvme and not self._view.node_facts(node).omits_maps else terms | {ANY}
+        return terms if is_complete and not self._view.node_facts(node).omits_maps else terms | {ANY}
 
     def have_paths(self, node: str, luns: Set[str]) -> bool:
         """Return whether a node reports a usable path to each of these LUNs. It may be in maintenance."""
-        working = (ids for situation, ids in self._view.maps(node).groups.items() if situation.detail.paths["usable"])
+        working = [ids for situation, ids in self._view.maps(node).groups.items() if situation.detail.paths["usable"]]
+        working += [[wwid] for wwid, namespace in self._view.namespaces(node).items() if namespace.detail["paths"]["usable"]]
         return self._freshness.get(node) is Freshness.FRESH and not set(luns).difference(*working)
 
     def is_masked(self, node: str, resources: Set[str]) -> bool:
@@ -165,9 +168,8 @@ class Observation:
         incident.guests.update(disks)
         omits_maps = self._view.node_facts(node).omits_maps
         incident.guests_complete &= is_complete and not omits_maps
-        # An incident lists either an NVMe subsystem or its namespaces, and a filter may name the other.
-        has_nvme = bool(self._rows[NVME_SUBSYSTEM]) and not luns <= self._view.matrix.rows(MULTIPATH_MAP).keys()
-        incident.luns_complete &= not omits_maps and not has_nvme
+        # A subsystem stands for the namespaces that its node does not list.
+        incident.luns_complete &= not omits_maps and luns.isdisjoint(self._rows[NVME_SUBSYSTEM])
         return disks, is_complete
 
     def part_names(self, links: frozenset[Link], down_before: Set[tuple[str, str, str]] = NO_LINKS) -> Iterator[str]:
@@ -198,12 +200,10 @@ class Observation:
     def _situations(self, node: str) -> Iterator[tuple[Situation, Iterable[str]]]:
         yield from self._view.maps(node).groups.items()
         for nqn, row in self._rows[NVME_SUBSYSTEM].items():
-            if row.findings and node in row.nodes and (cell := row.nodes[node].cell) is not None:
-                ids = [nqn]
-                for group in self._san.nodes[node].groups:  # causes list a subsystem's namespaces
-                    if not group.pattern.paths_up:
-                        ids += [wwid for wwid in group.luns if self._san.nodes[node].subsystems.get(wwid) == nqn]
-                yield split_cell(cell).situation, ids
+            cell = row.nodes[node].cell if node in row.nodes else None
+            if cell is not None and (row.findings or cell.state != CellState.HEALTHY):
+                yield split_cell(cell).situation, [nqn]
+                yield from ((split_cell(namespace).situation, [wwid]) for wwid, namespace in disk_cells(cell).items())
 
     def _read_situations(self, node: str) -> None:
         for situation, ids in self._situations(node):
@@ -212,7 +212,7 @@ class Observation:
                 self._recovering[node].update(ids)
             elif not (HANGS_IO.isdisjoint(situation.detail.flags) and HANGS_IO.isdisjoint(reasons)):
                 self.queued[node].update(ids)
-            elif not STOPS_IO.isdisjoint(reasons):
+            elif not STOPS_IO.isdisjoint(reasons) or maps.NAMESPACE_REPLACED in reasons:
                 self.failed[node].update(ids)
 
     def _stranded_guests(self, node: str) -> Iterator[Fault]:
@@ -280,7 +280,7 @@ class Observation:
         in_setup = self._source.storages_in_setup(self._rows)
         for kind in RESOURCE_KINDS:
             alike = defaultdict(list)  # thousands of rows can have the same finding on the same nodes
-            for row in self._rows[kind].values():
+            for row in self._namespace_rows() if kind == NVME_SUBSYSTEM else self._rows[kind].values():
                 if kind == STORAGE and row.id in in_setup:
                     continue
                 for item in row.findings:
@@ -293,6 +293,14 @@ class Observation:
         if self._view.san_index.has_down_paths():
             self._add_lost_direct_paths(problems)
         return problems
+
+    def _namespace_rows(self) -> Iterator[Row]:
+        """Yield the namespaces of the subsystems with findings, as causes list them. A subsystem keeps the nodes on which it has none."""
+        for row in (row for row in self._rows[NVME_SUBSYSTEM].values() if row.findings):
+            namespaces = namespace_rows([row]).values()
+            yield from namespaces
+            empty = set(row.nodes).difference(*(namespace.nodes for namespace in namespaces))
+            yield replace(row, findings=tuple(restricted_to(empty, row.findings)))
 
     def _add_lost_direct_paths(self, problems: _Problems) -> None:
         """Record the disks without a map whose path is down. Their I/O fails, and they are a problem unless a cause has the path."""
@@ -314,7 +322,8 @@ class Observation:
             if paths_left == 0 or (code in _UNUSABLE_CODES and not affected <= self._recovering[node]):
                 yield problem_fault(ACCESS, Level.UNUSABLE, kind, code, node, affected, links)._replace(paths_left=paths_left)
             elif code not in _UNUSABLE_CODES or not links <= self.down_links:
-                why = self._outages.explained.get(node, {}).get(min(affected))
+                first = min(affected)
+                why = self._outages.explained.get(node, {}).get(self._san.nodes[node].subsystems.get(first, first))
                 remaining = maps.PATH_FAILED if code in _UNUSABLE_CODES else code  # the LUN is recovering, but not on all paths
                 fault = problem_fault(ACCESS, Level.PROBLEM, kind, remaining, node, affected, links - self.down_links)
                 yield fault._replace(paths_left=paths_left, planned=why is not None and why.planned)
@@ -330,7 +339,7 @@ class Observation:
         subsystems = self._san.nodes[node].subsystems
         for pattern, luns in self._san.nodes[node].groups:
             if links := links_of_down_paths(node, pattern):
-                ids = frozenset(subsystems.get(lun, lun) for lun in luns) if subsystems else luns
+                ids = luns.union(subsystems.get(lun, lun) for lun in luns) if subsystems else luns
                 yield ids, links, None if pattern.truncated else pattern.paths_up
 
     def _lost_sessions(self, node: str, ids: Iterable[str]) -> Iterator[tuple[frozenset[str], frozenset[Link], int | None]]:

@@ -51,6 +51,8 @@ class Query(NamedTuple):
         if self.lun:
             with suppress(UsageError):
                 names["lun"].append(resolve_lun(view, self.lun.removeprefix("LUN ")))
+            # An incident lists the namespaces of a subsystem.
+            names["lun"] += [wwid for node in view.san().nodes.values() for wwid, nqn in node.subsystems.items() if nqn == self.lun]
         if self.part:
             names["part"] += [part.id for part in self.parts(view)]
         if guest := guest_in_label(self.guest):

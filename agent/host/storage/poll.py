@@ -25,10 +25,12 @@ from agent.host.shared_state import HostState
 from agent.host.storage.guests.names import GuestNames
 from agent.host.storage.iscsi_logins import DiscoveryCredentials, IscsiLogins, SessionKey, login_targets
 from agent.host.storage.lvm_cache import LvmCache, MapSummary
+from agent.host.storage.namespace_users import namespace_users, with_namespace_users
 from agent.host.storage.users import UserScanner
 from agent.host.storage.volume_history import volume_history
 from apply.cells.guests import Guests
 from apply.cells.multipath_map import with_uses
+from apply.cells.nvme_subsystem import NamespaceUsers
 from apply.cells.storage import DiscoveredVolumeGroups, StorageDetail
 from apply.config.expected_nodes import storage_nodes
 from apply.config.expected_portals import is_enabled_on, target_of
@@ -46,7 +48,7 @@ from apply.volumes.usage import HostUsage, with_groups
 from apply.volumes.vg_health import LvmState, VolumeHistory, group_cell, groups_by_lun, groups_for_inference
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, changed_by_identity, content_hash, mark_unknown
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, STORAGE_GROUPS, Cell, changed_by_identity, content_hash, mark_unknown
 from store.limits import limit
 from store.threads import run_in_thread
 
@@ -119,6 +121,7 @@ class StorageLoop:
         self._changes = Debouncer(CHANGE_DELAY_SECONDS)
         self._has_path_failed = False
         self._guests: Mapping[str, Guests] = {}
+        self._namespace_users: Mapping[str, NamespaceUsers] = {}
         self._created_at = monotonic()
         self._polled_at = -math.inf
         """The monotonic start time of the poll that produced the current cells and uses."""
@@ -149,7 +152,7 @@ class StorageLoop:
     def on_device(self, kernel: str | None) -> None:
         """Schedule the reading of a device that has had an event, or of all devices if events were lost."""
         self.users.devices.expire(kernel)
-        if self.users.devices.is_listening and (kernel is None or kernel.startswith("dm-")):
+        if self.users.devices.is_listening and (kernel is None or kernel.startswith(("dm-", "nvme"))):
             self._changes.trigger()
 
     async def refresh_users(self) -> None:
@@ -204,7 +207,7 @@ class StorageLoop:
         If a map has no `used_by`, its usage is unknown.
         """
         before, is_current = self.maps, not self._is_too_old(self._polled_at)
-        inputs = (self._uses, self._guests, is_current)
+        inputs = (self._uses, self._guests, self._namespace_users, is_current)
         fresh = changed_by_identity(self._polled, maps) if before.polled and self._annotation_inputs == inputs else None
         if fresh is None or not before.is_unchanged_by(fresh):
             self.maps = before.updated([cell for cell in maps if cell.kind in KINDS_WITH_PATHS])
@@ -259,9 +262,13 @@ class StorageLoop:
             self._changes.pause(min(CHANGE_PAUSE_FACTOR * (self._monotonic() - started), self._interval))
 
     def _has_lost_path(self, cell: Cell) -> bool:
-        """Return whether a map has fewer usable paths than in the previous health poll."""
-        before = self._annotated.get(cell.key) if cell.kind == MULTIPATH_MAP else None
-        return before is not None and _usable_paths(cell) < _usable_paths(before)
+        """Return whether a map or a subsystem has fewer usable paths than in the previous health poll."""
+        before = self._annotated.get(cell.key) if cell.kind in KINDS_WITH_PATHS else None
+        if before is None:
+            return False
+        # A namespace can lose its paths while all controllers work.
+        has_new_fault = cell.kind == NVME_SUBSYSTEM and cell.state != "healthy" and not set(cell.reasons) <= set(before.reasons)
+        return has_new_fault or _usable_paths(cell) < _usable_paths(before)
 
     async def _poll(self, programs: ProgramRunner, lvm_cache: LvmCache) -> None:
         desired = await self._desired_config() if self._desired_config is not None else self._view.host_config
@@ -330,7 +337,10 @@ class StorageLoop:
         if self._scan_requested_at > self._polled_at:
             self._state.poll.set()
         self._uses, self._cells, self._polled_at = uses, cells, started
-        self._map_usage = MapUsage({wwid: bool(map_uses) for wwid, map_uses in uses.items()}, frozenset(self.usage.uses), started)
+        namespaces = {device.wwid for device in self.usage.namespaces}
+        self._namespace_users = namespace_users(namespaces, uses, self._guests, self._namespace_users, self._polled)
+        in_use = {wwid: bool(map_uses) for wwid, map_uses in uses.items() if wwid not in namespaces}
+        self._map_usage = MapUsage(in_use, frozenset(self.usage.uses.keys() - namespaces), started)
         if changed or guests_changed:
             self._detail_cache.clear()
             self._state.poll.set()
@@ -352,6 +362,8 @@ class StorageLoop:
         return [*stale, *(cell for cell in self._cells if cell.kind != STORAGE)]
 
     def _with_uses(self, cell: Cell, is_current: bool) -> Cell:
+        if cell.kind == NVME_SUBSYSTEM:
+            return with_namespace_users(cell, self._namespace_users, is_current=is_current)
         uses = self._uses.get(cell.id) if cell.kind == MULTIPATH_MAP else None
         if uses is None or not (uses or is_current):
             return cell

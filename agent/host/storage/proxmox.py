@@ -19,12 +19,14 @@ from agent.host.storage.proxmox_polling import PROXMOX_POLL_SECONDS, ProxmoxReco
 from agent.host.storage.proxmox_targets import KnownTargets
 from apply.cells.direct_disks import PathlessStorage
 from apply.cells.node_facts import NodeFacts
+from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages
 from apply.config.model import Lun, Model
 from apply.files.other_managers import proxmox_manager_notes
+from apply.health.nvme.luns import lists_all, namespace_cells
 from apply.host.names import host_names
 from apply.host.zfs_pools import imported_pools, pools_on
-from apply.syntax.storage_cfg import ProxmoxStorage
+from apply.syntax.storage_cfg import NVMEOF, ProxmoxStorage
 from apply.volumes.proxmox import (
     LocalStorageView,
     ProxmoxHealth,
@@ -37,7 +39,7 @@ from apply.volumes.proxmox import (
 )
 from store.codes.host import STORAGE_CFG_OLD
 from store.codes.storages import PROXMOX_LUN_AWAITED, STORAGES_NOT_LOOKED_AT
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell, mark_unknown
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, PROXMOX_STORAGES, STORAGE, Cell, mark_unknown
 from store.kv import Records
 from store.limits import limit
 from store.threads import run_in_thread
@@ -112,8 +114,7 @@ class ProxmoxMonitor:
         """Return the cell with the nodes of Proxmox VE and their shared storages, given the cells of a poll."""
         members, storages = self._cfg.members, []
         if members is not None and members.nodes:
-            maps = {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP}
-            storages = shared_storages(self._cfg.storages, LocalStorageView(maps, self._storages.lvm_state), self._shared_luns)
+            storages = shared_storages(self._cfg.storages, self._local_view(cells), self._shared_luns)
             self._shared_luns = {storage.id: storage.luns or () for storage in storages}
         return members_cell(members, storages, self._cfg.members_error)
 
@@ -126,9 +127,8 @@ class ProxmoxMonitor:
         if notes := self._notes():
             cells = [_with_notes(cell, notes) if cell.kind == NODE_FACTS else cell for cell in cells]
         listed = self.requested.monitored().model
-        maps = {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP}
-        local = LocalStorageView(maps, self._storages.lvm_state, self._storages.targets, self._pools, self._imported)
-        with_maps = _with_unconfigured_luns(listed, maps)
+        local = self._local_view(cells)
+        with_maps = _with_unconfigured_luns(listed, local.maps)
         of_targets = [storage for storage in self._cfg.storages if storage.type == "iscsi" and is_monitored(storage, listed, self._names)]
         self._targets.update(of_targets, local)
         storage_cells, reported = [], {}
@@ -147,6 +147,16 @@ class ProxmoxMonitor:
             storage_cells.append(Cell(PROXMOX_STORAGES, "storages", "healthy", (), detail, {}, time.time()))
         return [*cells, *storage_cells]
 
+    def _local_view(self, cells: list[Cell]) -> LocalStorageView:
+        maps = {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP}
+        subsystems, omits = {}, False
+        for cell in (cell for cell in cells if cell.kind == NVME_SUBSYSTEM):
+            omits |= not lists_all(cell.read(SubsystemDetail))
+            for wwid, namespace in namespace_cells(cell).items():
+                if namespace.state != "missing" or wwid not in maps:  # otherwise it has moved to a map or to another subsystem
+                    maps[wwid], subsystems[wwid] = namespace, cell.id
+        return LocalStorageView(maps, self._storages.lvm_state, self._storages.targets, self._pools, self._imported, subsystems, omits)
+
     def _notes(self) -> list[str]:
         notes: list[str] = [STORAGE_CFG_OLD] if self._cfg.is_stale else []
         if not self._monitor_only:
@@ -158,7 +168,7 @@ class ProxmoxMonitor:
         elsewhere = self._remote_luns(name) if is_shared else {}
         previous = self._previous_luns(storage, local)
         absent: set[str] = set()
-        if is_shared and storage.type == "lvm":
+        if is_shared and storage.type in ("lvm", NVMEOF):
             absent = absent_luns(storage, self._name, local, elsewhere, self._view).difference(model.luns)
             model = _with_unconfigured_luns(model, absent)
         known_luns = {base_lun(storage, model), *previous}.union(*elsewhere.values())

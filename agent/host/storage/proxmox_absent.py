@@ -5,14 +5,16 @@ from collections.abc import Collection, Mapping
 
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.health.maps.missing_map import MAP_PENDING_SECONDS
-from apply.syntax.storage_cfg import ProxmoxStorage, wwid_in_base
+from apply.syntax.storage_cfg import NVMEOF, ProxmoxStorage, namespace_in_base, wwid_in_base
 from apply.volumes.proxmox import LocalStorageView
 
 
 def absent_luns(
     storage: ProxmoxStorage, node: str, local: LocalStorageView, elsewhere: Mapping[str, Collection[str]], reports: ReportedCells
 ) -> set[str]:
-    """Return the LUNs of a shared volume group that the node does not see. `elsewhere` has the group's LUNs on the other nodes."""
+    """Return the LUNs of a shared storage that the node does not see. `elsewhere` has the storage's LUNs on the other nodes."""
+    if storage.type == NVMEOF and local.namespaces_of(storage.subsysnqn):
+        return set()
     lvm = local.groups.report if local.groups is not None else None
     groups = lvm.named(storage.vgname) if lvm is not None else ()
     if groups and not any(group.missing for group in groups):
@@ -24,14 +26,31 @@ def absent_luns(
     base = wwid_in_base(storage.base)
     if lvm is not None and base and base not in local.maps:  # without LVM's answer, the group may be on a blacklisted disk
         needed.add(base)
-    if not needed:
+    namespaces = _absent_namespaces(storage, local, elsewhere, reports)
+    if not needed and not namespaces:
         return needed
     facts = reports.node_facts(node)
-    if facts.daemon not in ("running", "busy") or facts.omits_maps:
+    if facts.omits_maps:
         return set()
+    needed = namespaces | (needed if facts.daemon in ("running", "busy") else set())
     # The storage works on paths without a map. The audit reports those.
     needed.difference_update(lun.wwid for lun in reports.visible_luns(node))
     return needed.difference(disk.wwid for disk in reports.direct_disks(node).disks)
+
+
+def _absent_namespaces(
+    storage: ProxmoxStorage, local: LocalStorageView, elsewhere: Mapping[str, Collection[str]], reports: ReportedCells
+) -> set[str]:
+    if local.omits_namespaces:
+        return set()
+    needed: set[str] = set()
+    for peer, luns in elsewhere.items():
+        if unseen := set(luns).difference(local.maps):
+            needed.update(wwid for wwid, cell in reports.namespaces(peer).items() if wwid in unseen and cell.state != "missing")
+    has_lvm_answer = local.groups is not None and local.groups.report is not None
+    if has_lvm_answer and (base := namespace_in_base(storage.base)) and base not in local.maps:
+        needed.add(base)
+    return needed
 
 
 class LoginGrace:

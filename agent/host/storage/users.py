@@ -8,16 +8,20 @@
 
 A mount, a swap area and a guest that starts on an active volume cause no event, so every poll reads the mounts and the open counts.
 Tools probe a device after its events, so a scan after events reads no counts.
+
+The kernel has no open count for an NVMe namespace, so it is derived from the shared scan of the processes.
 """
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
 from pathlib import Path
 
 from agent.host.storage.guests.names import GuestNames
 from agent.host.storage.guests.tracker import GuestTracker
 from agent.host.storage.open_counts import OpenerTracker
 from apply.cells.guests import Guests
+from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from apply.host.device_mapper import read_open_counts
 from apply.host.run_command import ProgramRunner
 from apply.volumes.inventory.device_cache import DeviceCache
@@ -52,6 +56,9 @@ class UserScanner:
         self._programs = programs
         self._counts_file = root / "run" / "open-counts"
         self._counts: Mapping[str, int] = {}
+        self._former: set[str] = set()
+        self._released: set[str] = set()
+        """The numbers of the namespaces' former devices at the last count, and of those that had no user."""
         self._count_thread = WorkerThread("open-counts", may_hang=True)
         self._count_query: asyncio.Future[dict[str, int] | None] | None = None
         """The last query of the kernel's open counts. It may outlast its scan."""
@@ -74,21 +81,21 @@ class UserScanner:
         async with self._lock:
             if full:
                 self.devices.expire()
-            usage, own_pids = await self._read_with_counts(OWN_READERS_WAIT_SECONDS)
+            usage, own_pids = await self._read_with_counts(OWN_READERS_WAIT_SECONDS, fresh=full)
             await self._openers.update(usage, self._counts, own_pids, fresh=full)
             self._store(usage)
 
     async def scan_devices(self) -> None:
         """Read the devices that have had events."""
         async with self._lock:
-            usage = await run_in_thread(scan_usage, self._root, self.devices)
+            usage = await self._scan()
             self._openers.follow_devices(usage)
             self._store(usage)
 
     async def scan_guests(self) -> None:
         """Read the devices that have had events, and find the guests that run now."""
         async with self._lock:
-            usage, own_pids = await self._read_with_counts(0.0)
+            usage, own_pids = await self._read_with_counts(0.0, fresh=True)
             await self._openers.update_guests(usage, self._counts, own_pids)
             self._store(usage)
 
@@ -96,26 +103,50 @@ class UserScanner:
         """Cancel the background work."""
         await self._guest_tracker.stop()
 
-    async def _read_with_counts(self, wait_seconds: float) -> tuple[HostUsage, frozenset[int]]:
+    async def _scan(self) -> HostUsage:
+        """Scan the devices. A former device of a namespace is forgotten once it has been counted without a user."""
+        held = tuple(device for device in self.usage.namespaces if device.number not in self._released)
+        return await run_in_thread(scan_usage, self._root, self.devices, replace(self.usage, namespaces=held))
+
+    async def _count_namespaces(self, usage: HostUsage, *, fresh: bool) -> dict[str, int]:
+        """Return the open counts of the namespaces, or an empty dict if some processes cannot be read."""
+        if not usage.namespaces:
+            return {}
+        former = {device.number for device in usage.namespaces if device.wwid.endswith(FORMER_SUFFIX)}
+        has_new_loss, self._former = not former <= self._former, former
+        scan = await run_in_thread(lambda: self.open_files.read(fresh=fresh or has_new_loss))
+        if scan.unread:
+            return {}
+        counts = {}
+        for number in (device.number for device in usage.namespaces):
+            has_hidden_mount = number in scan.mounted and number not in usage.mounted
+            processes = sum(not process.is_probe for process in scan.openers.get(number, ()))
+            counts[number] = usage.explained[number] + processes + has_hidden_mount
+        return counts
+
+    async def _read_with_counts(self, wait_seconds: float, *, fresh: bool) -> tuple[HostUsage, frozenset[int]]:
         """Update the open counts. Return the usage, and the agent's probes that still run after `wait_seconds`."""
-        usage = await run_in_thread(scan_usage, self._root, self.devices)
+        usage = await self._scan()
         own_pids = await self._programs.wait_for_readers(wait_seconds) if self._programs is not None else frozenset()
         before, self._counts = self._counts, await self._read_counts(usage)
         # Each holder keeps its device open, so a count also reveals a holder that came or went without an event.
-        changed = [device for device in usage.all_devices if before.get(device.number) not in (None, self._counts.get(device.number))]
+        counted = (device for device in usage.all_devices if not device.kernel.startswith("nvme"))
+        changed = [device for device in counted if before.get(device.number) not in (None, self._counts.get(device.number))]
         if changed and self.devices.is_listening:
             for device in changed:
                 self.devices.expire(device.kernel)
-            usage = await run_in_thread(scan_usage, self._root, self.devices)
+            usage = await self._scan()
+        self._counts = {**self._counts, **await self._count_namespaces(usage, fresh=fresh)}
+        self._released = {number for number in self._former if self._counts.get(number) == 0 and not usage.unread}
         return usage, own_pids
 
     async def _read_counts(self, usage: HostUsage) -> dict[str, int]:
         """Return the open count of each device by device number, or an empty dict if they cannot be read."""
         if self._programs is None:
             return parse_open_counts(self._counts_file.read_text())
-        if not usage.devices:
-            return {}
         numbers = {device.number for device in usage.all_devices if device.kernel.startswith("dm-")}
+        if not numbers:
+            return {}
         if self._count_query is not None and not self._count_query.done():
             return {}  # a thread that hangs in the kernel cannot be stopped, and further queries would pile up behind it
         query = self._count_query = self._count_thread.run(_ask_kernel, numbers, self._root)

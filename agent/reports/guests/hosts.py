@@ -10,7 +10,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.guests import luns_with_unlisted_guests
 from agent.reports.san.stop_evidence import report_doubts
 from apply.cells.multipath_map import MapDetail
-from apply.cells.situations import Inventory
+from apply.cells.situations import Inventory, split_cell
 from apply.volumes.usage import MAX_USES
 from store.errors import abbreviate_list
 from store.health.detail import read_detail
@@ -25,7 +25,7 @@ class GuestHost:
     doubts: Sequence[str]
     """Why the node's report may be out of date or lack LUNs, as sentences."""
     unlisted: Set[str]
-    """The LUNs that any guest may use without being listed, such as native NVMe namespaces. The host's internal disks are not LUNs."""
+    """The LUNs that any guest may use without being listed. The host's internal disks are not LUNs."""
     groups_by_lun: Mapping[str, Set[str]]
     luns_by_group: Mapping[str, Set[str]]
     truncated_uses: Set[str]
@@ -49,6 +49,7 @@ def _uses(inventory: Inventory) -> Sequence[str]:
 
 def _guest_host(view: ClusterView, node: SanNode, uses_of: Callable[[Inventory], Sequence[str]]) -> GuestHost:
     disks = [(wwid, uses_of(cell.inventory)) for wwid, cell in view.maps(node.name).cells.items()]
+    disks += [(wwid, uses_of(split_cell(cell).inventory)) for wwid, cell in view.namespaces(node.name).items()]
     disks += [(disk.wwid or disk.dev, disk.used_by) for disk in view.direct_disks(node.name).disks]
     groups_by_lun, luns_by_group = defaultdict(set), defaultdict(set)
     for wwid, uses in disks:
@@ -61,7 +62,7 @@ def _guest_host(view: ClusterView, node: SanNode, uses_of: Callable[[Inventory],
     return GuestHost(
         monitor_only=bool(view.node_facts(node.name).monitor_only),
         doubts=[f"{node.name} {clause}" for clause in _doubts(view, node)],
-        unlisted=luns_with_unlisted_guests(view, node.name).union(node.subsystems) - internal,
+        unlisted=luns_with_unlisted_guests(view, node.name) - internal,
         groups_by_lun=groups_by_lun,
         luns_by_group=luns_by_group,
         truncated_uses={wwid for wwid, uses in disks if len(uses) >= MAX_USES},

@@ -25,7 +25,7 @@ from store.codes.entry import Severity
 from store.codes.maps import NAMES_DIFFER, TRUNCATED
 from store.codes.table import RISKS_DATA
 from store.errors import abbreviate_list
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
+from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import CellState, EffectiveCell, Row, read_state
 
 SCOPE = "Not checked: local disks, other storage, networks, memory, and disks attached in the last minute."
@@ -50,19 +50,16 @@ class MigrationCheck:
         self._hosts = hosts
         self._present: dict[str, set[str]] = defaultdict(set)
         self._unfit: dict[str, dict[_Obstacle, set[str]]] = defaultdict(lambda: defaultdict(set))
-        for kind in (MULTIPATH_MAP, NVME_SUBSYSTEM):
-            for row in evidence.rows[kind].values():
-                for node, obstacle in _check_row(row, hosts):
-                    self._record(node, row.id, obstacle)
+        for row in evidence.luns.values():
+            for node, obstacle in _check_row(row, hosts):
+                self._record(node, row.id, obstacle)
         self._differing_names: dict[str, Mapping[str, str]] = {}
         for row in evidence.rows[MULTIPATH_MAP].values():
             if names := dict(map_differences(row)).get(NAMES_DIFFER):
                 self._differing_names[row.id] = names
         for error in evidence.san_errors:
-            self._unfit[error.node][_Obstacle(NO, error.template.message)].update(error.ids)
-        for host in san.nodes.values():  # a namespace has the health of its subsystem
-            for luns in (self._present[host.name], *self._unfit[host.name].values()):
-                luns.update([wwid for wwid, nqn in host.subsystems.items() if nqn in luns])
+            namespaces = (wwid for wwid, nqn in san.nodes[error.node].subsystems.items() if nqn in error.ids)
+            self._unfit[error.node][_Obstacle(NO, error.template.message)].update(error.ids, namespaces)
 
     def healthy_on(self, guest: RunningGuest) -> list[str]:
         """Return the other nodes for which the answer is yes."""
@@ -153,7 +150,7 @@ def _check_row(row: Row, hosts: Mapping[str, GuestHost]) -> Iterator[tuple[str, 
     largest = max((cell.inventory.size_bytes or 0 for cell in cells.values()), default=0)
     is_writable = any(cell.situation.detail.read_only is False for cell in cells.values())
     is_at_risk = any(not RISKS_DATA.isdisjoint(effective.reasons) for effective in row.nodes.values())
-    is_generic = row.kind == MULTIPATH_MAP and is_generic_wwid(row.id)
+    is_generic = is_generic_wwid(row.id)
     problems = {node: item.message for item in reversed(row.findings) if item.severity is not Severity.INFO for node in item.nodes}
     for node, effective in row.nodes.items():
         state, obstacle = map_state(effective), None

@@ -7,7 +7,7 @@ from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.cluster.diagnosis.grouped.listing import problem_list, problems_in
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
-from agent.cluster.diagnosis.scope import scope_to_nodes, scope_to_resources
+from agent.cluster.diagnosis.scope import scope_to_disks, scope_to_nodes
 from agent.cluster.san.parts import host_port_id
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.guests import RunningGuest, running_guests
@@ -27,7 +27,7 @@ from store.codes.finding import Finding
 from store.codes.maps import DIRECT_PATH_DOWN
 from store.codes.table import RISKS_DATA
 from store.errors import UsageError, abbreviate_list, quote_for_message
-from store.health.cells import MULTIPATH_MAP, STORAGE
+from store.health.cells import STORAGE
 from store.health.matrix import SEVERITY, CellState
 from store.shell import shell_command
 
@@ -61,12 +61,13 @@ class GuestReport:
         guest = self._resolve(text, node)
         disks = [self._disk(guest, wwid) for wwid in sorted(guest.maps, key=self._evidence.name_of)]
         disks += [self._disk(guest, disk.wwid or disk.dev, disk) for disk in guest.direct]
+        part = self._part_of(guest)
         return {
             **self._summary(guest),
             "disks": disks,
             "volumes": self._volumes(guest, {group for disk in disks for group in disk["volume_groups"]}),
-            "problems": self._problems(guest),
-            "findings": [finding.json() for finding in self._findings(guest)],
+            "problems": self._problems(guest, part),
+            "findings": [finding.json() for finding in self._findings(guest, part)],
             "targets": list(self._migration.targets(guest)),
             "gaps": list(self._gaps(guest.node, guest.luns)),
             "scope": SCOPE,
@@ -112,7 +113,7 @@ class GuestReport:
         return self._evidence_including.get(guest.node, self._evidence)
 
     def _state(self, guest: RunningGuest, wwid: str) -> CellState:
-        row = self._evidence_of(guest).rows[MULTIPATH_MAP].get(wwid)
+        row = self._evidence_of(guest).luns.get(wwid)
         if row is None or guest.node not in row.nodes:
             return CellState.UNKNOWN
         state = map_state(row.nodes[guest.node])
@@ -145,8 +146,8 @@ class GuestReport:
         usable = expected = None
         if direct:
             paths = [self._path(guest.node, direct.path, state)]
-        elif state is not CellState.UNKNOWN:
-            detail = self._view.maps(guest.node).cells[wwid].read(MapDetail)
+        elif state is not CellState.UNKNOWN and (cell := self._evidence_of(guest).luns[wwid].nodes[guest.node].cell) is not None:
+            detail = cell.read(MapDetail)
             paths = self._map_paths(guest.node, wwid, detail)
             usable, expected = detail.paths["usable"], detail.paths["expected"]
         return {
@@ -164,7 +165,8 @@ class GuestReport:
     def _map_paths(self, node: str, wwid: str, detail: MapDetail) -> list[GuestPathJson]:
         paths = [self._path(node, path.id, path.cls) for path in detail.path_list]
         paths += [self._path(node, identity, "lost") for identity in detail.missing_paths]
-        reasons = reasons_by_path(current_reasons(self._view, self._view.fresh_nodes()), node, wwid, detail)
+        resource = self._san.nodes[node].subsystems.get(wwid, wwid)
+        reasons = reasons_by_path(current_reasons(self._view, self._view.fresh_nodes()), node, resource, detail)
         impaired = {"slow": detail.slow_paths, "erring": detail.erring_paths, "flapping": detail.flapping_paths}
         impaired["blocked"] = detail.blocked_paths
         for path in paths:
@@ -187,16 +189,16 @@ class GuestReport:
         """Return the evidence for the guest's LUNs and storages on its node."""
         evidence = self._evidence_of(guest)
         storages = evidence.storages_on.of_luns(guest.luns, guest.node)
-        return scope_to_nodes(scope_to_resources(evidence, {MULTIPATH_MAP: sorted(guest.luns), STORAGE: sorted(storages)}), [guest.node])
+        return scope_to_nodes(scope_to_disks(evidence, guest.luns, sorted(storages)), [guest.node])
 
-    def _problems(self, guest: RunningGuest) -> list[HeadlineProblemJson]:
+    def _problems(self, guest: RunningGuest, part: Evidence) -> list[HeadlineProblemJson]:
         if guest.node in self._evidence_including:  # the status has no problem of a node in maintenance, and so no ID
             return []
-        return [headline_problem(self._node, self._evidence, problem) for problem in problems_in(self._part_of(guest))]
+        return [headline_problem(self._node, self._evidence, problem) for problem in problems_in(part)]
 
-    def _findings(self, guest: RunningGuest) -> list[Finding]:
+    def _findings(self, guest: RunningGuest, part: Evidence) -> list[Finding]:
         """Return the findings of the guest's LUNs and storages on its node, with their causes."""
-        part, nodes = self._part_of(guest), {guest.node}
+        nodes = {guest.node}
         findings = diagnose_cluster(part).findings
         cause_ids = {finding.cause for finding in findings}
         cause_ids.update(cause.id for cause in part.outages.affecting(guest.luns, nodes))  # no cause explains an error

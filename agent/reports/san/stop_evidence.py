@@ -58,11 +58,12 @@ def reported_no_guests(view: ClusterView, node: SanNode) -> bool:
         return True  # the host has no block devices
     if not all(disk.guests and disk.guests.complete and not disk.guests.running for disk in direct.disks):
         return False
+    namespaces = view.namespaces(node.name)
     for group in (*node.groups, *node.detaching):
         if group.pattern.in_use is InUse.NO or group.pattern.attachment is Attachment.DIRECT:
             continue
         for wwid in group.luns:
-            guests = cell_guests_json(view.cell(node.name, MULTIPATH_MAP, wwid))
+            guests = cell_guests_json(namespaces.get(wwid) or view.cell(node.name, MULTIPATH_MAP, wwid))
             if guests is None or guests["running"] or not guests["complete"]:
                 return False
     return True

@@ -33,7 +33,7 @@ from apply.health.identify_paths import single_failure_domain
 from apply.health.nvme.namespaces import BASELINE_PREFIX, PresentNamespace, SubsystemLosses, find_losses
 from apply.host.identity.path_identity import with_count_suffix
 from apply.host.kernel.nvme_records import RECONNECTING_STATES, Controller, Namespace, Subsystem, controller_works
-from apply.multipathd.topology import sanitize
+from apply.multipathd.topology import namespace_wwid, sanitize
 from store.codes.entry import MaybeCode
 from store.codes.maps import (
     ALL_PATHS_FAILED,
@@ -125,7 +125,7 @@ def present_namespaces(subsystem: Subsystem) -> dict[str, PresentNamespace]:
 
 
 def _wwid(namespace: Namespace) -> str:
-    return sanitize(namespace.wwid).replace(" ", "_")
+    return namespace_wwid(namespace.wwid)
 
 
 def live_controllers(subsystem: Subsystem) -> frozenset[str]:

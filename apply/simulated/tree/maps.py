@@ -33,7 +33,7 @@ class MapLayout:
         self._places = places
         self._volume_minors = volume_minors
         self._entries: Entries = {}
-        self._open_counts: Counter[int] = Counter()
+        self._open_counts: Counter[str] = Counter()
         self._mounts: list[str] = []
         self._open_devices: dict[tuple[str, str], list[str]] = {}
         """The devices that each process has open, by program and control group."""
@@ -64,12 +64,22 @@ class MapLayout:
         if users.direct:
             return
         if users.process:
-            self._open(minor, "dd", "/user.slice/user-0.slice/session-1.scope")
+            self._open(name, "dd", "/user.slice/user-0.slice/session-1.scope")
         if users.mount:
-            self._open_counts[minor] += 1
+            self._open_counts[name] += 1
             self._add_mount(f"{_MAJOR}:{minor}", f"dm-{minor}", users.mount)
         for guest in users.guests:
-            self._add_guest(guest, minor, users.volume_group)
+            self._add_guest(guest, name, users.volume_group)
+
+    def add_namespace(self, dev: str, number: str, users: Users, *, exists: bool = True) -> None:
+        """Add the guests of a native NVMe namespace and, if it `exists`, its block device. They keep running without it."""
+        before = set(self._entries)
+        for guest in users.guests:
+            self._add_guest(guest, dev, users.volume_group)
+        self._entries |= {f"dev/{dev}": "", f"sys/block/{dev}/dev": f"{number}\n"}
+        for name in () if exists else self._entries.keys() - before:
+            if name.startswith(f"sys/block/{dev}/"):
+                del self._entries[name]
 
     def _add_direct_users(self, lun: LunSpec, users: Users) -> None:
         path = next((path for path in lun.paths if path.dev == users.direct), None)
@@ -82,7 +92,7 @@ class MapLayout:
         if users.mount:
             self._add_mount(path.dev_t, path.dev, users.mount)
         if users.volume_group:
-            volume = f"dm-{self._add_volume(users.volume_group, 'data', '')}"
+            volume = self._add_volume(users.volume_group, "data", "")
             self._entries[f"{device_place(path, self._places)}/block/{path.dev}/holders/{volume}"] = self._root / "sys/block" / volume
 
     def _add_mount(self, number: str, dev: str, mount: str) -> None:
@@ -100,15 +110,16 @@ class MapLayout:
         guests = {"ids": self._proxmox_guests} if self._proxmox_guests else {}
         self._entries["etc/pve/.vmlist"] = json.dumps({"version": 1, **guests})
         self._entries["etc/pve/.members"] = json.dumps({"nodename": _PROXMOX_NODE, "version": 0})
-        self._entries[OPEN_COUNTS] = "".join(f"{_MAJOR} {minor} {count}\n" for minor, count in self._open_counts.items())
+        counts = {dev.removeprefix("dm-"): count for dev, count in self._open_counts.items() if dev.startswith("dm-")}
+        self._entries[OPEN_COUNTS] = "".join(f"{_MAJOR} {minor} {count}\n" for minor, count in counts.items())
         return self._entries
 
-    def _add_guest(self, guest: GuestSpec, minor: int, group: str) -> None:
+    def _add_guest(self, guest: GuestSpec, dev: str, group: str) -> None:
         if guest.disk == "thin":
-            data, metadata = (self._add_volume(group, "data", layer, minor) for layer in ("tdata", "tmeta"))
-            minor = self._add_volume(group, "data", "tpool", data, metadata)
+            data, metadata = (self._add_volume(group, "data", layer, dev) for layer in ("tdata", "tmeta"))
+            dev = self._add_volume(group, "data", "tpool", data, metadata)
         if guest.has_active_volume:
-            minor = self._add_volume(group, f"{guest.name}-root" if guest.type == "libvirt" else f"vm-{guest.id}-disk-0", "", minor)
+            dev = self._add_volume(group, f"{guest.name}-root" if guest.type == "libvirt" else f"vm-{guest.id}-disk-0", "", dev)
         if guest.type != "libvirt":
             kind, directory, key = ("qemu", "qemu-server", "name") if guest.type == "vm" else ("lxc", "lxc", "hostname")
             self._proxmox_guests[str(guest.id)] = {"node": _PROXMOX_NODE, "type": kind, "version": 1}
@@ -117,33 +128,33 @@ class MapLayout:
         if not guest.running:
             return
         if guest.type != "ct":
-            self._open(minor, *_guest_process(guest))
+            self._open(dev, *_guest_process(guest))
         else:
-            self._open_counts[minor] += 1  # mounted in the container's own namespace, so no process has it open
+            self._open_counts[dev] += 1  # mounted in the container's own namespace, so no process has it open
 
-    def _add_volume(self, group: str, volume: str, layer: str, *below: int) -> int:
-        """Add a logical volume or one of its layers on top of the devices `below`, and return its minor number."""
+    def _add_volume(self, group: str, volume: str, layer: str, *below: str) -> str:
+        """Add a logical volume or one of its layers on top of the devices `below`, and return its kernel name."""
         suffix = {"": "", "tpool": "-tpool"}.get(layer, f"_{layer}")
         name = f"{group.replace('-', '--')}-{volume.replace('-', '--')}{suffix}"
         minor = self._volume_minors.setdefault(name, _FIRST_VOLUME_MINOR + len(self._volume_minors))
         self._add_device(minor, name, f"LVM-{_lvm_uuid(group)}{_lvm_uuid(name)}{f'-{layer}' if layer else ''}")
         for lower in below:
-            holder = f"sys/block/dm-{lower}/holders/dm-{minor}"
+            holder = f"sys/block/{lower}/holders/dm-{minor}"
             if holder not in self._entries:
                 self._open_counts[lower] += 1
                 self._entries[holder] = Path(f"../../dm-{minor}")
-                self._entries[f"sys/block/dm-{minor}/slaves/dm-{lower}"] = Path(f"../../dm-{lower}")
-        return minor
+                self._entries[f"sys/block/dm-{minor}/slaves/{lower}"] = Path(f"../../{lower}")
+        return f"dm-{minor}"
 
     def _add_device(self, minor: int, name: str, uuid: str) -> None:
         device = f"sys/block/dm-{minor}"
-        self._open_counts.setdefault(minor, 0)
+        self._open_counts.setdefault(f"dm-{minor}", 0)
         self._entries |= {f"dev/dm-{minor}": "", f"{device}/dev": f"{_MAJOR}:{minor}\n", f"{device}/dm/name": f"{name}\n"}
         self._entries[f"{device}/dm/uuid"] = f"{uuid}\n"
 
-    def _open(self, minor: int, program: str, cgroup: str) -> None:
-        self._open_counts[minor] += 1
-        self._open_devices.setdefault((program, cgroup), []).append(f"dm-{minor}")
+    def _open(self, dev: str, program: str, cgroup: str) -> None:
+        self._open_counts[dev] += 1
+        self._open_devices.setdefault((program, cgroup), []).append(dev)
 
 
 def _guest_process(guest: GuestSpec) -> tuple[str, str]:

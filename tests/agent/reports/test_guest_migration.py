@@ -27,7 +27,9 @@ def cell(state="healthy", *reasons, **detail):
 HEALTHY = cell()
 
 
-def answer(source=HEALTHY, target=HEALTHY, wwid=LUN, findings=(), subsystem=HEALTHY, **host):
+def answer(source=HEALTHY, target=HEALTHY, wwid=LUN, findings=(), namespace="healthy", **host):
+    paths = {"nvme:tcp:10.0.1.1>10.0.1.9:4420": "optimized"}
+    subsystem = cell(namespace, namespaces=[{"wwid": "eui.1", "state": namespace, "paths": paths}])
     row = Row(MULTIPATH_MAP, wwid, RollUp.HEALTHY, {"n1": source, "n2": target} if target else {"n1": source}, findings)
     rows = {MULTIPATH_MAP: {wwid: row}, NVME_SUBSYSTEM: {"nqn": Row(NVME_SUBSYSTEM, "nqn", RollUp.HEALTHY, {"n2": subsystem})}}
     san = San([SanNode("n1"), SanNode("n2", subsystems={"eui.1": "nqn"})])
@@ -52,7 +54,7 @@ def answer(source=HEALTHY, target=HEALTHY, wwid=LUN, findings=(), subsystem=HEAL
         ({"wwid": "360000000000000000e00000000010001"}, "unknown"),
         ({"truncated_uses": {LUN}}, "unknown"),
         ({"unlisted": {"eui.1"}}, "yes"),
-        ({"unlisted": {"eui.1"}, "subsystem": cell("degraded")}, "unknown"),
+        ({"unlisted": {"eui.1"}, "namespace": "degraded"}, "unknown"),
         ({"unlisted": {"eui.2"}}, "unknown"),
     ],
 )

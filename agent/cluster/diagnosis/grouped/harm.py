@@ -6,11 +6,12 @@ from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS
 from agent.responses.cells import GuestsJson
 from agent.responses.problems import AffectedGuestJson, Harm
 from store.codes.audit.usable import IO_FAILING
+from store.codes.maps import NAMESPACE_REPLACED
 from store.codes.table import HANGS_IO
 
 MAX_GUESTS = 100
 """How many guests a problem lists. The others are counted."""
-TAKES_DISK = NO_ACCESS | HANGS_IO | {IO_FAILING}
+TAKES_DISK = NO_ACCESS | HANGS_IO | {IO_FAILING, NAMESPACE_REPLACED}
 """The codes of a LUN that serves no I/O on a node, with or without paths."""
 
 GuestsByNode = Mapping[str, GuestsJson | None]

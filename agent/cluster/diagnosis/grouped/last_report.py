@@ -6,7 +6,9 @@ They are no findings, because nobody knows whether they still apply. They change
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
+from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
 from agent.cluster.diagnosis.impact.collect import guests_json
+from agent.cluster.diagnosis.impact.namespaces import rows_on_node
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from agent.responses.cells import GuestsJson
@@ -50,8 +52,9 @@ def _errors_of_cells(rows: Rows, node: str) -> Iterator[Finding]:
 
 def last_guests(rows: Rows, node: str, errors: Iterable[Finding]) -> GuestsJson | None:
     """Return the guests that the node last reported on the LUNs of its errors."""
-    wwids = [wwid for item in errors if item.about is Subject.LUN and node in item.nodes for wwid in item.ids]
-    cells = [rows[MULTIPATH_MAP][wwid].nodes[node].cell for wwid in wwids]
+    own = [item for item in errors if item.about in (Subject.LUN, Subject.SUBSYSTEM) and node in item.nodes]
+    ids = [name for item in own for name in item.ids]
+    cells = [row.nodes[node].cell for row in rows_on_node(rows, node, ids, lambda codes: not TAKES_DISK.isdisjoint(codes))]
     return guests_json(EffectiveCell(read_state(cell.state), cell.reasons, cell) for cell in cells if cell is not None)
 
 

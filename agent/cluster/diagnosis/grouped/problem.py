@@ -13,6 +13,7 @@ from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_g
 from agent.cluster.diagnosis.grouped.text import with_section
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import guests_json, impact_on_node
+from agent.cluster.diagnosis.impact.namespaces import rows_on_node
 from agent.cluster.diagnosis.outages import Outage, Rows, cause_finding
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
@@ -28,14 +29,15 @@ from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject
 from store.codes.hints import first_step, needs_problem_id, with_problem_ids
-from store.codes.maps import COMMON_CAUSE, CONTROLLER_LOST, DIRECT_PATH_DOWN, PATH_LOST, RECOVERING
+from store.codes.maps import ANA_INACCESSIBLE, COMMON_CAUSE, CONTROLLER_LOST, DIRECT_PATH_DOWN, PATH_LOST, RECOVERING
 from store.codes.storages import LVM_BLOCKED
 from store.codes.table import FOLLOWS_PATH_LOSS, HANGS_IO, NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA, STOPS_IO, worst_first
 from store.errors import abbreviate_list, amount, list_nodes
-from store.health.cells import MULTIPATH_MAP
-from store.health.matrix import EffectiveCell
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
+from store.health.matrix import EffectiveCell, Row
 
 _MAX_LISTED = 3
+_TAKES_PATH = FOLLOWS_PATH_LOSS | {ANA_INACCESSIBLE}
 _SEVERITIES = list(Severity)
 
 Places = Mapping[str, Sequence[str]]
@@ -219,7 +221,7 @@ class Problem:
 
     def impact(self) -> ProblemImpactJson:
         """Return the guests and the storages on the problem's LUNs. The guests without a disk come first."""
-        affects = self._affects(self.places)
+        affects = self._affects()
         reports = {impact["node"]: impact["guests"] for impact in affects}
         guests = HarmedGuests()
         guests.add("no-disk", self._guests_without_disk())
@@ -244,18 +246,39 @@ class Problem:
         """The `places` where a LUN or a subsystem serves no I/O."""
         return _places_of(item for item in self.findings if _takes_disk(item))
 
+    def harmed_disks(self, node: str) -> set[str]:
+        """Return the `places` of a node, and the harmed namespaces of the subsystems among them."""
+        return {*self.places[node], *(row.id for row in self._harmed_rows(node))}
+
+    def lost_disks(self, node: str) -> set[str]:
+        """Return the same for `places_without_disk`."""
+        names = self.places_without_disk[node]
+        return {*names, *(row.id for row in self._rows_without_disk(node, names))}
+
+    def _harmed_rows(self, node: str) -> list[Row]:
+        """Return the rows of the LUNs and namespaces. A failed part also harms the working namespaces that no finding mentions."""
+        own = {item.code for item in self.findings if item.about is Subject.SUBSYSTEM and node in item.nodes}
+
+        def is_harmed(codes: set[str]) -> bool:
+            return not own.isdisjoint(codes) or (node in self._harmed and TAKES_DISK.isdisjoint(codes))
+
+        return rows_on_node(self._evidence.rows, node, self.places[node], is_harmed)
+
+    def _rows_without_disk(self, node: str, ids: Iterable[str]) -> list[Row]:
+        taking = TAKES_DISK & self.codes
+        return rows_on_node(self._evidence.rows, node, ids, lambda codes: not taking.isdisjoint(codes))
+
     def _guests_without_disk(self) -> GuestsByNode:
-        maps = self._evidence.rows[MULTIPATH_MAP]
         # The users of a map keep their disk if only the path device of another guest is down.
         dead_maps = _places_of(item for item in self.findings if _takes_disk(item) and item.code != DIRECT_PATH_DOWN)
         guests = {}
         for node, wwids in sorted(self.places_without_disk.items()):
-            rows = [maps[wwid] for wwid in dead_maps.get(node, ()) if wwid in maps]
+            rows = self._rows_without_disk(node, dead_maps.get(node, ()))
             guests[node] = guests_json([row.nodes[node] for row in rows if node in row.nodes], self._disks(node, wwids))
         return guests
 
     def _nodes_with_fewer_paths(self) -> set[str]:
-        nodes = {node for item in self.findings if item.code in FOLLOWS_PATH_LOSS for node in item.nodes}
+        nodes = {node for item in self.findings if item.code in _TAKES_PATH for node in item.nodes}
         has_down_paths = self.outage is not None and not self.outage.sick
         return nodes.union(self._harmed) if has_down_paths else nodes
 
@@ -266,12 +289,13 @@ class Problem:
             return []
         return [item for node in self.nodes for item in last_errors(self._selected, node, self._evidence.last_findings)]
 
-    def _affects(self, places: Places) -> list[ImpactJson]:
-        maps = self._evidence.rows[MULTIPATH_MAP]
-        return [
-            impact_on_node(node, [maps[wwid] for wwid in wwids if wwid in maps], self._evidence.storages_on, self._disks(node, wwids))
-            for node, wwids in sorted(places.items())
-        ]
+    def _affects(self) -> list[ImpactJson]:
+        evidence, affects = self._evidence, []
+        for node, names in sorted(self.places.items()):
+            rows = self._harmed_rows(node)
+            if rows or not all(name in evidence.rows[NVME_SUBSYSTEM] for name in names):  # an empty subsystem has no guests
+                affects.append(impact_on_node(node, rows, evidence.storages_on, self._disks(node, names)))
+        return affects
 
     @property
     def _harmed(self) -> Mapping[str, frozenset[str]]:

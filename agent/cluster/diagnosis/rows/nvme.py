@@ -2,13 +2,26 @@
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
+from msgspec import UNSET
+
 from agent.cluster.diagnosis.rows.cell_findings import cell_findings
-from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
+from apply.cells.nvme_subsystem import FORMER_SUFFIX, ListedNamespace, SubsystemDetail
 from apply.health.classify import PathClass
+from apply.health.nvme.luns import lists_all, replaced_namespaces
 from apply.host.kernel.nvme_records import controller_works
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
-from store.codes.maps import ALL_PATHS_FAILED, ANA_INACCESSIBLE, CONTROLLER_LOST, FLAPPING, IO_HANGS, NAMESPACE_LOST, NO_PATHS
+from store.codes.maps import (
+    ALL_PATHS_FAILED,
+    ANA_INACCESSIBLE,
+    CONTROLLER_LOST,
+    FLAPPING,
+    IO_HANGS,
+    NAMESPACE_LOST,
+    NAMESPACE_NOT_VISIBLE,
+    NAMESPACE_REPLACED,
+    NO_PATHS,
+)
 from store.codes.table import hint_for
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis, roll_up
 
@@ -31,13 +44,39 @@ def diagnose_subsystem(nqn: str, cells: Mapping[str, EffectiveCell], _expectatio
     by_code = cell_findings(Subject.SUBSYSTEM, nqn, cells, expectation, excluded, {node: detail.flags for node, detail in details.items()})
     findings = tuple(specific for finding in by_code.values() for specific in _add_specifics(finding, details))
     counted = {node: cell.state for node, cell in cells.items() if node not in excluded}
-    return RowDiagnosis(cells, findings, roll_up(counted, expectation))
+    lacking = {node: _without_namespaces(cells[node], details[node]) for node in lacking_namespaces(cells, details)}
+    return RowDiagnosis({**cells, **lacking}, findings, roll_up(counted, expectation))
+
+
+def lacking_namespaces(cells: Mapping[str, EffectiveCell], details: Mapping[str, SubsystemDetail]) -> dict[str, set[str]]:
+    """Return the namespaces that each connected node lacks although another node has them. One that it has lost is a problem instead."""
+    current = {node: detail for node, detail in details.items() if cells[node].state is not CellState.UNKNOWN}
+    present = {namespace.wwid for detail in current.values() for namespace in detail.namespaces or ()} - {""}
+    lacking = {}
+    for node, detail in current.items():
+        has_whole_list = detail.namespaces is not UNSET and lists_all(detail)
+        if cells[node].state is CellState.PENDING or not detail.paths["usable"] or not has_whole_list:
+            continue
+        own = {*(namespace.wwid for namespace in detail.namespaces or ()), *(lost.wwid for lost in detail.lost_namespaces or ())}
+        if wwids := present - own:
+            lacking[node] = wwids
+    return lacking
+
+
+def _without_namespaces(effective: EffectiveCell, detail: SubsystemDetail) -> EffectiveCell:
+    """Return the cell of a node that lacks namespaces. That is no problem, but a connection to no disk at all is not healthy either."""
+    if effective.state is not CellState.HEALTHY:
+        return effective
+    state = CellState.HEALTHY if detail.namespaces else CellState.ABSENT
+    return EffectiveCell(state, (*effective.reasons, NAMESPACE_NOT_VISIBLE), effective.cell)
 
 
 def affected_namespaces(code: Code, detail: SubsystemDetail) -> frozenset[str]:
     """Return the WWIDs of the namespaces that have this problem. The set is empty for a problem of the controllers."""
     if code == NAMESPACE_LOST:
         return frozenset(namespace.wwid for namespace in detail.lost_namespaces or ())
+    if code == NAMESPACE_REPLACED:
+        return frozenset(replaced_namespaces(detail))
     if code == ANA_INACCESSIBLE:
         return frozenset(namespace.wwid for namespace in _inaccessible_namespaces(detail))
     if code == ALL_PATHS_FAILED:
@@ -76,6 +115,12 @@ def _lost_namespaces(detail: SubsystemDetail, message: str) -> _Text:
     names = [f"{namespace.nsid} ({namespace.wwid})" for namespace in detail.lost_namespaces or ()]
     hint = hint_for(NAMESPACE_LOST) if detail.paths["usable"] else _SUBSYSTEM_LOST if not detail.path_list else _RECONNECT
     return _with_names(message, names, detail.lost_namespace_count or 0), hint
+
+
+def _replaced(detail: SubsystemDetail, message: str) -> _Text:
+    users = detail.namespace_users or {}
+    names = [f"{wwid} ({', '.join(users[wwid + FORMER_SUFFIX].used_by or ())})" for wwid in replaced_namespaces(detail)]
+    return _with_names(message, names), hint_for(NAMESPACE_REPLACED)
 
 
 def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
@@ -127,6 +172,7 @@ def _with_names(message: str, names: Sequence[str], total: int = 0) -> str:
 _DESCRIPTIONS: Mapping[Code, Callable[[SubsystemDetail, str], _Text]] = {
     CONTROLLER_LOST: _lost_controllers,
     NAMESPACE_LOST: _lost_namespaces,
+    NAMESPACE_REPLACED: _replaced,
     ANA_INACCESSIBLE: _inaccessible,
     ALL_PATHS_FAILED: _no_path,
     NO_PATHS: _no_path,

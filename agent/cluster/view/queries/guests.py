@@ -9,12 +9,13 @@ from agent.cluster.view.reported_cells import ReportedCells
 from agent.responses.guests import RunningGuestJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.guests import Guest, Guests
+from apply.cells.situations import split_cell
 from store.health.matrix import CellState
 
 
 @dataclass
 class RunningGuest:
-    """One guest on one node, with the WWIDs of its `maps`. `direct` has the path devices that it uses without a map."""
+    """One guest on one node, with the WWIDs of its `maps` and NVMe namespaces. `direct` has the path devices that it uses without a map."""
 
     guest: Guest
     node: str
@@ -76,5 +77,7 @@ def _guest_reports(cells: ReportedCells, node: str) -> Iterator[tuple[str, Direc
     for wwid, cell in cells.maps(node).cells.items():
         if cell.state != CellState.MISSING:
             yield wwid, None, bounded_guests(cell.inventory.guests)
+    for wwid, namespace in cells.namespaces(node).items():
+        yield wwid, None, bounded_guests(split_cell(namespace).inventory.guests)
     for disk in cells.direct_disks(node).disks:
         yield disk.wwid or disk.dev, disk, bounded_guests(disk.guests or None)

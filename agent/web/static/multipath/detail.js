@@ -159,7 +159,6 @@ export class Detail {
     text(counts, parts.filter(Boolean).join(" · "));
     accept.hidden = !this.#canAccept(cell);
     paintCellNotes(reasons, cellNotes(cell));
-    guests.hidden = this.#row.kind !== "multipath.map";
     text(guests.firstElementChild, guestsText(cell));
     syncChildren(ports, portsOf(cell), ({ key, label }) => `${key} ${label}`,
       ({ transport, port, label }) => h("div", { class: "port" }, h("h4", {}, port ? [h("span", { class: "muted" }, `${transport} `), isolated(label ?? port, { class: "mono" })] : t("multipath.port-none")), h("ul")),

@@ -150,12 +150,3 @@ def test_a_broken_archive_is_unobserved_time(night):
     with night.stopped("n1"):
         pass
     assert (night.whats(), night.unobserved("--since=5s")) == (["controller CT0 down"], [])
-
-
-def test_unknown_guests_match_any_filter():
-    with running_night("nvme-tcp") as night:
-        night.fail("n2-hba0", seconds=60)
-        night.restore()
-        (incident,) = night.incidents("--guest=102")
-        assert incident["uncertain_match"] and incident["lun_count"] == 4
-        assert "possible match" in night.cluster.run("incidents", "--guest=102").stdout
