@@ -45,6 +45,8 @@ class ReachedPort(Detail, frozen=True, omit_defaults=True):
     id: str = ""
     targets: Sequence[str] = ()
     """The lower-case iSCSI targets or NVMe subsystems. The list is empty for Fibre Channel, and if there are too many."""
+    loss_seconds: int | None = None
+    """The shortest `ctrl_loss_tmo` of the port's NVMe controllers, or `UNLIMITED`. Older versions do not report it."""
 
 
 class ConnectionFacts(Facts, frozen=True):

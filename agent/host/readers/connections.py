@@ -6,11 +6,13 @@ from pathlib import Path
 
 from agent.cluster.san.ports import normalize_port, path_ends
 from agent.host.readers.source import AuditHost, Source, root_of
+from apply.cells.audit.boot import UNLIMITED
 from apply.cells.connections import ConnectionFacts, ReachedPort
 from apply.cells.ports import MAX_ARRAY_PORTS, MAX_HOST_PORTS
 from apply.health.reasons.connections import HostConnections, load_known, save_known, session_path
 from apply.host.kernel import fc
 from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.nvme_connections import TIMEOUT_OPTIONS
 from apply.host.kernel.system import shows_devices
 from apply.multipathd.topology import sanitize
 from store.threads import run_in_thread
@@ -45,15 +47,21 @@ def connection_facts(root: Path, connections: HostConnections) -> ConnectionFact
     for session in connections.sessions:
         if session.logged_in:
             targets[path_ends(session_path(session))[1]].add(session.target.lower())
+    losses: dict[str, set[int]] = defaultdict(set)
     for controller in connections.controllers:
         if controller.works:
             targets[path_ends(controller.path)[1]].add(controller.nqn.lower())
+            losses[path_ends(controller.path)[1]].add(controller.timeouts.get("ctrl-loss-tmo", TIMEOUT_OPTIONS["ctrl-loss-tmo"][1]))
+    loss_seconds = {port: min(seconds - {UNLIMITED}, default=UNLIMITED) for port, seconds in losses.items()}
     for port in fc.remote_ports(sysfs):
         if port.works and port.is_target:
             targets[normalize_port(port.wwpn)] = set()
     has_unreadable_port = targets.pop("", None) is not None
     lists_targets = sum(map(len, targets.values())) <= MAX_TARGETS
-    ports = [ReachedPort(sanitize(port), sorted(map(sanitize, targets[port])) if lists_targets else ()) for port in sorted(targets)]
+    ports = [
+        ReachedPort(sanitize(port), sorted(map(sanitize, targets[port])) if lists_targets else (), loss_seconds.get(port))
+        for port in sorted(targets)
+    ]
     # Without a connection, the files have the names that the first one will use.
     iscsi_names = {session.initiator for session in connections.sessions} - {""}
     iscsi_names = iscsi_names or set(_INITIATOR_NAME.findall(read_or_empty(root / "etc/iscsi/initiatorname.iscsi"))[-1:])

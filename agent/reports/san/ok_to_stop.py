@@ -30,6 +30,7 @@ from apply.cells.audit.facts import read_facts
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PathFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
+from apply.cells.connections import ConnectionFacts
 from store.document import SAN_PREFIX
 from store.errors import UsageError, quote_for_message
 from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP
@@ -138,8 +139,15 @@ def _question(view: ClusterView, san: San, request: StopRequest, confirmed_by: C
         level=view.config.level,
         probes={name: read_facts(view.cell(name, AUDIT_FACTS, PathFacts.SUBJECT), PathFacts) for name in view.fresh_nodes()},
         iscsid={name: read_facts(view.cell(name, AUDIT_FACTS, IscsidFacts.SUBJECT), IscsidFacts) for name in view.fresh_nodes()},
+        connections=dict(_connections(view)),
         agentless=agentless,
     )
+
+
+def _connections(view: ClusterView) -> Iterator[tuple[str, ConnectionFacts]]:
+    for name in view.fresh_nodes():
+        if (facts := read_facts(view.cell(name, AUDIT_FACTS, ConnectionFacts.SUBJECT), ConnectionFacts).facts) is not None:
+            yield name, facts
 
 
 def _general_doubts(view: ClusterView, san: San) -> Iterator[Doubt]:
@@ -198,7 +206,8 @@ def _lost_guests(view: ClusterView, node: str, groups: Sequence[Group]) -> dict[
     for disk in view.direct_disks(node).disks:
         if direct_pattern(disk) in patterns:
             disks[disk.wwid or disk.dev].append(disk)
-    guests = {}
+    guests, namespaces = {}, view.namespaces(node)
     for wwid in frozenset().union(*(group.luns for group in groups)):
-        guests[wwid] = cell_guests_json(view.cell(node, MULTIPATH_MAP, wwid) if wwid in mapped else None, disks.get(wwid, ()))
+        cell = namespaces.get(wwid) or view.cell(node, MULTIPATH_MAP, wwid)
+        guests[wwid] = cell_guests_json(cell if wwid in mapped else None, disks.get(wwid, ()))
     return guests

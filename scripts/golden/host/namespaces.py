@@ -1,9 +1,16 @@
-"""The record in which a node stores the namespaces that it expects of an NVMe subsystem."""
+"""The record of the namespaces that a node expects of an NVMe subsystem, and the cells with their users and timeouts."""
 
 from collections.abc import Iterator
 
+import msgspec
+
+from apply.cells.audit.facts import facts_cell
+from apply.cells.connections import ConnectionFacts, ReachedPort
+from apply.cells.guests import Guest, Guests
+from apply.cells.nvme_subsystem import ListedNamespace, LostNamespace, NamespaceUsers, SubsystemDetail
 from apply.health.baseline import Baseline, encode_baseline
 from apply.health.nvme.namespaces import PresentNamespace, learn_namespaces
+from store.health.cells import NVME_SUBSYSTEM, Cell
 
 CONTROLLER = "nvme:tcp:10.0.1.5>10.0.1.10:4420"
 
@@ -12,3 +19,14 @@ def namespace_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
     present = {"eui.01": PresentNamespace(1, frozenset({CONTROLLER})), "eui.02": PresentNamespace(7, frozenset({CONTROLLER}))}
     yield "expected.record", encode_baseline(learn_namespaces(Baseline(), present, [CONTROLLER], 0.0, 0.0))
+
+
+def namespace_user_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of each file."""
+    names = ("eui.01", "eui.01/former-device", "eui.02/former-device")
+    users = {name: NamespaceUsers(["pv:vg"], Guests([Guest("vm", number, "db")], 0, True)) for number, name in enumerate(names, 101)}
+    namespaces = [ListedNamespace(1, "eui.01", 512, "healthy", {CONTROLLER: "optimized"})]
+    detail = SubsystemDetail(namespaces=namespaces, lost_namespaces=[LostNamespace(2, "eui.02")], namespace_users=users)
+    yield "subsystem.cell", msgspec.msgpack.encode(Cell(NVME_SUBSYSTEM, "nqn.a", "failed", (), detail.to_plain()))
+    facts = ConnectionFacts([ReachedPort("nvme:10.0.1.10:4420", ["nqn.a"], loss_seconds=600)])
+    yield "connections.cell", msgspec.msgpack.encode(facts_cell(ConnectionFacts.SUBJECT, facts, "", 0.0))

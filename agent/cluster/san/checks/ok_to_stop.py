@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from agent.cluster.san.checks.agentless import check_agentless
 from agent.cluster.san.checks.dependence import WAIT, Dependence, Doubt
+from agent.cluster.san.checks.given_up import give_up_warnings
 from agent.cluster.san.checks.not_checked import Unchecked, unchecked_facts, unchecked_iscsid, unproven_paths
 from agent.cluster.san.checks.other_disks import may_carry_ip, pathless_links, unrelated_luns
 from agent.cluster.san.checks.path_doubts import PathDoubts
@@ -86,6 +87,7 @@ class _Check:
         self._objections, self._doubts, self._warnings, self._unrelated = (_Statements(len(san.nodes)) for _ in range(4))
         self._lost: dict[str, list[Group]] = defaultdict(list)
         self._counted_links: set[Link] = set()
+        self._exposed_links: set[Link] = set()
         self._assumes_fabrics = False
         self._needed_level = question.level
 
@@ -137,6 +139,7 @@ class _Check:
 
     def _all_warnings(self, left_out: Sequence[str], name_of: Callable[[str], str]) -> Iterator[str]:
         yield from self._warnings.texts(name_of)
+        yield from give_up_warnings(self._exposed_links, self._question.connections, len(self._san.nodes))
         for name in left_out:
             if name in self._question.ignored_nodes:
                 yield f"{name} is left out at your request"
@@ -195,6 +198,7 @@ class _Check:
     def _check_alive(self, node: SanNode, group: Group, alive: Sequence[tuple[Link, SanPath]]) -> None:
         pattern, needed = group.pattern, self._question.min_paths
         remaining = [(link, path) for link, path in alive if self._paths.exposure(link).dependence is not Dependence.CERTAIN]
+        self._exposed_links.update(link for link, _ in alive if self._paths.exposure(link).dependence >= Dependence.POSSIBLE)
         if pattern.detaching and _count_links(remaining) < needed:
             self._doubt_lun("{luns} would keep too few paths, and may be about to be detached", WAIT, node, group)
         elif not remaining:

@@ -11,6 +11,7 @@ from agent.cluster.san.paths import SanNode
 from apply.cells.audit.facts import Reading
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PathFacts
+from apply.cells.connections import ConnectionFacts
 from apply.cells.direct_disks import PathlessStorage
 from apply.config.agentless_nodes import AgentlessNodes
 from store.replica.feature_level import MAX_LEVEL
@@ -59,6 +60,8 @@ class Question:
     """The results of the MTU probe on the nodes that have a current report."""
     iscsid: Mapping[str, Reading[IscsidFacts]] = field(default_factory=dict)
     """The state of iscsid on the same nodes."""
+    connections: Mapping[str, ConnectionFacts] = field(default_factory=dict)
+    """The connections of those that report them. They affect only the warnings."""
     agentless: AgentlessNodes = field(default_factory=AgentlessNodes)
 
     def leaves_out(self, node: SanNode) -> bool:

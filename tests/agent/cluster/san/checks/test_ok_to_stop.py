@@ -18,6 +18,7 @@ from agent.cluster.san.labels import PortLabel
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import DOWN_STATES, Attachment, Group, InUse, PathState, Pattern, SanNode, SanPath
 from agent.cluster.san.patterns import subsystem_patterns
+from apply.cells.connections import ConnectionFacts, ReachedPort
 from apply.cells.ports import ArrayPort, PortFacts
 from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM, Cell
@@ -321,6 +322,22 @@ def test_a_disk_without_a_map_and_a_namespace_count() -> None:
     assert [group.luns for group in ask(san, "fc:2").lost["n1"]] == [{"lun1"}, {"lun2"}]
     assert "without a multipath map" in ask(san, "fc:2").reasons[0]
     assert ask(san, "fc:4").answer == "yes"
+
+
+@pytest.mark.parametrize(
+    ("transport", "seconds", "words"),
+    [("nvme", 600, "after 600 s"), ("nvme", 0, "after 0 s"), ("nvme", None, "600 s by default"), ("nvme", -1, ""), ("iscsi", None, "")],
+)
+def test_a_yes_warns_that_the_kernel_gives_up_an_nvme_path(transport: str, seconds: int | None, words: str) -> None:
+    first, second = (f"{transport}:10.0.{net}.9:4420" for net in (1, 2))
+    san = one_node(working(("", first), ("", second), min_paths=1), ports=[ArrayPort(port, "ACME") for port in (first, second)])
+    facts = ConnectionFacts([ReachedPort(first, loss_seconds=seconds), ReachedPort(second, loss_seconds=5)])
+    verdict = ask(san, "10.0.1.9", connections={"n1": facts})
+    assert verdict.answer == "yes" and [words in warning for warning in verdict.warnings] == [True] * bool(words)
+
+
+def test_a_local_nvme_disk_is_never_given_up() -> None:
+    assert not ask(one_node(working(("", "nvme:0000:3d:00.0"), attachment=Attachment.NVME)), "nvme:0000:3d:00.0").warnings
 
 
 def test_a_flapping_nvme_connection_does_not_count() -> None:

@@ -1,0 +1,160 @@
+"""The users of NVMe namespaces, from the kernel's files to the subsystem's cell."""
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from agent.cluster.diagnosis.rows.nvme import diagnose_subsystem
+from agent.host.storage.namespace_users import namespace_users, with_namespace_users
+from agent.host.storage.users import UserScanner
+from apply.cells.audit.facts import read_facts
+from apply.cells.connections import ConnectionFacts
+from apply.cells.guests import Guest, Guests
+from apply.cells.nvme_subsystem import FORMER_SUFFIX, NamespaceUsers, SubsystemDetail
+from apply.health.nvme.luns import disk_cells
+from apply.simulated.tree.maps import MapLayout
+from apply.simulated.tree.writer import TreeWriter
+from apply.simulated.users import GuestSpec, Users
+from apply.volumes.usage import classify_device, scan_usage
+from store.health.cells import Cell
+from store.health.matrix import CellState, EffectiveCell, Expectation
+from store.limits import limit
+from tests.apply.health.nvme.test_cells import diagnose, subsystem
+from tests.apply.host.captures import write_capture
+
+pytestmark = pytest.mark.anyio
+
+WWID, FORMER = "eui.1", "eui.1" + FORMER_SUFFIX
+UP = ("optimized", "optimized")
+
+
+def guest(number, disk="lv", running=True):
+    return Users(volume_group="vg", guests=(GuestSpec("vm", number, "", disk, running),))
+
+
+class Host:
+    """A host with one namespace, whose device the test chooses."""
+
+    def __init__(self, root):
+        self.root, self._writer, self._minors = root, TreeWriter(root, "test"), {}
+        self.scanner = UserScanner(root, None, None, 1.0, lambda: 0.0)
+
+    def write(self, present, users, transport="tcp"):
+        """Show the namespace as device number `present`, or not at all. `users` are by device number."""
+        layout, entries = MapLayout(self.root, {}, self._minors), {}
+        for number in sorted({*users, present} - {None}):
+            layout.add_namespace(f"nvme0n{number}", f"259:{number}", users.get(number, Users()), exists=number == present)
+        if present is not None:
+            place = "sys/class/nvme-subsystem/nvme-subsys0"
+            entries = {f"{place}/nvme0/transport": transport, f"{place}/nvme0n{present}/wwid": WWID}
+        self._writer.write(layout.finish(with_users=True) | entries)
+
+    async def guests(self):
+        """Return the IDs of the guests on each device, after enough polls."""
+        for _ in range(3):
+            await self.scanner.poll(full=True)
+        return {name: [item.id for item in guests.running] for name, guests in self.scanner.guests.items()}
+
+    def cell(self):
+        scanner = self.scanner
+        users = namespace_users({device.wwid for device in scanner.usage.namespaces}, scanner.uses, scanner.guests, {}, [])
+        return with_namespace_users(diagnose(subsystem("live", "live", UP))[0], users, is_current=True)
+
+
+@pytest.fixture
+def host(tmp_path):
+    return Host(tmp_path)
+
+
+@pytest.mark.parametrize(("disk", "use"), [("lv", "pv:vg"), ("thin", "pv:vg"), ("raw", "open:kvm 101")])
+async def test_a_guest_is_found_on_a_namespace_and_on_its_volumes(host, disk, use):
+    host.write(1, {1: guest(101, disk)})
+    assert await host.guests() == {WWID: [101]} and host.scanner.uses == {WWID: (use,)}
+    host.write(1, {1: guest(101, disk, running=False)})
+    assert await host.guests() == {WWID: []}
+
+
+async def test_a_local_disk_is_no_namespace(host):
+    host.write(1, {1: guest(101)}, transport="pcie")
+    assert await host.guests() == {}
+
+
+async def test_the_guests_of_a_removed_device_are_known_until_they_stop(host):
+    host.write(1, {1: guest(101)})
+    await host.guests()
+    host.write(None, {1: guest(101)})
+    assert await host.guests() == {FORMER: [101]}
+    host.write(None, {})
+    assert await host.guests() == {}
+
+
+async def test_a_namespace_that_returns_as_a_new_device_does_not_help_the_users_of_the_old_one(host):
+    host.write(1, {1: guest(101)})
+    await host.guests()
+    host.write(2, {1: guest(101), 2: guest(102)})
+    assert await host.guests() == {FORMER: [101], WWID: [102]}
+    cell = host.cell()
+    assert {name: lun.state for name, lun in disk_cells(cell).items()} == {WWID: "healthy", FORMER: "failed"}
+    [finding] = diagnose_subsystem(cell.id, {"n1": EffectiveCell(CellState.HEALTHY, (), cell)}, Expectation(), ()).findings
+    assert finding.code == "namespace-replaced" and "eui.1 (pv:vg)" in finding.message
+
+
+@pytest.mark.parametrize(("number", "users"), [(1, guest(101)), (2, guest(101)), (2, guest(102)), (2, Users())])
+async def test_a_namespace_that_returns_is_sound_if_nothing_has_the_old_device(host, number, users):
+    host.write(1, {1: guest(101)})
+    await host.guests()
+    host.write(None, {1: guest(101)})
+    await host.guests()
+    host.write(number, {number: users})
+    assert list(await host.guests()) == [WWID] and not host.cell().detail["flags"]
+
+
+async def test_another_volume_under_the_same_kernel_name_is_no_user_of_the_old_device(host):
+    host.write(1, {1: guest(101)})
+    await host.guests()
+    host.write(None, {1: guest(101)})
+    (host.root / "sys/block/dm-500000/dm/uuid").write_text("LVM-" + "b" * 64)
+    assert await host.guests() == {}
+
+
+def test_a_released_device_has_no_guests_for_as_long_as_its_namespace_is_reported():
+    [cell] = diagnose(subsystem("live", "live", UP))
+    before = dict.fromkeys((FORMER, "eui.9" + FORMER_SUFFIX), NamespaceUsers(["pv:vg"]))
+    assert namespace_users((), {}, {}, before, [cell]) == {FORMER: NamespaceUsers((), Guests((), 0, complete=True))}
+
+
+def test_an_old_scan_proves_only_the_uses_that_it_found():
+    [cell] = diagnose(subsystem("live", "live", UP, UP))
+    users = {"eui.1": NamespaceUsers(["pv:vg"], Guests((), 0, True)), "eui.2": NamespaceUsers([], Guests((), 0, True))}
+    assert with_namespace_users(cell, users, is_current=False).detail["namespace_users"] == {"eui.1": {"used_by": ["pv:vg"]}}
+
+
+def test_the_guests_that_do_not_fit_into_the_cell_are_counted():
+    [cell] = diagnose(subsystem("live", "live", *[UP] * limit("nvme_namespaces")))
+    guests = Guests([Guest("vm", number, "x" * 64) for number in range(32)], 0, complete=True)
+    cell = with_namespace_users(cell, {f"eui.{n}": NamespaceUsers(["pv:vg"], guests) for n in range(1, 65)}, is_current=True)
+    assert len(msgspec.msgpack.encode(cell)) < limit("cell_bytes")
+    listed = cell.read(SubsystemDetail).namespace_users
+    assert len(listed["eui.1"].guests.running) == 32 and any(entry.guests.omitted == 32 for entry in listed.values())
+
+
+def test_the_namespaces_that_a_cell_omits_have_unknown_guests():
+    [listed], [cut] = (diagnose(subsystem("live", "live", *[UP] * (limit("nvme_namespaces") + more))) for more in (0, 1))
+    assert listed.id not in disk_cells(listed) and "guests" not in disk_cells(cut)[cut.id].detail
+
+
+def test_a_namespace_of_a_real_kernel_is_recognized(tmp_path):
+    root = write_capture(tmp_path, "nvme", "working")
+    first, second = scan_usage(root).namespaces
+    assert (first.kernel, second.kernel) == ("nvme0n1", "nvme0n2") and classify_device(first.number, root) == ("namespace", first.wwid)
+
+
+def test_the_golden_cells_are_readable():
+    directory = Path(__file__).parents[3] / "data/golden/namespace_users-1"
+    cell, connections = (
+        msgspec.msgpack.decode((directory / f"{name}.cell").read_bytes(), type=Cell) for name in ("subsystem", "connections")
+    )
+    guests = {name: lun.detail["guests"]["running"][0]["id"] for name, lun in disk_cells(cell).items()}
+    assert guests == {"eui.01": 101, "eui.01" + FORMER_SUFFIX: 102, "eui.02": 103}
+    assert read_facts(connections, ConnectionFacts).facts.ports[0].loss_seconds == 600

@@ -1,0 +1,164 @@
+"""NVMe namespaces get the same answers as LUNs, from simulated hosts to each interface. Time is virtual.
+
+The guests 101 to 104 use the namespaces vm-01 to vm-04, on the nodes n1 and n2 in turn.
+"""
+
+import contextlib
+import shutil
+from dataclasses import dataclass, field
+from unittest.mock import patch
+
+import pytest
+
+from agent.host.storage import poll
+from scripts.cluster.san_sample import configure
+from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
+from tests.agent.cluster.san.setups.hosts import Hosts
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
+from tests.agent.features.incidents.night import Night
+
+pytestmark = pytest.mark.slow
+
+
+@dataclass
+class MaskedHosts(Hosts):
+    """Hosts of which the last does not get the namespaces with the `masked` numbers."""
+
+    masked: list[int] = field(default_factory=list)
+
+    def write(self):
+        super().write()
+        sysfs = self.directory / self.node_names[-1] / "multipathd.sock.host/sys"
+        for nsid in self.masked:
+            shutil.rmtree(sysfs / f"class/nvme-subsystem/nvme-subsys0/nvme0n{nsid}", ignore_errors=True)
+
+
+@contextlib.contextmanager
+def running(*, storages=False, **options):
+    with virtual_nodes(2) as cluster:
+        hosts = MaskedHosts(cluster.directory, 2, 4, guests=True, setup="nvme-tcp", **options)
+        hosts.write()
+        for node in cluster.nodes if storages else ():
+            text = f"nvmeof: fabric\n\tsubsysnqn {hosts.pool(0).ports[0].node_name}\n\tportals 10.0.1.200\n\n"
+            text += "".join(
+                f"lvm: {name}\n\tvgname {name}\n\tbase fabric:nvme-{wwid}\n\tshared 1\n\n" for name, wwid in hosts.wwids.items()
+            )
+            node.storage_cfg.parent.mkdir(parents=True, exist_ok=True)
+            node.storage_cfg.write_text(text)
+        with cluster.running():
+            configure(cluster.run, hosts)
+            cluster.wait(6 * POLL_SECONDS)
+            yield Night(cluster, hosts)
+
+
+def problems(night):
+    return night.cluster.get("/v1/status")["problems"]
+
+
+def harm(problem):
+    return {guest["id"]: guest["harm"] for guest in problem["guests"]}
+
+
+def guest_states(night):
+    return {guest["id"]: guest["state"] for guest in night.cluster.get("/v1/guests")["guests"]}
+
+
+def text(night, *words):
+    return " ".join(night.cluster.run(*words, check=False).stdout.split())
+
+
+def test_a_sound_cluster_lists_its_guests_and_storages_and_stays_silent():
+    with running(storages=True) as night:
+        assert not problems(night) and guest_states(night) == dict.fromkeys(range(101, 105), "healthy")
+        guest = night.json("guest", "show", "102")
+        [disk] = guest["disks"]
+        assert (disk["wwid"], disk["volume_groups"], disk["usable_paths"]) == (night.hosts.wwids["vm-02"], ["vg02"], 4)
+        assert disk["storages"] == ["proxmox:fabric", "proxmox:vm-02"]
+        assert guest["complete"] and guest["healthy_on"] == ["n1"] and not guest["gaps"]
+        assert {storage["state"] for storage in night.cluster.get("/v1/storages")["storages"]} == {"healthy"}
+        assert "VM 102 (db1)" in text(night, "lun", "show", disk["wwid"])
+        assert "healthy on 2 nodes" in text(night, "check") and "without" not in text(night, "check")
+
+
+@pytest.mark.parametrize("vanish", [False, True])
+def test_a_failed_port_is_one_problem_that_leaves_the_guests_of_its_node_fewer_paths(vanish):
+    with running(storages=True) as night:
+        night.fail("n2-hba0", seconds=60, vanish=vanish)
+        [problem] = problems(night)
+        assert harm(problem) == {102: "fewer-paths", 104: "fewer-paths"} and not problem["guests_unknown"]
+        assert "proxmox:vm-02" in problem["storages"]
+        assert guest_states(night) == {101: "healthy", 102: "degraded", 103: "healthy", 104: "degraded"}
+        assert [item["id"] for item in night.json("guest", "show", "102")["problems"]] == [problem["id"]]
+        assert night.json("guest", "show", "101")["healthy_on"] == []
+        night.restore()
+        [incident] = night.incidents("--guest=102")
+        assert not incident["uncertain_match"] and not night.incidents("--guest=101")
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_a_dead_namespace_takes_the_disk_only_of_its_own_guest(is_removed):
+    with running(storages=True) as night:
+        night.fail("vm-02", seconds=60, vanish=is_removed)
+        [problem] = problems(night)
+        assert harm(problem) == {102: "no-disk"} and sorted(problem["storages"]) == ["proxmox:fabric", "proxmox:vm-02"]
+        assert guest_states(night) == {101: "healthy", 102: "missing" if is_removed else "failed", 103: "healthy", 104: "healthy"}
+        assert night.cluster.get("/v1/status/headlines")["watched"]["guests"] == {"running": 3, "no-access": 1}
+        assert "Guest without a disk: VM 102 (db1) on n2" in text(night, "check")
+        assert night.cluster.run("check", "--storage", "proxmox:vm-04", check=False).returncode == 0
+        night.restore()
+        [incident] = night.incidents("--guest=102")
+        assert incident["lun_count"] == 1 and not night.incidents("--guest=104")
+        assert night.incidents("--lun", night.hosts.pool(0).ports[0].node_name) == night.incidents()
+        assert not problems(night)
+
+
+def test_the_guests_of_a_subsystem_that_the_kernel_gave_up_have_no_disk():
+    with running() as night:
+        night.fail("n2-hba0", "n2-hba1", seconds=60, vanish=True)
+        [problem] = problems(night)
+        assert harm(problem) == {102: "no-disk", 104: "no-disk"}
+
+
+def test_a_maintenance_says_when_paths_are_given_up_and_silences_the_storages():
+    with running(storages=True) as night:
+        sysfs = night.cluster.directory / "n2/multipathd.sock.host/sys"
+        (sysfs / "class/nvme-subsystem/nvme-subsys0/nvme0/ctrl_loss_tmo").write_text("90")
+        night.cluster.wait(70)
+        check = night.json("san", "maintenance", "10.0.1.200:4420", "on", "--reason", "cable")["check"]
+        assert check["answer"] == "yes" and "after 90 s (`ctrl_loss_tmo`), the kernel on n2" in check["warnings"][0]
+        assert "after 600 s (`ctrl_loss_tmo`), the kernel on n1" in check["warnings"][1]
+        night.fail("CT0.ETH0", seconds=60)
+        assert night.cluster.get("/v1/storages")["storages"][0]["state"] == "degraded"
+        assert night.cluster.run("check", check=False).returncode == 0
+
+
+def test_the_guests_of_an_older_agent_are_unknown():
+    with patch.object(poll, "with_namespace_users", lambda cell, *_, **__: cell), running() as night:
+        night.fail("n2-hba0", seconds=60)
+        [problem] = problems(night)
+        assert problem["guests_unknown"] == ["n2"] and night.cluster.get("/v1/guests")["gaps"]
+        night.restore()
+        [incident] = night.incidents("--guest=102")
+        assert incident["uncertain_match"] and incident["lun_count"] == 4
+        assert "possible match" in text(night, "incidents", "--guest=102")
+
+
+def test_a_connected_node_without_namespaces_is_not_healthy_but_raises_no_problem():
+    with running(masked=[1, 2, 3, 4]) as night:
+        [subsystem] = night.cluster.get("/v1/status")["subsystems"]
+        assert {node: cell["state"] for node, cell in subsystem["nodes"].items()} == {"n1": "healthy", "n2": "absent"}
+        assert not problems(night) and "on n1; not visible on n2" in text(night, "status")
+        assert "healthy on n1; connected, but without some namespaces of other nodes: n2" in text(night, "check")
+        assert "healthy" not in text(night, "check", "--node", "n2")
+        [absence] = night.cluster.get(f"/v1/luns/{night.hosts.wwids['vm-01']}")["not_visible"]
+        assert (absence["node"], absence["reason"]) == ("n2", "not-presented")
+        assert [target["answer"] for target in night.json("guest", "show", "101")["targets"]] == ["no"]
+
+
+def test_a_node_that_lacks_the_namespace_of_a_shared_storage_has_a_problem():
+    with running(storages=True, masked=[1]) as night:
+        night.cluster.wait(120)
+        [problem] = problems(night)
+        assert (problem["code"], problem["ids"], problem["nodes"]) == ("proxmox-lun-lost", ["proxmox:vm-01"], ["n2"])
+        [subsystem] = night.cluster.get("/v1/status")["subsystems"]
+        assert [namespace.get("not_visible_on") for namespace in subsystem["namespaces"]] == [["n2"], None, None, None]
