@@ -71,7 +71,10 @@ class Outage(NamedTuple):
     """Whether one of the links may lead through a part in maintenance."""
     unconfirmed: str = ""
     """The name of a second candidate that `summary` lacks, until the other nodes have had time to notice a failure."""
-    array_side_message: str = ""
+    opening: str = ""
+    closing: str = ""
+    """The sentences of `message` before and after those of the `remainder`."""
+    array_side_opening: str = ""
     array_side_summary: str = ""
     """If the first part is a host port: the sentences for the case that the array ports have left the fabric."""
     remainder: Remainder = Remainder()
@@ -90,9 +93,12 @@ class Outage(NamedTuple):
 
     def for_reason(self, reason: str) -> "Outage":
         """Return the outage in words that agree with a next step that has this reason. No finding and no ID depends on a reason."""
-        if reason == Reason.LEFT_FABRIC and self.array_side_message:
-            return self._replace(message=self.array_side_message, summary=self.array_side_summary, unconfirmed="")
+        if reason == Reason.LEFT_FABRIC and self.array_side_opening:
+            return self._replace(opening=self.array_side_opening, summary=self.array_side_summary, unconfirmed="")._reworded()
         return self
+
+    def _reworded(self) -> "Outage":
+        return self._replace(message=" ".join(filter(None, (self.opening, self.remainder.text(), self.closing))))
 
     def within(self, nodes: Set[str], ids: Set[str] | None = None) -> "Outage":
         """Return the outage with the harm that it does to these nodes, and to these LUNs and subsystems or else to all."""
@@ -100,15 +106,8 @@ class Outage(NamedTuple):
         remainder = self.remainder.within(nodes, ids)
         if remainder is self.remainder:
             return self._replace(harmed=harmed)
-        of_cluster, of_selection = self.remainder.text(), remainder.text()
-        return self._replace(
-            harmed=harmed,
-            remainder=remainder,
-            message=self.message.replace(of_cluster, of_selection),
-            array_side_message=self.array_side_message.replace(of_cluster, of_selection),
-            own_paths_left=remainder.fewest,
-            planned=self.planned or (self.is_in_maintenance and remainder.fewest > 0),
-        )
+        planned = self.planned or (self.is_in_maintenance and remainder.fewest > 0)
+        return self._replace(harmed=harmed, remainder=remainder, own_paths_left=remainder.fewest, planned=planned)._reworded()
 
     def finding(self) -> Finding:
         """Return the finding that names the cause."""

@@ -94,7 +94,9 @@ class Cause(NamedTuple):
 
     link: Part | None = None
     """The link that the sentences name instead of a host port, because either end of that link may be at fault."""
-    array_side_message: str = ""
+    opening: str = ""
+    """The sentences of `message` before those of the `remainder`."""
+    array_side_opening: str = ""
     array_side_summary: str = ""
     """If the first part is a host port: the sentences for the case that the port has a link, and its array ports have left the fabric."""
     only_missing: bool = False
@@ -105,13 +107,12 @@ class Cause(NamedTuple):
     @property
     def current_message(self) -> str:
         """The message with the `unconfirmed` part, which is of no interest in a record of the past."""
-        return self.with_unconfirmed(self.message)
+        return f"{self.message} {self.closing}" if self.closing else self.message
 
-    def with_unconfirmed(self, message: str) -> str:
-        """Return one of the messages, followed by the sentence about the `unconfirmed` part."""
-        if self.unconfirmed is None or not message:
-            return message
-        return f"{message} The other nodes may not have noticed yet, so the cause may also be {self.unconfirmed.title}."
+    @property
+    def closing(self) -> str:
+        """The sentence about the `unconfirmed` part, if there is one."""
+        return f"The other nodes may not have noticed yet, so the cause may also be {self.unconfirmed.title}." if self.unconfirmed else ""
 
     def json(self) -> SanCauseJson:
         """Return the form that the API shows."""
@@ -349,18 +350,19 @@ class _PartCauses:
         own_left = 0 if direct else min((_paths_left(loss.group.pattern) for loss in own), default=0)
         remainder = self._remainder(own or losses, direct, len(affected), others_dead=bool(own and dead_anyway))
 
-        def message_of(place: str, other_parts: Iterable[Part]) -> str:
+        def opening_of(place: str, other_parts: Iterable[Part]) -> str:
             sentences = [f"{summary_of(place)}.", "They are flapping."] if flapping else [f"{summary_of(place)}."]
-            return " ".join([*sentences, *self._other_suspects(other_parts, alternatives, luns), remainder.text()])
+            return " ".join([*sentences, *self._other_suspects(other_parts, alternatives, luns)])
 
         only_link = self._undecided_link(parts)
         place = paths_through(only_link or parts[0])
         unnamed = [part for part in parts[1:] if only_link is None or part.kind is not PartKind.ARRAY_PORT]
-        array_side_message = array_side_summary = ""
+        opening = opening_of(place, unnamed)
+        array_side_opening = array_side_summary = ""
         if parts[0].kind is PartKind.HOST_PORT:
             between = [part for part in parts if part.kind not in _CLEARED_OR_NAMED]
             to_array_ports = self._to_array_ports(parts[0].node, links)
-            array_side_message, array_side_summary = message_of(to_array_ports, between), summary_of(to_array_ports)
+            array_side_opening, array_side_summary = opening_of(to_array_ports, between), summary_of(to_array_ports)
         return Cause(
             id=parts[0].id,
             kind=CauseKind.FAILING if failing else CauseKind.DOWN,
@@ -373,12 +375,13 @@ class _PartCauses:
             luns=len(luns),
             nodes=len(affected),
             paths_left=0 if direct else min(_paths_left(loss.group.pattern) for loss in losses),
-            message=message_of(place, unnamed),
+            message=f"{opening} {remainder.text()}",
             direct=direct,
             truncated=truncated,
             summary=summary_of(place),
             link=only_link,
-            array_side_message=array_side_message,
+            opening=opening,
+            array_side_opening=array_side_opening,
             array_side_summary=array_side_summary,
             only_missing=only_missing,
             remainder=remainder,
