@@ -18,6 +18,7 @@ from agent.features.accept.paths import PathChange, plan_namespace_paths, plan_p
 from agent.features.accept.remaining import remaining_warnings
 from agent.features.accept.targets import Targets, find_targets, refusal
 from agent.features.audit.acceptances import acceptance_value
+from agent.features.audit.repairs.ended import accepted_in_effect
 from agent.features.audit.repairs.faults import ends_with_repair
 from agent.features.audit.repairs.uncovered import may_be_uncovered
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
@@ -64,7 +65,7 @@ async def accept(
         raise UsageError("a reason is required to accept a problem", code="malformed", hint="Add --reason TEXT")
     view, evidence, expires = problems.view, await problems.copy(), expires_seconds is not None
     targets = await find_targets(view, evidence, dict.fromkeys(ids))
-    targets.weaknesses = {name: item for name, item in targets.weaknesses.items() if item.accepted_reason(view.config.san) is None}
+    targets.weaknesses = {name: item for name, item in targets.weaknesses.items() if item.accepted_reason(accepted_in_effect(view)) is None}
     paths = await plan_path_changes(view, evidence, targets.paths, expires=expires)
     namespaces = plan_namespace_paths(view, targets.namespaces)
     permanent = list(_silenced_warnings(view, evidence, targets))

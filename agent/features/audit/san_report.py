@@ -12,6 +12,7 @@ from agent.cluster.san.graph import San
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.retired_luns import is_retired
 from agent.features.audit.acceptances import CHECK_OPTION
+from agent.features.audit.repairs.ended import accepted_in_effect
 from agent.features.audit.san.setups import PATH_COUNT_CODES, cabling_weaknesses, direct_use_weakness
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Audit, Weakness, audit
 from agent.responses.san import AuditFindingJson, AuditJson
@@ -44,7 +45,7 @@ def audit_findings(view: ClusterView, nodes: Collection[str]) -> Iterator[Findin
         return
     for weakness in current_audit(view).weaknesses:
         affected = [name for name in weakness.unlike_peers if name in nodes]
-        if affected and weakness.accepted_reason(view.config.san) is None and not all(is_retired(view, lun) for lun in weakness.luns):
+        if affected and not _is_accepted(view, weakness) and not all(is_retired(view, lun) for lun in weakness.luns):
             sources = tuple(Source(name, weakness.id) for name in affected)
             yield finding(SINGLE_POINT_OF_FAILURE, weakness.message, nodes=affected)._replace(sources=sources)
 
@@ -53,7 +54,12 @@ def current_setups(view: ClusterView, rows: Rows, uses: DirectUses) -> Setups:
     """Return the warnings of these rows and uses that a stored acceptance ends."""
     weaknesses = _setup_weaknesses(view, rows, uses, {SINGLE_FAILURE_DOMAIN})
     ids = {(Code(item.code), item.nodes[0], lun): item.id for item in weaknesses for lun in item.luns}
-    return Setups(ids, {item.id for item in weaknesses if item.accepted_reason(view.config.san) is not None})
+    return Setups(ids, {item.id for item in weaknesses if _is_accepted(view, item)})
+
+
+def _is_accepted(view: ClusterView, weakness: Weakness) -> bool:
+    # Every status asks this, so the nodes' repairs are read only for a weakness that has a stored acceptance.
+    return weakness.accepted_reason(view.config.san) is not None and weakness.accepted_reason(accepted_in_effect(view)) is not None
 
 
 def _setup_weaknesses(view: ClusterView, rows: Rows, uses: DirectUses, codes: Collection[Code]) -> list[Weakness]:
@@ -93,7 +99,7 @@ async def all_weaknesses(view: ClusterView) -> list[Weakness]:
 async def audit_json(view: ClusterView) -> AuditJson:
     """Return the report. `unused_acceptances` are those whose weakness does not exist now."""
     weaknesses = await all_weaknesses(view)
-    stored, used = view.config.san, {key for weakness in weaknesses for key in weakness.keys}
+    stored, used = accepted_in_effect(view), {key for weakness in weaknesses for key in weakness.keys}
     used |= {key for key in stored if CHECK_OPTION in stored[key]}  # `pathmesh audit` lists its own
     unused = {key.removeprefix(ACCEPTED_PREFIX): stored[key] for key in sorted(stored.keys() - used) if key.startswith(ACCEPTED_PREFIX)}
     return {

@@ -10,6 +10,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.adapter import acceptance_batches
 from agent.edits.accept.paths import cell_with_paths, path_acceptance, paths_to_accept
 from agent.edits.writer import EditWriter
+from agent.features.audit.repairs.ended import accepted_in_effect
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness
 from store.errors import UsageError, quote_for_message
@@ -23,7 +24,8 @@ async def accept_weaknesses(
 
     Raises UsageError `not-found` for an unknown ID, before anything is written.
     """
-    stored, by_id = view.config.san, {weakness.id: weakness for weakness in weaknesses}
+    stored = view.config.san if revoke else accepted_in_effect(view)
+    by_id = {weakness.id: weakness for weakness in weaknesses}
     changes: dict[str, dict[str, str] | None] = {}
     paths: dict[str, dict[str, str]] = {}
     changed = []

@@ -8,6 +8,8 @@ import pytest
 from agent.features.audit.san.accept import accept_weaknesses
 from agent.features.audit.san_report import all_weaknesses, audit_json
 from agent.reports.check import check_document
+from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.repairs import Repair, RepairFacts
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.multipath_map import no_paths
 from store.codes.maps import PATH_LOST, SINGLE_FAILURE_DOMAIN, SINGLE_PATH
@@ -69,6 +71,16 @@ async def test_a_shared_port_is_accepted_for_these_links_only(node: Any, paths: 
     assert await report(node, lun(P21, P22)) and await warnings(node) == {SINGLE_FAILURE_DOMAIN}
     await accept(node, ids, revoke=True)
     assert await report(node, lun(*paths)) == ids
+
+
+async def test_an_acceptance_that_a_repair_has_ended_silences_nothing_until_it_is_given_again(node: Any) -> None:
+    [name] = await report(node, lun(P11, P21))
+    await accept(node, [name])
+    repair = Repair(acceptance=name, edit=node.view.config.san_edits[f"san/accepted/{name}"], node="n1")
+    assert await report(node, lun(P11, P21), facts_cell(RepairFacts.SUBJECT, RepairFacts([repair]))) == [name]
+    assert await warnings(node) == {SINGLE_FAILURE_DOMAIN}
+    await accept(node, [name])
+    assert await warnings(node) == set()
 
 
 async def test_a_single_path_can_be_accepted_only_if_no_other_is_expected(node: Any) -> None:
