@@ -57,6 +57,7 @@ class AuditGapJson(AuditPlaceJson):
     reason: str
     cure: NotRequired[str]
     accept: NotRequired[list[AuditDoubtJson]]
+    needs_cluster: NotRequired[bool]
 
 
 class AuditNoteJson(AuditPlaceJson):

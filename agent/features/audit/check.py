@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.facts import Facts
+from apply.cells.audit.layers import Verdict
 from store.codes.entry import Code, MaybeCode
 
 
@@ -24,6 +25,8 @@ class Warn(NamedTuple):
     """The default is that of the check."""
     cause: MaybeCode = ""
     """The code that gives the warning its title and severity. The default is that of the check."""
+    verdict: Verdict | None = None
+    """The verdict of a layer, if the warning only reports it."""
 
 
 class NotChecked(NamedTuple):
@@ -37,9 +40,11 @@ class NotChecked(NamedTuple):
     layer: str = ""
     """The name of the one layer that it is about, if any. It must be stable, like `Warn.key`."""
     settle: str = ""
-    """The step that would settle it."""
+    """The step that would settle it. For a reason that a node has reported, the default is `step_for_reported`."""
     can_accept: bool = False
     """Whether an admin can vouch for the `layer`. That never applies to a fact that could not be read."""
+    verdict: Verdict | None = None
+    """The verdict of a layer, if this only reports it."""
 
 
 class Note(NamedTuple):

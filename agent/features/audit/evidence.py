@@ -5,22 +5,28 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
+from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import SanNode
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san.index import san_of_cells
+from agent.features.audit import steps
 from agent.features.audit.namespaces import NodeNamespaces
 from apply.cells.audit.facts import FactsT, Reading, read_facts
 from store.codes.finding import Finding
 from store.codes.maps import DETACHING
+from store.document import Options
 from store.health.cells import AUDIT_FACTS
 
 _DAEMON_STATES = {
-    "not-installed": "multipath-tools is not installed",
-    "down": "multipathd is not running",
+    "not-installed": Doubt("multipath-tools is not installed", "If the host has SCSI LUNs, install multipath-tools"),
+    "down": Doubt("multipathd is not running", "Start multipathd, unless it was stopped on purpose"),
 }
+_NO_ANSWER = Doubt(
+    "multipathd does not answer, or refuses this user", "Check `systemctl status multipathd` on that node, and run Pathmesh as root"
+)
 
 
 @dataclass(frozen=True, eq=False)
@@ -30,7 +36,7 @@ class AuditEvidence:
     cells: ReportedCells
     nodes: Sequence[str]
     """The sorted nodes to check: those with a current report, outside maintenance."""
-    skipped: Mapping[str, str] = field(default_factory=dict)
+    skipped: Mapping[str, Doubt] = field(default_factory=dict)
     """The other nodes, each with the reason why it is not checked."""
     config: ConfigView | None = None
     """The cluster's configuration, or None for `pathmesh audit --local`."""
@@ -42,6 +48,8 @@ class AuditEvidence:
     """Adds the names of ports to a text of the report. Checks do not use it, so that a new name changes no warning's ID."""
     cluster_san: Callable[[], San] | None = None
     """Returns the agent's snapshot of the SAN, which has the labels and need not be built again."""
+    accepted: Mapping[str, Options] | None = None
+    """The acceptances that no repair has ended. By default, all in `config` count."""
     _readings: dict[tuple[str, str], Reading[Any]] = field(default_factory=dict, init=False)
 
     @cached_property
@@ -55,15 +63,15 @@ class AuditEvidence:
         return [self.san.nodes[node] for node in self.nodes if node in self.san.nodes]
 
     @cached_property
-    def map_gaps(self) -> Mapping[str, str]:
+    def map_gaps(self) -> Mapping[str, Doubt]:
         """The nodes whose maps are not all known, each with the reason."""
         gaps = {}
         for node in self.nodes:
             facts = self.cells.node_facts(node)
             if facts.daemon != "running":
-                gaps[node] = _DAEMON_STATES.get(facts.daemon, "multipathd does not answer, or refuses this user")
+                gaps[node] = _DAEMON_STATES.get(facts.daemon, _NO_ANSWER)
             elif facts.omits_maps or not self.cells.maps(node).complete:
-                gaps[node] = "the node does not report all of its maps"
+                gaps[node] = Doubt("the node does not report all of its maps", steps.REMOVE_UNNEEDED)
         return gaps
 
     def lacks_tools(self, node: str) -> bool:

@@ -102,5 +102,5 @@ def _result(node: str, code: Code, group: LayerGroup, verdict: Verdict, luns: Se
     noun = _NOUNS.get(group.kind, group.kind.replace("-", " "))
     text = f"{' '.join([noun, *group.names[:1]]).strip()}: {verdict.evidence}"
     if verdict.result == DOES_NOT_RETURN:
-        return Warn(node, text, verdict.cure, luns, _key(code, group))
-    return NotChecked(node, text, luns, layer=_key(code, group), settle=verdict.cure, can_accept=not verdict.is_unreadable)
+        return Warn(node, text, verdict.cure, luns, _key(code, group), verdict=verdict)
+    return NotChecked(node, text, luns, layer=_key(code, group), settle=verdict.cure, can_accept=not verdict.is_unreadable, verdict=verdict)

@@ -6,6 +6,8 @@ Each check counts its objects itself, with `Examined`. A check that has passed w
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from agent.cluster.san.checks.dependence import Doubt
+from agent.features.audit import steps
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.situations import split_cell
@@ -126,12 +128,12 @@ def unchecked_luns(check: Check, evidence: AuditEvidence, results: Sequence[Resu
             continue
         mentioned = {lun for result in results if isinstance(result, Warn | NotChecked) and result.node == node for lun in result.luns}
         remaining = set(luns_of(evidence, node)) - mentioned
-        for reason, luns in unusable:
+        for doubt, luns in unusable:
             if affected := remaining.intersection(luns):
-                yield NotChecked(node, reason, affected)
+                yield NotChecked(node, doubt.why, affected, settle=doubt.remedy)
 
 
-def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[str, Sequence[str]]]:
+def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[Doubt, Sequence[str]]]:
     """Yield the maps and NVMe subsystems of a node that no check can examine, each group with the reason."""
     subsystems = [(split_cell(cell).situation, [nqn]) for nqn, cell in evidence.cells.cells_of(node, NVME_SUBSYSTEM).items()]
     for situation, luns in (*evidence.cells.maps(node).groups.items(), *subsystems):
@@ -139,8 +141,8 @@ def unusable_luns(evidence: AuditEvidence, node: str) -> Iterator[tuple[str, Seq
         if DETACHING in situation.fields.reasons or state == "missing":
             continue
         if state == "unknown" or (state == "pending" and not has_path):
-            yield f"the state of the map is {state}", luns
+            yield Doubt(f"the state of the map is {state}", steps.WAIT_FOR_STATE), luns
         elif not has_path:
-            yield NO_WORKING_PATH, luns
+            yield Doubt(NO_WORKING_PATH, steps.RESTORE_PATHS), luns
         elif situation.detail.has_new_block:
-            yield "the kernel has just blocked a path", luns
+            yield Doubt("the kernel has just blocked a path", steps.WAIT), luns

@@ -6,11 +6,13 @@ from typing import NamedTuple, TypeVar
 
 import structlog
 
+from agent.features.audit import steps
 from agent.features.audit.acceptances import Acceptance, Acceptances, Place, warning_id
 from agent.features.audit.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.layer_results import layer_results
 from agent.features.audit.objects import unchecked_luns
+from agent.features.audit.reported_reasons import step_for_reported
 
 NEEDS_CLUSTER = "this check needs the agents of a cluster"
 _Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])
@@ -52,12 +54,17 @@ class Outcome(NamedTuple):
     objections: Sequence[Objection] = ()
     """They are kept only for the checks of the next boot."""
     steps: Mapping[str, str] = {}
-    """The check's own steps that would settle some of the reasons in `not_checked`."""
+    """The step that would settle each reason in `not_checked`."""
 
     @property
     def acceptable(self) -> list[FoldedWarning]:
         """Everything that has an ID."""
         return [*self.warnings, *self.doubts]
+
+    def with_gap(self, reason: str, step: str, *places: Place) -> "Outcome":
+        """Return the outcome with a further reason why something was not checked. Without `places`, it concerns all nodes."""
+        not_checked = {**self.not_checked, reason: [*self.not_checked.get(reason, ()), *places]}
+        return self._replace(not_checked=not_checked, steps={**self.steps, reason: step})
 
 
 def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -> Outcome:
@@ -75,7 +82,7 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
     ]
     objections = [Objection(part, acceptance is not None) for part, acceptance in parts]
     gaps, doubts = list[NotChecked](), list[FoldedWarning]()
-    for gap in (result for result in results if isinstance(result, NotChecked)):
+    for gap in (_with_step(result) for result in results if isinstance(result, NotChecked)):
         doubt = _as_doubt(check, gap, acceptances) if gap.can_accept else None
         is_accepted = doubt is not None and doubt.acceptance is not None
         objections.append(Objection(gap, is_accepted))
@@ -92,8 +99,12 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
         frozenset(result.text for result in results if isinstance(result, DetailNote)),
         doubts,
         objections if check.about_boot else (),
-        {gap.reason: gap.settle for gap in gaps if gap.settle},
+        {gap.reason: gap.settle for gap in gaps},
     )
+
+
+def _with_step(gap: NotChecked) -> NotChecked:
+    return gap if gap.settle else gap._replace(settle=step_for_reported(gap.reason))
 
 
 def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> FoldedWarning:
@@ -108,13 +119,16 @@ def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> Folded
 def own_results(check: Check, evidence: AuditEvidence) -> list[Result]:
     """Return the results of the check's own rules, and of the layers that it reports."""
     if not _can_run(check, evidence):
-        return [NotChecked(node, NEEDS_CLUSTER) for node in evidence.nodes]
+        return [NotChecked(node, NEEDS_CLUSTER, settle=steps.USE_CLUSTER) for node in evidence.nodes]
     try:
         results = list(check.run(evidence))
         return [*results, *layer_results(check.code, evidence, results)]
     except Exception as error:  # the input comes from peers, and one check must not prevent the report or the status
         log.error("failed to run a check of the audit", code=check.code, exc_info=True)
-        return [NotChecked(node, f"internal error: {type(error).__name__}") for node in evidence.nodes]
+        return [
+            NotChecked(node, f"internal error: {type(error).__name__}", settle="Report this bug with the traceback from the log")
+            for node in evidence.nodes
+        ]
 
 
 def _can_run(check: Check, evidence: AuditEvidence) -> bool:
@@ -124,15 +138,16 @@ def _can_run(check: Check, evidence: AuditEvidence) -> bool:
 def _unchecked_nodes(check: Check, evidence: AuditEvidence) -> Iterator[NotChecked]:
     if not _can_run(check, evidence):
         return
-    for node, reason in evidence.skipped.items():
-        yield NotChecked(node, reason)
+    for node, doubt in evidence.skipped.items():
+        yield NotChecked(node, doubt.why, settle=doubt.remedy)
     for node in evidence.nodes:
         if node in evidence.skipped:
             continue
-        reasons = [evidence.map_gaps.get(node, "")] if check.needs_maps else []
-        reasons += [evidence.reading(node, facts).error for facts in check.needs]
-        if reason := next(filter(None, reasons), ""):
-            yield NotChecked(node, reason)
+        errors = (evidence.reading(node, facts).error for facts in check.needs)
+        if check.needs_maps and node in evidence.map_gaps:
+            yield NotChecked(node, evidence.map_gaps[node].why, settle=evidence.map_gaps[node].remedy)
+        elif error := next(filter(None, errors), ""):
+            yield NotChecked(node, error)
 
 
 def fold(results: Iterable[tuple[_Text, str, Collection[str]]]) -> dict[_Text, list[Place]]:

@@ -7,6 +7,10 @@ import msgspec
 from store.health.cells import AUDIT_FACTS, Cell, CellView
 from store.health.detail import Detail
 
+NOT_REPORTED = "the node does not report these facts, probably because it runs an older version of Pathmesh"
+TOO_LARGE = "the facts do not fit into the node's report"
+MALFORMED = "this version of Pathmesh cannot read the node's report"
+
 
 class Facts(Detail, frozen=True):
     """Base class for the facts of one subject. Every change is sent to all nodes, so they must contain no counter or age."""
@@ -34,12 +38,12 @@ def facts_cell(subject: str, facts: Facts | None, error: str = "", wall: float =
 def read_facts(cell: CellView | None, facts_type: type[FactsT]) -> Reading[FactsT]:
     """Return the reading in a cell. Malformed facts are rejected as a whole, because the rest might pass a check."""
     if cell is None:
-        return Reading(None, "the node does not report these facts, probably because it runs an older version of Pathmesh")
+        return Reading(None, NOT_REPORTED)
     if cell.reasons:
-        return Reading(None, "the facts do not fit into the node's report")
+        return Reading(None, TOO_LARGE)
     detail = cell.detail
     error = str(detail.get("error") or "")
     try:
         return Reading(msgspec.convert(detail.get("facts"), facts_type), error)
     except msgspec.ValidationError:
-        return Reading(None, error or "this version of Pathmesh cannot read the node's report")
+        return Reading(None, error or MALFORMED)

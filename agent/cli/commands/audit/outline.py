@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.text import impact_lines
-from agent.features.audit.report.settling import needs_cluster, step_for
 from agent.responses.audit import AuditCheckJson, AuditNoteJson, AuditPlaceJson, AuditReportJson, AuditWarningJson
 from agent.responses.problems import ListedProblemJson
 from store.errors import amount
@@ -151,10 +150,10 @@ def gaps(report: AuditReportJson) -> list[Gap]:
     by_text: dict[str, Gap] = {}
     for check in report["checks"]:
         for gap in check["not_checked"]:
-            if needs_cluster(gap["reason"]):
+            if gap.get("needs_cluster"):
                 continue
             text = located(gap["reason"], gap)
-            entry = by_text.setdefault(text, Gap(text, gap.get("cure") or step_for(gap["reason"]), [], []))
+            entry = by_text.setdefault(text, Gap(text, gap.get("cure", ""), [], []))
             entry.checks.append(check)
             entry.ids.extend((item["node"], item["id"]) for item in gap.get("accept", ()))
     return list(by_text.values())
@@ -164,7 +163,7 @@ def cluster_checks(report: AuditReportJson) -> list[AuditCheckJson]:
     """Return the checks that the audit of a single host has left out. An admin can do nothing about them there."""
     if verdict_of(report) == "nothing-to-check":
         return []
-    return [check for check in report["checks"] if any(needs_cluster(gap["reason"]) for gap in check["not_checked"])]
+    return [check for check in report["checks"] if any(gap.get("needs_cluster") for gap in check["not_checked"])]
 
 
 def cluster_checks_text(checks: list[AuditCheckJson]) -> str:
@@ -174,7 +173,7 @@ def cluster_checks_text(checks: list[AuditCheckJson]) -> str:
 
 def gap_texts(gap: Gap, report: AuditReportJson) -> list[tuple[str, str]]:
     """Return the labelled texts of a gap. Only a cluster stores acceptances."""
-    texts = [("to settle", gap.step)]
+    texts = [("to settle", gap.step)] if gap.step else []
     if gap.ids and report["cluster"] is not None:
         texts.append(("ID", gap.ids[0][1] if len(gap.ids) == 1 else ", ".join(f"{name} ({node})" for node, name in gap.ids)))
     return texts

@@ -6,7 +6,6 @@ from agent.cli.commands.audit import layers, outline
 from agent.cli.commands.audit.answers import answer_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
-from agent.features.audit.report.settling import step_for
 from agent.responses.audit import AuditPlaceJson, AuditReportJson
 from store.errors import abbreviate_list, amount
 
@@ -151,7 +150,7 @@ def records(report: AuditReportJson) -> Iterator[list[str]]:
             status, reason = ("accepted", warning["accepted"]["reason"]) if warning["accepted"] else ("warning", "")
             yield [code, status, warning["id"], *_place(warning), warning["evidence"], warning["consequence"], warning["cure"], reason]
         for gap in check["not_checked"]:
-            yield [code, "not-checked", "", *_place(gap), gap["reason"], "", gap.get("cure") or step_for(gap["reason"]), ""]
+            yield [code, "not-checked", "", *_place(gap), gap["reason"], "", gap.get("cure", ""), ""]
         for note in check["notes"]:
             yield [code, "note", "", *_place(note), note["text"], "", "", ""]
     for spot in report.get("cannot_see", ()):

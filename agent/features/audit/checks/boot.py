@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import PurePosixPath
 
+from agent.features.audit import steps
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks import boot_logins
 from agent.features.audit.checks.examined import examined, examined_luns
@@ -82,11 +83,13 @@ def _shared_groups(evidence: AuditEvidence) -> Iterator[Result]:
     first_node: dict[str, str] = {}  # one node runs the command for all, so that their warnings are folded
     for node, facts in evidence.facts(SharedGroupFacts).items():
         if facts.examined is None and not facts.groups:
-            yield NotChecked(node, "the node runs an older version of Pathmesh, which does not report whether it has shared groups")
+            yield NotChecked(
+                node, "the node runs an older version of Pathmesh, which does not report whether it has shared groups", settle=steps.UPGRADE
+            )
         yield from examined(node, max(facts.examined or 0, sum(not group.unknown for group in facts.groups)))
         for group in facts.groups:
             if group.unknown:
-                yield NotChecked(node, group.unknown)
+                yield NotChecked(node, group.unknown, settle=steps.CHECK_LVM)
             elif facts.has_flag:
                 yield from _autoactivation_warnings(node, group, first_node.setdefault(group.name, node))
             else:

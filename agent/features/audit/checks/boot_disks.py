@@ -15,6 +15,7 @@ from store.shell import shell_command
 
 _CLAIMED = "the disk is used without a map, but its WWID is in /etc/multipath/wwids"
 _GREEDY = "the disk is used without a map, but `find_multipaths greedy` claims every disk that is not blacklisted"
+_BUILD_INITRAMFS = "Build the initramfs of the running kernel with multipath. See docs/how-to/boot-from-san.md"
 _USE_THE_MAP = "make its users name it by its UUID or by the map"
 
 
@@ -60,7 +61,7 @@ def is_initramfs_warning(evidence: AuditEvidence, node: str, code: Code) -> bool
 def _initramfs(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(InitramfsFacts).items():
         if facts.unknown:
-            yield NotChecked(node, facts.unknown)
+            yield NotChecked(node, facts.unknown, settle=_BUILD_INITRAMFS if facts.boots_from_map else "")
         elif facts.boots_from_map:
             yield Examined(node, 1)
         for note in map(decode_note, facts.notes):

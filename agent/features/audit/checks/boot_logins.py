@@ -5,6 +5,7 @@ No cure ends a session or restarts a daemon, so each is safe while I/O is runnin
 
 from collections.abc import Iterator, Sequence
 
+from agent.features.audit import steps
 from agent.features.audit.check import NotChecked, Note, Result, Warn
 from agent.features.audit.checks.examined import examined
 from agent.features.audit.evidence import AuditEvidence
@@ -20,6 +21,7 @@ from store.shell import shell_command
 
 _NAME_FILE = "/etc/iscsi/initiatorname.iscsi"
 _OLDER_VERSION = "the node runs an older version of Pathmesh, which does not report who needs each session at boot"
+_SHOW_ISCSI = f"{steps.AS_ROOT}. If open-iscsi runs in a container, check that its platform logs in at boot"
 _OWNERS = {PROXMOX: "Proxmox VE", LIBVIRT: "libvirt"}
 
 
@@ -32,7 +34,7 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
                 yield NotChecked(node, f"the host has no systemd unit {daemon.unit}", layer=daemon.unit, settle=OTHER_INIT, can_accept=True)
                 continue
             if daemon.start is Start.DISABLED and daemon.unit == "iscsid.service" and facts.iscsi_unknown:
-                yield NotChecked(node, facts.iscsi_unknown)
+                yield NotChecked(node, facts.iscsi_unknown, settle=_SHOW_ISCSI)
                 continue
             checked += 1
             if daemon.start is Start.ON_DEMAND:
@@ -55,7 +57,7 @@ def sessions(evidence: AuditEvidence) -> Iterator[Result]:
     """Report the sessions that nothing would log in again."""
     for node, facts in evidence.facts(BootFacts).items():
         if facts.iscsi_unknown:
-            yield NotChecked(node, facts.iscsi_unknown)
+            yield NotChecked(node, facts.iscsi_unknown, settle=_SHOW_ISCSI)
         if facts.platform:
             yield Note(node, f"{facts.platform} is assumed to log in again, except for file systems that the host itself has mounted")
         logins = _NodeLogins(evidence, node, facts)
@@ -72,9 +74,10 @@ class _NodeLogins:
         self._facts = facts
         self._configured = _pathmesh_logins(evidence, node)
         self._configured_targets = {key[0] for key in self._configured}
-        self._unknown = facts.owner_unknown
+        self._unknown, self._step = facts.owner_unknown, ""
         if evidence.config is None and facts.agent is not None:
             self._unknown = "the Pathmesh agent may log in, which only `pathmesh audit` without `--local` can check"
+            self._step = steps.USE_CLUSTER
 
     def examine(self, logins: Logins, target: str) -> Iterator[Result]:
         """Yield the results of one session. There are none if it returns in time."""
@@ -84,7 +87,7 @@ class _NodeLogins:
             return
         if logins.state is Login.MANAGED:
             if facts.guests_unknown is None:
-                yield NotChecked(node, _OLDER_VERSION)
+                yield NotChecked(node, _OLDER_VERSION, settle=steps.UPGRADE)
             elif facts.fstab_unknown and logins.owner != FIRMWARE:
                 yield NotChecked(node, facts.fstab_unknown)
             elif logins.guests:
@@ -101,7 +104,7 @@ class _NodeLogins:
             yield self._agent_login(logins, target)
         elif self._unknown:
             reason = f"open-iscsi does not log in to all sessions at boot, and {self._unknown}"
-            yield self._doubt(reason, logins, target) if self._unknown in OTHER_LOGINS else NotChecked(node, reason)
+            yield self._doubt(reason, logins, target) if self._unknown in OTHER_LOGINS else NotChecked(node, reason, settle=self._step)
         else:
             yield from self._obstacles(logins, target)
             if facts.login_service.start is Start.UNKNOWN:
@@ -122,7 +125,9 @@ class _NodeLogins:
             problem = f"only Pathmesh logs in to {name}, which can be too late for the start of {', '.join(logins.guests)}"
             return Warn(node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests may not start")
         if facts.guests_unknown != "":
-            return NotChecked(node, facts.guests_unknown or _OLDER_VERSION)
+            return (
+                NotChecked(node, facts.guests_unknown) if facts.guests_unknown else NotChecked(node, _OLDER_VERSION, settle=steps.UPGRADE)
+            )
         return Note(node, f"only Pathmesh logs in to {name}, and remote-fs.target waits for that only if fstab needs its LUN. {cure}")
 
     def _obstacles(self, logins: Logins, target: str) -> Iterator[Warn]:
@@ -195,7 +200,7 @@ def records(evidence: AuditEvidence) -> Iterator[Result]:
         connected.update((target.lower(), logins.portal) for logins, target in _each_target(facts) if logins.has_session)
     for node, facts in by_node.items():
         if facts.iscsi_unknown:
-            yield NotChecked(node, facts.iscsi_unknown)
+            yield NotChecked(node, facts.iscsi_unknown, settle=_SHOW_ISCSI)
         yield from examined(node, sum(len(logins.targets) for logins in facts.logins))
         # A discovery also leaves manual records of the targets that only other hosts use.
         used = {target.lower() for logins, target in _each_target(facts) if logins.has_session}
@@ -217,7 +222,7 @@ def initiator_names(evidence: AuditEvidence) -> Iterator[Result]:
     """Report the hosts that would log in under another name."""
     for node, facts in evidence.facts(BootFacts).items():
         if facts.iscsi_unknown:
-            yield NotChecked(node, facts.iscsi_unknown)
+            yield NotChecked(node, facts.iscsi_unknown, settle=_SHOW_ISCSI)
         yield from examined(node, sum(len(logins.targets) for logins in facts.logins if logins.has_session))
         for name in facts.other_initiators:
             cure = ""

@@ -5,6 +5,7 @@
 
 from collections.abc import Iterator
 
+from agent.features.audit import steps
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.boot_logins import service_warning
 from agent.features.audit.checks.examined import examined
@@ -41,7 +42,7 @@ def _sessions_on_network(layers: NodeLayers) -> int:
 
 def _of_older_agent(node: str, facts: BootNetworkFacts) -> Iterator[Result]:
     checked = [source for source in facts.addresses if not source.unknown]
-    yield from (NotChecked(node, source.unknown) for source in facts.addresses if source.unknown)
+    yield from (NotChecked(node, source.unknown, settle=steps.UPGRADE) for source in facts.addresses if source.unknown)
     yield from examined(node, sum(source.sessions for source in checked))
     if facts.service.stays_stopped and any(source.file for source in checked):
         yield service_warning(node, facts.service, ", which brings up the interfaces of the iSCSI sessions,")

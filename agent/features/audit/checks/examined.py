@@ -18,9 +18,9 @@ def examined(node: str, objects: int) -> Iterator[Examined]:
 def examined_luns(evidence: AuditEvidence, node: str, wwids: Iterable[str]) -> Iterator[Result]:
     """Count the LUNs. Those without a working path are not checked, and those that are being detached are left out."""
     luns = set(wwids)
-    for reason, members in unusable_luns(evidence, node):
+    for doubt, members in unusable_luns(evidence, node):
         if affected := luns.intersection(members):
-            yield NotChecked(node, reason, sorted(affected))
+            yield NotChecked(node, doubt.why, sorted(affected), settle=doubt.remedy)
             luns -= affected
     for situation, members in evidence.cells.maps(node).groups.items():
         if DETACHING in situation.fields.reasons:

@@ -6,6 +6,7 @@ from functools import partial
 from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.reported_reasons import step_for_reported
 from apply.cells.audit.files import FileFacts, FileFault
 from apply.cells.audit.names import NameFacts
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED, NAME_WITHOUT_MAP, SETTING_MISSES_LUN
@@ -35,7 +36,11 @@ def _names_without_map(evidence: AuditEvidence) -> Iterator[Result]:
             if used.map:
                 continue
             text = f"no map has the name {used.name}, which is used by {', '.join(used.users)}"
-            yield NotChecked(node, f"{text}; {used.doubt}") if used.doubt else Warn(node, text, key=used.name)
+            yield (
+                NotChecked(node, f"{text}; {used.doubt}", settle=step_for_reported(used.doubt))
+                if used.doubt
+                else Warn(node, text, key=used.name)
+            )
         if facts.unknown:
             yield NotChecked(node, facts.unknown)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from agent.features.audit import steps
 from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.iscsid import IscsidFacts
@@ -11,7 +12,7 @@ from store.codes.audit.boot import SESSIONS_WITHOUT_ISCSID
 def _iscsid(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(IscsidFacts).items():
         if facts.unknown:
-            yield NotChecked(node, facts.unknown)
+            yield NotChecked(node, facts.unknown, settle=steps.AS_ROOT)
         elif facts.sessions:
             yield Examined(node, facts.sessions)
         if facts.stopped:

@@ -3,12 +3,14 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from agent.features.audit import steps
 from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
 from agent.features.audit.checks import exclusive_mounts, returned, volumes
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.objects import NO_WORKING_PATH
+from agent.features.audit.reported_reasons import step_for_reported
 from apply.cells.audit.mounts import (
     ABSENT_SOURCE,
     EARLY_SWAP,
@@ -59,9 +61,11 @@ _SETTLED_BY_ADMIN = {
 }
 
 
-def _doubt(node: str, entry: MountEntry, reason: str) -> NotChecked:
-    settle = _SETTLED_BY_ADMIN.get(reason, "")
-    return NotChecked(node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=bool(settle))
+def _doubt(node: str, entry: MountEntry, reason: str, step: str = "") -> NotChecked:
+    settle = step or _SETTLED_BY_ADMIN.get(reason) or step_for_reported(reason)
+    return NotChecked(
+        node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=reason in _SETTLED_BY_ADMIN
+    )
 
 
 def _lacks_paths(evidence: AuditEvidence, node: str, luns: Sequence[str]) -> bool:
@@ -92,7 +96,7 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
             elif not entry.needs_network and not entry.depends_on:
                 continue
             elif _lacks_paths(evidence, node, entry.luns):
-                yield NotChecked(node, NO_WORKING_PATH, entry.luns)
+                yield NotChecked(node, NO_WORKING_PATH, entry.luns, settle=steps.RESTORE_PATHS)
                 continue
             elif entry.order_fault:
                 yield Note(node, f"{problem}. The boot continues, but nothing orders the entry after the login", entry.luns)
@@ -109,7 +113,7 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
             if entry.depends_on:
                 continue
             if entry.source in without_map:
-                yield _doubt(node, entry, "see the warning name-without-map")
+                yield _doubt(node, entry, "see the warning name-without-map", steps.FIX_WARNING)
             elif entry.source_fault:
                 problem = f"the source of {entry.target} in {entry.file}, {entry.source}, {_describe_fault(entry)}"
                 cure = _CHOOSE_COPY if _may_be_on_copy(evidence, node, entry) else _source_cure(entry)
@@ -118,7 +122,7 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
             elif entry.source_doubt:
                 yield _doubt(node, entry, entry.source_doubt)
             elif _lacks_paths(evidence, node, entry.luns):
-                yield NotChecked(node, NO_WORKING_PATH, entry.luns)
+                yield NotChecked(node, NO_WORKING_PATH, entry.luns, settle=steps.RESTORE_PATHS)
             else:
                 examined += 1
         yield from totals(node, examined, facts.unknown)
@@ -132,7 +136,7 @@ def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
                 problem = f"{disk.target} starts at boot, and its disk {disk.source} {_describe_fault(disk)}"
                 yield Warn(node, problem, luns=disk.luns, key=f"{disk.target} {disk.source}")
             elif _lacks_paths(evidence, node, disk.luns):
-                yield NotChecked(node, NO_WORKING_PATH, disk.luns)
+                yield NotChecked(node, NO_WORKING_PATH, disk.luns, settle=steps.RESTORE_PATHS)
                 continue
             examined += 1
         yield from totals(node, examined, facts.guests_unknown)

@@ -8,8 +8,10 @@ from agent.cluster.san.arrays.identity import Arrays
 from agent.cluster.san.patterns import direct_pattern
 from agent.cluster.san.ports import path_ends
 from agent.cluster.san.probes import NVME_NOT_PROBED, Probes, covers
+from agent.features.audit import steps
 from agent.features.audit.check import Check, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.readers.paths import READ_ONCE
 from apply.cells.audit.paths import (
     CARRIER_CHANGES,
     CONGESTION,
@@ -25,6 +27,12 @@ from apply.host.identity.transports import Medium, is_nvme, medium_of
 from store.codes.audit.paths import LARGE_FRAMES_LOST, LINK_ERRORS_GROWING, MTU_DIFFERS
 from store.shell import shell_command
 
+_ALLOW_PROBES = (
+    "Keep `multipath.mtu_probe` on, and allow root to ping the portal. "
+    "If the path cannot be probed, test it with `ping -M do` and full-size packets"
+)
+_LET_AGENT_RUN = "Let an agent run for a few minutes, and repeat the audit without `--local`"
+_READ_SWITCH = f"{steps.BEYOND_THE_AUDIT}. Read the error counters of the switch port"
 _JUMBO_MTU = 9000
 """Larger MTUs count as equal to this one. Drivers and admins add different allowances for headers, such as 9014 and 9216."""
 _PING_HEADER_BYTES_IPV4, _PING_HEADER_BYTES_IPV6 = 28, 48
@@ -47,11 +55,13 @@ def _check_probes(evidence: AuditEvidence) -> Iterator[Result]:
             if link.outcome == FAILED:
                 failures.append((node, link))
             elif link.unchecked:
-                yield NotChecked(node, f"the path to {link.portal}: {link.unchecked}")
+                yield NotChecked(node, f"the path to {link.portal}: {link.unchecked}", settle=_ALLOW_PROBES)
         if probed := sum(link.outcome == FAILED or not link.unchecked for link in facts.links):
             yield Examined(node, probed)
         if not facts.simulated and any(is_nvme(port.id) for port in evidence.cells.port_facts(node).array_ports):
-            yield NotChecked(node, NVME_NOT_PROBED)
+            yield NotChecked(
+                node, NVME_NOT_PROBED, settle=f"{steps.BEYOND_THE_AUDIT}. Test each path over IP with `ping -M do` and full-size packets"
+            )
     if failures:
         probes = Probes({node: evidence.reading(node, PathFacts) for node in evidence.nodes}, identify_arrays(evidence))
         for node, link in failures:
@@ -104,7 +114,7 @@ def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:
             if link.mtu:
                 by_portal[link.portal].add((node, link.interface, link.mtu))
             else:
-                yield NotChecked(node, f"the interface of the session to {link.portal} is unknown")
+                yield NotChecked(node, f"the interface of the session to {link.portal} is unknown", settle=steps.WITH_ALL_PATHS)
     for portal, interfaces in by_portal.items():
         counts = Counter(mtu for _, _, mtu in interfaces)
         _, usual = max((count, mtu) for mtu, count in counts.items())
@@ -118,7 +128,8 @@ def _compare_mtus(evidence: AuditEvidence) -> Iterator[Result]:
 
 def _check_counters(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(PathFacts).items():
-        yield from (NotChecked(node, reason) for reason in facts.unchecked_counters)
+        for reason in facts.unchecked_counters:
+            yield NotChecked(node, reason, settle=_LET_AGENT_RUN if reason == READ_ONCE else _READ_SWITCH)
         fc_ports = [port for port in evidence.cells.port_facts(node).host_ports if medium_of(port.id) is Medium.FC]
         if (facts.links or fc_ports) and not facts.simulated and not facts.unchecked_counters:
             yield Examined(node, len(facts.links) + len(fc_ports))

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 
+from agent.features.audit import steps
 from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, STARTING, CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
@@ -22,8 +23,10 @@ _OTHER_OBSTACLE = "Do not mount it yet, because its source may now be another de
 def _reports(evidence: AuditEvidence, count: Callable[[ReturnFacts], int]) -> Iterator[Result]:
     """Yield the number of objects that each node has examined, and the reason if it may have further ones."""
     for node, facts in evidence.facts(NeededLunFacts).items():
-        if facts.returned is None or facts.returned.unknown:
-            yield NotChecked(node, facts.returned.unknown if facts.returned else OLDER_VERSION)
+        if facts.returned is None:
+            yield NotChecked(node, OLDER_VERSION, settle=steps.UPGRADE)
+        elif facts.returned.unknown:
+            yield NotChecked(node, facts.returned.unknown)
         if facts.returned is not None and count(facts.returned):
             yield Examined(node, count(facts.returned))
 
@@ -34,7 +37,7 @@ def _missing_mounts(evidence: AuditEvidence) -> Iterator[Result]:
         absent = {lun.wwid for lun in facts.absent if not _has_paths(evidence, node, lun.wwid)}
         for mount in facts.returned.missing if facts.returned else ():
             if not absent.isdisjoint(mount.luns):
-                yield NotChecked(node, f"{mount.target}: its LUN has not come back", mount.luns)
+                yield NotChecked(node, f"{mount.target}: its LUN has not come back", mount.luns, settle=steps.RESTORE_PATHS)
             elif mount.doubt:
                 yield NotChecked(node, mount.doubt, mount.luns, pending=True)
             else:

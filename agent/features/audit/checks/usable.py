@@ -3,9 +3,11 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from agent.features.audit import steps
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.reported_reasons import step_for_reported
 from apply.cells.audit.usable import OTHER_DISK, UNMAPPED, FailedFileSystem, UsableFacts
 from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
 from store.errors import abbreviate_list
@@ -70,7 +72,7 @@ def _file_system_errors(evidence: AuditEvidence) -> Iterator[Result]:
             text = f"the ext4 file system on {place} has had errors since it was mounted, and may have stopped"
             yield Warn(node, text, _file_system_cure(failed), failed.luns, failed.device, broken=True)
         for reason, luns in facts.unchecked_file_systems.items():
-            yield NotChecked(node, reason, luns)
+            yield NotChecked(node, reason, luns, settle=step_for_reported(reason, steps.SEARCH_LOG))
         yield from examined_maps(evidence, node, facts.unchecked_file_systems.values())
 
 

@@ -2,10 +2,12 @@
 
 from collections.abc import Iterator
 
+from agent.features.audit import steps
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.layers.volumes import describe_obstacles
+from agent.features.audit.reported_reasons import step_for_reported
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
 from apply.volumes.lvm import EARLY_FILTER, SKIP_FLAG, VOLUME_FLAG
 from apply.volumes.vg_commands import allow_autoactivation, change_advice, stop_skipping
@@ -23,7 +25,9 @@ def _hidden_groups(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts in evidence.facts(NeededGroupFacts).items():
         for group in facts.groups:
             if group.doubt:
-                yield NotChecked(node, f"volume group {group.name}: {group.doubt}", group.luns, layer=group.name)
+                yield NotChecked(
+                    node, f"volume group {group.name}: {group.doubt}", group.luns, layer=group.name, settle=step_for_reported(group.doubt)
+                )
             elif group.hidden:
                 problem = f"volume group {group.name} is active, but LVM does not find all of its devices"
                 yield Warn(node, problem, _visibility_cure(group, misses_links=facts.misses_links), group.luns, group.name)
@@ -50,8 +54,10 @@ def _inactive_volumes(evidence: AuditEvidence) -> Iterator[Result]:
         needed = [(group, volume) for group in facts.groups for volume in group.volumes]
         for group, volume in needed:
             name = f"{group.name}/{volume.name}"
-            if doubt := group.doubt or volume.doubt or ("see the warning vg-hidden" if group.hidden else ""):
-                yield NotChecked(node, f"logical volume {name}: {doubt}", group.luns, layer=name)
+            doubt = group.doubt or volume.doubt
+            if doubt or group.hidden:
+                reason, step = (doubt, step_for_reported(doubt)) if doubt else ("see the warning vg-hidden", steps.FIX_WARNING)
+                yield NotChecked(node, f"logical volume {name}: {reason}", group.luns, layer=name, settle=step)
                 continue
             examined += 1
             if volume.obstacles:

@@ -16,6 +16,8 @@ from store.threads import run_in_thread
 SCAN_SECONDS = 120.0
 """How often the counters are read. A new session that changes no map is also found within this time."""
 
+READ_ONCE = "only growth counts, and the counters have been read only once"
+
 
 class PathReader:
     """The MTU probe and the error counters of this machine. The agent of a simulated host reads and sends nothing."""
@@ -36,7 +38,7 @@ class PathReader:
         sessions = await run_in_thread(routed_sessions, sysfs, outgoing_interface, tcp_info)
         samples, missing = await run_in_thread(read_counters, sysfs, sessions)
         if samples and self._is_first_reading:
-            missing.add("only growth counts, and the counters have been read only once")
+            missing.add(READ_ONCE)
         self._is_first_reading = False
         growing = self._growth.update(samples, time.monotonic())
         links = await self._probe.update(sessions, time.monotonic(), requested=requested)

@@ -208,7 +208,7 @@ def _hides_failover(outcome: Outcome, evidence: AuditEvidence, node: str) -> boo
     if not evidence.lacks_tools(node):
         return any(_gaps(outcome, node))
     lacks_facts = any(evidence.reading(node, facts).error for facts in outcome.check.needs)
-    has_gap = lacks_facts or any(reason != evidence.map_gaps[node] for reason in _gaps(outcome, node))
+    has_gap = lacks_facts or any(reason != evidence.map_gaps[node].why for reason in _gaps(outcome, node))
     return has_gap and not objects_of(outcome.check).are_maps
 
 

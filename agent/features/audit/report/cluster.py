@@ -9,10 +9,12 @@ from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.nagios import diagnose_current
 from agent.cluster.problems.collector import Problems, stale_view_reason
 from agent.cluster.problems.documents import listed_problem_json, problems_including
+from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import CellsSnapshot
 from agent.cluster.view.san.path_labels import port_labeller
 from agent.edits.writer import EditWriter
+from agent.features.audit import steps
 from agent.features.audit.acceptances import Acceptance, Acceptances, Place, acceptance_value
 from agent.features.audit.check import Warn
 from agent.features.audit.checks.diagnosed import SAN_CHECK
@@ -24,7 +26,7 @@ from agent.features.audit.report.refresh import await_facts
 from agent.features.audit.results import FoldedWarning, Outcome, run_check
 from agent.features.audit.san.accept import accept_weaknesses
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
-from agent.features.audit.san_report import all_weaknesses, audit_json
+from agent.features.audit.san_report import all_weaknesses, audit_json, audit_of
 from agent.features.audit.table import CHECKS
 from agent.host.loops import Host
 from agent.responses.audit import AuditReportJson
@@ -38,8 +40,12 @@ from store.threads import run_in_thread
 
 MAX_REFRESHED_MAPS = 2000
 """Up to this many maps in the cluster, the nodes read their facts again by default. With more, that takes seconds."""
-_LATE = "the node did not read its facts again in time, or runs an older version of Pathmesh, so its warnings may be out of date"
-_IN_MAINTENANCE = "the node is in maintenance"
+_LATE = Doubt(
+    "the node did not read its facts again in time, or runs an older version of Pathmesh, so its warnings may be out of date",
+    "Repeat the audit. If the node is late again, run `pathmesh doctor` there, and check its version",
+)
+_NO_REPORT = Doubt("the node has no current report", steps.START_NODE)
+_IN_MAINTENANCE = Doubt("the node is in maintenance", "End the node's maintenance, or run `pathmesh audit --strict` on that node")
 _REPORTED_ELSEWHERE = SETUP_CODES.union(check.code for check in CHECKS)
 """The codes of the status that another check of the audit reports."""
 
@@ -87,25 +93,33 @@ async def run_audit(view: ClusterView, status: Evidence, late: Collection[str] =
     san = await audit_json(view)
     nodes = sorted(name for name, freshness in status.reporters.items() if freshness is Freshness.FRESH)
     skipped = dict.fromkeys(late, _LATE)
-    skipped |= dict.fromkeys(status.reporters.keys() - set(nodes), "the node has no current report")
+    skipped |= dict.fromkeys(status.reporters.keys() - set(nodes), _NO_REPORT)
     skipped |= dict.fromkeys(set(view.maintenance()) - {including}, _IN_MAINTENANCE)
     if reason := stale_view_reason(status):
-        skipped[view.own_name] = reason
+        skipped[view.own_name] = Doubt(reason, "Run the audit on another node, and `pathmesh doctor` on this one")
     cells, snapshot = CellsSnapshot(view), view.san()  # the checks run in a thread, which must not read the view
     evidence = AuditEvidence(
-        cells, nodes, skipped, view.config, status.name_of, label_ports=port_labeller(view), cluster_san=lambda: snapshot
+        cells,
+        nodes,
+        skipped,
+        view.config,
+        status.name_of,
+        label_ports=port_labeller(view),
+        cluster_san=lambda: snapshot,
+        accepted=accepted_in_effect(view),
     )
-    is_included = including in view.maintenance()
-    audit = await run_in_thread(_run_checks, evidence, status, Acceptances(accepted_in_effect(view)), san, including if is_included else "")
-    if is_included:  # the weaknesses of the SAN never cover a node in maintenance
-        audit.outcomes[CHECKS.index(SAN_CHECK)].not_checked.setdefault(_IN_MAINTENANCE, []).append(Place((including,), ()))
-    return audit
+    return await run_in_thread(_run_checks, evidence, status, san, including if including in view.maintenance() else "")
 
 
-def _run_checks(evidence: AuditEvidence, status: Evidence, acceptances: Acceptances, san: AuditJson, in_maintenance: str) -> ClusterAudit:
+def _run_checks(evidence: AuditEvidence, status: Evidence, san: AuditJson, in_maintenance: str) -> ClusterAudit:
     evidence = replace(evidence, problems=host_problems(status, evidence.nodes))
+    acceptances, of_san = Acceptances(evidence.accepted or {}), CHECKS.index(SAN_CHECK)
     outcomes = [run_check(check, evidence, acceptances) for check in CHECKS]
-    _add_san_findings(outcomes[CHECKS.index(SAN_CHECK)], san)
+    _add_san_findings(outcomes[of_san], san)
+    for gap in audit_of(evidence.san).gaps:
+        outcomes[of_san] = outcomes[of_san].with_gap(gap.why, gap.remedy)
+    if in_maintenance:  # the weaknesses of the SAN never cover such a node
+        outcomes[of_san] = outcomes[of_san].with_gap(_IN_MAINTENANCE.why, _IN_MAINTENANCE.remedy, Place((in_maintenance,), ()))
     return ClusterAudit(outcomes, evidence, san, ProblemLinks(problems_including(status, in_maintenance), outcomes))
 
 
@@ -131,7 +145,6 @@ def _add_san_findings(outcome: Outcome, san: AuditJson) -> None:
             outcome.warnings.append(FoldedWarning(item["id"], Warn("", item["message"], cure, cause=cause), places, acceptance))
         else:
             outcome.notes.setdefault(item["message"], places)
-    outcome.not_checked.update({text: [] for text in san["not_checked"]})
 
 
 async def accept_warnings(

@@ -17,8 +17,7 @@ from agent.features.audit.report.blind_spots import blind_spots_json
 from agent.features.audit.report.inventory import examined_json, has_storage, luns_json, may_hide_storage, node_json
 from agent.features.audit.report.layers import layers_json
 from agent.features.audit.report.outage import outage_json
-from agent.features.audit.report.settling import step_for
-from agent.features.audit.results import FoldedWarning, Outcome
+from agent.features.audit.results import NEEDS_CLUSTER, FoldedWarning, Outcome
 from agent.responses.audit import AuditCheckJson, AuditGapJson, AuditPlaceJson, AuditReportJson, AuditVerdict, AuditWarningJson, CheckStatus
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity
@@ -87,7 +86,8 @@ def _without_pass(outcome: Outcome, evidence: AuditEvidence) -> Outcome:
     """Return the outcome for nodes without storage, on which a passed check would mean nothing."""
     if status_of(outcome) != "passed":
         return outcome
-    return outcome._replace(not_checked={NO_STORAGE: [Place(tuple(evidence.nodes), ())]}, examined=0)
+    everywhere = Place(tuple(evidence.nodes), ())
+    return outcome.with_gap(NO_STORAGE, "Attach the LUNs, and repeat the audit as root", everywhere)._replace(examined=0)
 
 
 def _verdict(counts: Counter[CheckStatus], evidence: AuditEvidence, *, is_empty: bool) -> AuditVerdict:
@@ -154,7 +154,9 @@ def _gaps_json(outcome: Outcome, evidence: AuditEvidence) -> Iterator[AuditGapJs
     for text, places in outcome.not_checked.items():
         place = _place_json(places, evidence)
         gaps[text] = {"reason": evidence.label_ports(text), "nodes": place["nodes"], "luns": place["luns"], "where": place["where"]}
-        gaps[text]["cure"] = outcome.steps.get(text) or step_for(text)
+        gaps[text]["cure"] = outcome.steps[text]
+    if NEEDS_CLUSTER in gaps:
+        gaps[NEEDS_CLUSTER]["needs_cluster"] = True
     for doubt in outcome.doubts:
         command = shell_command("pathmesh", "accept", doubt.id, "--reason", "TEXT")
         gaps[doubt.warning.evidence].setdefault("accept", []).append({"node": doubt.places[0].nodes[0], "id": doubt.id, "command": command})

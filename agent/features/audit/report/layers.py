@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from agent.features.audit import steps
 from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.layer_results import NodeLayers, code_of, is_about
@@ -122,11 +123,11 @@ def _judge(node: str, layers: NodeLayers, position: int, objections: _Objections
         for result, is_accepted in objections.get((node, code), ()):
             if is_about(result, group, code):
                 judged = _from_result(group.kind, code, result, is_accepted)
-                is_verdict = judged.evidence.endswith(f": {verdict.evidence}")  # without the name, equal layers can be folded
+                is_verdict = result.verdict == verdict  # without the name, equal layers can be folded
                 candidates.append(judged._replace(evidence=verdict.evidence) if is_verdict else judged)
             elif code in _RULES.get(group.kind, ()) and not is_accepted and _may_be_about(result, group, layers.luns[position]):
-                doubt = result if isinstance(result, NotChecked) else NotChecked(node, f"the warning {code} may be about one of them")
-                candidates.append(_from_result(group.kind, code, doubt, False))
+                doubt = NotChecked(node, f"the warning {code} may be about one of them", settle=steps.FIX_WARNING)
+                candidates.append(_from_result(group.kind, code, result if isinstance(result, NotChecked) else doubt, False))
     if candidates:
         return min(candidates, key=lambda item: (item.accepted, _WORST_FIRST.index(item.result)))
     return _Judged(group.kind, verdict.result if verdict.result in _WORST_FIRST else NOT_CHECKED, verdict.evidence, verdict.cure)

@@ -12,6 +12,7 @@ from agent.cluster.diagnosis.direct_use import direct_use_findings, single_path_
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.rows import ROW_KINDS
 from agent.cluster.view.reported_cells import GivenCells
+from agent.features.audit import steps
 from agent.features.audit.acceptances import Acceptances, Place
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.evidence import AuditEvidence
@@ -87,10 +88,11 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     evidence = AuditEvidence(cells, [name], name_of=lambda wwid: aliases.get(wwid) or wwid, problems=list(_problems(cells, name, direct)))
     outcomes = [run_check(check, evidence, Acceptances({})) for check in CHECKS]
     if direct is not None and direct.unread:
-        outcomes[CHECKS.index(DOCTOR_CHECK)].not_checked[f"cannot read {abbreviate_list(direct.unread, 3)}"] = []
+        of_doctor = CHECKS.index(DOCTOR_CHECK)
+        outcomes[of_doctor] = outcomes[of_doctor].with_gap(f"cannot read {abbreviate_list(direct.unread, 3)}", steps.AS_ROOT)
     if cells.node_facts(name).daemon == "garbage":  # it may be a release that Pathmesh does not know, so no check can vouch for the host
-        gap = {_UNREADABLE: [Place((name,), ())]}
-        outcomes = [item._replace(not_checked=gap, examined=0) if status_of(item) == "passed" else item for item in outcomes]
+        gap = (_UNREADABLE, "Upgrade multipath-tools, or report its version as a bug of Pathmesh", Place((name,), ()))
+        outcomes = [item.with_gap(*gap)._replace(examined=0) if status_of(item) == "passed" else item for item in outcomes]
     san, strict_node = evidence.san, name if strict else ""
     report = report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
     add_local_problems(report, outcomes, evidence, reasons)

@@ -6,9 +6,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial
 from typing import NamedTuple
 
+from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import KIND_ORDER, Link, Part, PartKind
 from agent.cluster.san.paths import UP_STATES, Attachment, Group, SanNode
+from agent.features.audit import steps
 from apply.host.identity.transports import Medium
 from store.codes.entry import MaybeCode
 from store.document import SAN_PREFIX, Options
@@ -68,10 +70,15 @@ class Weakness(NamedTuple):
 
 
 class Audit(NamedTuple):
-    """The weaknesses, warnings first, and sentences about what could not be checked."""
+    """The weaknesses, warnings first, and what could not be checked."""
 
     weaknesses: tuple[Weakness, ...]
-    not_checked: tuple[str, ...]
+    gaps: tuple[Doubt, ...]
+
+    @property
+    def not_checked(self) -> tuple[str, ...]:
+        """The phrases of the gaps."""
+        return tuple(gap.why for gap in self.gaps)
 
 
 class _Use(NamedTuple):
@@ -279,45 +286,47 @@ def identify(subject: str, details: Iterable[str]) -> str:
     return hashlib.sha256("\n".join([subject, *details]).encode()).hexdigest()[:8]
 
 
-def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[str]:
+def _not_checked(san: San, uses: Sequence[_Use]) -> Iterator[Doubt]:
     """Yield a phrase for each place where a single point of failure could be hidden."""
     yield from _unknown_controllers(san, uses)
     yield from _unknown_parts_of_paths(san, uses)
     yield from _incomplete_reports(san)
 
 
-def _unknown_controllers(san: San, uses: Sequence[_Use]) -> Iterator[str]:
+def _unknown_controllers(san: San, uses: Sequence[_Use]) -> Iterator[Doubt]:
     audited = {link for use in uses for link in use.links}
     for part in san.parts:
         if part.kind is PartKind.ARRAY and not part.links.isdisjoint(audited):
             ports = sorted({link.array_port for link in part.links if not san.controller_of(link.array_port)[0]})
             if names := [san.by_id[port].name for port in ports]:
-                yield f"the controllers of {part.title}: the controller is unknown for {abbreviate_list(names, 4)}"
+                yield Doubt(
+                    f"the controllers of {part.title}: the controller is unknown for {abbreviate_list(names, 4)}", steps.LABEL_CONTROLLERS
+                )
 
 
-def _unknown_parts_of_paths(san: San, uses: Sequence[_Use]) -> Iterator[str]:
-    without: dict[str, set[str]] = defaultdict(set)
+def _unknown_parts_of_paths(san: San, uses: Sequence[_Use]) -> Iterator[Doubt]:
+    without: dict[tuple[str, str], set[str]] = defaultdict(set)
     for use in uses:
         if use.group.pattern.truncated:
-            without["LUNs with more paths than a report can list on"].add(use.node.name)
+            without["LUNs with more paths than a report can list on", steps.FEWER_PORTS].add(use.node.name)
         if use.group.pattern.lacks_dropped:
-            without["LUNs with a path device outside their map on"].add(use.node.name)
+            without["LUNs with a path device outside their map on", steps.ADD_PATHS].add(use.node.name)
         for link in use.links:
             if link not in san.links:
-                without["paths of unknown origin on"].add(link.node)
+                without["paths of unknown origin on", steps.WITH_ALL_PATHS].add(link.node)
                 continue
             if link.host_port and not san.parts_of(link, PartKind.ADAPTER):
-                without["adapters that are unknown on"].add(link.node)
+                without["adapters that are unknown on", steps.CHECK_CARDS].add(link.node)
             if link.may_have_fabric and not san.parts_of(link, PartKind.FABRIC):
-                without["fabrics that are unknown on"].add(link.node)
-    yield from (f"{what} {abbreviate_list(sorted(names), 6)}" for what, names in sorted(without.items()))
+                without["fabrics that are unknown on", steps.LABEL_FABRICS].add(link.node)
+    yield from (Doubt(f"{what} {abbreviate_list(sorted(names), 6)}", step) for (what, step), names in sorted(without.items()))
 
 
-def _incomplete_reports(san: San) -> Iterator[str]:
+def _incomplete_reports(san: San) -> Iterator[Doubt]:
     for node in san.nodes.values():
         if not node.fresh and not node.left:
-            yield f"the current paths of {node.name}, which is unreachable"
+            yield Doubt(f"the current paths of {node.name}, which is unreachable", steps.START_NODE)
         elif node.fresh:
-            yield from (f"some LUNs of {node.name}, which {gap}" for gap in node.gaps)
+            yield from (Doubt(f"some LUNs of {node.name}, which {gap}", steps.OF_GAPS[gap]) for gap in node.gaps)
             if not all(group.pattern.known for group in node.groups):
-                yield f"some LUNs of {node.name}, whose paths are unknown"
+                yield Doubt(f"some LUNs of {node.name}, whose paths are unknown", steps.WAIT_FOR_STATE)

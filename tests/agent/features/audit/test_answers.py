@@ -7,6 +7,7 @@ import pytest
 
 from agent.cli.commands.audit import outline
 from agent.cli.commands.audit.page import report_page
+from agent.cluster.san.checks.dependence import Doubt
 from agent.features.audit.acceptances import Acceptances, acceptance_value
 from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.report.answers import blocks_reboot
@@ -35,7 +36,7 @@ def giving(code, *results):
 
 
 def report_of(*checks, accept=False, skipped=None, strict_node="", **nodes):
-    evidence = replace(evidence_of(**nodes or {"n1": SOUND}), skipped=skipped or {})
+    evidence = replace(evidence_of(**nodes or {"n1": SOUND}), skipped={node: Doubt(why, "Wait") for node, why in (skipped or {}).items()})
     outcomes = [run_check(check, evidence, Acceptances({})) for check in checks]
     if accept:
         items = [(outcome.check.code, item) for outcome in outcomes for item in outcome.acceptable]

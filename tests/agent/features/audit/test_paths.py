@@ -59,7 +59,8 @@ def test_a_failure_is_a_problem_only_if_the_same_array_passes_elsewhere():
 
 
 def test_an_unanswered_probe_is_not_checked():
-    assert results(n1=[facts("passed", "")]) == [NotChecked("n1", "the path to 10.0.2.10:3260: no answer")]
+    [gap] = results(n1=[facts("passed", "")])
+    assert (type(gap), gap.reason) == (NotChecked, "the path to 10.0.2.10:3260: no answer")
 
 
 @pytest.mark.parametrize(

@@ -13,6 +13,7 @@ from agent.cli.commands.audit.diagram import MAX_DRAWN_NODES, san_svg
 from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records, report_lines
 from agent.cli.terminal.console import Console
+from agent.cluster.san.checks.dependence import Doubt
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.check import Check, DetailNote, Examined, NotChecked, Note, Warn
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
@@ -41,6 +42,7 @@ from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS, virtual_cluster
 from tests.agent.features.audit.evidence import evidence_of
 
+LATE = Doubt("late", "Repeat the audit")
 BY_CODE = {item.code: item for item in CHECKS}
 SESSION = BootFacts(logins=[Logins("192.0.2.1:3260", "default", Login.AUTOMATIC, targets=["iqn.a", "iqn.b"])])
 
@@ -97,7 +99,7 @@ def test_a_check_counts_only_the_objects_that_it_has_examined():
     assert result_of(check(MAP_NOT_PERSISTENT), **nodes) == ("passed", 0)
     counted = check(MAP_NOT_PERSISTENT, Examined("n1", 5), Examined("n2", 7))
     assert result_of(counted, **nodes) == ("passed", 12)
-    assert report_of(replace(evidence_of(**nodes), skipped={"n2": "late"}), counted)["checks"][0]["examined"] == 5
+    assert report_of(replace(evidence_of(**nodes), skipped={"n2": LATE}), counted)["checks"][0]["examined"] == 5
 
 
 @pytest.mark.parametrize(("code", "field"), [(IO_FAILING, "unchecked_io"), (FILE_SYSTEM_ERRORS, "unchecked_file_systems")])
@@ -138,7 +140,7 @@ def test_there_is_nothing_to_check_only_if_that_is_known(cells, verdict):
     assert (report["verdict"], report["summary"]["passed"]) == (verdict, verdict == "passed")
 
 
-@pytest.mark.parametrize(("nodes", "skipped"), [({"n1": host()}, {"n2": "unreachable"}), ({}, {})], ids=["skipped node", "no node"])
+@pytest.mark.parametrize(("nodes", "skipped"), [({"n1": host()}, {"n2": LATE}), ({}, {})], ids=["skipped node", "no node"])
 def test_a_node_that_was_not_examined_may_have_something_to_check(nodes, skipped):
     evidence = dataclasses.replace(evidence_of(**nodes), skipped=skipped)
     assert report_of(evidence, check(SESSION_NOT_PERSISTENT))["verdict"] == "not-checked"
@@ -190,7 +192,7 @@ def test_other_kernels_are_a_blind_spot_of_a_host_that_boots_from_a_lun(boots_fr
 def test_strict_needs_the_checks_for_a_reboot_that_apply_to_this_host(item, daemon, blocks):
     evidence = evidence_of(n1=host(boot=SESSION, daemon=daemon), n2=host())
     assert bool(outline.blocking_checks(report_of(evidence, item, strict_node="n1"))) == blocks
-    late = replace(evidence, skipped={"n1": "late"})
+    late = replace(evidence, skipped={"n1": LATE})
     assert bool(outline.blocking_checks(report_of(late, item, strict_node="n1"))) == item.about_boot
 
 

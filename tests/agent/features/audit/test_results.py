@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from agent.cluster.san.checks.dependence import Doubt
 from agent.features.audit.acceptances import Acceptances, Place, acceptance_value
 from agent.features.audit.check import Check, Warn
 from agent.features.audit.report.cluster import _add_san_findings
@@ -87,7 +88,7 @@ def test_a_node_without_valid_facts_is_not_checked(cells):
 
 
 def test_no_check_passes_with_an_unreachable_or_a_silent_node():
-    for evidence in (replace(evidence_of(n1=[FileFacts()]), skipped={"n2": "unreachable"}), evidence_of(n1=[])):
+    for evidence in (replace(evidence_of(n1=[FileFacts()]), skipped={"n2": Doubt("unreachable", "Start it")}), evidence_of(n1=[])):
         assert [check.code for check in CHECKS if status_of(run_check(check, evidence, Acceptances({}))) != "not-checked"] == []
 
 

@@ -1,7 +1,6 @@
 """Every "not checked" says what would settle it."""
 
 import ast
-import re
 from pathlib import Path
 
 import pytest
@@ -9,50 +8,30 @@ import pytest
 from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records
 from agent.cluster.san.gaps import Gap
+from agent.features.audit import steps
 from agent.features.audit.check import NotChecked
-from agent.features.audit.report.settling import ANY_OTHER_STEP, step_for
-from store.codes.table import OUTDATES_VIEW
+from apply.cells.audit.mounts import STARTING
 from tests.agent.features.audit.test_answers import BY_CODE, DOUBT, giving, report_of
-from tests.agent.features.audit.test_report import screen
+from tests.agent.features.audit.test_report import host, screen
 
-ROOT = Path(__file__).parents[4]
-SOURCES = ("agent/features/audit", "agent/host/readers", "apply/cells/audit", "apply/volumes/usable", "apply/health/links")
-CARRIES_A_REASON = re.compile("unknown|doubt|unchecked")
+AUDIT = Path(__file__).parents[4] / "agent/features/audit"
 
 
-def text_of(node, constants):
-    """Return a literal, with `X` for each value in it."""
-    if isinstance(node, ast.Name):
-        node = constants.get(node.id)
-    if isinstance(node, ast.JoinedStr):
-        return "".join(part.value if isinstance(part, ast.Constant) else "X" for part in node.values)
-    return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else ""
-
-
-def written_reasons(file):
-    """Yield the reasons that a file gives without a step of its own, except those that end with another reason."""
-    tree = ast.parse(file.read_text())
-    constants = {item.targets[0].id: item.value for item in tree.body if isinstance(item, ast.Assign) and hasattr(item.targets[0], "id")}
-    for call in (node for node in ast.walk(tree) if isinstance(node, ast.Call)):
-        values = [item.value for item in call.keywords if CARRIES_A_REASON.search(item.arg or "")]
-        if getattr(call.func, "id", "") == "NotChecked" and "settle" not in [item.arg for item in call.keywords]:
-            values += call.args[1:2]
-        yield from (text for value in values if " " in (text := text_of(value, constants)) and not re.search("([:;]|node) X$", text))
-
-
-def test_each_reason_that_the_code_names_has_its_own_step():
-    reasons = {reason for folder in SOURCES for file in (ROOT / folder).rglob("*.py") for reason in written_reasons(file)}
-    assert len(reasons) > 30
-    reasons |= {f"the node {gap}" for gap in Gap} | {f"x ({code})" for code in OUTDATES_VIEW}
-    assert [reason for reason in reasons if step_for(reason) == ANY_OTHER_STEP] == []
+def test_each_reason_that_a_check_words_itself_has_its_own_step():
+    nodes = [(file.name, node) for file in AUDIT.rglob("*.py") for node in ast.walk(ast.parse(file.read_text()))]
+    calls = [(name, node) for name, node in nodes if isinstance(node, ast.Call) and getattr(node.func, "id", "") == "NotChecked"]
+    worded = [(name, call) for name, call in calls if isinstance(call.args[1], ast.Constant | ast.JoinedStr)]
+    assert len(worded) > 20
+    assert [(name, call.lineno) for name, call in worded if "settle" not in [item.arg for item in call.keywords]] == []
+    assert steps.OF_GAPS.keys() == set(Gap)
 
 
 @pytest.mark.parametrize(
     ("gap", "step"),
     [
-        (NotChecked("n1", "the node is in maintenance"), "End the node"),
-        (NotChecked("n1", "the node is in maintenance", settle="Wait for Monday"), "Wait for Monday"),
-        (NotChecked("n1", "lvm: exit status 5"), ANY_OTHER_STEP),
+        (NotChecked("n1", STARTING), steps.WAIT),
+        (NotChecked("n1", STARTING, settle="Wait for Monday"), "Wait for Monday"),
+        (NotChecked("n1", f"lvm: /dev/{STARTING}: exit status 5"), steps.REMOVE_CAUSE),
     ],
 )
 def test_every_form_has_the_step(gap, step):
@@ -61,10 +40,16 @@ def test_every_form_has_the_step(gap, step):
     assert all(step in form for form in (screen(report), report_page(report), next(records(report))[7]))
 
 
-def test_the_gaps_of_an_older_agent_get_their_steps():
+def test_a_node_that_is_not_checked_as_a_whole_has_the_step_for_its_state():
+    report = report_of(BY_CODE["slow-failover"], skipped={"n3": "it is away"}, n1=host(daemon="down"), n2=host())
+    by_node = {gap["nodes"][0]: gap["cure"] for gap in report["checks"][0]["not_checked"]}
+    assert by_node == {"n1": "Start multipathd, unless it was stopped on purpose", "n2": steps.UPGRADE, "n3": "Wait"}
+
+
+def test_the_gaps_of_an_older_agent_are_shown_without_a_step():
     report = report_of(giving("vg-hidden", NotChecked("n1", "the node is in maintenance")))
     del report["checks"][0]["not_checked"][0]["cure"]
-    assert "to settle: End the node" in screen(report)
+    assert all("in maintenance" in form and "settle" not in form for form in (screen(report), report_page(report)))
 
 
 def test_a_layer_that_can_be_accepted_shows_its_id():

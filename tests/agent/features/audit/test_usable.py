@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from agent.cluster.view.reported_cells import GivenCells
+from agent.features.audit import steps
 from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.checks.usable import CHECKS
 from agent.features.audit.readers import io_causes, usable
@@ -253,7 +254,7 @@ async def test_an_unreadable_error_count_is_not_checked(node):
     node.mount()
     await node.scan()
     node.errors("", 0)
-    assert await node.scan() == [NotChecked("n1", file_systems.UNREADABLE, [WWID])]
+    assert await node.scan() == [NotChecked("n1", file_systems.UNREADABLE, [WWID], settle=steps.AS_ROOT)]
 
 
 async def test_a_database_that_cannot_be_written_hides_nothing(node):

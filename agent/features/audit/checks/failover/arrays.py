@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from agent.features.audit import steps
 from agent.features.audit.check import DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.failover.groups import checkable_groups
 from agent.features.audit.checks.peers.compare import up_priorities
@@ -22,7 +23,7 @@ def request_sizes(evidence: AuditEvidence) -> Iterator[Result]:
     for node, facts, group, luns in checked:
         if not group.map_request_kb or not group.path_request_kb:
             if not facts.simulated:
-                yield NotChecked(node, "the request size of the map or of a path cannot be read", luns)
+                yield NotChecked(node, "the request size of the map or of a path cannot be read", luns, settle=steps.AS_ROOT)
             continue
         yield Examined(node, len(luns))
         if group.path_request_kb < group.map_request_kb:

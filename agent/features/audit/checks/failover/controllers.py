@@ -10,6 +10,7 @@ from agent.cluster.san.arrays.controllers import Controller, assign
 from agent.cluster.san.arrays.identity import Array, Arrays
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.retired_luns import retired_luns_on
+from agent.features.audit import steps
 from agent.features.audit.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.paths import identify_arrays
 from agent.features.audit.checks.peers.compare import is_working, unchecked_maps, up_priorities
@@ -42,14 +43,14 @@ def single_controllers(evidence: AuditEvidence) -> Iterator[Result]:
             if not luns or not own:
                 continue
             if len(situation.detail.path_list) < situation.detail.paths["visible"]:
-                yield NotChecked(node, "the LUN has more paths than a report can list", luns)
+                yield NotChecked(node, "the LUN has more paths than a report can list", luns, settle=steps.FEWER_PORTS)
                 continue
             priorities = up_priorities(situation)
             is_redundant = bool(priorities & OPTIMIZED and priorities & NON_OPTIMIZED) or len(set(map(arrays.of, own))) > 1
             is_accepted = situation.detail.acked is not None
             fault = "" if is_redundant or is_accepted else _compare(own, by_array[arrays.of(min(own))], arrays, controllers)
             if fault == _UNKNOWN:
-                yield NotChecked(node, fault, luns)
+                yield NotChecked(node, fault, luns, settle=steps.LABEL_CONTROLLERS)
                 continue
             yield Examined(node, len(luns))
             if fault and (affected := luns if situation.fields.in_use else sorted(without_volumes(evidence, luns))):

@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from agent.features.audit import steps
 from agent.features.audit.check import NotChecked
 from agent.features.audit.checks.peers.compare import unchecked_maps, working_luns
 from agent.features.audit.evidence import AuditEvidence
@@ -29,6 +30,8 @@ def checkable_groups(evidence: AuditEvidence, *, with_native: bool = False) -> t
             if luns := [name for name in group.luns if name in unread]:
                 checked.append(CheckableGroup(node, facts, group, luns))
                 unread.difference_update(luns)
-        if unread:
-            gaps.append(NotChecked(node, facts.maps_unknown or "the node has not read the settings of the LUN yet", sorted(unread)))
+        if unread and facts.maps_unknown:
+            gaps.append(NotChecked(node, facts.maps_unknown, sorted(unread)))
+        elif unread:
+            gaps.append(NotChecked(node, "the node has not read the settings of the LUN yet", sorted(unread), settle=steps.WAIT))
     return checked, gaps

@@ -9,11 +9,12 @@ from functools import cached_property
 from typing import NamedTuple
 
 from agent.cluster.san.arrays.families import FAMILIES
-from agent.cluster.san.checks.dependence import array_address
+from agent.cluster.san.checks.dependence import Doubt, array_address
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Attachment, Group, InUse, SanNode, SanPath
 from agent.cluster.san.ports import is_pcie_port, port_name
+from agent.features.audit import steps
 from agent.features.audit.check import NotChecked, Result, Warn
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.checks.peers.presence import is_orchestrated
@@ -32,6 +33,7 @@ from store.health.detail import read_detail
 
 _HIDING_GAPS = (Gap.UNKNOWN_USERS, Gap.OMITTED_NAMESPACES)
 """The gaps that can hide a LUN in use. `Check.needs_maps` covers those of multipathd."""
+_UNLESS_LOCAL = "If the disk is on the SAN, add a second path. Otherwise set its `min-paths` to 1"
 
 
 class _Disk(NamedTuple):
@@ -47,7 +49,7 @@ def one_path_luns(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the LUNs in use that have one path. Failed and lost paths count, because the status reports them."""
     exemptions = Exemptions(evidence)
     for node in evidence.san_nodes:
-        yield from (NotChecked(node.name, f"the node {gap}") for gap in node.gaps if gap in _HIDING_GAPS)
+        yield from (NotChecked(node.name, f"the node {gap}", settle=steps.OF_GAPS[gap]) for gap in node.gaps if gap in _HIDING_GAPS)
         examined: set[str] = set()
         for group in node.groups:
             if len(group.pattern.paths) > 1:
@@ -67,7 +69,7 @@ def _judge(exemptions: "Exemptions", node: SanNode, group: Group) -> Iterator[Wa
         text += " and no map"
     for lun in exemptions.remaining(node, group):
         doubt = exemptions.doubt(node, group, lun)
-        yield NotChecked(node.name, doubt, [lun]) if doubt else Warn(node.name, text, luns=[lun])
+        yield NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy) if doubt else Warn(node.name, text, luns=[lun])
 
 
 def is_own_target(path: SanPath) -> bool:
@@ -110,26 +112,26 @@ class Exemptions:
                 luns.append(lun)
         return luns
 
-    def doubt(self, node: SanNode, group: Group, lun: str) -> str:
-        """Return the reason why it is unknown whether a remaining LUN's one path is a weakness, or an empty string."""
+    def doubt(self, node: SanNode, group: Group, lun: str) -> Doubt | None:
+        """Return the reason why it is unknown whether a remaining LUN's one path is a weakness, if there is one."""
         pattern, [path] = group.pattern, group.pattern.paths
         link = Link(node.name, path.host_port, path.array_port)
         if not pattern.known:
-            return "the state of the map is unknown"
+            return Doubt("the state of the map is unknown", steps.WAIT_FOR_STATE)
         if not pattern.paths_up:
-            return NO_WORKING_PATH
+            return Doubt(NO_WORKING_PATH, steps.RESTORE_PATHS)
         if pattern.lacks_expected or pattern.lacks_dropped or pattern.truncated:
-            return "the LUN should have further paths, which it does not use now"
+            return Doubt("the LUN should have further paths, which it does not use now", steps.ADD_PATHS)
         if link.transport is None:
-            return "the disk has one path of an unknown transport, so it may be local"
+            return Doubt("the disk has one path of an unknown transport, so it may be local", _UNLESS_LOCAL)
         if not self._leads_to_array(link, lun):
-            return "the SAS disk has one path, and may be local"
+            return Doubt("the SAS disk has one path, and may be local", _UNLESS_LOCAL)
         if pattern.in_use is InUse.UNKNOWN:
-            return "the LUN has one path, and it is unknown whether it is in use"
+            return Doubt("the LUN has one path, and it is unknown whether it is in use", steps.SHOW_USERS)
         platform = self.platform(node.name)
         if platform and not any(user.startswith(("mount:/", "pv:", "zfs:", "swap")) for user in self._disk(node, group, lun).users):
-            return f"the LUN has one path, and may be a volume of {platform}"
-        return ""
+            return Doubt(f"the LUN has one path, and may be a volume of {platform}", _UNLESS_LOCAL)
+        return None
 
     def platform(self, node: str) -> str:
         """Return the platform that attaches volumes to a node, or an empty string."""
@@ -150,11 +152,12 @@ class Exemptions:
     @cached_property
     def _accepted_disks(self) -> set[tuple[str, str]]:
         """The nodes and disks without a map whose dependence on one path is accepted as a single point of failure."""
-        config, accepted = self._evidence.config, set[tuple[str, str]]()
-        if config is None:
+        evidence, accepted = self._evidence, set[tuple[str, str]]()
+        if evidence.config is None:
             return accepted
-        for weakness in audit_of(self._evidence.san).weaknesses:
-            if weakness.without_map and weakness.accepted_reason(config.san) is not None:
+        in_effect = evidence.config.san if evidence.accepted is None else evidence.accepted
+        for weakness in audit_of(evidence.san).weaknesses:
+            if weakness.without_map and weakness.accepted_reason(in_effect) is not None:
                 accepted.update((node, lun) for node in weakness.nodes for lun in weakness.luns)
         return accepted
 

@@ -12,6 +12,7 @@ from agent.cluster.san.gaps import Gap
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Attachment, Group, SanNode
 from agent.cluster.san.ports import normalize_port
+from agent.features.audit import steps
 from agent.features.audit.check import NotChecked, Result, Warn
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.checks.failover.one_path import Exemptions, is_own_target
@@ -36,7 +37,7 @@ def single_interfaces(evidence: AuditEvidence) -> Iterator[Result]:
             continue
         san_node, examined = evidence.san.nodes[node], set[str]()
         if Gap.OMITTED_MAPS in san_node.gaps and any(group.only_iscsi for group in facts.groups):
-            yield NotChecked(node, f"the node {Gap.OMITTED_MAPS}")
+            yield NotChecked(node, f"the node {Gap.OMITTED_MAPS}", settle=steps.REMOVE_UNNEEDED)
         spare_sources = {lun: group.spare_sources for group in facts.groups if group.spare_sources for lun in group.luns}
         for group, links in _cabled_groups(san_node):
             if not _is_iscsi(links):
@@ -47,7 +48,7 @@ def single_interfaces(evidence: AuditEvidence) -> Iterator[Result]:
                 continue
             names, doubt = _shared_links(evidence, exposures, group, links)
             if has_one_path and facts.platform:
-                doubt = Doubt(f"the LUN has one path, and {facts.platform} may be attaching or detaching it", "")
+                doubt = Doubt(f"the LUN has one path, and {facts.platform} may be attaching or detaching it", steps.WAIT)
             if doubt is not None:
                 yield NotChecked(node, doubt.why, luns, settle=doubt.remedy)
                 continue
@@ -95,10 +96,10 @@ def _shared_links(evidence: AuditEvidence, exposures: Exposures, group: Group, l
     names, doubt = exposures.shared_links(links)
     if doubt is not None:
         # The remedies are commands for an agent, and only `ok-to-stop` has the option --wait.
-        has_remedy = evidence.config is not None and "--wait" not in doubt.remedy
-        return [], doubt if has_remedy else Doubt(doubt.why, "")
+        has_remedy = evidence.config is not None and doubt.remedy and "--wait" not in doubt.remedy
+        return [], doubt if has_remedy else Doubt(doubt.why, f"{steps.WITH_ALL_PATHS}. {steps.CHECK_CARDS}")
     if names and (group.pattern.truncated or group.pattern.lacks_dropped):
-        return [], Doubt("the LUN has further paths, whose ports are unknown", "")
+        return [], Doubt("the LUN has further paths, whose ports are unknown", steps.ADD_PATHS)
     return sorted(names), None
 
 
@@ -145,7 +146,7 @@ def _verdicts_of_older_agent(evidence: AuditEvidence, node: str, facts: BootLunF
     examined: list[str] = []
     for group in facts.groups:
         if group.uplink is not None and group.uplink.unknown:
-            yield NotChecked(node, group.uplink.unknown, group.luns)
+            yield NotChecked(node, group.uplink.unknown, group.luns, settle=steps.UPGRADE)
             continue
         if group.only_iscsi is not False:
             examined += group.luns

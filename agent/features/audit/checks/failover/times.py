@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from agent.features.audit import steps
 from agent.features.audit.check import DetailNote, Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.failover.groups import CheckableGroup, checkable_groups
 from agent.features.audit.evidence import AuditEvidence
@@ -42,7 +43,7 @@ def slow_failovers(evidence: AuditEvidence) -> Iterator[Result]:
                 yield _slow_path(node, path, luns)
         transports = {path.transport for path in group.timeouts}
         if "" in transports:
-            yield NotChecked(node, _UNREADABLE, luns)
+            yield NotChecked(node, _UNREADABLE, luns, settle=steps.AS_ROOT)
         elif transports != {OTHER_TRANSPORT}:
             yield Examined(node, len(luns))
 
@@ -120,7 +121,7 @@ def _times(item: CheckableGroup, queueing: dict[str, int | None]) -> Iterator[Re
     node, facts, group, luns = item
     is_known = bool(group.timeouts) and all(path.transport for path in group.timeouts)
     if not is_known and not facts.simulated:
-        yield NotChecked(node, _UNREADABLE, luns)
+        yield NotChecked(node, _UNREADABLE, luns, settle=steps.AS_ROOT)
     if is_known and group.has_failover:
         yield DetailNote(node, _describe_stall(group.timeouts), luns)
     if group.is_native:
@@ -130,7 +131,9 @@ def _times(item: CheckableGroup, queueing: dict[str, int | None]) -> Iterator[Re
         return
     for seconds, wwids in _by_queueing(luns, queueing).items():
         if seconds is None:
-            yield NotChecked(node, "multipathd does not report the queueing time yet, or all paths were down", wwids)
+            yield NotChecked(
+                node, "multipathd does not report the queueing time yet, or all paths were down", wwids, settle=steps.WITH_ALL_PATHS
+            )
             continue
         yield DetailNote(node, _describe_outage(seconds, group.timeouts) if is_known else _describe_queueing(seconds), wwids)
         if is_known or facts.simulated:

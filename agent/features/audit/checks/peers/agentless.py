@@ -17,7 +17,8 @@ def nodes_without_agent(evidence: AuditEvidence) -> Iterator[Result]:
     for node in agentless.using().nodes:
         for storage in node.storages:
             if node.possible_agents or storage.luns is None:
-                yield NotChecked(node.name, node._replace(storages=(storage,)).describe())
+                step = "Install Pathmesh on that node, and let it join. Upgrade the agents that lack a Proxmox VE name"
+                yield NotChecked(node.name, node._replace(storages=(storage,)).describe(), settle=step)
                 continue
             names = ", ".join(storage.without_agent)
             text = f"the Proxmox VE storage {storage.id} is enabled for {names}, where no agent runs"

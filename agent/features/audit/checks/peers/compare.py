@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
+from agent.features.audit import steps
 from agent.features.audit.check import Examined, NotChecked
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.situations import Situation, split_cell
@@ -64,9 +65,9 @@ def unchecked_maps(evidence: AuditEvidence, *, with_native: bool = False) -> Ite
         for situation, luns in groups:
             fields = situation.fields
             if fields.state in _UNSETTLED:
-                yield NotChecked(node, f"the state of the map is {fields.state}", luns)
+                yield NotChecked(node, f"the state of the map is {fields.state}", luns, settle=steps.WAIT_FOR_STATE)
             elif not is_working(situation) and (has_map(situation) or fields.state == "failed"):
-                yield NotChecked(node, "the LUN has no working path", luns)
+                yield NotChecked(node, "the LUN has no working path", luns, settle=steps.RESTORE_PATHS)
 
 
 def count_examined(evidence: AuditEvidence, checked: Mapping[str, Collection[str]], *, with_native: bool = False) -> Iterator[Examined]:

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
+from agent.features.audit import steps
 from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import (
     UP,
@@ -44,7 +45,8 @@ def ignored_alua(evidence: AuditEvidence) -> Iterator[Result]:
         if uniform := sorted(wwid for wwid in constant if reported.get(wwid) == UNIFORM):
             yield Note(node, "all paths have priority 1, which fits only while all ALUA port groups have the same state", uniform)
         if unknown := constant - reported.keys():
-            yield NotChecked(node, failover.error or "the node has not read yet whether the LUN reports ALUA", sorted(unknown))
+            reason = failover.error or "the node has not read yet whether the LUN reports ALUA"
+            yield NotChecked(node, reason, sorted(unknown), settle="" if failover.error else steps.WAIT)
         checked = {wwid for situation, luns in evidence.cells.maps(node).groups.items() if _has_priorities(situation) for wwid in luns}
         yield from count_examined(evidence, {node: checked.intersection(column) - unknown})
 
@@ -104,7 +106,12 @@ def _unknown_priorities(evidence: AuditEvidence) -> Iterator[NotChecked]:
     yield from unchecked_maps(evidence)
     for node, situation, luns in situations(evidence):
         if is_working(situation) and not _has_priorities(situation):
-            yield NotChecked(node, "a path is down or has no priority", luns)
+            yield NotChecked(
+                node,
+                "a path is down or has no priority",
+                luns,
+                settle="Restore the path. If it is up, check the array's `prio` in `multipathd show config`",
+            )
 
 
 def _priorities(situation: Situation) -> frozenset[int]:

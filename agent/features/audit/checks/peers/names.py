@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from msgspec import UNSET
 
+from agent.features.audit import steps
 from agent.features.audit.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.peers.compare import has_map, unchecked_maps, values_by_node, working_luns
 from agent.features.audit.evidence import AuditEvidence
@@ -58,6 +59,11 @@ def ambiguous_names(evidence: AuditEvidence) -> Iterator[Result]:
                 yield Warn(own.node, f"the name {name} means different LUNs on these nodes", luns=[wwid], key=name)
             elif None in reliance:
                 examined.discard(wwid)
-                yield NotChecked(own.node, "the name means another LUN on another node, and it is unknown whether it is used", [wwid])
+                yield NotChecked(
+                    own.node,
+                    "the name means another LUN on another node, and it is unknown whether it is used",
+                    [wwid],
+                    settle=steps.SHOW_USERS,
+                )
         if examined:
             yield Examined(own.node, len(examined))

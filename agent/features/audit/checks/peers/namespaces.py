@@ -4,6 +4,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 
+from agent.features.audit import steps
 from agent.features.audit.check import NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import working_luns
 from agent.features.audit.evidence import AuditEvidence
@@ -32,7 +33,7 @@ def missing_namespaces(evidence: AuditEvidence, reported: Collection[tuple[str, 
         wanted = {wwid for nqn in connected for wwid in offered[nqn] if (node, wwid) not in reported}
         absent = wanted - own.working - own.dead
         if omitted := sorted(filter(own.may_have, absent)):
-            yield NotChecked(node, "the node does not report all of its namespaces", omitted)
+            yield NotChecked(node, "the node does not report all of its namespaces", omitted, settle=steps.REMOVE_UNNEEDED)
         elif absent:
             yield from _absences(evidence, node, absent)
 

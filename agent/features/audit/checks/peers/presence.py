@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.no_map import explain_no_map
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
+from agent.features.audit import steps
 from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unchecked_maps, values_by_node
 from agent.features.audit.checks.peers.namespaces import absent_paths, missing_namespaces, subsystems_of
@@ -53,7 +54,7 @@ def missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
                 reported.update((node, wwid) for wwid in luns)
                 yield Warn(node, f"{storage} is enabled for the node, but its LUN is not usable there", luns=luns, key=name)
             elif cell.state in ("pending", "unknown"):
-                yield NotChecked(node, f"the state of {storage} is {cell.state}")
+                yield NotChecked(node, f"the state of {storage} is {cell.state}", settle=steps.WAIT_FOR_STATE)
             else:
                 wanted[node].update(cell.read(VolumeGroupDetail).luns)
     for node, situation, luns in situations(evidence):
@@ -95,7 +96,7 @@ def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
         several_paths = {wwid for wwid, paths in without_map.path_counts(node).items() if paths > 1}
         yield from _notes_without_map(node, several_paths, affected, without_map)
         if evidence.config is None and (others := sorted(several_paths.difference(affected))):
-            yield NotChecked(node, NEEDS_CLUSTER, others)
+            yield NotChecked(node, NEEDS_CLUSTER, others, settle=steps.USE_CLUSTER)
 
 
 def _notes_without_map(node: str, several_paths: set[str], warned_of: Sequence[str], without_map: UnmappedLuns) -> Iterator[Note]:

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import UNSET
 
+from agent.features.audit import steps
 from agent.features.audit.check import NotChecked, Result, Warn
 from agent.features.audit.checks.peers.compare import count_examined, has_map, outliers, shared_by_config, unchecked_maps, values_by_node
 from agent.features.audit.evidence import AuditEvidence
@@ -33,7 +34,7 @@ def different_settings(evidence: AuditEvidence) -> Iterator[Result]:
         positions = settings_positions(own, evidence.cells.maps(node))
         columns[node] = {wwid: positions[wwid] for wwid in mapped[node]}
         if unread := [wwid for wwid, position in columns[node].items() if position is None]:
-            yield NotChecked(node, "the node has not read the settings of the map yet", unread)
+            yield NotChecked(node, "the node has not read the settings of the map yet", unread, settle=steps.WAIT)
         disabled = {position for position, entry in enumerate(own.settings) if entry.values.get("no_path_retry") == QUEUEING_DISABLED}
         if disabled and (affected := [wwid for wwid, position in columns[node].items() if position in disabled]):
             yield Warn(node, "queueing is configured, but was disabled at run time", _RESTORE_QUEUEING, affected)

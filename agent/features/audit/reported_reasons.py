@@ -1,0 +1,46 @@
+"""The steps for the reasons that nodes report in their facts. The readers' constants are the values of those fields on the wire."""
+
+from agent.features.audit import steps
+from agent.features.audit.readers import hidden_groups, mounts, names, needed, usable
+from agent.host.readers.subjects import STILL_READING
+from apply.cells.audit import facts
+from apply.cells.audit.mounts import STARTING
+from apply.volumes.usable import failing_io, file_systems
+
+_JUST_STARTED, _TOO_SLOW = STILL_READING
+_ACTIVATE = "Activate the device and repeat the audit, or remove the entry"
+_WITH_IO = "Repeat the audit while programs read and write the LUN"
+_STEPS = {
+    facts.NOT_REPORTED: steps.UPGRADE,
+    facts.MALFORMED: "Run the audit on that node, or upgrade Pathmesh on this one",
+    facts.TOO_LARGE: steps.REMOVE_UNNEEDED,
+    _JUST_STARTED: steps.WAIT,
+    _TOO_SLOW: "Check whether a dead LUN or mount blocks programs on that node, and repeat the audit",
+    STARTING: steps.WAIT,
+    needed.IN_PROGRESS: steps.WAIT,
+    needed.TOO_MANY: steps.FIX_WARNING,
+    needed.TOO_MANY_FAULTS: steps.FIX_WARNING,
+    mounts.NO_PATH: steps.RESTORE_PATHS,
+    mounts.UNSEEN: "Run `udevadm trigger --action=change` with the mounted device, and repeat the audit",
+    mounts.TOO_MANY: steps.REMOVE_UNNEEDED,
+    names.INACTIVE_VOLUME: _ACTIVATE,
+    names.ON_DEMAND: _ACTIVATE,
+    names.TOO_MANY: steps.REMOVE_UNNEEDED,
+    hidden_groups.UNREADABLE: steps.RESTORE_PATHS,
+    hidden_groups.UNLISTED: steps.CHECK_LVM,
+    hidden_groups.TOO_MANY: steps.REMOVE_UNNEEDED,
+    usable.NOT_WRITTEN: _WITH_IO,
+    usable.NATIVE_NVME: steps.SEARCH_LOG,
+    usable.TOO_MANY: steps.FIX_WARNING,
+    failing_io.NO_COUNTERS: steps.SEARCH_LOG,
+    failing_io.NO_PATHS: steps.RESTORE_PATHS,
+    failing_io.SUSPECT: _WITH_IO,
+    failing_io.STALE: _WITH_IO,
+    file_systems.UNDATED: "Unmount the file system, check it with `e2fsck`, and mount it again",
+    file_systems.UNREADABLE: steps.AS_ROOT,
+}
+
+
+def step_for_reported(reason: str, default: str = steps.REMOVE_CAUSE) -> str:
+    """Return the step that would settle a reason. Any other value than these constants is the text of an error."""
+    return _STEPS.get(reason, default)
