@@ -23,7 +23,7 @@ from apply.host.network.routes import MAIN_TABLE, Route
 from apply.volumes.boot.network.files import mentioning, mentions, with_contents
 from apply.volumes.boot.network.naming import lost_name, mtu_from_udev, naming_doubt, naming_evidence, rule_doubt
 from apply.volumes.boot.network.plan import BOND_MODES, NetworkHost, Obstacle, Plan, PlannedLink
-from apply.volumes.boot.network.routing import planned_routes
+from apply.volumes.boot.network.routing import planned_routes, rival_route
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, OPEN_VSWITCH, VLAN, Flow, Link, stack_of
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 
@@ -123,7 +123,7 @@ class NetworkVerdicts:
         same = next((doubt for other, doubt in planned if other[:2] == route[:2]), None)
         if same is not None:
             evidence = "the address's prefix includes the peer" if flow.is_direct else "the network manager adds it"
-            rival = next((other for other, _ in planned if other[:2] != route[:2]), None)
+            rival = rival_route(flow, links, (plan.elsewhere for plan in self._started))
             doubt = same or (f"after a boot, the packets may go {_way(rival)} instead" if rival else "")
             return self._with_doubt(evidence, doubt, claim.plan if claim else None, [flow])
         instead = f"it would go {_way(planned[0][0])}" if planned else "there would be none"

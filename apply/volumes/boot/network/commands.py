@@ -4,6 +4,7 @@ import re
 import shlex
 from collections.abc import Collection, Sequence
 from ipaddress import ip_interface, ip_network
+from itertools import pairwise
 
 from apply.volumes.boot.network.plan import PlannedLink, number
 
@@ -16,6 +17,7 @@ _SELF_CONTAINED = re.compile(r"(?:/\S+/)?(?:ip(?! -b)|ifconfig|route|ethtool|sys
 """The programs that add no address, route or MTU other than one in their arguments."""
 _NO_DHCP_CLIENT = "echo 'No DHCP client"
 _REMOVES = re.compile(r"\b(?:ip|ifconfig|route)\b.*\b(?:del|delete|flush|down|nomaster)\b|\bifdown\b")
+_ADDS_ROUTING = re.compile(r"\b(?:ip\s+(?:-[46]\s+)?(r|ro|route|ru|rule)|route)\s+(?:add|replace|append|prepend)\s+([^;&|]*)")
 _MAC = re.compile(r"[0-9a-f]{2}(?::[0-9a-f]{2}){5}", re.IGNORECASE)
 
 
@@ -117,6 +119,19 @@ class Commands:
             return False
         doubt = self._doubt or self._link.source_doubt(route.get("src", ""))
         return self._link.add_route(destination, gateway, table=route.get("table", ""), metric=route.get("metric", ""), doubt=doubt)
+
+
+def add_possible_routing(command: str, link: PlannedLink) -> None:
+    """Add the routes and rules that a command which was not evaluated would add if it succeeds, without their other conditions."""
+    for kind, text in _ADDS_ROUTING.findall(command):
+        words = text.split()
+        after = dict(pairwise(words))
+        table = after.get("table") or after.get("lookup", "")
+        if kind.startswith("ru"):
+            link.add_rule(table, after.get("from", ""), after.get("to", ""))
+        elif destination := next((word for word in words if word == "default" or word[0].isdigit() or ":" in word), None):
+            prefix = f"{destination}/{after['netmask']}" if "netmask" in after else destination
+            link.add_route(prefix, after.get("via") or after.get("gw", ""), table=table, metric=after.get("metric", ""))
 
 
 def _arguments(words: Sequence[str], default: str, keys: Collection[str], flags: Collection[str] = ()) -> dict[str, str]:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from apply.host.kernel import net
 from apply.host.run_command import PROGRAM_SEARCH_PATH
-from apply.volumes.boot.network.commands import Commands
+from apply.volumes.boot.network.commands import Commands, add_possible_routing
 from apply.volumes.boot.network.files import entries_of, first_with, text_of
 from apply.volumes.boot.network.plan import NetworkHost, Obstacle, Plan, PlannedLink, number
 from apply.volumes.boot.network.running import OPEN_VSWITCH, Link
@@ -59,6 +59,7 @@ def add_effects(host: NetworkHost, plan: Plan, stanzas: Iterable[Commands]) -> N
             plan.links[other].mtu = commands.other_mtus[other]
         plan.commands += commands.unevaluated
         for command in commands.unevaluated:
+            add_possible_routing(command, plan.elsewhere)
             if re.search(r"\bifup\b", command):
                 plan.may_start = "a stanza runs ifup"
             places = [host.root / directory.lstrip("/") / command.split()[0] for directory in PROGRAM_SEARCH_PATH.split(":")]

@@ -63,6 +63,8 @@ def fill_plans(host: NetworkHost, plans: Mapping[str, Plan]) -> dict[str, str]:
     generated: dict[str, str] = {}
     for identifier, (kind, definition) in sorted(definitions.items()):
         plan = plans.get(definition["renderer"], plans[NETWORKD])
+        if not names[identifier]:  # it may match an interface that no session uses
+            _add_routes(plan.elsewhere, definition)
         for name in names[identifier]:
             if name in plan.links:  # the first file that matches applies
                 continue

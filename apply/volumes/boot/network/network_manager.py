@@ -97,6 +97,9 @@ class _NetworkManager:
             self._connect(name, profile, chosen)
         for name in self._host.links.keys() - links.keys():
             self._add_without_profile(name)
+        for profile in self._profiles:
+            if profile.autoconnects and profile not in chosen.values():
+                self._plan.elsewhere.add_routing_of(_link("", profile))
 
     def _loaded_profiles(self) -> list[_Loaded]:
         lines = self._ask_daemon("--fields", "UUID,DEVICE,AUTOCONNECT,FILENAME", "connection", "show").splitlines()

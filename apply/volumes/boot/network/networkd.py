@@ -94,6 +94,9 @@ class _Networkd:
                 self._describe_device(self._plan.links[name], file)
         for name, file in chosen.items():
             self._add_to_uppers(name, merged(file.sections, "Network"), devices)
+        for file in networks:
+            if file not in chosen.values():
+                _add_routes(self._plan.elsewhere, file)
         # A port names its bond or bridge, so a doubt about its file is also one about them.
         links = self._plan.links
         for name in reversed(chosen):

@@ -137,6 +137,11 @@ class PlannedLink:
         self.rules.append(PlannedRule(_table(table), *selectors))
         return True
 
+    def add_routing_of(self, other: "PlannedLink") -> None:
+        """Add the routes and rules of another link."""
+        self.routes += other.routes
+        self.rules += other.rules
+
     def source_doubt(self, source: str) -> str:
         """Return a doubt about a route that prefers this source address, which the kernel accepts only if the host has it."""
         is_own = not source or any(str(address.ip) == source for address in self.addresses)
@@ -155,6 +160,8 @@ class Plan:
     programs: list[Path] = field(default_factory=list)
     """The further files on which its work depends."""
     links: dict[str, PlannedLink] = field(default_factory=dict)
+    elsewhere: PlannedLink = field(default_factory=PlannedLink)
+    """The routes and rules that may be added besides those of `links`. They are no evidence, but can take a session's packets."""
     commands: list[str] = field(default_factory=list)
     """The admin's commands whose effect is unknown. They can contain secrets."""
     rejection: Obstacle | None = None

@@ -1,10 +1,12 @@
 """The route that the kernel would choose among the planned ones."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from apply.host.network.routes import MAIN_TABLE, Route
 from apply.volumes.boot.network.plan import PlannedLink, PlannedRoute
 from apply.volumes.boot.network.running import Flow
+
+_ANY_INTERFACE = "some interface"
 
 
 def planned_routes(flow: Flow, links: Mapping[str, PlannedLink]) -> list[tuple[Route, str]]:
@@ -30,6 +32,19 @@ def planned_routes(flow: Flow, links: Mapping[str, PlannedLink]) -> list[tuple[R
             routes = [(name, route) for name, route in routes if name != flow.route.interface] or routes
         return [(Route(name, str(route.gateway or ""), table), route.doubt) for name, route in routes]
     return []
+
+
+def rival_route(flow: Flow, links: Mapping[str, PlannedLink], elsewhere: Iterable[PlannedLink]) -> Route | None:
+    """Return another route than the running one that the flow may take after a boot, if the routes `elsewhere` are added too."""
+    possible = PlannedLink()
+    for link in elsewhere:
+        possible.add_routing_of(link)
+    for route, _ in planned_routes(flow, {**links, _ANY_INTERFACE: possible}):
+        has_same_way = flow.route is not None and route[:2] == flow.route[:2]
+        has_same_gateway = flow.route is not None and route.interface == _ANY_INTERFACE and route.gateway == flow.route.gateway != ""
+        if not has_same_way and not has_same_gateway:
+            return route
+    return None
 
 
 def _routes_to_peer(flow: Flow, links: Mapping[str, PlannedLink]) -> Iterator[tuple[str, PlannedRoute]]:

@@ -178,6 +178,39 @@ async def test_a_lease_restores_neither_another_family_nor_a_route(tmp_path):
     assert await host.verdict() == "10.9.0.10?"
 
 
+@pytest.mark.parametrize(
+    ("commands", "verdict"),
+    [
+        ("ip rule add to 10.0.2.0/24 table 7\nip route add default via 10.0.1.1 table 7", "10.0.2.10?"),
+        ("ip rule add to 10.0.2.0/24 iif lo lookup 7\nip route add default via 10.0.3.1 table 7", "10.0.2.10?"),
+        ("ip route add blackhole 10.9.0.10", "10.9.0.10?"),
+        ("route add -net 10.9.0.0 netmask 255.255.255.128 gw 10.0.3.1", "10.9.0.10?"),
+        ("route add -net 10.9.0.0/25 gw 10.0.1.1", ""),
+        ("route add -net 10.8.0.0/16 gw 10.0.3.1", ""),
+        ("route add default gw 10.0.3.1", ""),
+        ("ip route add default via 10.0.1.1 table 7", ""),
+    ],
+)
+async def test_a_command_of_another_stanza_may_take_the_packets(tmp_path, commands, verdict):
+    host = NetworkHost(tmp_path, "ifupdown")
+    host.edit_answers(r"ip link set dev bond0\.5   up", "\\g<0>\n" + commands.replace("\n", " || true\n"))
+    assert await host.verdict() == verdict
+    host.reboot()
+    assert await host.verdict() == ""
+
+
+async def test_an_interface_without_sessions_may_take_the_packets(tmp_path):
+    hosts = {manager: NetworkHost(tmp_path / manager, manager) for manager in ("networkd", "netplan", MANAGER)}
+    hosts["networkd"].change({f"{NETWORKD}/eth0.network": "[Match]\nName=eth0\n[Route]\nDestination=10.9.0.0/25\nGateway=10.0.0.1"})
+    definition = "a:|  match:|    name: eth0|  routes:|  - to: 10.9.0.0/25|    via: 10.0.0.1"
+    hosts["netplan"].edit_answers("  ethernets:\n", "  ethernets:\n" + "".join(f"    {line}\n" for line in definition.split("|")))
+    [command] = [command for command in hosts[MANAGER].answers if command.endswith("modify") and PROFILE in command]
+    profile = "[connection]\nuuid=a\ntype=ethernet\ninterface-name=eth0\n[ipv4]\nmethod=manual\nroute1=10.9.0.0/25,10.0.0.1"
+    hosts[MANAGER].answers[command.replace("eth1", "eth0")] = [0, profile, ""]
+    hosts[MANAGER].change({PROFILE.replace("eth1", "eth0"): profile})
+    assert [await host.verdict() for host in hosts.values()] == ["10.9.0.10?"] * 3
+
+
 async def test_a_session_without_a_route_is_not_checked(tmp_path):
     host = NetworkHost(tmp_path, "networkd")
     host.routes["10.0.1.11"] = None
