@@ -145,6 +145,7 @@ def failover_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> Aud
     answer = tally.json(evidence.nodes)
     answer["paths_down"] = sorted(paths_down)
     undecided = {node for node, own in answer["by_node"].items() if own == CANNOT_TELL}
+    undecided.difference_update(evidence.skipped)  # their one reason covers all checks, and the report shows it once
     answer["reasons"] = [evidence.label_ports(reason) for reason in dict.fromkeys(_failover_doubts(outcomes, undecided))][:MAX_REASONS]
     answer["not_checked"] = [str(code) for code in _unchecked_beyond_hosts(outcomes, answer["by_node"])]
     return answer

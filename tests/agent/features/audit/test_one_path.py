@@ -1,5 +1,6 @@
 """The check that each SAN LUN in use has more than one path."""
 
+import dataclasses
 import json
 from types import SimpleNamespace
 
@@ -171,6 +172,8 @@ def test_the_accepted_dependence_of_a_disk_without_a_map_needs_no_second_accepta
     settings.san[weakness.keys[0]] = weakness.acceptance("one cable")
     assert verdict_on(disk(FC[0]), settings=settings) == "exempt"
     assert verdict_on(disk(FC[1]), settings=settings) == "warning"
+    after_repair = dataclasses.replace(evidence_of(settings, n1=host(disk(FC[0]))), accepted={})
+    assert verdict(one_path_luns(after_repair)) == "warning"
 
 
 @pytest.mark.slow
