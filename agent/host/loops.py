@@ -34,7 +34,7 @@ from agent.host.readers.connections import CONNECTIONS
 from agent.host.readers.runner import Job, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost, Source
-from agent.host.readers.subjects import SubjectReader
+from agent.host.readers.subjects import subject_readers
 from agent.host.records_cache import CachedRecords
 from agent.host.removal_gate import RemovalGate
 from agent.host.shared_state import HostState
@@ -137,7 +137,7 @@ class Host:
         # Slow readers.
         self._direct_disks = self._create_direct_disk_reader()
         audit_host = self._create_audit_host(records)
-        self._subjects = [SubjectReader(source, audit_host, self._state.poll.set) for source in (*readers, CONNECTIONS)]
+        self._subjects = subject_readers((*readers, CONNECTIONS), audit_host, self._state.poll.set)
         self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
         initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
         self._checks = PeriodicChecks(_periodic_checks(self._access, initiators, clock_skew), self._state.poll.set)

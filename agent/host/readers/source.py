@@ -7,13 +7,20 @@ from typing import NamedTuple, Protocol
 from agent.base.settings.schema import Settings
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.host.access import HostAccess
-from apply.cells.audit.facts import Facts
+from apply.cells.audit.facts import Facts, FactsT
 from apply.multipathd.topology import DaemonSnapshot
 from apply.volumes.inventory.device_cache import DeviceCache
 from store.document import Options
 from store.kv import Records
 
 READ_INTERVAL_SECONDS = 300.0
+
+
+class OtherFacts(Protocol):
+    """A function that returns the facts of another subject, so that they are read only once. Raises the errors of their reader."""
+
+    async def __call__(self, facts: type[FactsT], *, fresh: bool) -> FactsT:
+        """Return the last facts, or with `fresh` those of a requested reading. A reading that is in progress is shared."""
 
 
 class AuditHost(NamedTuple):
@@ -38,6 +45,8 @@ class AuditHost(NamedTuple):
     """Returns the configuration's entries about the SAN, which include the acceptances."""
     retired: Callable[[], Collection[str]] = tuple
     """Returns the WWIDs of the LUNs that were retired on this host, or are being retired."""
+    facts_of: OtherFacts | None = None
+    """Set by `subject_readers`."""
 
 
 def root_of(host: AuditHost) -> Path:

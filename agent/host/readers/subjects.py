@@ -1,11 +1,13 @@
 """The cells of the audit's facts. A subject's cell changes only when its facts do, so an idle node sends nothing."""
 
+import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from typing import cast
 
 from agent.host.readers.runner import Job
 from agent.host.readers.source import AuditHost, Source
-from apply.cells.audit.facts import Facts, Reading, facts_cell
+from apply.cells.audit.facts import Facts, FactsT, Reading, facts_cell
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.audit.usable import UsableFacts
 from store.errors import PathmeshError
@@ -27,6 +29,8 @@ class SubjectReader:
         self._name = source.facts.SUBJECT
         self._reader = source.reader(host)
         self._on_change = on_change
+        self._lock = asyncio.Lock()
+        self._serves_request = False
         self._reading: Reading[Facts] = Reading(None, _JUST_STARTED)
         self.cell = facts_cell(self._name, *self._reading, time.time())
         self._former = source.former
@@ -45,8 +49,29 @@ class SubjectReader:
             pause_factor=PAUSE_FACTOR,
         )
 
+    async def facts(self, *, fresh: bool) -> Facts:
+        """Return the facts for the reader of another subject. See `OtherFacts`."""
+        must_read = fresh and not self._serves_request
+        async with self._lock:
+            facts, error = self._reading
+            return await self._read_and_publish(fresh) if must_read or facts is None or error else facts
+
     async def _read(self, requested: bool) -> None:
-        self._publish(Reading(await self._reader.read(requested)))
+        async with self._lock:
+            self._serves_request = requested
+            try:
+                await self._read_and_publish(requested)
+            finally:
+                self._serves_request = False
+
+    async def _read_and_publish(self, requested: bool) -> Facts:
+        try:
+            facts = await self._reader.read(requested)
+        except Exception as error:
+            self._fail(error)  # before the lock is released, so that no other reader takes the last facts for current
+            raise
+        self._publish(Reading(facts))
+        return facts
 
     def _fail(self, error: Exception) -> None:
         self._publish(Reading(self._reading.facts, _reason(error)[:_MAX_ERROR_CHARS]))
@@ -63,6 +88,16 @@ class SubjectReader:
             return []
         facts = self._former(self._reader)
         return [facts_cell(facts.SUBJECT, None if self._reading.facts is None else facts, self._reading.error, time.time())]
+
+
+def subject_readers(sources: Iterable[Source], host: AuditHost, on_change: Callable[[], None]) -> list[SubjectReader]:
+    """Return the readers of these sources, each of which can use the facts of the others."""
+
+    async def facts_of(facts: type[FactsT], *, fresh: bool) -> FactsT:
+        return cast(FactsT, await readers[facts].facts(fresh=fresh))
+
+    readers = {source.facts: SubjectReader(source, host._replace(facts_of=facts_of), on_change) for source in sources}
+    return list(readers.values())
 
 
 def _reason(error: Exception) -> str:

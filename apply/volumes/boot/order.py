@@ -42,7 +42,7 @@ class StartOrder:
 
     @cached_property
     def _directly_awaited(self) -> dict[str, set[str]]:
-        awaited = defaultdict(set)
+        awaited: dict[str, set[str]] = defaultdict(set)
         for unit in self._units.started:
             own_name = self._units.own_name(unit)
             awaited[own_name].update(self._earlier_than(unit))

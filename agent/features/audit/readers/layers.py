@@ -25,7 +25,6 @@ from agent.features.audit.layers.older_network import boot_network_facts
 from agent.features.audit.layers.volumes import LvmAnswer, Members, Volumes, groups_on_luns
 from agent.features.audit.layers.wires import Wires
 from agent.features.audit.namespaces import NodeNamespaces
-from agent.features.audit.readers.boot import BootReader
 from agent.features.audit.readers.mounts import shows_mounts
 from agent.features.audit.readers.shared_groups import require_usable_lvm
 from agent.features.audit.readers.signatures import read_signatures
@@ -67,7 +66,6 @@ from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP, STORAGE
 from store.threads import run_in_thread
 
 _SIMULATED = returns("the simulated host restores it from its LUN file")
-_ISCSI_FILES = ("/etc/iscsi", "/var/lib/iscsi")
 _LVM_FILES = ("/etc/lvm/lvm.conf", "/etc/lvm/lvmlocal.conf", "/etc/lvm/devices/system.devices", "/usr/sbin/lvm", HOSTNAME)
 
 
@@ -103,18 +101,28 @@ class LayerReader:
         self._host = host
         self._root = root_of(host)
         self._tools = Tools(self._root, host.access.programs)
-        self._logins = BootReader(host)
+        assert host.facts_of is not None
+        self._facts_of = host.facts_of
+        self._sessions: list[tuple[int, str]] | None = None
+        """The number and the target of each session at the last reading."""
         self.for_older_agents = BootNetworkFacts()
         """The part of the last facts that agents without layers read."""
 
     async def read(self, requested: bool) -> LayerFacts:
         """Return the current facts."""
         self._tools.begin(requested=requested)
-        scan = await run_in_thread(self._scan) if shows_mounts(self._host) else None
-        if scan is None or not scan.has_storage:
+        if not shows_mounts(self._host):
             self.for_older_agents = BootNetworkFacts()
             return LayerFacts()
-        answers = await self._ask(scan)
+        logins = await self._facts_of(BootFacts, fresh=requested)  # before the scan, while a request is still reading them
+        scan = await run_in_thread(self._scan)
+        earlier, self._sessions = self._sessions, [(session.number, session.target) for session in scan.sessions]
+        if not requested and earlier not in (None, self._sessions):
+            logins = await self._facts_of(BootFacts, fresh=True)
+        if not scan.has_storage:
+            self.for_older_agents = BootNetworkFacts()
+            return LayerFacts()
+        answers = await self._ask(scan, BootFacts() if scan.is_simulated else logins)
         self.for_older_agents = boot_network_facts(answers.network.get(session.number, ()) for session in scan.sessions)
         lvm = await self._ask_lvm(scan) if scan.groups and not scan.is_simulated else LvmAnswer()
         return await run_in_thread(_walk, scan, answers, lvm)
@@ -127,17 +135,14 @@ class LayerReader:
         is_simulated = not self._host.access.is_real and not (root / "etc/systemd").is_dir()
         return _Scan(backings, sessions, controllers, uuids, groups_on_luns(backings) if has_storage else {}, has_storage, is_simulated)
 
-    async def _ask(self, scan: _Scan) -> _Answers:
+    async def _ask(self, scan: _Scan, logins: BootFacts) -> _Answers:
         host, root, tools = self._host, self._root, self._tools
-        boot, logins, network = await self._next_boot(scan), BootFacts(), {}
-        if not scan.is_simulated:
-            state = ([(session.number, session.target) for session in scan.sessions], self._published(BootFacts))
-            logins = await tools.ask("logins", lambda _: self._logins.read(True), files=_ISCSI_FILES, state=state)
-            if peers := await run_in_thread(_peers, root, scan):
-                network = dict(await network_layers(host, boot, peers))
+        boot, network = await self._next_boot(scan), {}
+        if not scan.is_simulated and (peers := await run_in_thread(_peers, root, scan)):
+            network = dict(await network_layers(host, boot, peers))
         hypervisor = Hypervisor()
         if await run_in_thread(can_run_guests, root):
-            guests = (await run_in_thread(running_guests, root), self._published(BootFacts), self._published(MountFacts))
+            guests = (await run_in_thread(running_guests, root), logins, self._published(MountFacts))
             hypervisor = await tools.ask("hypervisor", self._read_hypervisor, files=["/etc/libvirt", "/run/libvirt/qemu"], state=guests)
         groups = [(name, cell.read(BaseVolumeGroupDetail).vg) for name, cell in host.cells.cells_of(host.node, STORAGE).items()]
         signatures = {}

@@ -26,7 +26,7 @@ from agent.host.hba_ports import port_sysfs
 from agent.host.readers.runner import READ_TIMEOUT_SECONDS, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost
-from agent.host.readers.subjects import SubjectReader
+from agent.host.readers.subjects import subject_readers
 from agent.host.storage.users import UserScanner
 from agent.responses.audit import AuditReportJson
 from apply.cells.audit.facts import facts_cell
@@ -73,7 +73,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     polled = await _with_users(await collector.poll(), access)
     direct = await _scan_direct_disks(access, collector)
     host = AuditHost(name, settings, access, GivenCells({name: polled}), records, SharedSnapshot(access.daemon_control), is_local=True)
-    subjects = [SubjectReader(source, host, lambda: None) for source in SOURCES]
+    subjects = subject_readers(SOURCES, host, lambda: None)
     readers = ReaderRunner([subject.job for subject in subjects])
     _, reasons = await gather(readers.refresh(READ_TIMEOUT_SECONDS), read_reasons(host, polled))
 

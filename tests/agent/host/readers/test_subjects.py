@@ -6,11 +6,12 @@ from types import SimpleNamespace
 import pytest
 
 from agent.host.readers.runner import ReaderRunner
-from agent.host.readers.source import Source
-from agent.host.readers.subjects import STILL_READING, SubjectReader
+from agent.host.readers.source import AuditHost, Source
+from agent.host.readers.subjects import STILL_READING, SubjectReader, subject_readers
 from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.files import FileFacts
+from apply.cells.audit.layers import LayerFacts
 from scripts.golden.host.audit import FILE_FACTS
 from store.errors import UnavailableError
 
@@ -76,3 +77,29 @@ async def test_a_failure_is_reported_in_the_cell(error, reason):
     subject = subject_of(read)
     await ReaderRunner([subject.job]).refresh()
     assert read_facts(subject.cell, FileFacts) == (None, reason)
+
+
+async def test_a_reader_shares_the_reading_of_another_subject_but_not_facts_that_have_failed():
+    answers, used = [FILE_FACTS, PermissionError(13, "denied"), PermissionError(13, "denied")], []
+
+    async def read_files(requested):
+        await asyncio.sleep(0)
+        if isinstance(answer := answers.pop(0), Exception):
+            raise answer
+        return answer
+
+    def dependent_reader(host):
+        async def read(requested):
+            used.append(await host.facts_of(FileFacts, fresh=requested))
+            return LayerFacts()
+
+        return SimpleNamespace(read=read)
+
+    sources = [Source(FileFacts, lambda _: SimpleNamespace(read=read_files)), Source(LayerFacts, dependent_reader)]
+    files, layers = subject_readers(sources, AuditHost("n1", *[None] * 5), lambda: None)
+    readers = ReaderRunner([files.job, layers.job])
+    await readers.refresh(10)
+    await layers.job.read(False)
+    assert (used, len(answers)) == ([FILE_FACTS, FILE_FACTS], 2)
+    await readers.refresh(10)
+    assert len(used) == 2 and "denied" in read_facts(layers.cell, LayerFacts).error

@@ -14,6 +14,7 @@ from agent.features.audit.readers import layers as layer_readers
 from agent.features.audit.readers import mounts as mount_readers
 from agent.features.audit.report.document import report_json
 from agent.features.audit.results import run_check
+from agent.host.readers.subjects import SubjectReader
 from apply.files.host_paths import HostPaths
 from apply.host.run_command import ProgramOutput
 from apply.volumes.boot.generators import GENERATORS
@@ -42,8 +43,8 @@ class LayerHost(MountHost):
         super().__init__(root)
         self.access.paths = HostPaths(root / "etc/multipath", root)
         self.started = []
-        self.signature = ProgramOutput(0, "ID_FS_UUID_ENC=u1\nID_FS_UUID_ENC=in\nID_FS_LABEL_ENC=data\n", "")
-        """blkid's answer on every device."""
+        self.signature = None
+        """blkid's answer. By default, it agrees with the links that lead to the device."""
         for name in ("dm/name", "dm/uuid"):  # the second LUN is unknown to its multipathd
             (root / "sys/block/dm-9" / name).unlink()
         self.change({"sys/block/dm-0/slaves/sdb": Path("sys/block/sdb"), "sys/block/sdb/holders/dm-0": "", "run/systemd/system/x": ""})
@@ -96,14 +97,20 @@ class LayerHost(MountHost):
     async def run(self, program, *arguments, seconds):
         self.started.append(program)
         if program == "blkid":
-            return self.signature
+            return self.signature or self._signature_of(Path(arguments[-1]))
         if (program, *arguments) == ("lvm", "systemid"):
             return ProgramOutput(0, "  system ID: n1\n", "")
         return await super().run(program, *arguments, seconds=seconds)
 
+    def _signature_of(self, node):
+        links = [link for link in self.root.glob("dev/disk/by-*/*") if link.resolve() == node]
+        return ProgramOutput(0, "".join(f"ID_FS_{link.parent.name[3:].upper()}_ENC={link.name}\n" for link in links), "")
+
     def audit_host(self):
         host = super().audit_host()
         host.snapshot, host.is_local = self.snapshot, True
+        logins = SubjectReader(boot_readers.SOURCES[0], host, lambda: None)
+        host.facts_of = lambda facts, fresh: logins.facts(fresh=fresh)
         return host
 
     async def outcomes(self, stored=None):

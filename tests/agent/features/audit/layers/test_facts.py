@@ -137,6 +137,8 @@ async def test_an_idle_host_starts_no_program_and_a_change_repeats_one_question(
     host.change({"etc/fstab": FSTAB_LINE.replace("mapper/data", "mapper/vg-lv")})
     assert await programs() == {"env"}
     assert await programs(requested=True) == {"env", "grep", "cat", "lvm"}
+    host.session(3, "sdd")
+    assert "grep" in await programs()
     assert [entry.name for entry in tmp_path.iterdir()] == ["host"]
 
 
