@@ -24,7 +24,7 @@ def import_verdict(boot: NextBoot, name: str, members: Sequence[Layer]) -> Verdi
         candidates.append(_FROM_CACHE)
     started = [unit for unit in candidates if boot.units.starts(unit)]
     if not started:
-        settle = f"Enable {_FROM_CACHE}, and run `{shell_command('zpool', 'set', f'cachefile={_CACHE}', name)}`"
+        settle = f"Enable {_FROM_CACHE}, and run `{shell_command('zpool', 'set', 'cachefile=/etc/zfs/zpool.cache', name)}`"
         return not_checked("no service of ZFS that starts at boot is known to import it", f"If no other host imports it: {settle}")
     for unit in started:
         if not boot.unawaited(unit, members):
