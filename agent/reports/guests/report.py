@@ -21,6 +21,7 @@ from agent.responses.headlines import HeadlineProblemJson
 from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import VolumeGroupDetail
+from apply.syntax.storage_cfg import NVMEOF
 from store.codes.audit.usable import IO_FAILING
 from store.codes.entry import Severity
 from store.codes.finding import Finding
@@ -188,7 +189,8 @@ class GuestReport:
     def _part_of(self, guest: RunningGuest) -> Evidence:
         """Return the evidence for the guest's LUNs and storages on its node."""
         evidence = self._evidence_of(guest)
-        storages = evidence.storages_on.of_luns(guest.luns, guest.node)
+        types = self._view.proxmox.storages  # an `nvmeof` storage repeats the problems of the other namespaces too
+        storages = [name for name in evidence.storages_on.of_luns(guest.luns, guest.node) if types.get(name) != NVMEOF]
         return scope_to_nodes(scope_to_disks(evidence, guest.luns, sorted(storages)), [guest.node])
 
     def _problems(self, guest: RunningGuest, part: Evidence) -> list[HeadlineProblemJson]:

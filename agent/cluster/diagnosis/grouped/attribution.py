@@ -26,7 +26,7 @@ from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
 from store.codes.maps import CONTROLLER_LOST, DIRECT_PATH_DOWN, FLAPPING, IO_HANGS, NAMESPACE_LOST, PATH_LEFT_OUT, SUSPENDED
-from store.codes.storages import LVM_BLOCKED
+from store.codes.storages import LVM_BLOCKED, PROXMOX_LUN_DEGRADED
 from store.codes.table import (
     FOLLOWS_LUN,
     FOLLOWS_PATH_LOSS,
@@ -257,7 +257,8 @@ class _Attribution:
         unexplained: list[str] = []
         nodes_by_owner: dict[_Owner, list[str]] = defaultdict(list)
         for node in item.nodes:
-            owners = _owners_of_storage(item, luns.get((item.ids[0], node), ()))
+            own_luns = luns.get((item.ids[0], node), ())
+            owners = self._parts_beside_dead_namespace(item, own_luns, node) or _owners_of_storage(item, own_luns)
             if item.code == LVM_BLOCKED or (item.code == IO_HANGS and not owners):
                 # One is enough: equal problems of many LUNs are merged later, and would repeat the finding.
                 owners = list(islice(self._hanging[node], 1))
@@ -269,6 +270,13 @@ class _Attribution:
             owner.symptoms.append(on_nodes(item, nodes))
         if unexplained:
             self._bundles.append(_Bundle(on_nodes(item, unexplained)))
+
+    def _parts_beside_dead_namespace(self, item: Finding, luns: Sequence[_PlacedLun], node: str) -> list[_Owner]:
+        """Return the failed parts behind a degraded storage whose subsystem is in the problem of another, dead namespace."""
+        if item.code != PROXMOX_LUN_DEGRADED:
+            return []
+        subsystems = {lun.worst.ids[0] for lun in luns if lun.worst.about is Subject.SUBSYSTEM and lun.worst.code in NO_ACCESS}
+        return [self._of_cause[outage.id] for outage in self._outages.causes if not subsystems.isdisjoint(outage.harmed.get(node, ()))]
 
 
 def _causes_of(findings: Sequence[Finding], node: str, outages: Outages) -> list[Outage]:

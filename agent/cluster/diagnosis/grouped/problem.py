@@ -258,6 +258,9 @@ class Problem:
     def _harmed_rows(self, node: str) -> list[Row]:
         """Return the rows of the LUNs and namespaces. A failed part also harms the working namespaces that no finding mentions."""
         own = {item.code for item in self.findings if item.about is Subject.SUBSYSTEM and node in item.nodes}
+        other_parts = (outage for outage in self._evidence.outages.causes if self.outage is None or outage.id != self.outage.id)
+        if own & TAKES_DISK and any(not outage.harmed.get(node, frozenset()).isdisjoint(self.places[node]) for outage in other_parts):
+            own &= TAKES_DISK  # a subsystem's findings stay together, but its working namespaces belong to that part's problem
 
         def is_harmed(codes: set[str]) -> bool:
             return not own.isdisjoint(codes) or (node in self._harmed and TAKES_DISK.isdisjoint(codes))

@@ -93,6 +93,8 @@ def search(text: str, document: Document, former: Mapping[str, Collection[str]],
     guests, parts = _search_guests(phrase, cells, san), _search_parts(phrase, san)
     indirect: list[tuple[Collection[str], MatchField, str]] = [(guest.luns, "guest", guest.label) for guest in guests]
     indirect += [(part.luns, "part", part.name) for part in parts]
+    subsystems = {wwid: nqn for node in san.nodes.values() for wwid, nqn in node.subsystems.items()}
+    indirect = [([subsystems.get(wwid, wwid) for wwid in luns], by, name) for luns, by, name in indirect]  # the rows of namespaces
     return {"luns": _search_luns(text, document, former, cells, indirect), "guests": [guest.json() for guest in guests], "parts": parts}
 
 

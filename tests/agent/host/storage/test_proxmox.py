@@ -25,8 +25,9 @@ from apply.volumes.vg_health import LvmState
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from scripts.memory_records import MemoryRecords
 from store.codes.maps import MAP_VANISHED
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, PROXMOX_STORAGES, STORAGE, Cell
 from store.limits import limit
+from tests.apply.health.nvme.test_cells import NQN, diagnose, subsystem
 
 pytestmark = pytest.mark.anyio
 
@@ -307,3 +308,39 @@ def test_a_managing_node_warns_while_proxmox_manages_multipath(options: str, mon
         rig.cfg.storages = read_storage_cfg(text).storages
         notes = rig.cells_by_kind()[NODE_FACTS].detail["notes"]
         assert any(note.startswith("duplicate-multipath-owner: ") for note in notes) == expected
+
+
+UP = ("optimized", "optimized")
+ON_NAMESPACE = replace(ON_A, report=replace(ON_A.report, devices=(replace(ON_A.report.devices[0], kind="namespace", wwid="eui.1"),)))
+FABRIC = ProxmoxStorage("nvmeof", "vm", shared=True, subsysnqn=NQN)
+
+
+def storage_on_namespaces(rig: Rig, *states: tuple[str, str]) -> tuple[str, list[str]] | None:
+    cells = [cell for cell in rig.loop.cells([*diagnose(subsystem("live", "live", *states)), FACTS]) if cell.kind == STORAGE]
+    return (cells[0].state, cells[0].detail["luns"]) if cells else None
+
+
+@pytest.mark.parametrize(
+    ("states", "expected"),
+    [
+        ([UP, ("inaccessible", "inaccessible")], ("healthy", [])),
+        ([("optimized", "inaccessible")], ("degraded", [NQN])),
+        ([("inaccessible", "inaccessible"), UP], ("failed", ["eui.1"])),
+    ],
+)
+async def test_a_volume_group_has_the_health_of_its_own_namespace(states: Any, expected: Any) -> None:
+    rig = Rig(SHARED)
+    rig.host.lvm_state = ON_NAMESPACE
+    assert storage_on_namespaces(rig, *states) == expected
+
+
+@pytest.mark.parametrize(
+    ("storage", "count", "state"),
+    [(SHARED, 0, "pending"), (SHARED, 1, "pending"), (SHARED, 65, None), (OWN, 0, None), (FABRIC, 0, "pending"), (FABRIC, 1, "healthy")],
+)
+async def test_a_namespace_of_another_node_is_needed_only_if_a_shared_storage_lacks_it(storage: Any, count: int, state: str | None) -> None:
+    """With 65 namespaces, it may be the one that is not listed."""
+    of_peer = Cell(NVME_SUBSYSTEM, NQN, "healthy", (), {"namespaces": [{"wwid": "eui.99", "state": "healthy"}]})
+    rig = Rig(storage, reports={"n1": [FACTS], "n2": [of_peer]})
+    rig.host.lvm_state, rig.elsewhere = NOWHERE, {"n2": ["eui.99"]}
+    assert (storage_on_namespaces(rig, *[UP] * count) or [None])[0] == state
