@@ -7,7 +7,8 @@ from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.rows.nvme import lacking_namespaces
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.matrix.cell_json import cell_json, map_cell_json
-from agent.responses.status import NamespaceCellJson, NamespaceJson, SubsystemCellJson, SubsystemJson
+from agent.responses.cells import NamespaceCellJson, NamespaceJson
+from agent.responses.status import SubsystemCellJson, SubsystemJson
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from apply.host.kernel.nvme_records import controller_works
 from store.health.cells import NVME_SUBSYSTEM

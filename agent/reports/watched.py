@@ -5,11 +5,11 @@ from collections.abc import Sequence
 
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.problem import Problem
-from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.guests import running_guests
 from agent.node import Node
 from agent.responses.headlines import WatchedJson
+from apply.cells.nvme_subsystem import FORMER_SUFFIX
 from gossip.runner import boottime_ms
 from store.codes.entry import Severity
 
@@ -18,7 +18,7 @@ def watched_json(node: Node, evidence: Evidence, problems: Sequence[Problem]) ->
     """Return the counts by state. `problems` are all problems of the evidence."""
     return {
         "nodes": _nodes(node),
-        "luns": Counter(row.state.value for kind in KINDS_WITH_PATHS for row in evidence.rows[kind].values()),
+        "luns": Counter(row.state.value for wwid, row in evidence.luns.items() if not wwid.endswith(FORMER_SUFFIX)),
         "paths": _paths(node.view),
         "guests": _guests(node.view, problems),
     }

@@ -192,12 +192,32 @@ class NodePathsJson(ResourceCellJson, TopologyJson):
     path_reasons: NotRequired[dict[str, PathReasonJson]]
 
 
+class NamespaceCellJson(TypedDict):
+    """The status of a namespace on one node, with the state of its path through each controller."""
+
+    state: str
+    paths: dict[str, str]
+    guests: NotRequired[GuestsJson]
+
+
+class NamespaceJson(TypedDict):
+    """A namespace of an NVMe subsystem. `not_visible_on` are the connected nodes that never had it."""
+
+    nsid: int
+    wwid: str
+    size_bytes: int | None
+    nodes: dict[str, NamespaceCellJson]
+    state: str
+    not_visible_on: NotRequired[list[str]]
+
+
 class LunPathsJson(TypedDict):
     """The paths of a LUN or an NVMe subsystem on each node."""
 
     kind: str
     wwid: str
     nodes: dict[str, NodePathsJson]
+    namespaces: NotRequired[list[NamespaceJson]]
 
 
 class SinceJson(TypedDict):

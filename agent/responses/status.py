@@ -3,7 +3,16 @@
 from collections.abc import Mapping, Sequence
 from typing import NotRequired, TypedDict, final
 
-from agent.responses.cells import CellJson, CellStateJson, GroupedCellJson, GuestsJson, ImpactJson, PathSummaryJson, SinceJson
+from agent.responses.cells import (
+    CellJson,
+    CellStateJson,
+    GroupedCellJson,
+    GuestsJson,
+    ImpactJson,
+    NamespaceJson,
+    PathSummaryJson,
+    SinceJson,
+)
 from agent.responses.host import ApplyJson
 from agent.responses.luns import AbsenceJson, NoMapJson
 from agent.responses.membership import MaintenanceJson
@@ -74,25 +83,6 @@ class SubsystemCellJson(CellStateJson, PathSummaryJson):
     namespace_count: int
     lost_namespace_count: int
     age_seconds: float | None
-
-
-class NamespaceCellJson(TypedDict):
-    """The status of a namespace on one node, with the state of its path through each controller."""
-
-    state: str
-    paths: dict[str, str]
-    guests: NotRequired[GuestsJson]
-
-
-class NamespaceJson(TypedDict):
-    """A namespace of an NVMe subsystem. `not_visible_on` are the connected nodes that never had it."""
-
-    nsid: int
-    wwid: str
-    size_bytes: int | None
-    nodes: dict[str, NamespaceCellJson]
-    state: str
-    not_visible_on: NotRequired[list[str]]
 
 
 class SubsystemJson(SinceJson):

@@ -3,10 +3,12 @@
 import re
 from typing import Any
 
+import pytest
 from playwright.sync_api import Locator, Page, expect
 
-from scripts.cluster.nodes import Cluster
+from scripts.cluster.nodes import Cluster, running
 from scripts.cluster.san import SimulatedSan
+from scripts.cluster.san_sample import add_luns
 from tests.browser.navigation import open_panel
 
 SLOW_MS = 30_000
@@ -134,3 +136,21 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
 
     n1.stop()
     expect(german.locator(".san-answer")).to_have_attribute("data-answer", "offline")
+
+
+def test_the_namespaces_of_a_subsystem_have_guests(tmp_path_factory: pytest.TempPathFactory, visit: Any, axe: Any) -> None:
+    directory = tmp_path_factory.mktemp("n")
+    cluster, san = Cluster(directory, 2, web=True), SimulatedSan(directory, 2, 4, guests=True, setup="nvme-tcp")
+    san.write()
+    with running(cluster):
+        add_luns(cluster, san)
+        page = visit(cluster.nodes[0], loses=True).page
+        page.locator("button.lun").click()
+        row = page.locator(".namespaces tbody tr").filter(has_text=san.wwids["vm-02"])
+        expect(row).to_contain_text("VM 102 (db1)", timeout=SLOW_MS)
+        san.fail("vm-02")
+        san.write()
+        expect(row.locator(".state")).to_have_attribute("data-state", "failed", timeout=SLOW_MS)
+        axe(page, "namespaces")
+        go(page, "Overview")
+        expect(page.locator(".problem:visible")).to_contain_text("VM 102 (db1) on n2", timeout=SLOW_MS)

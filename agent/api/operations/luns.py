@@ -12,7 +12,7 @@ from agent.cluster.diagnosis.cluster import resource_findings
 from agent.cluster.diagnosis.disks import identity_of
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
-from agent.cluster.diagnosis.impact.collect import guests_json, impact_json
+from agent.cluster.diagnosis.impact.collect import impact_json
 from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import scope_to_resources
@@ -184,11 +184,10 @@ async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJs
         document = cell_json(EffectiveCell(effective.state, effective.reasons, cell), node.view.seq(name, kind, wwid))
         age = node.view.host_age_seconds(name)
         nodes[name] = {**document, **map_json(cell), "age_seconds": None if age is None else round(age, 1)}
-        if kind == NVME_SUBSYSTEM:
-            nodes[name]["guests"] = guests_json(lun.nodes[name] for lun in namespace_rows([row], [name]).values())
         if reasons and effective.cell is not None:
             nodes[name]["path_reasons"] = reasons_by_path(reasons, name, wwid, split_cell(effective.cell).situation.detail)
-    return untyped_response({"kind": kind, "wwid": wwid, "nodes": nodes})
+    namespaces = {"namespaces": subsystem_json(node.view, row)["namespaces"]} if kind == NVME_SUBSYSTEM else {}
+    return untyped_response({"kind": kind, "wwid": wwid, "nodes": nodes, **namespaces})
 
 
 async def post_confirm_disk(node: Node, request: Request) -> JsonResponse[ConfirmedDiskJson]:

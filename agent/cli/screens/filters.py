@@ -7,8 +7,8 @@ from agent.cli.terminal.output import CELL_SEVERITY, LUN_SEVERITY
 from store.errors import UsageError
 
 if TYPE_CHECKING:
-    from agent.responses.cells import RowJson
-    from agent.responses.status import LunJson, NamespaceJson, NodeJson, OutageJson, SubsystemJson
+    from agent.responses.cells import NamespaceJson, RowJson
+    from agent.responses.status import LunJson, NodeJson, OutageJson, SubsystemJson
     from store.codes.finding_json import FindingJson
 
     _Row = TypeVar("_Row", LunJson, SubsystemJson, NamespaceJson, RowJson)

@@ -27,7 +27,8 @@ from agent.cluster.diagnosis.path_text import labeller_of
 from store.errors import list_nodes
 
 if TYPE_CHECKING:
-    from agent.responses.status import NamespaceCellJson, NamespaceJson, SubsystemCellJson, SubsystemDetailsJson, SubsystemJson
+    from agent.responses.cells import NamespaceCellJson, NamespaceJson
+    from agent.responses.status import SubsystemCellJson, SubsystemDetailsJson, SubsystemJson
 
 SUBSYSTEMS_SHOWN = 8
 NAMESPACES_SHOWN = 8

@@ -102,7 +102,8 @@ def test_a_dead_namespace_takes_the_disk_only_of_its_own_guest(is_removed):
         [problem] = problems(night)
         assert harm(problem) == {102: "no-disk"} and sorted(problem["storages"]) == ["proxmox:fabric", "proxmox:vm-02"]
         assert guest_states(night) == {101: "healthy", 102: "missing" if is_removed else "failed", 103: "healthy", 104: "healthy"}
-        assert night.cluster.get("/v1/status/headlines")["watched"]["guests"] == {"running": 3, "no-access": 1}
+        watched = night.cluster.get("/v1/status/headlines")["watched"]
+        assert (watched["guests"], watched["luns"]) == ({"running": 3, "no-access": 1}, {"healthy": 3, "failed": 1})
         assert "Guest without a disk: VM 102 (db1) on n2" in text(night, "check")
         assert night.cluster.run("check", "--storage", "proxmox:vm-04", check=False).returncode == 0
         night.restore()
@@ -110,6 +111,36 @@ def test_a_dead_namespace_takes_the_disk_only_of_its_own_guest(is_removed):
         assert incident["lun_count"] == 1 and not night.incidents("--guest=104")
         assert night.incidents("--lun", night.hosts.pool(0).ports[0].node_name) == night.incidents()
         assert not problems(night)
+
+
+def test_a_failed_port_and_a_dead_namespace_each_have_their_own_guests_and_storages():
+    with running(storages=True) as night:
+        night.fail("CT0.ETH0", "vm-02", seconds=60)
+        dead, port = problems(night)
+        assert harm(dead) == {102: "no-disk"} and dead["storages"] == ["proxmox:fabric", "proxmox:vm-02"]
+        assert harm(port) == dict.fromkeys((101, 103, 104), "fewer-paths") and "proxmox:vm-02" not in port["storages"]
+        assert {item["severity"] for item in night.json("guest", "show", "104")["findings"]} == {"warning"}
+        assert 'guest="VM 102 (db1)",guest_node="n2",harm="no-disk"' in text(night, "metrics")
+        assert [hit["wwid"] for hit in night.cluster.get("/v1/search?q=db1")["luns"]] == dead["ids"][:1]
+
+
+def test_a_guest_has_no_disk_if_its_namespace_returns_as_a_new_device():
+    with running() as night:
+        night.fail("vm-02", seconds=30, vanish=True)
+        for node in night.hosts.node_names:
+            files = {"nvme0n9/nsid": "2", "nvme0n9/wwid": night.hosts.wwids["vm-02"]}
+            files |= {f"nvme{number}/nvme0c{number}n9/ana_state": "optimized" for number in range(4)}
+            files = {f"class/nvme-subsystem/nvme-subsys0/{name}": value for name, value in files.items()} | {"block/nvme0n9/dev": "259:9"}
+            for name, value in files.items():
+                file = night.cluster.directory / node / "multipathd.sock.host/sys" / name
+                file.parent.mkdir(exist_ok=True)
+                file.write_text(value)
+        night.cluster.wait(60)
+        [problem] = problems(night)
+        assert (problem["code"], problem["nodes"], harm(problem)) == ("namespace-replaced", ["n2"], {102: "no-disk"})
+        assert guest_states(night) == {101: "healthy", 102: "failed", 103: "healthy", 104: "healthy"}
+        assert [item["id"] for item in night.json("guest", "show", "102")["problems"]] == [problem["id"]]
+        assert not night.json("guest", "show", "104")["problems"]
 
 
 def test_the_guests_of_a_subsystem_that_the_kernel_gave_up_have_no_disk():

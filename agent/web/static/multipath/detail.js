@@ -11,6 +11,7 @@ import { acceptPaths, canAcceptPaths } from "./accept_dialog.js";
 import { cellNotes, paintCellNotes } from "./cell_notes.js";
 import { onLastPath, stateLabel } from "./cells.js";
 import { guestsText } from "./guests.js";
+import { NamespaceTable } from "./namespaces.js";
 import { isCurrent, paintPath, pathLine, portsOf } from "./paths.js";
 
 const STALE_SECONDS = 5;
@@ -39,8 +40,9 @@ export class Detail {
     this.actions = new LunActions(app);
     this.none = h("p", { class: "muted" }, t("multipath.loading"));
     this.nodes = h("div", { class: "node-cards" });
+    this.namespaces = new NamespaceTable();
     this.element = h("div", { class: "detail", role: "group", "aria-labelledby": id },
-      h("h2", {}, this.title), h("div", { class: "detail-head" }, this.facts, this.all), this.none, this.nodes, this.actions.element);
+      h("h2", {}, this.title), h("div", { class: "detail-head" }, this.facts, this.all), this.none, this.namespaces.element, this.nodes, this.actions.element);
     this.load = createLoader(() => this.#load(), (error) => this.#showErrorOnce(error), () => this.#isVisible);
     this.update(row);
     this.#unsubscribe = followLabels(app, () => this.#paintAll());
@@ -96,13 +98,14 @@ export class Detail {
   }
 
   async #load() {
-    const { nodes } = await get(`/v1/luns/${segment(this.#row.id)}/paths`);
+    const { nodes, namespaces } = await get(`/v1/luns/${segment(this.#row.id)}/paths`);
     if (this.#closed) return;
     this.#lastErrorMessage = "";
     this.#readAt = performance.now();
     this.#items = Object.entries(nodes).map(([node, cell]) => ({ node, cell })).sort((a, b) => compare(a.node, b.node));
     text(this.none, t("multipath.no-paths"));
     this.none.hidden = this.#items.length > 0;
+    this.namespaces.update(namespaces);
     this.#paintAll();
   }
 
@@ -159,6 +162,7 @@ export class Detail {
     text(counts, parts.filter(Boolean).join(" · "));
     accept.hidden = !this.#canAccept(cell);
     paintCellNotes(reasons, cellNotes(cell));
+    guests.hidden = this.#row.kind !== "multipath.map"; // the table of namespaces has those of a subsystem
     text(guests.firstElementChild, guestsText(cell));
     syncChildren(ports, portsOf(cell), ({ key, label }) => `${key} ${label}`,
       ({ transport, port, label }) => h("div", { class: "port" }, h("h4", {}, port ? [h("span", { class: "muted" }, `${transport} `), isolated(label ?? port, { class: "mono" })] : t("multipath.port-none")), h("ul")),
