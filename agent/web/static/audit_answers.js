@@ -29,8 +29,9 @@ function hosts({ by_node: byNode, accepted }) {
   return parts;
 }
 
-function* caveats({ answer, paths_down: pathsDown, not_checked: codes }) {
+function* caveats({ answer, paths_down: pathsDown, not_checked: codes, reasons }) {
   if (pathsDown.length) yield t("audit.paths-down", { nodes: abbreviate(pathsDown) });
+  else if (reasons.length) yield t("audit.doubt", { reason: reasons[0] });
   if (answer === "yes" && codes.length) yield t("audit.beyond", { list: codes.map((code) => t(`audit.beyond.${code}`)).join(", ") });
 }
 

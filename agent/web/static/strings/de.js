@@ -727,6 +727,7 @@ export default {
   "audit.nothing.failover": "ungewiss, da keine LUN mit mehreren Pfaden gefunden wurde",
   "audit.nothing.reboot": "ungewiss, da keine LUN gefunden wurde",
   "audit.paths-down": "Auf {nodes} sind Pfade ausgefallen oder unzuverlässig.",
+  "audit.doubt": "Grund des Zweifels: {reason}.",
   "audit.beyond": "Nicht geprüft: {list}.",
   "audit.beyond.single-point-of-failure": "Controller und Fabrics",
   "audit.beyond.large-frames-lost": "große Frames",

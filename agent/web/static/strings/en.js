@@ -727,6 +727,7 @@ export default {
   "audit.nothing.failover": "cannot tell, because no LUN with several paths was found",
   "audit.nothing.reboot": "cannot tell, because no LUN was found",
   "audit.paths-down": "Paths are down or unreliable on {nodes}.",
+  "audit.doubt": "Reason for the doubt: {reason}.",
   "audit.beyond": "Not checked: {list}.",
   "audit.beyond.single-point-of-failure": "controllers and fabrics",
   "audit.beyond.large-frames-lost": "large frames",
