@@ -35,6 +35,7 @@ class _Image(NamedTuple):
     path: Path
     hook: Path
     command: str
+    is_dracuts: bool = False
 
 
 class Initramfs:
@@ -70,7 +71,7 @@ class Initramfs:
         if module is None:
             return None
         path = max(dracut.image_paths(self._root, self._release), key=_mtime)
-        return _Image(path, module, dracut_command(f"/{path.relative_to(self._root)}", self._release))
+        return _Image(path, module, dracut_command(f"/{path.relative_to(self._root)}", self._release), is_dracuts=True)
 
     def _stale_notes(self, image: _Image, built: int, *, with_drop_ins: bool) -> list[str]:
         changed = []
@@ -78,6 +79,8 @@ class Initramfs:
             changed.append("allow-list (wwids)")
         if with_drop_ins and max(map(_mtime, self._drop_ins()), default=0) > built:
             changed.append("configuration (conf.d)")
+        if image.is_dracuts and _mtime(self._paths.main_conf) > built:
+            changed.append("multipath.conf")
         if not changed:
             return []
         return [

@@ -63,3 +63,10 @@ def test_the_image_of_another_generator_is_not_checked(tmp_path: Path) -> None:
     host = stale_host(tmp_path, ADDED, "boot/initrd.img-6.1")
     host.write(tmp_path / "usr/sbin/mkinitramfs")
     assert host.note() == ""
+
+
+def test_a_newer_main_file_outdates_the_image(tmp_path: Path) -> None:
+    host = stale_host(tmp_path, ADDED)
+    host.write(tmp_path / "boot/initramfs-6.1.img")
+    host.paths.main_conf.write_text("defaults {\n}\n")
+    assert "outdated multipath.conf. Run `dracut" in host.note()
