@@ -62,6 +62,7 @@ nav:
   - Maintain Pathmesh:
       - how-to/nodes.md
       - how-to/ansible.md
+      - how-to/standalone.md
       - how-to/upgrade.md
       - how-to/backup.md
       - how-to/keys.md

@@ -48,14 +48,15 @@ BENCHMARKS = {
     "fabric-64": Benchmark("load.fabric", function="measure_64"),
     "spread": Benchmark("spread"),
     "memory": Benchmark("memory"),
+    "standalone": Benchmark("standalone"),
 }
 OPT_IN = ("host", "lab")
 """Benchmarks that need the lab's guests and run only on request."""
 NAMES = tuple(name for name in BENCHMARKS if name not in OPT_IN)
 SMOKE_TESTED = ("edit", "scans", "status", "fabric", "replay", "growth")
 """Benchmarks that `--try` runs."""
-WITHOUT_COMPARISON = ("scans",)
-"""Benchmarks that `--against` leaves alone, because earlier revisions have other readers."""
+WITHOUT_COMPARISON = ("scans", "standalone")
+"""Benchmarks that `--against` leaves alone, because earlier revisions have other readers, or no such build."""
 
 
 def main() -> int:

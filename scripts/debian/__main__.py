@@ -14,10 +14,12 @@ from scripts.debian.libraries import LOCK
 from scripts.hostlab.cache import TREE, require_tools
 from scripts.hostlab.errors import LabError
 
+STANDALONE_HELP = "With --standalone, build the file and the archive that need no Python instead. See --standalone -h."
+
 
 def main() -> None:
     """Run `scripts/package`."""
-    parser = argparse.ArgumentParser(prog="scripts/package", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/package", description=__doc__, epilog=STANDALONE_HELP)
     parser.add_argument("--check", action="store_true", help="then install, run, upgrade and purge them in bare roots; needs root")
     parser.add_argument("--no-lintian", action="store_true", help="with --check: skip lintian, which takes minutes to install and run")
     parser.add_argument("--quick", action="store_true", help="with --check: skip lintian, pip, the release upgrade and rare Ansible cases")

@@ -67,7 +67,7 @@ def build_package(wheel: Path, release: DebianRelease, work: Path, out: Path) ->
         archive.extractall(private)
     shutil.rmtree(private / "pathmesh/docs")  # The package has the manual in DOCS.
     (project,) = distributions(path=[str(private)])
-    version, timestamp = debian_version(project.version, release), _source_date()
+    version, timestamp = debian_version(project.version, release), source_date()
     files = _program_files() | _documents(version, release, timestamp)
     if release.bundled:
         bundled = libraries.bundle(project, private, work / "libraries")
@@ -144,7 +144,7 @@ def _maintainer() -> str:
     return f"{os.environ.get('DEBFULLNAME') or name or 'Pathmesh project'} <{address or 'noreply@pathmesh.invalid'}>"
 
 
-def _source_date() -> int:
+def source_date() -> int:
     """Return the timestamp for all files. It defaults to the commit time, which makes the build reproducible."""
     if given := os.environ.get("SOURCE_DATE_EPOCH"):
         return int(given)

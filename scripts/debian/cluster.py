@@ -1,4 +1,4 @@
-"""Three nodes with simulated hosts in one root. Node n1 uses the package's own unit, conffile and directories."""
+"""Three nodes with simulated hosts in one root. Node n1 uses the installation's own unit, settings file and directories."""
 
 import json
 from typing import Any
@@ -9,10 +9,10 @@ from scripts.debian.build import CONFFILE
 from scripts.debian.root import DebianRoot
 
 PEERS = "peer@n2 peer@n3"
-_PEER_UNIT = "[Service]\nType=notify\nExecStart=/usr/bin/pathmesh --config /srv/%i/pathmesh.toml agent\n"
+_PEER_UNIT = "[Service]\nType=notify\nExecStart=pathmesh --config /srv/%i/pathmesh.toml agent\n"
 _HOST_UNIT = """\
 [Service]
-ExecStart=/usr/bin/pathmesh simulate-host --socket /srv/%i/multipathd.sock --etc-dir /srv/%i/etc --luns /srv/%i/luns.toml \
+ExecStart=pathmesh simulate-host --socket /srv/%i/multipathd.sock --etc-dir /srv/%i/etc --luns /srv/%i/luns.toml \
 --program /srv/%i/multipathd
 """
 _N1_SETTINGS = """\

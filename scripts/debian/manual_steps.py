@@ -15,7 +15,7 @@ from scripts.manual.runner import run_page
 from scripts.manual.tour import toured_demo
 
 _INSTALL, _UNINSTALL = "docs/getting-started/install.md", "docs/how-to/uninstall.md"
-_CLONE = "srv/clone"
+CLONE = "srv/clone"
 
 
 @dataclass(frozen=True)
@@ -41,19 +41,19 @@ REMOVE_PIP = Excerpt(_UNINSTALL, "#### If you installed with pip", "### Step 3: 
 
 def follow_apt_instructions(root: DebianRoot) -> None:
     """Install and remove Pathmesh with apt. The packages must be in dist/. Raises LabError if a step fails."""
-    _copy_sources(root.path / _CLONE)
+    _copy_sources(root.path / CLONE)
     for package in (TREE / "dist").glob("pathmesh_*.deb"):
-        shutil.copy(package, root.path / _CLONE)
-    _follow(root, INSTALL_PACKAGE)
-    _follow(root, REMOVE_PACKAGE)
+        shutil.copy(package, root.path / CLONE)
+    follow(root, INSTALL_PACKAGE)
+    follow(root, REMOVE_PACKAGE)
 
 
 def follow_pip_instructions(root: DebianRoot) -> None:
     """Install and remove Pathmesh with pip, from the clone that `follow_apt_instructions` left. Raises LabError if a step fails."""
     root.apt("install python3-venv")
     _share_package_index(root)
-    _follow(root, INSTALL_PIP)
-    _follow(root, REMOVE_PIP)
+    follow(root, INSTALL_PIP)
+    follow(root, REMOVE_PIP)
 
 
 def follow_tour(root: DebianRoot) -> None:
@@ -72,14 +72,16 @@ def follow_tour(root: DebianRoot) -> None:
         raise LabError(str(error)) from error
 
 
-def _follow(root: DebianRoot, excerpt: Excerpt) -> None:
+def follow(root: DebianRoot, excerpt: Excerpt) -> None:
+    """Run the commands of an excerpt in `CLONE`. Raises LabError if a step fails."""
+
     def run_command(node: str, command: str) -> tuple[int, str]:
         if node == LOCAL:
             return (0, "") if command == "./scripts/package" else (1, "expected the command that built the packages for this check")
         # Only downloads get the machine's network. apt downloads first, so that the package's scripts run without it.
         if command.startswith("apt "):
-            root.sh(f"cd /{_CLONE}; {command} --yes --download-only", online=True)
-        return 0, root.sh(f"cd /{_CLONE}; {{ {command}\n}} <<< y", online="/pip install " in command)
+            root.sh(f"cd /{CLONE}; {command} --yes --download-only", online=True)
+        return 0, root.sh(f"cd /{CLONE}; {{ {command}\n}} <<< y", online="/pip install " in command)
 
     with tempfile.TemporaryDirectory() as directory:
         page = Path(directory) / Path(excerpt.page).name

@@ -30,6 +30,7 @@ GUEST_PAGES = (
     "docs/how-to/iscsi.md",
     "docs/how-to/proxmox.md",
     "docs/how-to/shared-lvm.md",
+    "docs/how-to/standalone.md",
     "docs/how-to/uninstall.md",
 )
 """The pages that need a real host, and therefore run in guests."""

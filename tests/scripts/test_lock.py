@@ -39,6 +39,11 @@ def test_both_locks_have_the_same_versions():
     assert locked("requirements.txt").items() <= locked("requirements-test.txt").items()
 
 
+def test_the_standalone_builds_get_the_tested_versions_with_apprise():
+    notify = locked("requirements-notify.txt")
+    assert locked("requirements.txt").items() <= notify.items() <= locked("requirements-test.txt").items() and "apprise" in notify
+
+
 def test_the_docs_extra_changes_no_tested_version():
     docs, test = locked("requirements-docs.txt"), locked("requirements-test.txt")
     assert locked("requirements.txt").items() <= docs.items()

@@ -1,0 +1,1 @@
+"""The single file and the archive that contain their own Python: their build and their checks."""
