@@ -34,6 +34,7 @@ KILL_WAIT_SECONDS = 2.0
 CANCEL_GRACE_SECONDS = 3.0
 """How long a modifying program is still awaited after a cancellation. It is short because the agent must stop in time."""
 _POLL_SECONDS = 0.05
+_MFD_CLOEXEC = 1
 _DEVICE_READERS = frozenset({"lvm", "wipefs", "blockdev", "dd", "blkid", "partx"})
 """Programs that open devices briefly, which must not be mistaken for the devices being in use."""
 
@@ -244,9 +245,21 @@ async def _wait_for_exit(process: "subprocess.Popen[bytes]", seconds: float) -> 
 def _memory_file() -> BinaryIO:
     """Return an anonymous in-memory file, which a program can keep writing to after the agent has exited."""
     try:
-        return os.fdopen(os.memfd_create("output"), "w+b")
+        return os.fdopen(_memfd_create("output"), "w+b")
     except OSError as error:
         raise UnavailableError(f"cannot allocate memory for a program's output: {error.strerror}", code=PROGRAM_FAILED) from None
+
+
+def _memfd_create(name: str) -> int:
+    """Call memfd_create(2). The Python of the standalone builds lacks the function, because it was compiled for an older glibc."""
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create(name)
+    import ctypes
+
+    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), _MFD_CLOEXEC)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
 
 
 def _read_head(file: BinaryIO) -> str:

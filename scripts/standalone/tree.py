@@ -15,8 +15,10 @@ from pathlib import Path
 
 from scripts.debian import libraries
 from scripts.hostlab.cache import TREE, run
+from scripts.hostlab.errors import LabError
 from scripts.standalone import elf
 from scripts.standalone.licences import licence_text
+from scripts.standalone.missing_names import missing_names
 from scripts.standalone.runtime import GLIBC_MINOR, PYTHON, Runtime
 
 FILES = TREE / "packaging/standalone"
@@ -52,6 +54,8 @@ def assemble(tree: Path, wheel: Path, runtime: Runtime, work: Path) -> str:
     for name in ("pathmesh.toml.example", "pathmesh.nginx.conf"):
         shutil.copyfile(TREE / "packaging" / name, tree / "share" / name)
     (tree / LICENCES).write_text(licence_text(runtime.packages(), used, tree / SITE))
+    if missing := missing_names(tree / "libexec/pathmesh", (tree / SITE / "pathmesh").rglob("*.py")):
+        raise LabError(f"the build's Python lacks {', '.join(missing)}", "test for it with hasattr, and provide a replacement")
     _compile_modules(tree)
     return version
 

@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+import sys
 import tarfile
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from scripts.hostlab.errors import LabError
 from scripts.standalone import elf, outputs, runtime
 from scripts.standalone.licences import licence_text
+from scripts.standalone.missing_names import missing_names
 from scripts.standalone.tree import FILES
 
 needs_compiler = pytest.mark.skipif(not (shutil.which("cc") and shutil.which("readelf")), reason="needs a C compiler and binutils")
@@ -73,6 +75,14 @@ def test_everything_in_the_build_needs_a_licence(tmp_path):
     assert "libz" not in licence_text([package], set(), tmp_path)
     with pytest.raises(LabError, match="libz"):
         licence_text([package], {"lib/libz.so"}, tmp_path)
+
+
+def test_a_function_that_the_bundled_python_lacks_is_found(tmp_path):
+    python, source = tmp_path / "python", tmp_path / "source.py"
+    python.write_text(f'#!/bin/sh\nprogram=$4; shift 4\nexec "{sys.executable}" -c "import os; del os.nice, os.sync\n$program" "$@"\n')
+    python.chmod(0o755)
+    source.write_text("os.nice(0); os.getpid(); socket.parent\nif hasattr(os, 'sync'): os.sync()")
+    assert missing_names(python, [source]) == ["os.nice"]
 
 
 def test_a_missing_micromamba_is_named(monkeypatch):

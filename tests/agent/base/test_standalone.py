@@ -83,3 +83,9 @@ def test_the_programs_of_the_host_inherit_nothing(monkeypatch):
         monkeypatch.setenv(name, "/opt/bundle")
     output = asyncio.run(HostProgramRunner().run("env", seconds=30))
     assert {line.partition("=")[0] for line in output.stdout.splitlines()} == {"PATH", "LC_ALL", "LVM_SUPPRESS_FD_WARNINGS"}
+
+
+def test_programs_get_their_input_without_memfd_create_in_python(monkeypatch):
+    monkeypatch.delattr(os, "memfd_create", raising=False)
+    assert asyncio.run(HostProgramRunner().run_with_input("cat", b"alert", seconds=30)).stdout == "alert"
+    assert asyncio.run(HostProgramRunner().run_modifying("echo", "done", seconds=30)).stdout == "done\n"
