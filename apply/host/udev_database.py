@@ -17,16 +17,23 @@ class UdevRecord(NamedTuple):
 def interface_record(index: int, root: Path) -> UdevRecord:
     """Return the record of the network interface with this index, which is empty if udev has none."""
     record = read_or_empty(root / "run/udev/data" / f"n{index}")
-    return UdevRecord(_properties(record), handled_at(record) or 0.0)
+    return UdevRecord(record_properties(record), handled_at(record) or 0.0)
 
 
 def udev_properties(number: str, root: Path = Path("/")) -> dict[str, str]:
     """Return the properties of the device with this number (`major:minor`), or an empty dict if udev has none."""
-    return _properties(read_or_empty(root / "run/udev/data" / f"b{number}"))
+    return record_properties(udev_record(number, root))
 
 
-def _properties(record: str) -> dict[str, str]:
-    return dict(line[2:].split("=", 1) for line in record.splitlines() if line.startswith("E:") and "=" in line)
+def record_properties(record: str) -> dict[str, str]:
+    """Return the properties in a device's record."""
+    properties = dict(line[2:].split("=", 1) for line in record.splitlines() if line.startswith("E:") and "=" in line)
+    # udev does not read a map again when a path joins or fails. The rules of multipath-tools 0.11 then keep only the encoded UUID and
+    # label, which differ from the plain ones only in how they write unusual characters.
+    for name in ("ID_FS_UUID", "ID_FS_LABEL"):
+        if encoded := properties.get(f"{name}_ENC"):
+            properties.setdefault(name, encoded)
+    return properties
 
 
 def udev_record(number: str, root: Path) -> str:

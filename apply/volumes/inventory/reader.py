@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.kernel.files import KernelFiles, kernel_name
+from apply.host.udev_database import record_properties
 from apply.host.zfs_pools import imported_pools
 from apply.volumes.inventory.claims import kernel_claims
 from apply.volumes.inventory.device_cache import DeviceCache, DeviceFacts
@@ -248,15 +249,13 @@ class Inventory:
         """
         if not self._pools:
             return ""
-        label = self._files.text(f"run/udev/data/b{device.number}").split("\n")
-        if "E:ID_FS_TYPE=zfs_member" not in label:
+        properties = record_properties(self._files.text(f"run/udev/data/b{device.number}"))
+        pool = properties.get("ID_FS_LABEL", "")
+        if properties.get("ID_FS_TYPE") != "zfs_member" or pool not in self._pools:
             return ""
-        for pool in self._pools:
-            if f"E:ID_FS_LABEL={pool}" in label:
-                guid = self._files.text(f"{_ZFS_STATE}/{pool}/guid")
-                is_imported = f"E:ID_FS_UUID={guid}" in label if guid else self.writes_and_reads(device)[0] > 0
-                return pool if is_imported else ""
-        return ""
+        guid = self._files.text(f"{_ZFS_STATE}/{pool}/guid")
+        is_imported = properties.get("ID_FS_UUID") == guid if guid else self.writes_and_reads(device)[0] > 0
+        return pool if is_imported else ""
 
     def _own_mount_points(self, device: BlockDevice) -> list[str]:
         places: list[str] = []

@@ -196,10 +196,11 @@ def test_only_paths_to_one_disk_are_counted(
     assert [count for _, count, _ in host.scan()] == paths
 
 
-def test_a_zfs_pool_is_on_the_path_with_writes_and_a_guests_pool_of_the_same_name_is_ignored(host: Host) -> None:
+@pytest.mark.parametrize("suffix", ["", "_ENC"])
+def test_a_zfs_pool_is_on_the_path_with_writes_and_a_guests_pool_of_the_same_name_is_ignored(host: Host, suffix: str) -> None:
     host.disks("sda sdb")
     for number in ("8:1", "8:17"):
-        host.write(f"run/udev/data/b{number}", "E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL=rpool\nE:ID_FS_UUID=77\n")
+        host.write(f"run/udev/data/b{number}", f"E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL{suffix}=rpool\nE:ID_FS_UUID{suffix}=77\n")
     host.write("proc/spl/kstat/zfs/rpool/state", "ONLINE")
     assert host.scan() == []
     host.write("sys/block/sdb/sdb1/stat", "90 0 0 0 12 0 0")

@@ -46,7 +46,8 @@ ORIGINAL, COPY = 0, 9
 
 class ReturnHost(Host):
     def label(self, minor, kind="ext4", uuid="u1", member=""):
-        self.change({f"run/udev/data/b253:{minor}": f"E:ID_FS_TYPE={kind}\nE:ID_FS_UUID={uuid}\nE:ID_FS_UUID_SUB={member}"})
+        """Give a map the record that it has on Debian 13 after its second path has joined, without the plain `ID_FS_UUID`."""
+        self.change({f"run/udev/data/b253:{minor}": f"E:ID_FS_TYPE={kind}\nE:ID_FS_UUID_ENC={uuid}\nE:ID_FS_UUID_SUB={member}"})
 
     def use(self, minor, kind):
         """Mount /srv from a map, or from a logical volume on it."""
