@@ -9,6 +9,7 @@ from agent.features.audit import steps
 from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.layer_results import NodeLayers, code_of, is_about
+from agent.features.audit.objects import objects_of
 from agent.features.audit.results import Objection, Outcome
 from agent.responses.audit import AuditLayerJson, AuditStackJson
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, USERS, Kind, LayerFacts, LayerGroup
@@ -68,7 +69,10 @@ def layers_json(outcomes: Iterable[Outcome], evidence: AuditEvidence) -> list[Au
     objections: dict[tuple[str, Code], list[Objection]] = defaultdict(list)
     for outcome in outcomes:
         for objection in outcome.objections:
-            objections[objection.result.node, outcome.check.code].append(objection)
+            node = objection.result.node
+            # A multipathd that is not installed claims no disk, so such a gap does not block `--strict` either.
+            if isinstance(objection.result, Warn) or not (objects_of(outcome.check).are_maps and evidence.lacks_tools(node)):
+                objections[node, outcome.check.code].append(objection)
     stacks: dict[tuple[_Judged, ...], list[_Members]] = {}
     luns: dict[tuple[_Judged, ...], set[str]] = defaultdict(set)
     for node, facts in evidence.facts(LayerFacts).items():

@@ -27,6 +27,7 @@ from agent.host.readers.runner import READ_TIMEOUT_SECONDS, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost
 from agent.host.readers.subjects import subject_readers
+from agent.host.storage.namespace_users import namespace_users, with_namespace_users
 from agent.host.storage.users import UserScanner
 from agent.responses.audit import AuditReportJson
 from apply.cells.audit.facts import facts_cell
@@ -37,6 +38,7 @@ from apply.config.model import Model
 from apply.health.collect import HealthCollector
 from apply.health.identify_paths import identify_path
 from apply.health.maps.inputs import PollContext
+from apply.health.nvme.luns import namespace_cells
 from apply.health.ports import PortCollector
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.kernel.system import shows_devices
@@ -100,8 +102,9 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
 
 
 async def _with_users(cells: list[Cell], access: HostAccess) -> list[Cell]:
-    """Add the users to the cells of the maps that have one path. The users of the other maps decide no warning on a single host."""
-    wwids = {cell.id for cell in cells if cell.kind == MULTIPATH_MAP and cell.read(MapDetail).paths["visible"] == 1}
+    """Add the users to the cells of the maps and namespaces that have one path. No other users decide a warning on a single host."""
+    namespaces = [namespace for cell in cells if cell.kind == NVME_SUBSYSTEM for namespace in namespace_cells(cell).values()]
+    wwids = {cell.id for cell in (*cells, *namespaces) if cell.kind == MULTIPATH_MAP and cell.read(MapDetail).paths["visible"] == 1}
     if not wwids or access.polled_root is None:
         return cells
     scanner = UserScanner(access.polled_root, access.programs if access.has_tools else None, None, _CONFIRM_SECONDS, time.monotonic)
@@ -116,6 +119,8 @@ async def _with_users(cells: list[Cell], access: HostAccess) -> list[Cell]:
     finally:
         await scanner.stop()
     known = {wwid: uses for wwid, uses in scanner.uses.items() if wwid in wwids and (uses or wwid not in scanner.uncertain)}
+    users = namespace_users(known, known, scanner.guests, {}, ())
+    cells = [with_namespace_users(cell, users, is_current=True) if cell.kind == NVME_SUBSYSTEM else cell for cell in cells]
     return [with_uses(cell, known[cell.id], scanner.guests.get(cell.id)) if cell.id in known else cell for cell in cells]
 
 

@@ -2,13 +2,22 @@
 
 import shutil
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.check import NotChecked, Note, Warn
+from agent.features.audit.checks import boot_disks
 from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns
+from agent.features.audit.layers.folding import layer_facts
+from agent.features.audit.layers.model import Layer, returns
 from agent.features.audit.readers.unmapped import UnmappedReader
+from agent.features.audit.report import local
+from agent.features.audit.report.layers import layers_json
+from agent.features.audit.results import run_check
 from apply.cells.audit.facts import facts_cell
+from apply.cells.audit.layers import Kind
 from apply.cells.audit.mounts import MountEntry, MountFacts, NeededLunFacts, ReturnFacts
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.direct_disks import direct_disk_cells
@@ -19,8 +28,11 @@ from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.nvme_host import LINK, NAMESPACE, NQN, SUBSYSTEM, add_namespace, subsystem_cell
 from tests.agent.features.audit.test_names import OWN_VM, reader_of
+from tests.agent.features.audit.test_one_path import verdict_on
 from tests.agent.features.audit.test_returned import RUNNING
 from tests.agent.features.audit.test_returned import host as host
+from tests.agent.host.storage.test_namespace_users import Host as UsersHost
+from tests.agent.host.storage.test_namespace_users import guest
 
 pytestmark = pytest.mark.anyio
 
@@ -31,7 +43,12 @@ def subsystem(namespaces, controllers="ab", state="live", nqn=NQN, **more):
     """Return a cell. `namespaces` has the controllers of each WWID as letters."""
     paths = [{"id": name, "class": "active" if state == "live" else "failed", "state": state} for name in controllers]
     listed = [{"wwid": wwid, "state": "healthy", "paths": dict.fromkeys(names, "optimized")} for wwid, names in namespaces.items()]
-    detail = {"path_list": paths, "paths": no_paths() | {"visible": len(paths)}, "namespaces": listed, **more}
+    detail = {
+        "path_list": paths,
+        "paths": no_paths() | {"visible": len(paths), "usable": len(paths) * (state == "live")},
+        "namespaces": listed,
+        **more,
+    }
     return Cell(NVME_SUBSYSTEM, nqn, "healthy" if state == "live" else "failed", (), detail)
 
 
@@ -148,3 +165,35 @@ async def test_several_devices_of_a_namespace_show_that_native_multipath_is_off(
     audit_host.retired = set
     [group] = (await UnmappedReader(audit_host).read(True)).groups
     assert group.native_is_off is expected
+
+
+ONE_PATH = "nvme:tcp:10.0.1.11>10.0.1.10:4420"
+
+
+@pytest.mark.parametrize(
+    ("paths", "user", "expected"),
+    [
+        ([ONE_PATH], "mount:/srv", "warning"),
+        ([ONE_PATH], "mount:/var/lib/kubelet/plugins/x", "exempt"),
+        ([ONE_PATH, ONE_PATH.replace("0.1.", "0.2.")], "mount:/srv", "passed"),
+    ],
+)
+def test_a_namespace_in_use_needs_two_paths_unless_a_plugin_has_attached_it(paths, user, expected):
+    assert verdict_on(subsystem({NAMESPACE: paths}, paths, namespace_users={NAMESPACE: {"used_by": [user]}})) == expected
+
+
+@pytest.mark.parametrize(("controllers", "expected"), [("a", ("pv:vg",)), ("ab", None)])
+async def test_a_local_audit_finds_the_users_of_a_namespace_with_one_path(tmp_path, monkeypatch, controllers, expected):
+    monkeypatch.setattr(local, "_CONFIRM_SECONDS", 0.001)
+    UsersHost(tmp_path).write(1, {1: guest(100)})
+    access = SimpleNamespace(polled_root=tmp_path, has_tools=False)
+    [cell] = await local._with_users([subsystem({"eui.1": controllers}, controllers)], access)
+    assert cell.detail.get("namespace_users", {}).get("eui.1", {}).get("used_by") == expected
+
+
+@pytest.mark.parametrize(("daemon", "expected"), [("not-installed", "returns"), ("down", "not-checked")])
+def test_a_disk_needs_no_answer_from_a_multipathd_that_is_not_installed(daemon, expected):
+    disk = layer_facts([Layer(Kind.DISK, NAMESPACE, returns("the kernel creates it"), lun=NAMESPACE)], "")
+    evidence = evidence_of(n1=[disk, Cell(NODE_FACTS, "node", "healthy", (), {"daemon": daemon})])
+    outcomes = [run_check(check, evidence, Acceptances({})) for check in boot_disks.CHECKS]
+    assert [stack["result"] for stack in layers_json(outcomes, evidence)] == [expected]

@@ -190,7 +190,9 @@ class Exemptions:
     def _disk(self, node: SanNode, group: Group, lun: str) -> _Disk:
         if group.pattern.attachment is Attachment.DIRECT:
             return self._direct_disks.get((node.name, lun), _Disk())
-        if (cell := self._evidence.cells.maps(node.name).cells.get(lun)) is None:
+        is_native = group.pattern.attachment is Attachment.NVME
+        cells = self._evidence.namespaces[node.name].cells if is_native else self._evidence.cells.maps(node.name).cells
+        if (cell := cells.get(lun)) is None:
             return _Disk()
         detail, devs = cell.read(MapDetail), read_detail(cell.measures, MapMeasures).devs
         path = detail.path_list[0].id if detail.path_list else ""

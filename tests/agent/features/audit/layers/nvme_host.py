@@ -6,6 +6,7 @@ from pathlib import Path
 
 from agent.features.audit.readers import layers as layer_readers
 from apply.cells.multipath_map import no_paths
+from apply.host.run_command import ProgramOutput
 from apply.volumes.boot.last_boot import LastBoot
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from tests.agent.features.audit.boot_host import UNITS
@@ -53,6 +54,7 @@ def add_namespace(host):
 
 
 def add_nvme_cli(host):
+    host.signature = ProgramOutput(0, "ID_FS_UUID_ENC=u1\nID_FS_UUID_ENC=u2\n", "")
     host.install({"usr/sbin/nvme": "program", f"{UNITS}/network-online.target": "[Unit]"})
     host.enable(AUTOCONNECT, "[Unit]\nAfter=network-online.target\n[Service]\nExecStart=/usr/sbin/nvme connect-all --context=autoconnect")
 

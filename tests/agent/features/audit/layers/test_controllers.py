@@ -276,6 +276,10 @@ async def test_a_storage_without_an_active_volume_still_needs_its_controllers(ho
     host.change({"run/lvm/pvs_online/x": "259:1\nvg:vg", "etc/pve/storage.cfg": "lvm: san\n\tvgname vg", **NO_ENTRY})
     [stack] = [stack for stack in (await host.report())["layers"] if stack["kind"] == "storage"]
     assert (stack["luns"], stack["result"]) == ([NAMESPACE], "does-not-return")
+    host.groups = []
+    assert "vg-hidden" in await warnings(host)
+    host.cells["n1"] = [WORKING, subsystem_cell("failed")]
+    assert "vg-hidden" not in await warnings(host), "LVM cannot find a group without a path"
 
 
 @pytest.mark.parametrize("is_guest_disk", [True, False])
