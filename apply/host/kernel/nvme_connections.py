@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from apply.host.identity.path_identity import nvme_identity
+from apply.host.identity.transports import Medium, medium_of
 from apply.host.kernel import disks
 from apply.host.kernel.files import list_names, read_attribute, read_bytes_or_empty
 from apply.host.kernel.iscsi import Connection
@@ -39,6 +40,11 @@ class FabricController(NamedTuple):
     address: NvmeAddress
     source: str
     """The host's address. Unless it was given, only TCP shows it, since Linux 6.1 and while the controller is connected."""
+
+    @property
+    def needs_network(self) -> bool:
+        """Whether it is connected over IP, as with TCP and RDMA."""
+        return medium_of(self.path) is Medium.IP
 
     @property
     def connection(self) -> Connection | None:

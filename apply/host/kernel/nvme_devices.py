@@ -10,6 +10,11 @@ from apply.host.kernel.nvme import CONTROLLER_NAME, PCIE
 _HEAD = re.compile(r"nvme[0-9]+n[0-9]+")
 
 
+def namespace_names(sysfs: Path) -> list[str]:
+    """Return the devices of all namespaces, including the local ones and the paths of maps."""
+    return list(filter(_HEAD.fullmatch, list_names(f"{sysfs}/block", "nvme")))
+
+
 def fabric_namespaces(sysfs: Path) -> Iterator[tuple[str, str]]:
     """Yield the device name and the WWID of each namespace. One that has outlasted its controllers is included."""
     for subsystem in list_names(f"{sysfs}/class/nvme-subsystem"):

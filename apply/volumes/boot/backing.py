@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from apply.host.kernel import disks as kernel_disks
 from apply.host.kernel import nvme
-from apply.host.kernel.files import list_names
+from apply.host.kernel.nvme_devices import namespace_names
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.entries import stable_name
 from apply.volumes.direct.disks import HostDisks, IdentifyPath
@@ -20,7 +20,6 @@ PLUGIN_MOUNT = re.compile(
     r"/(?:kubelet|kubernetes\.io|csi|docker/plugins|docker/volumes|docker-volumes|rexray|lib/nova/mnt|lib/lxc|storage-pools)/|^/(?:rhev|run)/"
 )
 """The places where platforms and volume plugins mount the volumes that they attach."""
-_NAMESPACE = re.compile(r"nvme[0-9]+n[0-9]+")
 
 
 def namespace_wwid(inventory: Inventory, kernel: str) -> str:
@@ -81,7 +80,7 @@ class Backings:
     @cached_property
     def nvme_disks(self) -> list[str]:
         """The kernel names of all NVMe namespaces, including the local ones."""
-        return list(filter(_NAMESPACE.fullmatch, list_names(self.inventory.root / "sys/block", "nvme")))
+        return namespace_names(self.inventory.root / "sys")
 
     @cached_property
     def carriers(self) -> list[BlockDevice]:

@@ -19,8 +19,8 @@ RECORD_WITHOUT_SESSION = AUDIT_BOOT_CODES.warning(
 )
 INITIATOR_NAME_CHANGED = AUDIT_BOOT_CODES.warning(
     "initiator-name-changed",
-    "the next boot uses another iSCSI initiator name or NVMe host NQN than the host does now",
-    "der nächste Start verwendet einen anderen iSCSI-Initiatornamen oder eine andere NVMe-Host-NQN als der Host jetzt",
+    "the next boot uses another iSCSI initiator name or NVMe host NQN",
+    "der nächste Start verwendet einen anderen iSCSI-Initiatornamen oder eine andere NVMe-Host-NQN",
     "Put the name that the array knows into /etc/iscsi/initiatorname.iscsi or /etc/nvme/hostnqn. "
     "Do not restart iscsid while its LUNs are in use",
 )
@@ -69,8 +69,8 @@ SESSIONS_WITHOUT_ISCSID = AUDIT_BOOT_CODES.warning(
 )
 INTERFACE_NOT_STARTED = AUDIT_BOOT_CODES.warning(
     "interface-not-started",
-    "the network interface of an iSCSI session or NVMe controller would not come up at boot",
-    "die Netzwerkschnittstelle einer iSCSI-Sitzung oder eines NVMe-Controllers würde beim Booten nicht gestartet",
+    "a network interface for iSCSI or NVMe would not come up at boot",
+    "eine Netzwerkschnittstelle für iSCSI oder NVMe würde beim Booten nicht gestartet",
     "Let the network manager start the interface at boot. With ifupdown, add an `auto` line before its stanza",
 )
 DISK_CLAIMED_AT_BOOT = AUDIT_BOOT_CODES.warning(

@@ -224,7 +224,7 @@ def _peers(root: Path, scan: _Scan) -> dict[int | str, Peer]:
         if not is_from_firmware(session, firmware):
             peers[session.number] = Peer(session.portal, session.connection)
     for controller in scan.controllers:
-        if controller.address.transport != "fc" and not is_in_boot_table(root / "sys", controller):
+        if controller.needs_network and not is_in_boot_table(root / "sys", controller):
             peers[controller.name] = Peer(sanitize(controller.address.traddr), controller.connection, controller.works)
     return peers
 

@@ -253,7 +253,7 @@ class _EntryScan:
         if not backing.disks:
             return replace(facts, order_doubt=NO_PATH)
         sessions = [self._sessions[disk] for disk in backing.disks if disk in self._sessions]
-        controllers = [controller for controller in self._controllers_of(backing) if controller.address.transport != "fc"]
+        controllers = [controller for controller in self._controllers_of(backing) if controller.needs_network]
         facts = replace(facts, needs_network=bool(sessions or controllers))
         is_early = all(map(self._is_attached_early, sessions)) and all(map(self._is_connected_early, controllers))
         may_be_early = self._initramfs_logs_in and not controllers
