@@ -75,9 +75,10 @@ def _show_version(ctx: click.Context, param: click.Parameter | None, value: bool
     from agent import __version__
     from agent.base.standalone import standalone_kind
 
-    kind = standalone_kind()
-    build = f" (standalone {kind}, with Python {python_version()})" if kind else ""
-    click.echo(f"pathmesh {__version__}{build}")
+    version = f"pathmesh {__version__}"
+    if kind := standalone_kind():
+        version += f" (standalone {kind}, with Python {python_version()})"
+    click.echo(version)
     ctx.exit()
 
 

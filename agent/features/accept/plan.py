@@ -18,7 +18,7 @@ from agent.features.accept.paths import PathChange, plan_namespace_paths, plan_p
 from agent.features.accept.remaining import remaining_warnings
 from agent.features.accept.targets import Targets, find_targets, refusal
 from agent.features.audit.acceptances import acceptance_value
-from agent.features.audit.repairs.ended import accepted_in_effect
+from agent.features.audit.in_effect import accepted_in_effect
 from agent.features.audit.repairs.faults import ends_with_repair
 from agent.features.audit.repairs.uncovered import may_be_uncovered
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX

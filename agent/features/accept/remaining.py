@@ -21,7 +21,7 @@ from agent.features.accept.paths import PathChange
 from agent.features.accept.targets import Targets
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.repairs.ended import accepted_in_effect
+from agent.features.audit.in_effect import accepted_in_effect
 from agent.features.audit.repairs.uncovered import SHARED_LINK_CODES
 from agent.features.audit.results import FoldedWarning, run_check
 from agent.features.audit.san.setups import cabling_weaknesses

@@ -12,7 +12,7 @@ from agent.cluster.view.queries.display_names import display_names
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.repairs.ended import accepted_in_effect
+from agent.features.audit.in_effect import accepted_in_effect
 from agent.features.audit.results import own_results
 from agent.features.audit.san_report import audit_findings, current_setups
 from agent.features.audit.table import CHECKS

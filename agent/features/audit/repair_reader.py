@@ -18,9 +18,9 @@ from agent.edits.writer import EditWriter
 from agent.features.audit.acceptances import CHECK_OPTION, covered_luns
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.in_effect import accepted_in_effect, is_stored, repair_facts, reported_repairs
 from agent.features.audit.readers.mounts import fit_into_cell
 from agent.features.audit.readers.needed import BOOT_SECONDS
-from agent.features.audit.repairs.ended import accepted_in_effect, is_stored, repair_facts, reported_repairs
 from agent.features.audit.repairs.faults import (
     BOUND_TO_BOOT,
     SURVIVE_RESTART,

@@ -1,14 +1,14 @@
 """The checks that the mounts have returned after a boot, and that the host runs on its LUNs and not on their copies."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 
 from agent.features.audit import steps
 from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.copy_warning import copy_warning
 from agent.features.audit.evidence import AuditEvidence
-from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, STARTING, CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
+from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, STARTING, MissingMount, NeededLunFacts, ReturnFacts
 from store.codes.audit import mounts as codes
 from store.codes.entry import Code
-from store.errors import abbreviate_list
 from store.shell import shell_command
 
 OLDER_VERSION = "the node runs an older version of Pathmesh"
@@ -92,41 +92,6 @@ def _why_peer_may_mount(evidence: AuditEvidence, peer: str, mount: MissingMount)
     if any(wwid in mount.luns for other in facts.returned.missing for wwid in other.luns):
         return "also waits for a mount on the LUN"
     return ""
-
-
-def copy_warning(node: str, content: CopiedContent, name_of: Callable[[str], str] = str) -> tuple[Code, Warn] | None:
-    """Return the warning about a content. The reader also calls this, to find out whether an admin has accepted a move."""
-
-    def names(luns: Sequence[str]) -> str:
-        return abbreviate_list([name_of(wwid) for wwid in luns], 3)
-
-    subject, original = _describe(content), name_of(content.original)
-    if content.strayed:
-        key = f"{content.content} {content.original} {content.successor} {content.since}"
-        accept = f"To keep the data on {name_of(content.successor)}, run `pathmesh accept ID --reason TEXT`"
-        if content.original not in content.luns:
-            problem = f"{subject} is now on {names(content.strayed)}, and its former LUN {original} is gone"
-            cure = f"If this is no migration, the data may be an old snapshot, so stop its users and restore {original}. {accept}"
-            return codes.DATA_ON_OTHER_LUN, Warn(node, problem, cure, content.strayed, key, broken=True)
-        verb = "runs" if content.successor in content.strayed else "has run"
-        problem = f"{subject} {verb} on {names(content.strayed)}, which is a copy of its LUN {original}"
-        cure = f"Both LUNs may have new data, so keep both as they are. Stop the users of the data, and compare the LUNs. {accept}"
-        return codes.RUNNING_ON_COPY, Warn(node, problem, cure, content.strayed, key, broken=True)
-    if not content.place:
-        return None  # LVM's report shows the copies of a volume group
-    if content.original in content.luns:
-        copies = [wwid for wwid in content.luns if wwid != content.original]
-        problem = f"{subject} is on {original}, and has a copy on {names(copies)}"
-    else:
-        problem = f"{subject} exists on {names(content.luns)}, and it is unknown which LUN is the original"
-    warning = Warn(node, problem, luns=content.luns, key=content.content, broken=content.is_named_by_content)
-    return codes.FILE_SYSTEM_COPIED, warning
-
-
-def _describe(content: CopiedContent) -> str:
-    if content.place:
-        return f"the file system of {content.place}"
-    return f"volume group {content.group}" if content.group else "a volume group"
 
 
 def _copies(code: Code) -> Callable[[AuditEvidence], Iterator[Result]]:

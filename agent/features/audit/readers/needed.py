@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from agent.cluster.view.expiry.timers import read_clocks
 from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.checks.returned import copy_warning
+from agent.features.audit.copy_warning import copy_warning
 from agent.features.audit.namespaces import NodeNamespaces
 from agent.features.audit.readers.boot_guests import read_boot_guests
 from agent.features.audit.readers.missing_mounts import BootMounts

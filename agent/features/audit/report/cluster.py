@@ -19,13 +19,13 @@ from agent.features.audit.acceptances import Acceptance, Acceptances, Place, acc
 from agent.features.audit.check import Warn
 from agent.features.audit.checks.diagnosed import SAN_CHECK
 from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.repairs.ended import accepted_in_effect
+from agent.features.audit.in_effect import accepted_in_effect
 from agent.features.audit.report.document import report_json
 from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, add_problems
 from agent.features.audit.report.refresh import await_facts
 from agent.features.audit.results import FoldedWarning, Outcome, run_check
-from agent.features.audit.san.accept import accept_weaknesses
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
+from agent.features.audit.san_accept import accept_weaknesses
 from agent.features.audit.san_report import all_weaknesses, audit_json, audit_of
 from agent.features.audit.table import CHECKS
 from agent.host.loops import Host

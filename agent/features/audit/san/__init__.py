@@ -1,1 +1,1 @@
-"""The audit of the SAN's cabling, and the acceptance of its weaknesses."""
+"""The audit of the SAN's cabling."""
