@@ -41,9 +41,19 @@ def udev_record(number: str, root: Path) -> str:
     return read_or_empty(root / "run/udev/data" / f"b{number}")
 
 
-def character_record(number: str, root: Path) -> str:
-    """Return the record of the character device with this number, or an empty string."""
-    return read_or_empty(root / "run/udev/data" / f"c{number}")
+def character_seen_at(number: str, root: Path, started: float) -> float | None:
+    """Return an uptime at which udev saw a character device, or None. `started` is the wall-clock time of the boot.
+
+    If no rule has set a property, as for an NVMe controller, the record is empty. Only its file then shows a time, that of the last event.
+    """
+    file = root / "run/udev/data" / f"c{number}"
+    if record := read_or_empty(file):
+        return handled_at(record)
+    try:
+        uptime = file.stat().st_mtime - started
+    except OSError:
+        return None
+    return uptime if uptime > 0 else None
 
 
 def udev_links(number: str, root: Path) -> list[str]:

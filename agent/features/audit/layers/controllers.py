@@ -27,9 +27,10 @@ from apply.cells.audit.boot import PROXMOX
 from apply.cells.audit.layers import RETURNS, Kind, Verdict
 from apply.cells.connections import NVME_CONFIG
 from apply.host.kernel.attachment import controllers_of_namespace
+from apply.host.kernel.disks import number as device_number
 from apply.host.kernel.nvme_connections import FabricController, discovery_controllers, is_in_boot_table
 from apply.host.nvme_config import stored_controllers, stored_hosts
-from apply.host.udev_database import character_record, handled_at
+from apply.host.udev_database import character_seen_at
 from apply.multipathd.topology import sanitize
 from apply.options.portals import canonical_portal
 from apply.syntax.storage_cfg import ProxmoxStorage
@@ -117,7 +118,7 @@ class Controllers:
         return Layer(Kind.CONTROLLER, name, origin.verdict, below, unit=origin.unit if is_awaitable and not is_on_demand else "")
 
     def _origin(self, controller: FabricController) -> _Origin:
-        own = self._by_udev(controller) if controller.address.transport == "fc" else self._by_units(controller)
+        own = self._by_units(controller) if controller.needs_network else self._by_udev(controller)
         if own.verdict.result == RETURNS and (not own.unit or self._boot.units.starts(own.unit)):
             return own
         return self._by_proxmox(controller, own) or self._by_platform(controller) or own
@@ -159,7 +160,7 @@ class Controllers:
         if controller.has_tls:
             return not_checked("it is unknown whether the boot loads its TLS key", _REBOOT_ONCE)
         was_tried = self._boot.last.seconds and self._boot.units.starts(unit) and not self._boot.last.changed(self._files(unit))
-        if was_tried and not any(map(self._appeared_during_boot, self._controllers)):
+        if was_tried and not self._boot_has_connected:
             reason = f"{unit} had the same entries at the last boot, but no controller is left from that boot"
             return not_checked(reason, f"Look for a failure with `{shell_command('journalctl', '--boot', '--unit', unit)}`")
         if not self._waits_for_network(unit):
@@ -238,8 +239,15 @@ class Controllers:
         return self._appeared_during_boot(controller) and not self._boot.last.changed(self._files(unit))
 
     def _appeared_during_boot(self, controller: FabricController) -> bool:
-        """Return whether udev first saw the controller during the boot. It stays the same device while it reconnects."""
-        return self._boot.last.includes(handled_at(character_record(controller.number, self._boot.root)))
+        """Return whether udev saw the controller during the boot. That evidence can be lost when the controller reconnects."""
+        last = self._boot.last
+        return last.includes(character_seen_at(controller.number, self._boot.root, last.started))
+
+    @cached_property
+    def _boot_has_connected(self) -> bool:
+        """Whether a controller or a namespace is left from the last boot."""
+        numbers = (device_number(self._boot.root / "sys", disk) for item in self._controllers for disk in self._disks[item.name])
+        return any(map(self._appeared_during_boot, self._controllers)) or any(self._boot.came_up(number, ()) for number in numbers)
 
     def _files(self, unit: str) -> list[str]:
         """Return the admin's files that decide what a unit connects."""

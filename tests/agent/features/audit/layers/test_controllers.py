@@ -1,6 +1,7 @@
 """An NVMe controller returns only with evidence, and the users of its namespaces are judged like those of a map."""
 
 import json
+import os
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -163,6 +164,27 @@ async def test_the_last_boot_is_evidence_while_its_files_are_unchanged(host, mon
     host.change(before)
     boot(host, monkeypatch, connected_at)
     host.change(after)
+    assert await host.faults() == expected
+
+
+@pytest.mark.parametrize(
+    ("entries", "namespace_at", "last_event", "expected"),
+    [
+        (ELSEWHERE, 10, 10, ""),
+        (ELSEWHERE, 10, 40, UNKNOWN),  # it may have been connected by hand
+        (ELSEWHERE, 10, -10, UNKNOWN),  # the clock has been set since
+        ({}, 10, 40, ""),  # both controllers have reconnected
+        ({}, 40, 40, UNKNOWN),
+    ],
+)
+async def test_an_empty_record_shows_the_last_event(host, monkeypatch, entries, namespace_at, last_event, expected):
+    """On a real host, the record of a controller in udev's database is an empty file."""
+    host.change({**entries, "run/udev/data/b259:0": f"S:{LINK[5:]}\nI:{namespace_at}000000"})
+    boot(host, monkeypatch)
+    started = (await layer_readers.read_last_boot(host.root, None)).started
+    for record in host.root.glob("run/udev/data/c240:*"):
+        record.write_text("")
+        os.utime(record, (started + last_event,) * 2)
     assert await host.faults() == expected
 
 
