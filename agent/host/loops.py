@@ -82,7 +82,7 @@ from store.codes.finding import Finding
 from store.codes.finding_json import MessageJson
 from store.codes.table import hint_for
 from store.document import TRIAL_KEY
-from store.health.cells import Cell
+from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.kv import Records
 from store.threads import run_in_thread
 
@@ -112,6 +112,7 @@ class Host:
         self._state = HostState(name, multipath)
         self._own_maps = NO_MAPS
         self._own_luns: Sequence[VisibleLun] = ()
+        self._own_subsystems: list[object] = []
         self._has_no_devices = False
 
         # Access to the host. Here and below, a lambda refers to a part that is created later.
@@ -367,7 +368,9 @@ class Host:
         if self._state.name in change.health:
             before, self._own_maps = self._own_maps, self._view.maps(self._state.name)
             listed, self._own_luns = self._own_luns, self._view.node_facts(self._state.name).visible
-            if before is not self._own_maps or listed != self._own_luns:
+            subsystems = self._own_subsystems
+            self._own_subsystems = [(nqn, cell.detail) for nqn, cell in self._view.cells_of(self._state.name, NVME_SUBSYSTEM).items()]
+            if before is not self._own_maps or listed != self._own_luns or subsystems != self._own_subsystems:
                 self._readers.on_maps_changed()
         if not change.keys and not change.settled:
             return

@@ -46,7 +46,7 @@ class Job(NamedTuple):
     """Publishes an exception or a TimeoutError. Without it, a request waits for the reading, and gets no answer if that fails."""
     after_first_poll: bool = False
     follows_maps: bool = False
-    """Whether to read again soon after this node's maps have changed."""
+    """Whether to read again soon after this node's maps or NVMe subsystems have changed."""
     retry_seconds: float = math.inf
     """The interval after a failure, if it is shorter than `interval`."""
     pause_factor: float = 0.0

@@ -70,6 +70,6 @@ class Source(NamedTuple):
     reader: Callable[[AuditHost], Reader]
     interval: float = READ_INTERVAL_SECONDS
     follows_maps: bool = False
-    """Whether to read again soon after this node's maps have changed."""
+    """Whether to read again soon after this node's maps or NVMe subsystems have changed."""
     former: Callable[[Reader], Facts] | None = None
     """Returns a reader's last result as the facts of the subject that it has replaced, which older agents still need."""
