@@ -102,7 +102,7 @@ def _connect_step(paths: Sequence[ExplainedPaths], total: int, reasons: Reasons,
 
 def _connect_key(paths: ExplainedPaths, settings: ConnectionSettings, reasons: Reasons) -> str:
     secret = "chap" if is_in_session(settings.path) else "key"
-    variants: dict[str, str] = {Key.NEEDED: secret, Key.UNKNOWN: f"maybe-{secret}"}
+    variants: dict[str, str] = {Key.NEEDED: secret, Key.UNKNOWN: f"maybe-{secret}", Key.STORED: "stored-key"}
     key = f"{Reason.NOT_CONNECTED}.{variants.get(settings.key, 'connect')}"
     return key if reasons.others_reach(paths.link.array_port, set()) else f"{key}.port"
 

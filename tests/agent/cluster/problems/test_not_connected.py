@@ -60,7 +60,9 @@ def test_no_command_for_a_part_in_maintenance_or_a_plugin():
 
 def test_the_step_says_if_a_key_is_needed():
     assert "needs a key" in step({"n1": replace(CONTROLLER, key="needed")}).text
-    assert "key" not in step({"n1": replace(CONTROLLER, key="stored")}).text
+    stored = step({"n1": replace(CONTROLLER, key="stored")}).text
+    assert "key" not in stored and "other missing paths" in stored
+    assert "other missing paths" not in step({"n1": replace(CONTROLLER, key="")}).text
     with_chap = step({"n1": replace(SESSION, key="needed", lacks_record=True)})
     assert "CHAP" in with_chap.text and "-o new" not in with_chap.values["command"], "a second `-o new` would erase the credentials"
     assert "-o new && iscsiadm" in step({"n1": replace(SESSION, lacks_record=True)}).values["command"]
