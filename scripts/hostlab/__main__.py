@@ -19,6 +19,8 @@ from scripts.hostlab.mutation import commands as mutation_commands
 from scripts.hostlab.mutation import disks as mutation_disks
 from scripts.hostlab.mutation.lab import MutantLab
 from scripts.hostlab.node import Node, each, make_cluster
+from scripts.hostlab.nvme import commands as nvme_commands
+from scripts.hostlab.nvme.lab import NvmeLab
 
 
 def main() -> int:
@@ -39,6 +41,7 @@ def main() -> int:
     kind = up.add_mutually_exclusive_group()
     kind.add_argument("--fc", action="store_true", help="boot Debian 13 under QEMU; the LUNs are on a Fibre Channel array in guest N+1")
     kind.add_argument("--booting", action="store_true", help="boot like real hosts; the LUNs are on an iSCSI target outside the guests")
+    kind.add_argument("--nvme", action="store_true", help="boot like real hosts under QEMU, with namespaces on an NVMe/TCP array")
     up.set_defaults(do=_up)
     run = commands.add_parser("run", help="run a command in guest N; its output and exit status are passed on")
     run.add_argument("--timeout", type=float, default=120.0, metavar="SECONDS")
@@ -52,9 +55,10 @@ def main() -> int:
     cluster = commands.add_parser("cluster", help="start the agent in every guest and join them into one cluster")
     cluster.add_argument("--mode", choices=("manage", "monitor"), default="manage", help="the mode of all nodes (default: manage)")
     cluster.set_defaults(do=_cluster)
-    commands.add_parser("reinstall", help="upgrade booting or Fibre Channel guests to the current code").set_defaults(do=_reinstall)
+    commands.add_parser("reinstall", help="upgrade booting or QEMU guests to the current code").set_defaults(do=_reinstall)
     booting_commands.add_commands(commands, _kind)
     fc_commands.add_commands(commands)
+    nvme_commands.add_commands(commands)
     mutation_commands.add_commands(commands)
     commands.add_parser("status", help="which guests run").set_defaults(do=_status)
     commands.add_parser("down", help="end the guests and remove their networks and disks").set_defaults(do=_down)
@@ -92,9 +96,9 @@ def _up(args: argparse.Namespace) -> int:
         raise LabError(f"{args.guests} guests: from 1 to {MAX_GUESTS}")
     if found(common_directory()) is not None:
         raise LabError("the lab is up already", "./scripts/lab down")
-    if args.fc and args.release not in ("", qemu.RELEASE):
-        raise LabError(f"the Fibre Channel guests have only the release {qemu.RELEASE}")
-    kind = FcLab if args.fc else BootingLab if args.booting else Lab
+    if (args.fc or args.nvme) and args.release not in ("", qemu.RELEASE):
+        raise LabError(f"the QEMU guests have only the release {qemu.RELEASE}")
+    kind = FcLab if args.fc else NvmeLab if args.nvme else BootingLab if args.booting else Lab
     lab = kind(common_directory(), NAMESPACE, args.release)
     lab.up([f"n{number}" for number in range(1, args.guests + 1)], systemd=args.fc)
     if isinstance(lab, FcLab):
@@ -102,11 +106,14 @@ def _up(args: argparse.Namespace) -> int:
         fc_commands.print_ports(lab.san)
         for number in range(args.luns):
             fc_commands.print_lun(number)
+    elif isinstance(lab, NvmeLab):
+        nvme_commands.create_subsystem(lab.array, "lab", args.luns)
     elif isinstance(lab, BootingLab):
         booting_commands.print_target(lab.array.add_target("lab", args.luns), args.luns)
     elif args.luns:
         each([Node(guest) for guest in lab.guests], lambda node: node.san.up(args.luns))
-    print(f"{len(lab.guests)} guests run; try: ./scripts/lab run 1 multipathd show paths")
+    example = "nvme list-subsys" if args.nvme else "multipathd show paths"
+    print(f"{len(lab.guests)} guests run; try: ./scripts/lab run 1 {example}")
     return 0
 
 
@@ -133,7 +140,7 @@ def _pathmesh(args: argparse.Namespace) -> int:
 
 def _reinstall(_args: argparse.Namespace) -> int:
     lab = _running_lab()
-    if not isinstance(lab, BootingLab | FcLab):
+    if not isinstance(lab, BootingLab | qemu.QemuLab):
         raise LabError("these guests keep the code that they were started with", "./scripts/lab down, and start them again")
     lab.reinstall()
     return 0
@@ -141,7 +148,7 @@ def _reinstall(_args: argparse.Namespace) -> int:
 
 def _cluster(args: argparse.Namespace) -> int:
     lab = _running_lab()
-    nodes: list[Node] = [*lab.hosts] if isinstance(lab, BootingLab | FcLab) else [Node(guest) for guest in lab.guests]
+    nodes: list[Node] = [*lab.hosts] if isinstance(lab, BootingLab | qemu.QemuLab) else [Node(guest) for guest in lab.guests]
     make_cluster(nodes, mode=args.mode)
     print(nodes[0].run("status").out, end="")
     return 0
@@ -176,7 +183,7 @@ def _capture(args: argparse.Namespace) -> int:
 
 
 def _kind() -> type[Lab]:
-    return next((kind for kind in (FcLab, MutantLab, BootingLab) if kind.is_in(common_directory())), Lab)
+    return next((kind for kind in (FcLab, NvmeLab, MutantLab, BootingLab) if kind.is_in(common_directory())), Lab)
 
 
 def _running_lab() -> Lab:

@@ -19,7 +19,7 @@ from scripts.hostlab.image import Say
 from scripts.hostlab.lab import Lab, running
 from scripts.hostlab.machine import Guest
 from scripts.hostlab.network import Net
-from scripts.hostlab.nvmet import NQN, NvmeTarget
+from scripts.hostlab.nvme.target import NQN, NvmeTarget
 from scripts.hostlab.qemu import QemuLab
 
 DIRECTORY = TREE / "tests/data/sysfs"

@@ -36,6 +36,10 @@ class Net(IntEnum):
         return f"10.91.{int(self)}.{guest}"
 
 
+STORAGE_NETS = {"a": Net.SAN_A, "b": Net.SAN_B}
+"""The storage networks by their names on the command line."""
+
+
 class Network:
     """A network namespace with its bridges. `close` removes it and everything in it."""
 
@@ -70,7 +74,7 @@ class Network:
         for net in Net:
             self._ip("tuntap", "add", _tap(guest, net), "mode", "tap")
             mtu = MTU if net is Net.MANAGEMENT else storage_mtu
-            self._ip("link", "set", _tap(guest, net), "mtu", str(mtu), "master", _bridge(net), "up")
+            self._ip("link", "set", _tap(guest, net), "mtu", str(mtu), "master", self._bridge_of(guest, net), "up")
         return [_tap(guest, net) for net in Net]
 
     def unplug(self, guest: int) -> None:
@@ -84,7 +88,7 @@ class Network:
 
     def mend(self, guest: int, net: Net) -> None:
         """Reconnect a guest to a network after `cut`."""
-        self._ip("link", "set", _tap(guest, net), "master", _bridge(net))
+        self._ip("link", "set", _tap(guest, net), "master", self._bridge_of(guest, net))
 
     def is_cut(self, guest: int, net: Net) -> bool:
         """Return whether a guest is disconnected from a network by `cut`."""
@@ -113,11 +117,31 @@ class Network:
         except OSError as error:
             answers.put(error)
 
+    def _bridge_of(self, guest: int, net: Net) -> str:
+        return _bridge(net)
+
     def _delete(self, interface: str) -> None:
         subprocess.run(["ip", "-n", self.name, "link", "del", interface], capture_output=True, check=False)
 
     def _ip(self, *words: str) -> None:
         run("ip", "-n", self.name, *words)
+
+
+class PairedNetwork(Network):
+    """A network in which only the two guests of a pair reach each other over the storage networks."""
+
+    def plug(self, guest: int, storage_mtu: int = MTU) -> list[str]:
+        for net in STORAGE_NETS.values():
+            self._ip("link", "add", self._bridge_of(guest, net), "up", "type", "bridge")
+        return super().plug(guest, storage_mtu)
+
+    def pair(self, guest: int, other: int) -> None:
+        """Move the storage interfaces of `other` to the bridges of `guest`."""
+        for net in STORAGE_NETS.values():
+            self._ip("link", "set", _tap(other, net), "master", self._bridge_of(guest, net))
+
+    def _bridge_of(self, guest: int, net: Net) -> str:
+        return _bridge(net) if net is Net.MANAGEMENT else f"{_bridge(net)}g{guest}"
 
 
 def _bridge(net: Net) -> str:

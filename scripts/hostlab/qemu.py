@@ -3,14 +3,17 @@
 They have an image of their own, which only `./scripts/lab build --qemu` builds. Once booted, they work like the lab's other guests.
 """
 
+import io
 import os
 import shlex
 import shutil
 import subprocess
 import sys
+import tarfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import cached_property
 from pathlib import Path
 
 from scripts.hostlab import cache, image
@@ -20,14 +23,15 @@ from scripts.hostlab.forwarding import forwarded
 from scripts.hostlab.lab import Lab
 from scripts.hostlab.machine import CommandFailed, Done, Guest
 from scripts.hostlab.network import Net
-from scripts.hostlab.node import SOCKET, Node
+from scripts.hostlab.node import SOCKET, Node, each
 from scripts.hostlab.packages import Archive, sources
 
 QEMU = "qemu-system-x86_64"
 RELEASE = "trixie"
 PACKAGES = (
-    "busybox", "dmsetup", "e2fsprogs", "initramfs-tools", "iproute2", "iputils-ping", "kmod", "lvm2", "mount", "multipath-tools",
-    "nvme-cli", "open-iscsi", "procps", "psmisc", "python3", "sg3-utils", "strace", "systemd", "udev", "util-linux", "zstd",
+    "busybox", "dbus", "dmsetup", "e2fsprogs", "ifupdown", "initramfs-tools", "iproute2", "iputils-ping", "kmod", "lvm2", "mount",
+    "multipath-tools", "nvme-cli", "open-iscsi", "procps", "psmisc", "python3", "sg3-utils", "strace", "systemd", "systemd-sysv", "udev",
+    "util-linux", "zstd",
 )  # fmt: skip
 KERNEL_PACKAGE = "linux-image-amd64"
 BOOT_MODULES = ("virtio_pci", "virtio_blk", "crc32c_generic", "ext4")
@@ -42,7 +46,7 @@ FAST_KERNEL = ("mitigations=off", "norandmaps")
 """Kernel options that speed up emulation. With fixed addresses, QEMU need not translate the libraries again for each new process."""
 _LOCAL_COMMANDS = ("init", "join")
 """The commands that tests run, and that work on a node's files instead of its socket."""
-RECIPE = 2
+RECIPE = 3
 """Increase this number when a change to this module changes the image."""
 BOOT = """\
 #!/bin/sh
@@ -121,7 +125,7 @@ def _keep_python(root: Path, target: Path) -> None:
 
 
 def _write_disk(content: Path, disk: Path, mebibytes: int) -> None:
-    run("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-d", content, disk, f"{mebibytes}M")
+    run("mke2fs", "-q", "-t", "ext4", "-d", content, disk, f"{mebibytes}M")
 
 
 def mac_address(guest: int, net: Net) -> str:
@@ -155,8 +159,26 @@ class QemuNode(Node):
 class QemuLab(Lab):
     """A lab whose guests run under QEMU. The processor is emulated, so the machine needs no virtualisation support."""
 
+    @cached_property
+    def hosts(self) -> Sequence[Node]:
+        """The nodes of the guests that are not arrays."""
+        return [QemuNode(guest) for guest in self.guests]
+
+    def reinstall(self) -> None:
+        """Replace the hosts' code with that of the source tree, and restart the agents that systemd runs."""
+        self._prepare()
+        archive = io.BytesIO()
+        with tarfile.open(fileobj=archive, mode="w") as tar:
+            tar.add(self.share / "code", "code")
+        replace = "rm -r /lab/code && tar -xm -C /lab && sync -f /lab && systemctl try-restart pathmesh"
+        each([*self.hosts], lambda host: host.guest.run(replace, stdin=archive.getvalue(), seconds=600))
+
     def _why_not(self) -> str:
         return why_not()
+
+    def _options(self, guest: Guest) -> list[str]:
+        """Return the options of QEMU that depend on the kind of lab."""
+        return ["-no-reboot"]
 
     def _prepare(self) -> None:
         super()._prepare()
@@ -173,10 +195,10 @@ class QemuLab(Lab):
             *FAST_KERNEL, *guest.lab_arguments(multipathd=multipathd),
         ]  # fmt: skip
         command = [
-            *self.network.inside, QEMU, "-accel", "tcg", "-cpu", "qemu64", "-m", str(MEMORY_MIB), "-nodefaults", "-no-reboot",
+            *self.network.inside, QEMU, "-accel", "tcg", "-cpu", "qemu64", "-m", str(MEMORY_MIB), "-nodefaults",
             "-display", "none", "-serial", "stdio", "-kernel", str(built / "vmlinuz"), "-initrd", str(built / "initramfs"),
             "-append", " ".join(arguments), "-drive", f"file={built / 'base.ext4'},format=raw,if=virtio,snapshot=on",
-            "-drive", f"file={share},format=raw,if=virtio",
+            "-drive", f"file={share},format=raw,if=virtio", *self._options(guest),
         ]  # fmt: skip
         for net, tap in zip(Net, self.network.plug(guest.number, STORAGE_MTU), strict=True):
             command += ["-netdev", f"tap,id={net.name},ifname={tap},script=no,downscript=no"]

@@ -72,6 +72,11 @@ class SharedArray:
         self._run("up", " ".join(net.address(self._guest.number) for net in (Net.SAN_A, Net.SAN_B)), *wwids)
         self._run("open")
 
+    def require_chap(self, initiator: str, *credentials: str) -> None:
+        """Require mutual CHAP for new logins. `credentials` are the initiator's name and password, and then the target's."""
+        self._run("chap", initiator, *credentials)
+        self._guest.run(f"echo 1 > /sys/kernel/config/target/iscsi/{TARGET}/tpgt_1/attrib/authentication")
+
     def map(self, number: int, wwid: str) -> None:
         """Export a disk under a LUN number that is free. A new disk gets 64 MiB."""
         self._run("map", str(number), wwid)

@@ -13,7 +13,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.hostlab import qemu
 from scripts.hostlab.lab import running
 from scripts.hostlab.node import Node, begin
-from scripts.hostlab.nvmet import NQN, PORTS, NvmeTarget, namespace_wwid
+from scripts.hostlab.nvme.target import LAB, NQN, PORTS, NvmeTarget
 
 pytestmark = pytest.mark.nightly
 
@@ -70,14 +70,14 @@ def test_outages_and_lost_namespaces_on_a_real_target(node: Node) -> None:
     target = NvmeTarget(node.guest)
     target.create(MOUNTED, OTHER)
     target.connect()
-    device = f"/dev/disk/by-id/nvme-{namespace_wwid(MOUNTED)}"
+    device = f"/dev/disk/by-id/nvme-{LAB.wwid(MOUNTED)}"
     node.guest.run(f"mkfs.ext4 -q {device} && mount {device} /mnt")
     begin([node])
     wait_state(node, "healthy")
     for command in (("status",), ("lun", "ls")):
         screen = node.run(*command).out
         print(screen)
-        assert all(name in screen for name in (NQN, namespace_wwid(MOUNTED), namespace_wwid(OTHER)))
+        assert all(name in screen for name in (NQN, LAB.wwid(MOUNTED), LAB.wwid(OTHER)))
     assert [each["nsid"] for each in node.get(f"/v1/luns/{NQN}")["namespaces"]] == [MOUNTED, OTHER]
 
     # Both controllers reconnect. The bound is below the 30 seconds for which a single reconnecting controller is tolerated.
@@ -112,7 +112,7 @@ def test_outages_and_lost_namespaces_on_a_real_target(node: Node) -> None:
     node.stop_agent()
     node.start_agent()
     finding = wait_state(node, "failed", "namespace-lost")["namespace-lost"]
-    assert finding["message"].endswith(f": {MOUNTED} ({namespace_wwid(MOUNTED)})")
+    assert finding["message"].endswith(f": {MOUNTED} ({LAB.wwid(MOUNTED)})")
     paste(node, finding)
     wait_state(node, "healthy")
 

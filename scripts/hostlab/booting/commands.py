@@ -4,14 +4,13 @@ import argparse
 from collections.abc import Callable
 from typing import Any
 
-from scripts.hostlab.booting.array import PORTALS, Target
+from scripts.hostlab.booting.array import PORTALS, Array, Target
 from scripts.hostlab.booting.host import Boot
 from scripts.hostlab.booting.lab import BootingLab
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import Lab, common_directory, found
-from scripts.hostlab.network import Net
-
-_STORAGE_NETS = {"a": Net.SAN_A, "b": Net.SAN_B}
+from scripts.hostlab.network import STORAGE_NETS
+from scripts.hostlab.nvme.lab import NvmeLab
 
 
 def add_commands(commands: Any, kind: Callable[[], type[Lab]]) -> None:
@@ -34,15 +33,22 @@ def add_commands(commands: Any, kind: Callable[[], type[Lab]]) -> None:
     for verb, text in (("cut", "disconnect booting guest N from a storage network"), ("restore", "undo `cut`")):
         link = commands.add_parser(verb, help=text)
         link.add_argument("guest", type=int, metavar="N")
-        link.add_argument("net", choices=_STORAGE_NETS)
+        link.add_argument("net", choices=STORAGE_NETS)
         link.set_defaults(do=_link, kind=kind)
 
 
-def _lab(args: argparse.Namespace) -> BootingLab:
+def _lab(args: argparse.Namespace) -> BootingLab | NvmeLab:
     lab = found(common_directory(), args.kind())
-    if not isinstance(lab, BootingLab):
+    if not isinstance(lab, BootingLab | NvmeLab):
         raise LabError("no booting guest is running", "./scripts/lab up 1 --booting")
     return lab
+
+
+def _iscsi_array(args: argparse.Namespace) -> Array:
+    lab = _lab(args)
+    if not isinstance(lab, BootingLab):
+        raise LabError("the NVMe guests have no iSCSI array", "./scripts/lab nvme --help")
+    return lab.array
 
 
 def _reboot(args: argparse.Namespace) -> int:
@@ -64,7 +70,7 @@ def _reboot(args: argparse.Namespace) -> int:
 
 def _target(args: argparse.Namespace) -> int:
     chap = (args.chap[0], args.chap[1]) if args.chap else None
-    print_target(_lab(args).array.add_target(args.name, args.luns, chap=chap, initiators=args.initiator), args.luns)
+    print_target(_iscsi_array(args).add_target(args.name, args.luns, chap=chap, initiators=args.initiator), args.luns)
     return 0
 
 
@@ -76,7 +82,7 @@ def print_target(target: Target, luns: int) -> None:
 
 
 def _mapping(args: argparse.Namespace) -> int:
-    array = _lab(args).array
+    array = _iscsi_array(args)
     targets = array.targets()
     if args.name not in targets:
         raise LabError(f"there is no target {args.name!r}", f"the targets are: {', '.join(targets) or 'none'}")
@@ -88,5 +94,5 @@ def _mapping(args: argparse.Namespace) -> int:
 def _link(args: argparse.Namespace) -> int:
     host = _lab(args).host(args.guest)
     change = host.cut if args.command == "cut" else host.restore
-    change(_STORAGE_NETS[args.net])
+    change(STORAGE_NETS[args.net])
     return 0

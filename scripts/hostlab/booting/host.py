@@ -37,13 +37,16 @@ class BootingGuest(Guest):
         return [*super().lab_arguments(multipathd=multipathd), "lab.host=on", "ssl=null", "pty.legacy_count=0", "systemd.show_status=1"]
 
     def launch(self, command: Sequence[str], env: Mapping[str, str]) -> None:
-        # The kernel and its programs take turns at every system call, which is much faster on a single core.
-        cores = sorted(os.sched_getaffinity(0))
-        core = cores[(os.getpid() + self.number) % len(cores)]
-        super().launch(["nice", f"--adjustment={NICE}", "taskset", "--cpu-list", str(core), *command], env)
+        super().launch(["nice", f"--adjustment={NICE}", *self._placement(), *command], env)
         # With autogroups, a nice value counts only within the guest's own session. See sched(7).
         with contextlib.suppress(OSError):
             Path(f"/proc/{self.pid}/autogroup").write_text(str(NICE))
+
+    def _placement(self) -> list[str]:
+        """Return the command prefix that selects the guest's cores."""
+        # The kernel and its programs take turns at every system call, which is much faster on a single core.
+        cores = sorted(os.sched_getaffinity(0))
+        return ["taskset", "--cpu-list", str(cores[(os.getpid() + self.number) % len(cores)])]
 
     def power_on(self) -> None:
         """Start the guest from the lab's disk, without waiting for it."""
@@ -63,14 +66,17 @@ class BootingGuest(Guest):
     def restart(self, *, power_cut: bool = False) -> None:
         """Shut the guest down through systemd, or cut its power, and start it again without waiting. Cut links stay cut."""
         if self.alive() and not power_cut:
-            earlier = self.console().count(_RESTART_MESSAGE)
-            self.start(["systemctl", "--no-block", "reboot"], "/dev/console")
-            wait_for(f"{self.name} has shut down", lambda: self.console().count(_RESTART_MESSAGE) > earlier, SHUTDOWN_SECONDS, 0.1)
+            self._shut_down_for_reboot()
         cut = [net for net in Net if self.network.is_cut(self.number, net)]
         self.kill()  # The kernel can restart itself, but then its network interfaces do not work.
         self.power_on()
         for net in cut:
             self.network.cut(self.number, net)
+
+    def _shut_down_for_reboot(self) -> None:
+        earlier = self.console().count(_RESTART_MESSAGE)
+        self.start(["systemctl", "--no-block", "reboot"], "/dev/console")
+        wait_for(f"{self.name} has shut down", lambda: self.console().count(_RESTART_MESSAGE) > earlier, SHUTDOWN_SECONDS, 0.1)
 
 
 def image_in(lab_directory: Path) -> Image:

@@ -1,7 +1,5 @@
 """A lab of QEMU guests whose last guest is a Fibre Channel array for the others."""
 
-import io
-import tarfile
 from functools import cached_property
 from pathlib import Path
 
@@ -47,15 +45,6 @@ class FcLab(QemuLab):
             host.guest.run("echo 1 | tee /sys/block/sd*/device/rescan && udevadm settle --timeout=300", seconds=320)
 
         each(self.hosts, wait_for_disks)
-
-    def reinstall(self) -> None:
-        """Replace the hosts' code with that of the source tree, and restart the agents that systemd runs."""
-        self._prepare()
-        archive = io.BytesIO()
-        with tarfile.open(fileobj=archive, mode="w") as tar:
-            tar.add(self.share / "code", "code")
-        replace = "rm -r /lab/code && tar -xm -C /lab && systemctl try-restart pathmesh"
-        each(self.hosts, lambda host: host.guest.run(replace, stdin=archive.getvalue(), seconds=600))
 
     def _boot(self, guest: Guest, *, multipathd: bool) -> None:
         if guest.name == ARRAY:
