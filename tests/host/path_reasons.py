@@ -38,11 +38,15 @@ def wait_step(node: Node, words: str) -> str:
     return wait_for(f"a next step has {words!r}", find, 60, 0.5)
 
 
+def repairs_in(hint: str) -> list[str]:
+    """Return the commands of a next step, apart from those that only show or accept something."""
+    return [command for command in commands_in(hint) if not command.startswith(("journalctl", "pathmesh status", "pathmesh accept"))]
+
+
 def follow_step(node: Node, words: str) -> None:
-    """Run the commands of the next step that contains these words, apart from those that only show something."""
-    for command in commands_in(wait_step(node, words)):
-        if not command.startswith(("journalctl", "pathmesh status")):
-            node.guest.run(command)
+    """Run the repairs of the next step that contains these words."""
+    for command in repairs_in(wait_step(node, words)):
+        node.guest.run(command)
     wait_repaired(node)
 
 

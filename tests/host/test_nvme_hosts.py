@@ -1,0 +1,174 @@
+"""A host that boots with nvme-cli's units, on the kernel's NVMe/TCP target. All tests share one lab, and each undoes its setups."""
+
+import contextlib
+import json
+import time
+
+import pytest
+
+from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS
+from scripts.cluster.nodes import wait_for
+from scripts.hostlab import qemu
+from scripts.hostlab.booting.host import Boot
+from scripts.hostlab.lab import running
+from scripts.hostlab.node import begin
+from scripts.hostlab.nvme.array import KEY
+from scripts.hostlab.nvme.lab import NvmeLab
+from scripts.hostlab.nvme.target import PORTS
+from store.codes.hints import commands_in
+from tests.host.conftest import skip_or_fail
+from tests.host.path_reasons import repairs_in, wait_step
+from tests.host.reboots.nvme import BOOTS, NvmeBench, Setup
+
+pytestmark = pytest.mark.nightly
+
+SECONDS = 90
+ANSWER_SECONDS = 10
+"""The longest time for the status. A request that waits for LVM takes much longer."""
+IDENTITY, TIMEOUTS = "*/address */hostnqn */hostid", "*/ctrl_loss_tmo */reconnect_delay"
+SHORT_TIMEOUT = "--reconnect-delay 2 --ctrl-loss-tmo 10"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def real_host():
+    """Skip without the QEMU image. The tests do not need the lab's other images."""
+    skip_or_fail(qemu.why_not())
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    with running(tmp_path_factory.mktemp("nvme") / "lab", ["n1"], kind=NvmeLab) as lab, contextlib.ExitStack() as stack:
+        stack.callback(lab.host(1).hang_up)
+        begin(lab.hosts)
+        yield lab
+
+
+@pytest.fixture
+def bench(lab):
+    bench = NvmeBench(lab.host(1), lab.array)
+    yield bench
+    print(bench.host.guest.run("nvme list-subsys; journalctl -b -n 40", check=False).out)
+    bench.reset()
+
+
+def wait_state(bench, name, state, paths=None):
+    def reached():
+        row = bench.host.get(f"/v1/luns/{bench.subsystems[name].nqn}")["nodes"][bench.host.name]
+        return row["state"] == state and paths in (None, row["paths"]["expected"])
+
+    wait_for(f"{name} is {state}", reached, SECONDS, 1)
+
+
+@pytest.mark.parametrize(
+    "setup",
+    [
+        Setup("given-up", f"connect_bound {SHORT_TIMEOUT}"),
+        Setup("key-typed", f"connect_with_key {SHORT_TIMEOUT}", keyed=True),
+        Setup("key-stored", f"connect_with_key {SHORT_TIMEOUT}; store_with_key", keyed=True),
+    ],
+    ids=lambda setup: setup.name,
+)
+def test_the_printed_command_restores_a_path_that_was_given_up(bench, setup):
+    host = bench.host
+    bench.make(setup)
+    wait_state(bench, setup.name, "healthy", paths=2)
+    host.run("audit", "--refresh", check=False)  # On a busy guest, the short timeout may end before the agent has read the settings.
+    # With a stored key, nvme-cli takes the timeouts from the file.
+    settings = f"cd /sys/class/nvme && cat {IDENTITY} {'' if setup.name == 'key-stored' else TIMEOUTS} | sort"
+    before = host.guest.run(settings).out
+
+    bench.set_ports(setup.name, 1, up=False)
+    hint = wait_step(host, f"--nqn={bench.subsystems[setup.name].nqn}")
+    print(hint)
+    assert "must work first" in hint and KEY not in hint
+    bench.set_ports(setup.name, 1, up=True)
+    assert host.guest.run("ls /sys/class/nvme").out.count("nvme") == 1, "the kernel has deleted the controller"
+
+    command, *options = repairs_in(hint)
+    assert options == (["--dhchap-secret"] if setup.name == "key-typed" else [])
+    host.guest.run(" ".join([command, *(f"{option} {KEY}" for option in options)]))
+    wait_state(bench, setup.name, "healthy", paths=2)
+    assert host.guest.run(settings).out == before
+
+
+def lvm_processes(guest):
+    """Return the PID of each LVM process that the agent has started."""
+    lines = guest.run("ps -o pid=,args= $(cat /sys/fs/cgroup/system.slice/pathmesh.service/cgroup.procs)").out.splitlines()
+    return {line.split()[0] for line in lines if "lvm" in line}
+
+
+def test_the_agent_answers_while_a_logical_volume_hangs(bench):
+    host, guest = bench.host, bench.host.guest
+    bench.make(Setup("hanging", "connect --reconnect-delay 2 --ctrl-loss-tmo=-1; use_volume"))
+    wait_state(bench, "hanging", "healthy", paths=2)
+    bench.set_ports("hanging", *PORTS, up=False)
+    try:
+        guest.start(["sh", "-c", "dd if=/dev/zero of=/srv/hanging/file bs=4k count=1 conv=fsync && touch /run/written"], "/dev/null")
+        guest.start(["sh", "-c", "lvm pvs && touch /run/listed"], "/dev/null")
+        wait_state(bench, "hanging", "failed")
+        earlier = lvm_processes(guest)  # A query that began before the agent knew of the outage waits too.
+        for restart in (False, True):
+            if restart:
+                guest.run("systemctl restart pathmesh", seconds=300)
+                host.hang_up()
+                host.wait_ready()
+            for command in ("audit --refresh", "lun scan"):
+                result = host.run(*command.split(), check=False, seconds=SECONDS)
+                assert "pathmesh:" not in result.err
+                began = time.monotonic()
+                assert "I/O is waiting" in json.dumps(host.get("/v1/status")["problems"])
+                assert time.monotonic() - began < ANSWER_SECONDS
+            assert lvm_processes(guest) <= earlier
+        assert guest.run("pathmesh audit --local --strict", check=False, seconds=2 * SECONDS).code != 0
+        assert not guest.exists("/run/written") and not guest.exists("/run/listed")
+    finally:
+        bench.set_ports("hanging", *PORTS, up=True)
+    wait_for("the write and LVM have finished", lambda: guest.exists("/run/written") and guest.exists("/run/listed"), SECONDS, 1)
+    wait_state(bench, "hanging", "healthy")
+
+
+def causes(user):
+    """Return the layers that decide the result of a mount that does not pass."""
+    return [layer for layer in user["layers"] if layer["result"] == user["result"] != RETURNS]
+
+
+def wait_until_returning(bench, names):
+    def results():
+        users = bench.audit()
+        print({name: (user["result"], causes(user)) for name, user in users.items()})
+        return all(users[name]["result"] == RETURNS for name in names)
+
+    wait_for(f"the audit passes {names}", results, SECONDS, 5)
+
+
+@pytest.mark.parametrize("boot", BOOTS, ids=lambda boot: boot.name)
+def test_the_audit_agrees_with_a_reboot(bench, boot):
+    for setup in boot.setups:
+        bench.make(setup)
+    bench.host.guest.run("systemctl daemon-reload; sync")
+    for setup in boot.setups:
+        wait_state(bench, setup.name, "healthy", paths=2)
+    users = bench.audit()
+    print(json.dumps({name: (user["result"], causes(user)) for name, user in users.items()}, indent=1))
+
+    assert bench.host.reboot() is boot.ends_in
+    sound = [setup.name for setup in boot.setups if setup.result == RETURNS]
+    assert bench.works() == {setup.name: setup.name in sound for setup in boot.setups}
+    for setup in boot.setups:
+        user = users[setup.name]
+        assert user["result"] == setup.result, setup.name
+        assert not setup.layer or setup.layer in [layer["kind"] for layer in causes(user)], setup.name
+
+    if boot.has_cure:
+        [(name, user)] = users.items()
+        for cure in dict.fromkeys(layer["cure"] for layer in causes(user) if layer["result"] == DOES_NOT_RETURN):
+            for command in commands_in(cure):
+                output = bench.host.guest.run(command).out
+                if command.startswith("nvme discover "):  # the cure says in words where its options belong
+                    assert bench.subsystems[name].nqn in output
+                    bench.host.guest.run(f"echo {command.removeprefix('nvme discover ')} >> /etc/nvme/discovery.conf")
+        assert bench.host.reboot() is Boot.MULTI_USER
+        assert bench.works() == {name: True}
+        sound = [name]
+    if sound:
+        wait_until_returning(bench, sound)
