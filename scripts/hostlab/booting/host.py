@@ -46,7 +46,10 @@ class BootingGuest(Guest):
         """Return the command prefix that selects the guest's cores."""
         # The kernel and its programs take turns at every system call, which is much faster on a single core.
         cores = sorted(os.sched_getaffinity(0))
-        return ["taskset", "--cpu-list", str(cores[(os.getpid() + self.number) % len(cores)])]
+        # Parallel tests must not share a core while another is idle, because their boots then exceed systemd's timeouts.
+        worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
+        first = int(worker) if worker.isdecimal() else os.getpid()
+        return ["taskset", "--cpu-list", str(cores[(first + self.number) % len(cores)])]
 
     def power_on(self) -> None:
         """Start the guest from the lab's disk, without waiting for it."""
