@@ -12,13 +12,14 @@ export class NamespaceTable {
   constructor() {
     this.body = h("tbody");
     const head = h("thead", {}, h("tr", {}, COLUMNS.map((key) => h("th", { scope: "col" }, t(key)))));
-    this.element = h("div", { class: "scrolls namespaces", tabindex: "0", role: "region", "aria-label": t("multipath.namespaces"), hidden: true },
+    this.element = h("div", { class: "scrolls namespaces", role: "region", "aria-label": t("multipath.namespaces"), hidden: true },
       h("table", { class: "plain" }, head, this.body));
   }
 
   /** Show these namespaces. A LUN has none, and gets no table. */
   update(namespaces = []) {
     this.element.hidden = namespaces.length === 0;
+    this.element.tabIndex = this.element.hidden ? -1 : 0; // the keyboard must be able to scroll it
     syncChildren(this.body, namespaces, ({ wwid }) => wwid, () => h("tr"), paintRow);
   }
 }
