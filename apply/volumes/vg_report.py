@@ -25,10 +25,9 @@ AUTOACTIVATION = "vg_autoactivation"
 class LvmDevice:
     """A device that LVM scans. `number` is `major:minor`, or empty for a missing physical volume. `group` is empty if it has none.
 
-    `kind` is `map`, `partition` (of a map), `namespace`, `path` or `other`, and `wwid` identifies its LUN.
-    `is_pv` means that it is a physical
-    volume. `used` means that its header assigns it to a group, whose metadata may be on other devices. Physical volumes with the
-    same `uuid` are either one device seen twice, or copies.
+    `kind` is `map`, `partition` (of a map), `namespace`, `path` or `other`, and `wwid` identifies its LUN. `is_pv` means that it is a
+    physical volume. `used` means that its header assigns it to a group, whose metadata may be on other devices. Physical volumes with
+    the same `uuid` are either one device seen twice, or copies.
     """
 
     name: str

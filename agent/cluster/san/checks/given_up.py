@@ -1,4 +1,4 @@
-"""The warning that the kernel gives up an NVMe path for good if its part stays down for too long.
+"""The warning that the kernel permanently gives up an NVMe path if its part stays down for too long.
 
 Only paths over IP need it. udev connects a Fibre Channel controller again when its port returns.
 """
