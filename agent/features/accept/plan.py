@@ -65,7 +65,8 @@ async def accept(
         raise UsageError("a reason is required to accept a problem", code="malformed", hint="Add --reason TEXT")
     view, evidence, expires = problems.view, await problems.copy(), expires_seconds is not None
     targets = await find_targets(view, evidence, dict.fromkeys(ids))
-    targets.weaknesses = {name: item for name, item in targets.weaknesses.items() if item.accepted_reason(accepted_in_effect(view)) is None}
+    in_effect = accepted_in_effect(view)
+    targets.weaknesses = {name: item for name, item in targets.weaknesses.items() if item.accepted_reason(in_effect) is None}
     paths = await plan_path_changes(view, evidence, targets.paths, expires=expires)
     namespaces = plan_namespace_paths(view, targets.namespaces)
     permanent = list(_silenced_warnings(view, evidence, targets))

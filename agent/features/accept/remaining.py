@@ -54,8 +54,9 @@ def remaining_warnings(view: ClusterView, evidence: Evidence, targets: Targets, 
     remaining: list[RemainingJson] = []
     known = {weakness.id for weakness in current_audit(view).weaknesses if weakness.is_warning} | set(evidence.setups.ids.values())
     after = _san_after(view.san(), changes) if changes else San(())
+    in_effect = accepted_in_effect(view)
     for weakness in _weaknesses_after(view, evidence, changes, after) if changes else ():
-        is_accepted = weakness.id in targets.weaknesses or weakness.accepted_reason(accepted_in_effect(view)) is not None
+        is_accepted = weakness.id in targets.weaknesses or weakness.accepted_reason(in_effect) is not None
         if weakness.is_warning and not is_accepted and not weakness.remedy:
             remaining.append({"id": weakness.id, "message": weakness.message, "hint": "", "uncovered": weakness.id not in known})
     if changes:
