@@ -8,6 +8,7 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
+from agent.features.audit.layers.volumes import GROUP_UUID
 from agent.features.audit.namespaces import NodeNamespaces
 from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts
 from agent.features.audit.readers.shared_groups import require_usable_lvm, storage_cfg_text
@@ -35,7 +36,6 @@ from store.threads import run_in_thread
 UNREADABLE = "a LUN of the group is not known to have a working path"
 UNLISTED = "LVM does not list the volume"
 TOO_MANY = "there are more volume groups than the node can report"
-_GROUP_UUID = slice(len("LVM-"), len("LVM-") + 32)
 
 
 class NeededGroupReader:
@@ -98,7 +98,7 @@ class NeededGroupReader:
                 lower = {kernel for volume in group.volumes for kernel in inventory.below(volume.kernel)}
                 devices = [lasting_name(inventory, device) for device in group.below if device.kernel in lower]
                 entry = NeededGroup(sanitize(name), group.luns, volumes=volumes, devices=sorted(filter(None, devices)))
-                groups[group.volumes[0].uuid[_GROUP_UUID]] = entry
+                groups[group.volumes[0].uuid[GROUP_UUID]] = entry
         return groups, describe_unread([*unread, *inventory.unread])
 
     def _is_readable(self, wwid: str) -> bool:
