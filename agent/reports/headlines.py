@@ -8,7 +8,6 @@ from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.impact.collect import impact_on_node
-from agent.cluster.diagnosis.impact.namespaces import rows_on_node
 from agent.cluster.problems.causes import causes_json
 from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.cluster_view import ClusterView
@@ -58,7 +57,7 @@ async def headlines_json(node: Node) -> HeadlinesJson:
         "omitted_problems": dict(Counter(problem.severity.value for problem in problems[MAX_PROBLEMS:])),
         "errors": listed,
         "omitted": len(errors) - len(listed),
-        "causes": causes_json(view),
+        "causes": causes_json(view, evidence),
     }
 
 
@@ -94,7 +93,7 @@ def _headline(view: ClusterView, evidence: Evidence, error: Finding) -> Headline
     first = min((view.matrix.state_since(row.kind, row.id) for row in down), default=None)
     affects = []
     for name in error.nodes if rows or error.about is Subject.SUBSYSTEM else ():
-        affected = rows or rows_on_node(evidence.rows, name, error.ids, lambda codes: error.code in codes)
+        affected = rows or evidence.luns.on_node(name, error.ids, lambda codes: error.code in codes)
         disks = [disk for disk in view.direct_disks(name).disks if disk.wwid in error.ids]
         affects.append(impact_on_node(name, affected, evidence.storages_on, disks))
     return {

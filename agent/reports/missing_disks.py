@@ -109,7 +109,8 @@ def namespace_absences(view: ClusterView, nqn: str, namespace: str = "") -> list
 
 
 def _native_namespaces(view: ClusterView, node: str) -> set[str]:
-    return {wwid for wwid, cell in view.namespaces(node).items() if cell.state != "missing"}
+    subsystems = (cell.read(SubsystemDetail) for cell in view.cells_of(node, NVME_SUBSYSTEM).values())
+    return {namespace.wwid for subsystem in subsystems for namespace in subsystem.namespaces or ()}
 
 
 def _present_disks(view: ClusterView, node: str) -> set[str]:

@@ -3,7 +3,6 @@
 from collections.abc import Collection, Mapping
 
 from agent.cluster.diagnosis.impact.collect import guests_json
-from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.rows.nvme import lacking_namespaces
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.matrix.cell_json import cell_json, map_cell_json
@@ -15,8 +14,8 @@ from store.health.cells import NVME_SUBSYSTEM
 from store.health.matrix import CellState, EffectiveCell, Expectation, Row, roll_up
 
 
-def subsystem_json(view: ClusterView, row: Row) -> SubsystemJson:
-    """Return one subsystem: its identity, its state on each node, and its namespaces with their state on each node."""
+def subsystem_json(view: ClusterView, row: Row, namespaces: Mapping[str, Row]) -> SubsystemJson:
+    """Return one subsystem, given its `namespace_rows`: its identity, and the states of it and of its namespaces on each node."""
     details = {name: effective.cell.read(SubsystemDetail) for name, effective in row.nodes.items() if effective.cell is not None}
     return {
         "nqn": row.id,
@@ -24,7 +23,7 @@ def subsystem_json(view: ClusterView, row: Row) -> SubsystemJson:
         "serial": next((detail.serial for detail in details.values() if detail.serial), None),
         "state": row.state.value,
         **view.matrix.state_since(row.kind, row.id).json(),
-        "namespaces": _namespaces(row, details, view.maintenance()),
+        "namespaces": _namespaces(row, namespaces, details, view.maintenance()),
         "nodes": {name: _node_json(view, row, name, effective) for name, effective in row.nodes.items()},
     }
 
@@ -72,9 +71,11 @@ def _node_json(view: ClusterView, row: Row, name: str, effective: EffectiveCell)
     return document
 
 
-def _namespaces(row: Row, details: Mapping[str, SubsystemDetail], excluded: Collection[str]) -> list[NamespaceJson]:
+def _namespaces(
+    row: Row, rows: Mapping[str, Row], details: Mapping[str, SubsystemDetail], excluded: Collection[str]
+) -> list[NamespaceJson]:
     namespaces: dict[str, NamespaceJson] = {}
-    rows, lacking = namespace_rows([row]), lacking_namespaces(row.nodes, details)
+    lacking = lacking_namespaces(row.nodes, details)
 
     def add(node: str, namespace: ListedNamespace) -> None:
         if namespace.wwid not in rows or node not in rows[namespace.wwid].nodes:

@@ -7,7 +7,6 @@ import msgspec
 
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.impact.collect import impact_json
-from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.learning import luns_being_learned
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.problems.causes import causes_json
@@ -80,7 +79,6 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
     rows = view.matrix.rows(MULTIPATH_MAP)
     evidence = node.problems.snapshot()
     diagnosis = node.problems.diagnose(evidence)
-    troubled_namespaces = namespace_rows(row for row in evidence.rows[NVME_SUBSYSTEM].values() if row.findings)
     document: StatusJson = {
         "schema": STATUS_SCHEMA,
         "generated": format_timestamp(time.time()),
@@ -96,13 +94,15 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
         },
         "problems": [problem_json(problem, node.problems) for problem in problem_list(evidence).problems],
         "findings": [finding.json() for finding in with_cause_findings(diagnosis.findings, evidence.outages.all_causes)],
-        "causes": causes_json(view),
+        "causes": causes_json(view, evidence),
         "path_labels": path_labels(view, (cell for cell in sample_cells(view, view.node_names()) if cell.state != "healthy")),
         "drift": status_drift(view),
-        "affects": impact_json([*evidence.rows[MULTIPATH_MAP].values(), *troubled_namespaces.values()], storages_on(view)),
+        "affects": impact_json(evidence.luns.by_wwid.values(), storages_on(view)),
         "counts": count_states(rows.values()),
         "luns": luns,
-        "subsystems": [subsystem_json(view, row) for row in view.matrix.rows(NVME_SUBSYSTEM).values()],
+        "subsystems": [
+            subsystem_json(view, row, evidence.luns.of_subsystems[nqn]) for nqn, row in view.matrix.rows(NVME_SUBSYSTEM).items()
+        ],
         "nodes": [node_json(node, name) for name in view.node_names()],
     }
     if learning := luns_being_learned(rows.values(), evidence.reporters, evidence.learning_nodes):

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 
 from agent.cluster.diagnosis.cluster import resource_findings
-from agent.cluster.diagnosis.impact.namespaces import lun_rows
+from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.scope import scope_to_resources
 from agent.cluster.view.cluster_view import ClusterView
 from agent.node import Node
@@ -29,7 +29,7 @@ def storages_json(node: Node) -> list[StorageJson]:
     view = node.view
     model = view.config.model
     expectations = {name: Expectation(_enabled_nodes(storage, view), wanted=True) for name, storage in model.storages.items()}
-    rows, luns = view.matrix.rows(STORAGE), lun_rows(view.matrix.rows_by_kind())
+    rows, luns = view.matrix.rows(STORAGE), LunRows(view.matrix.rows_by_kind()).by_wwid
     storages = [_storage_json(storage, expectations[name], rows.get(name), luns, view) for name, storage in sorted(model.storages.items())]
     storages += [_proxmox_json(name, kind, rows.get(name), luns, view) for name, kind in sorted(view.proxmox.storages.items())]
     if troubled := [storage for storage in storages if storage["id"] in rows and rows[storage["id"]].findings]:

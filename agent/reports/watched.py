@@ -18,7 +18,7 @@ def watched_json(node: Node, evidence: Evidence, problems: Sequence[Problem]) ->
     """Return the counts by state. `problems` are all problems of the evidence."""
     return {
         "nodes": _nodes(node),
-        "luns": Counter(row.state.value for wwid, row in evidence.luns.items() if not wwid.endswith(FORMER_SUFFIX)),
+        "luns": Counter(row.state.value for wwid, row in evidence.luns.by_wwid.items() if not wwid.endswith(FORMER_SUFFIX)),
         "paths": _paths(node.view),
         "guests": _guests(node.view, problems),
     }

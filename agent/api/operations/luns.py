@@ -161,8 +161,9 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
     labels = path_labels(view, (effective.cell for effective in row.nodes.values()))
     if kind == NVME_SUBSYSTEM:
         absent = namespace_absences(view, wwid, namespace)
-        shown = (lun for name, lun in namespace_rows([row]).items() if namespace in ("", name.removesuffix(FORMER_SUFFIX)))
-        subsystem, affects = subsystem_json(view, row), impact_json(shown, evidence.storages_on)
+        rows = namespace_rows(row)
+        shown = (lun for name, lun in rows.items() if namespace in ("", name.removesuffix(FORMER_SUFFIX)))
+        subsystem, affects = subsystem_json(view, row, rows), impact_json(shown, evidence.storages_on)
         return json_response(
             {"wwid": wwid, **subsystem, "findings": problems, "affects": affects, "path_labels": labels, "not_visible": absent}
         )
@@ -186,7 +187,7 @@ async def get_lun_paths(node: Node, request: Request) -> JsonResponse[LunPathsJs
         nodes[name] = {**document, **map_json(cell), "age_seconds": None if age is None else round(age, 1)}
         if reasons and effective.cell is not None:
             nodes[name]["path_reasons"] = reasons_by_path(reasons, name, wwid, split_cell(effective.cell).situation.detail)
-    namespaces = {"namespaces": subsystem_json(node.view, row)["namespaces"]} if kind == NVME_SUBSYSTEM else {}
+    namespaces = {"namespaces": subsystem_json(node.view, row, namespace_rows(row))["namespaces"]} if kind == NVME_SUBSYSTEM else {}
     return untyped_response({"kind": kind, "wwid": wwid, "nodes": nodes, **namespaces})
 
 

@@ -14,7 +14,7 @@ from agent.cluster.diagnosis.direct_use import DirectUses, direct_use_findings, 
 from agent.cluster.diagnosis.distributions import with_host_commands
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
-from agent.cluster.diagnosis.impact.namespaces import lun_rows
+from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outages, Rows
 from agent.cluster.diagnosis.reasons.lookup import NO_REASONS, Reasons
 from agent.cluster.diagnosis.san_errors import SanError
@@ -95,9 +95,9 @@ class Evidence:
     """The grouped problems of the evidence before it was narrowed. They provide the IDs, which must not depend on a filter."""
 
     @cached_property
-    def luns(self) -> Mapping[str, Row]:
-        """The rows of the maps and of the NVMe namespaces, by WWID."""
-        return lun_rows(self.rows)
+    def luns(self) -> LunRows:
+        """The rows of the maps and of the NVMe namespaces."""
+        return LunRows(self.rows)
 
     def with_problem_ids(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return the findings for display. A hint that offers `pathmesh accept` gets the ID of the finding's problem."""
@@ -163,7 +163,7 @@ def row_findings(evidence: Evidence, row: Row) -> Iterable[Finding]:
 def rowless_findings(evidence: Evidence) -> Iterator[Finding]:
     """Yield the rest of `resource_findings`. No cause explains them."""
     contributed = (problem for problem in evidence.contributed if problem.ids)
-    errors = (error.finding(evidence.rows) for error in evidence.san_errors)
+    errors = (error.finding(evidence.luns) for error in evidence.san_errors)
     retired = {problem.wwid for problem in evidence.contributed if problem.code == RETIRED_PATHS_BACK}
     direct = evidence.setups.findings(direct_use_findings(evidence.direct, evidence.rows, retired))
     return with_host_commands(chain(contributed, errors, direct), evidence.distributions)

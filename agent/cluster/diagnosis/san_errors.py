@@ -3,15 +3,14 @@
 They are no findings of a row, so neither a cause nor a maintenance explains them.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.impact.collect import guests_json
-from agent.cluster.diagnosis.impact.namespaces import rows_on_node
+from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.impact.text import describe_guests
 from apply.cells.direct_disks import DirectDisk
 from store.codes.finding import Finding
-from store.health.matrix import Row
 
 _MAX_NAMED_GUESTS = 8
 
@@ -24,13 +23,13 @@ class SanError(NamedTuple):
     ids: frozenset[str]
     disks: tuple[DirectDisk, ...] = ()
 
-    def finding(self, rows: Mapping[str, Mapping[str, Row]]) -> Finding:
+    def finding(self, luns: LunRows) -> Finding:
         """Return the ungrouped finding, which names the guests."""
         ids = tuple(sorted(self.ids))
         if self.disks:
             guests = guests_json((), [disk for disk in self.disks if (disk.wwid or disk.dev) in self.ids])
         else:
-            guests = guests_json(row.nodes[self.node] for row in rows_on_node(rows, self.node, ids) if self.node in row.nodes)
+            guests = guests_json(row.nodes[self.node] for row in luns.on_node(self.node, ids) if self.node in row.nodes)
         message = f"{self.template.message} (guests: {describe_guests(guests, _MAX_NAMED_GUESTS)})"
         return self.template._replace(message=message, ids=ids, nodes=(self.node,))
 

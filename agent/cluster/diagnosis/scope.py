@@ -4,7 +4,6 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
 from agent.cluster.diagnosis.san_errors import errors_of
 from store.codes.finding import Finding
@@ -98,7 +97,7 @@ def scope_to_disks(evidence: Evidence, wwids: Collection[str], storages: Collect
     """Return the evidence for these LUNs, namespaces and storages. A subsystem keeps only the problems of these namespaces."""
     subsystems = {}
     for nqn, row in evidence.rows[NVME_SUBSYSTEM].items():
-        if namespaces := [namespace for name, namespace in namespace_rows([row]).items() if name in wwids]:
+        if namespaces := [namespace for name, namespace in evidence.luns.of_subsystems[nqn].items() if name in wwids]:
             subsystems[nqn] = _subsystem_of(row, namespaces)
     rows = {**evidence.rows, NVME_SUBSYSTEM: subsystems}
     part = scope_to_resources(replace(evidence, rows=rows), {MULTIPATH_MAP: sorted(wwids), NVME_SUBSYSTEM: subsystems, STORAGE: storages})

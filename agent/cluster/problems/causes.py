@@ -3,9 +3,8 @@
 from functools import cache
 from typing import NamedTuple
 
+from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.impact.collect import impact_on_node
-from agent.cluster.diagnosis.impact.namespaces import lun_rows
-from agent.cluster.problems.collector import storages_on
 from agent.cluster.problems.san_errors import disks_on
 from agent.cluster.san.faults.causes import Cause
 from agent.cluster.view.cluster_view import ClusterView
@@ -23,19 +22,19 @@ class PortCounts(NamedTuple):
     down: int
 
 
-def causes_json(view: ClusterView) -> list[OutageJson]:
+def causes_json(view: ClusterView, evidence: Evidence) -> list[OutageJson]:
     """Return the causes, each with the storages and guests on its nodes."""
-    planned = {outage.id for outage in view.outages().causes if outage.planned}
-    return [{**cause.json(), "maintenance": cause.id in planned, "affects": _affects(view, cause)} for cause in view.san_causes()]
+    planned = {outage.id for outage in evidence.outages.causes if outage.planned}
+    return [{**cause.json(), "maintenance": cause.id in planned, "affects": _affects(view, evidence, cause)} for cause in view.san_causes()]
 
 
-def affected_by(view: ClusterView, cause_id: str) -> list[ImpactJson]:
+def affected_by(view: ClusterView, evidence: Evidence, cause_id: str) -> list[ImpactJson]:
     """Return the storages and guests that a cause affects on each node."""
-    return next((_affects(view, cause) for cause in view.san_causes() if cause.id == cause_id), [])
+    return next((_affects(view, evidence, cause) for cause in view.san_causes() if cause.id == cause_id), [])
 
 
-def _affects(view: ClusterView, cause: Cause) -> list[ImpactJson]:
-    rows, lookup = lun_rows(view.matrix.rows_by_kind()), storages_on(view)
+def _affects(view: ClusterView, evidence: Evidence, cause: Cause) -> list[ImpactJson]:
+    rows, lookup = evidence.luns.by_wwid, evidence.storages_on
     rows_of = cache(lambda wwids: [rows[wwid] for wwid in sorted(wwids) if wwid in rows])  # most nodes have the same LUNs
     return [
         impact_on_node(node, rows_of(frozenset(wwids)), lookup, disks_on(view, node, cause.direct))

@@ -10,7 +10,7 @@ from apply.cells.map_reports import UNREADABLE_MAPS_NOTE
 from apply.cells.node_facts import MoreLuns, NodeFacts, VisibleLun
 from apply.cells.node_maps import NO_MAPS, MapReader, NodeMaps
 from apply.cells.ports import PortFacts
-from apply.health.nvme.luns import disk_cells
+from apply.health.nvme.luns import disk_cells, supersedes
 from apply.multipathd.topology import DaemonSnapshot
 from store.health.cells import DIRECT_DISKS, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, SAN_PORTS, VISIBLE_LUNS, Cell, CellView
 from store.health.streams import StoredEntry
@@ -48,9 +48,10 @@ class ReportedCells(Protocol):
 
     def namespaces(self, node: str) -> dict[str, Cell]:
         """Return the `disk_cells` of the node's NVMe subsystems. They are derived on each call."""
-        cells = (cell for subsystem in self.cells_of(node, NVME_SUBSYSTEM).values() for cell in disk_cells(subsystem).values())
-        # A namespace that has moved to another subsystem is also lost in the old one.
-        return {cell.id: cell for cell in sorted(cells, key=lambda cell: cell.state != "missing")}
+        cells: dict[str, Cell] = {}
+        for subsystem in self.cells_of(node, NVME_SUBSYSTEM).values():
+            cells |= {name: cell for name, cell in disk_cells(subsystem).items() if supersedes(cell, cells.get(name))}
+        return cells
 
     def node_facts(self, node: str) -> NodeFacts:
         """Return the facts that the node reports about itself. They include a note if this agent cannot read all of its maps."""

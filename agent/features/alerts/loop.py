@@ -15,9 +15,8 @@ from agent.base.statedir.node_identity import NodeIdentity
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.impact.collect import impact_on_node
-from agent.cluster.diagnosis.impact.namespaces import rows_on_node
 from agent.cluster.problems.causes import affected_by
-from agent.cluster.problems.collector import Problems, storages_on
+from agent.cluster.problems.collector import Problems
 from agent.cluster.problems.documents import problem_since
 from agent.cluster.problems.history import Sighting
 from agent.cluster.view.queries.display_names import display_names
@@ -236,19 +235,14 @@ class Alerts:
             name_of=names.full,
             short_name_of=names.short,
             aliases=evidence.aliases,
-            impact_of=self._impact_of,
+            impact_of=partial(_impact_of, evidence),
             node_count=evidence.node_count,
             outages=evidence.outages,
-            affected_by=partial(affected_by, view),
+            affected_by=partial(affected_by, view, evidence),
             label_paths=evidence.label_paths,
             problems=problem_list(evidence),
             since_of=lambda problem: problem_since(problem, self._problems).json(),
         )
-
-    def _impact_of(self, wwid: str, node: str) -> ImpactJson:
-        view = self._view
-        rows = rows_on_node(view.matrix.rows_by_kind(), node, [wwid], lambda codes: any(map(needs_action, codes)))
-        return impact_on_node(node, rows, storages_on(view))
 
     def _publish(self) -> None:
         cells = [
@@ -278,3 +272,8 @@ def _has_pending_change(channel: _Channel, snapshot: ProblemSnapshot) -> bool:
     last_marks = channel.schedule.report.sent.marks
     outdated = last_marks != snapshot.marks(last_marks, snapshot.problems)
     return channel.schedule.waiting or (bool(last_marks) and snapshot.settling) or outdated
+
+
+def _impact_of(evidence: Evidence, wwid: str, node: str) -> ImpactJson:
+    rows = evidence.luns.on_node(node, [wwid], lambda codes: any(map(needs_action, codes)))
+    return impact_on_node(node, rows, evidence.storages_on)

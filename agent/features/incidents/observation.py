@@ -297,7 +297,7 @@ class Observation:
     def _namespace_rows(self) -> Iterator[Row]:
         """Yield the namespaces of the subsystems with findings, as causes list them. A subsystem keeps the nodes on which it has none."""
         for row in (row for row in self._rows[NVME_SUBSYSTEM].values() if row.findings):
-            namespaces = namespace_rows([row]).values()
+            namespaces = namespace_rows(row).values()
             yield from namespaces
             empty = set(row.nodes).difference(*(namespace.nodes for namespace in namespaces))
             yield replace(row, findings=tuple(restricted_to(empty, row.findings)))

@@ -23,7 +23,7 @@ from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages
 from apply.config.model import Lun, Model
 from apply.files.other_managers import proxmox_manager_notes
-from apply.health.nvme.luns import lists_all, namespace_cells
+from apply.health.nvme.luns import lists_all, namespace_cells, supersedes
 from apply.host.names import host_names
 from apply.host.zfs_pools import imported_pools, pools_on
 from apply.syntax.storage_cfg import NVMEOF, ProxmoxStorage
@@ -153,7 +153,7 @@ class ProxmoxMonitor:
         for cell in (cell for cell in cells if cell.kind == NVME_SUBSYSTEM):
             omits |= not lists_all(cell.read(SubsystemDetail))
             for wwid, namespace in namespace_cells(cell).items():
-                if namespace.state != "missing" or wwid not in maps:  # otherwise it has moved to a map or to another subsystem
+                if supersedes(namespace, maps.get(wwid)):
                     maps[wwid], subsystems[wwid] = namespace, cell.id
         return LocalStorageView(maps, self._storages.lvm_state, self._storages.targets, self._pools, self._imported, subsystems, omits)
 

@@ -50,7 +50,7 @@ class MigrationCheck:
         self._hosts = hosts
         self._present: dict[str, set[str]] = defaultdict(set)
         self._unfit: dict[str, dict[_Obstacle, set[str]]] = defaultdict(lambda: defaultdict(set))
-        for row in evidence.luns.values():
+        for row in evidence.luns.by_wwid.values():
             for node, obstacle in _check_row(row, hosts):
                 self._record(node, row.id, obstacle)
         self._differing_names: dict[str, Mapping[str, str]] = {}

@@ -114,7 +114,7 @@ class GuestReport:
         return self._evidence_including.get(guest.node, self._evidence)
 
     def _state(self, guest: RunningGuest, wwid: str) -> CellState:
-        row = self._evidence_of(guest).luns.get(wwid)
+        row = self._evidence_of(guest).luns.by_wwid.get(wwid)
         if row is None or guest.node not in row.nodes:
             return CellState.UNKNOWN
         state = map_state(row.nodes[guest.node])
@@ -147,7 +147,7 @@ class GuestReport:
         usable = expected = None
         if direct:
             paths = [self._path(guest.node, direct.path, state)]
-        elif state is not CellState.UNKNOWN and (cell := self._evidence_of(guest).luns[wwid].nodes[guest.node].cell) is not None:
+        elif state is not CellState.UNKNOWN and (cell := self._evidence_of(guest).luns.by_wwid[wwid].nodes[guest.node].cell) is not None:
             detail = cell.read(MapDetail)
             paths = self._map_paths(guest.node, wwid, detail)
             usable, expected = detail.paths["usable"], detail.paths["expected"]

@@ -43,6 +43,14 @@ def disk_cells(cell: CellView) -> dict[str, Cell]:
     return cells
 
 
+def supersedes(namespace: CellView, other: CellView | None) -> bool:
+    """Return whether a namespace's cell takes precedence over another cell that the same node has for its WWID.
+
+    A namespace that has moved to another subsystem or to a map is also lost in its old subsystem.
+    """
+    return other is None or other.state == "missing" or namespace.state != "missing"
+
+
 def lists_all(detail: SubsystemDetail) -> bool:
     """Return whether a cell lists every namespace that its node has."""
     return (detail.namespace_count or 0) <= min(len(detail.namespaces or ()), _MAX_LISTED)

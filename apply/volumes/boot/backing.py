@@ -8,7 +8,7 @@ from typing import NamedTuple
 from apply.host.kernel import disks as kernel_disks
 from apply.host.kernel import nvme
 from apply.host.kernel.nvme_devices import namespace_names
-from apply.multipathd.topology import sanitize
+from apply.multipathd.topology import namespace_wwid, sanitize
 from apply.volumes.boot.entries import stable_name
 from apply.volumes.direct.disks import HostDisks, IdentifyPath
 from apply.volumes.inventory.model import BlockDevice, whole_disk
@@ -22,15 +22,15 @@ PLUGIN_MOUNT = re.compile(
 """The places where platforms and volume plugins mount the volumes that they attach."""
 
 
-def namespace_wwid(inventory: Inventory, kernel: str) -> str:
+def native_wwid(inventory: Inventory, kernel: str) -> str:
     """Return the WWID of a native NVMe namespace in a fabric, given its name or that of a partition. It is empty for other devices."""
     sysfs, disk = inventory.root / "sys", whole_disk(kernel)
-    return sanitize(kernel_disks.wwid(sysfs, disk)) if nvme.is_native_over_fabric(sysfs, disk) else ""
+    return namespace_wwid(kernel_disks.wwid(sysfs, disk)) if nvme.is_native_over_fabric(sysfs, disk) else ""
 
 
 def lasting_name(inventory: Inventory, device: BlockDevice) -> str:
     """Return a name that survives a reboot for a native namespace, its partition, or a device of the device mapper, or else ""."""
-    if wwid := namespace_wwid(inventory, device.kernel):
+    if wwid := native_wwid(inventory, device.kernel):
         partition = device.kernel.partition("p")[2]
         return f"/dev/disk/by-id/nvme-{wwid}" + (f"-part{partition}" if partition else "")
     return stable_name(device)
@@ -60,7 +60,7 @@ class Backings:
                 continue
             disks.add(device.kernel)
             mpath = self.map_of_path(device.kernel)
-            if wwid := mpath.wwid if mpath else self._disks.fabric_wwid(device.kernel) or namespace_wwid(self.inventory, device.kernel):
+            if wwid := mpath.wwid if mpath else self._disks.fabric_wwid(device.kernel) or native_wwid(self.inventory, device.kernel):
                 luns.add(sanitize(wwid))
         return Backing(frozenset(luns), frozenset(disks))
 
@@ -91,7 +91,7 @@ class Backings:
     @cached_property
     def _namespaces(self) -> dict[str, str]:
         """The WWID of each native namespace in a fabric, by its kernel name."""
-        return {disk: wwid for disk in self.nvme_disks if (wwid := namespace_wwid(self.inventory, disk))}
+        return {disk: wwid for disk in self.nvme_disks if (wwid := native_wwid(self.inventory, disk))}
 
     @cached_property
     def mapped_luns(self) -> frozenset[str]:

@@ -9,7 +9,7 @@ from apply.cells.audit.boot import GuestGroup
 from apply.host.kernel.disks import number_below
 from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import sanitize
-from apply.volumes.boot.backing import lasting_name, namespace_wwid
+from apply.volumes.boot.backing import lasting_name, native_wwid
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name, whole_disk
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.usage import classify_device
@@ -42,7 +42,7 @@ def active_groups(inventory: Inventory) -> list[ActiveGroup]:
             seen |= lower
             pending += lower
         below = sorted(seen.difference(volumes))
-        if luns := sorted({sanitize(device.wwid) or namespace_wwid(inventory, device.kernel) for device in below} - {""}):
+        if luns := sorted({sanitize(device.wwid) or native_wwid(inventory, device.kernel) for device in below} - {""}):
             groups.append(ActiveGroup(sorted(volumes, key=lambda volume: len(inventory.above([volume]))), below, luns))
     return groups
 
@@ -74,7 +74,7 @@ def _lower_devices(inventory: Inventory, device: BlockDevice) -> Iterator[BlockD
         if name.startswith(("dm-", "md")):
             yield inventory.device(name)
             continue
-        if namespace_wwid(inventory, name):
+        if native_wwid(inventory, name):
             yield from {inventory.device_or_partition(name), inventory.device(whole_disk(name))}
             continue
         number = number_below(inventory.root / "sys", device.kernel, name)

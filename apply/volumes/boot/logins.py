@@ -17,7 +17,7 @@ from apply.options.portals import DEFAULT_INTERFACE
 from apply.volumes.boot.iscsi_settings import IscsiSettings, NodeRecord
 from apply.volumes.boot.login_owners import firmware_portals, libvirt_pools, pool_logs_in
 from apply.volumes.boot.record_faults import has_credentials, record_faults
-from apply.volumes.boot.session_stacks import NamedDevices, devices_on
+from apply.volumes.boot.session_stacks import NamedDevices, is_mounted_by_host
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.reader import Inventory
 
@@ -27,7 +27,6 @@ _PLATFORMS = {
     "oVirt": ("etc/vdsm",),
 }
 """The platforms that log in whenever they attach a volume, and the files that reveal each."""
-_PLATFORM_MOUNT = re.compile(r"kubelet|/kubernetes\.io")
 _MAX_GUESTS = 3
 
 
@@ -111,7 +110,7 @@ class LoginScan:
                 state = Login.NO_DEVICE
             elif owner and not in_fstab and (owner != LIBVIRT or self._pool_logs_in(session)):
                 state = Login.MANAGED
-            elif self.platform and not owner and not self._is_mounted_by_host(session):
+            elif self.platform and not owner and not is_mounted_by_host(self._inventory, session.disks, self._fstab):
                 continue
             else:
                 state = self._record_state(session)
@@ -205,14 +204,6 @@ class LoginScan:
 
     def _is_from_firmware(self, session: SessionDetail) -> bool:
         return is_from_firmware(session, self._firmware_portals)
-
-    def _is_mounted_by_host(self, session: SessionDetail) -> bool:
-        """Return whether the session carries a file system that is not a volume of the platform."""
-        for device in devices_on(self._inventory, session.disks):
-            places = self._inventory.mount_points(device)
-            if places and not any(map(_PLATFORM_MOUNT.search, places)):
-                return True
-        return False
 
 
 def _key(entry: SessionDetail | NodeRecord) -> tuple[str, str, str]:

@@ -1,8 +1,9 @@
 """The devices, volume groups and ZFS pools that lie on the disks of an iSCSI session or an NVMe controller. All calls block."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from apply.host.kernel.files import KernelFiles, kernel_name
+from apply.volumes.boot.backing import PLUGIN_MOUNT
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory
 
@@ -36,6 +37,17 @@ class NamedDevices:
             if pool := self._inventory.pool(device):
                 directories.add(f"/dev/zvol/{pool}/")
         return {path for path, kernel in self._kernel_names.items() if kernel in names or path.startswith(tuple(directories))}
+
+
+def is_mounted_by_host(inventory: Inventory, disks: Sequence[str], at_boot: NamedDevices) -> bool:
+    """Return whether these disks carry one of the boot's mounts, or a mounted file system that is not a volume of a platform."""
+    if at_boot.on(disks):
+        return True
+    for device in devices_on(inventory, disks):
+        places = inventory.mount_points(device)
+        if places and not any(map(PLUGIN_MOUNT.search, places)):
+            return True
+    return False
 
 
 def online_groups(files: KernelFiles) -> dict[str, str]:

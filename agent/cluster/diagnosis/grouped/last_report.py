@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 
 from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
 from agent.cluster.diagnosis.impact.collect import guests_json
-from agent.cluster.diagnosis.impact.namespaces import rows_on_node
+from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.diagnosis.outages import Rows
 from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from agent.responses.cells import GuestsJson
@@ -50,11 +50,11 @@ def _errors_of_cells(rows: Rows, node: str) -> Iterator[Finding]:
         yield from (finding(code, about=about, ids=sorted(ids[code]), nodes=[node]) for code in sorted(ids, key=worst_first))
 
 
-def last_guests(rows: Rows, node: str, errors: Iterable[Finding]) -> GuestsJson | None:
+def last_guests(luns: LunRows, node: str, errors: Iterable[Finding]) -> GuestsJson | None:
     """Return the guests that the node last reported on the LUNs of its errors."""
     own = [item for item in errors if item.about in (Subject.LUN, Subject.SUBSYSTEM) and node in item.nodes]
     ids = [name for item in own for name in item.ids]
-    cells = [row.nodes[node].cell for row in rows_on_node(rows, node, ids, lambda codes: not TAKES_DISK.isdisjoint(codes))]
+    cells = [row.nodes[node].cell for row in luns.on_node(node, ids, lambda codes: not TAKES_DISK.isdisjoint(codes))]
     return guests_json(EffectiveCell(read_state(cell.state), cell.reasons, cell) for cell in cells if cell is not None)
 
 

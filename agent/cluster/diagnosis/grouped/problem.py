@@ -13,7 +13,6 @@ from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_g
 from agent.cluster.diagnosis.grouped.text import with_section
 from agent.cluster.diagnosis.grouping import group_findings, with_path_labels
 from agent.cluster.diagnosis.impact.collect import guests_json, impact_on_node
-from agent.cluster.diagnosis.impact.namespaces import rows_on_node
 from agent.cluster.diagnosis.outages import Outage, Rows, cause_finding
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
@@ -228,7 +227,7 @@ class Problem:
         guests.add("fewer-paths", reports, self._nodes_with_fewer_paths())
         guests.add("other", reports)
         silent_nodes = sorted({node for item in self._last_errors for node in item.nodes})
-        guests.add("unknown", {node: last_guests(self._selected, node, self._last_errors) for node in silent_nodes})
+        guests.add("unknown", {node: last_guests(self._evidence.luns, node, self._last_errors) for node in silent_nodes})
         storages = [storage for impact in affects for storage in impact["storages"]]
         storages += [name for item in self.group.symptoms if _harms_storage(item) for name in item.ids]
         return {
@@ -265,11 +264,11 @@ class Problem:
         def is_harmed(codes: set[str]) -> bool:
             return not own.isdisjoint(codes) or (node in self._harmed and TAKES_DISK.isdisjoint(codes))
 
-        return rows_on_node(self._evidence.rows, node, self.places[node], is_harmed)
+        return self._evidence.luns.on_node(node, self.places[node], is_harmed)
 
     def _rows_without_disk(self, node: str, ids: Iterable[str]) -> list[Row]:
         taking = TAKES_DISK & self.codes
-        return rows_on_node(self._evidence.rows, node, ids, lambda codes: not taking.isdisjoint(codes))
+        return self._evidence.luns.on_node(node, ids, lambda codes: not taking.isdisjoint(codes))
 
     def _guests_without_disk(self) -> GuestsByNode:
         # The users of a map keep their disk if only the path device of another guest is down.

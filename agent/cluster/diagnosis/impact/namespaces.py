@@ -1,62 +1,76 @@
 """Rows for the namespaces of NVMe subsystems, in the form of the rows of LUNs. They are not in the matrix. This module does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
-from apply.health.nvme.luns import disk_cells
-from store.codes.finding import Finding
+from apply.health.nvme.luns import disk_cells, supersedes
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView
-from store.health.matrix import ROLL_UP_SEVERITY, CellState, EffectiveCell, Expectation, RollUp, Row, read_state, roll_up
+from store.health.matrix import ROLL_UP_SEVERITY, CellState, EffectiveCell, Expectation, RollUp, Row, read_state, roll_up, worst
 
 
-def lun_rows(rows: Mapping[str, Mapping[str, Row]]) -> Mapping[str, Row]:
-    """Return the rows of the maps and of the namespaces by WWID, given the rows of the matrix by kind."""
-    maps, namespaces = rows[MULTIPATH_MAP], namespace_rows(rows[NVME_SUBSYSTEM].values())
-    for wwid in namespaces.keys() & maps.keys():  # some nodes use multipathd instead of native multipath
-        of_map, native = maps[wwid], namespaces[wwid]
-        namespaces[wwid] = Row(MULTIPATH_MAP, wwid, of_map.state, of_map.nodes | native.nodes, of_map.findings + native.findings)
-    return {**maps, **namespaces} if namespaces else maps
+class LunRows:
+    """The rows of the maps and of the namespaces, given the rows of the matrix by kind. Use `Evidence.luns` where there is one."""
+
+    def __init__(self, rows: Mapping[str, Mapping[str, Row]]) -> None:
+        self._maps = rows[MULTIPATH_MAP]
+        self.of_subsystems = {nqn: namespace_rows(row) for nqn, row in rows[NVME_SUBSYSTEM].items()}
+        """The `namespace_rows` of each subsystem, by NQN."""
+        merged: dict[str, Row] = {}
+        for namespaces in self.of_subsystems.values():
+            for wwid, row in namespaces.items():
+                other = merged.get(wwid) or self._maps.get(wwid)
+                merged[wwid] = row if other is None else _merged(other, row)
+        self.by_wwid = {**self._maps, **merged} if merged else self._maps
+        """One row for each WWID, even if it is in several subsystems, or if some nodes use multipathd instead of native multipath."""
+
+    def on_node(self, node: str, ids: Iterable[str], is_affected: Callable[[set[str]], bool] = lambda _codes: True) -> list[Row]:
+        """Return the rows of these LUNs. A subsystem stands for those of its namespaces on the node whose codes pass `is_affected`."""
+        selected = []
+        for name in ids:
+            if name in self._maps:
+                selected.append(self._maps[name])
+                continue
+            for row in self.of_subsystems.get(name, {}).values():
+                cell = row.nodes[node].cell if node in row.nodes else None
+                if cell is not None and is_affected(_codes_of(cell)):
+                    selected.append(row)
+        return selected
 
 
-def namespace_rows(subsystems: Iterable[Row], nodes: Collection[str] | None = None) -> dict[str, Row]:
-    """Return a row for each of the `disk_cells` of these subsystems, on these nodes or on all.
+def namespace_rows(subsystem: Row) -> dict[str, Row]:
+    """Return a row for each of the `disk_cells` that a subsystem has on any node.
 
     A row has those findings of its subsystem that apply to it. They keep the subsystem's ID.
     """
     cells: dict[str, dict[str, EffectiveCell]] = defaultdict(dict)
-    findings: dict[str, list[Finding]] = defaultdict(list)
-    worst: dict[str, RollUp] = {}
-    for row in subsystems:
-        of_row: dict[str, dict[str, Cell]] = defaultdict(dict)
-        for node, effective in row.nodes.items():
-            if effective.cell is None or (nodes is not None and node not in nodes):
-                continue
-            for name, cell in disk_cells(effective.cell).items():
-                if node in cells[name] and cell.state == CellState.MISSING:
-                    continue  # the namespace has moved to another subsystem
-                is_known = effective.state is not CellState.UNKNOWN
-                state, reasons = (read_state(cell.state), cell.reasons) if is_known else (effective.state, effective.reasons)
-                cells[name][node], of_row[name][node] = EffectiveCell(state, reasons, cell), cell
-        for name, on_nodes in of_row.items():
-            worst[name] = max(worst.get(name, row.state), row.state, key=ROLL_UP_SEVERITY.__getitem__)
-            for item in row.findings:
-                if affected := tuple(node for node in item.nodes if node in on_nodes and item.code in _codes_of(on_nodes[node])):
-                    findings[name].append(item._replace(nodes=affected))
-    return {name: Row(MULTIPATH_MAP, name, _state(cells[name], worst[name]), cells[name], tuple(findings[name])) for name in worst}
+    for node, effective in subsystem.nodes.items():
+        for name, cell in disk_cells(effective.cell).items() if effective.cell is not None else ():
+            cells[name][node] = _effective(cell, effective)
+    rows = {}
+    for name, on_nodes in cells.items():
+        codes = {node: _codes_of(effective.cell) for node, effective in on_nodes.items() if effective.cell is not None}
+        findings = []
+        for item in subsystem.findings:
+            if affected := tuple(node for node in item.nodes if item.code in codes.get(node, ())):
+                findings.append(item._replace(nodes=affected))
+        rows[name] = Row(MULTIPATH_MAP, name, _state(on_nodes, subsystem.state), on_nodes, tuple(findings))
+    return rows
 
 
-def rows_on_node(
-    rows: Mapping[str, Mapping[str, Row]], node: str, ids: Iterable[str], is_affected: Callable[[set[str]], bool] = lambda _codes: True
-) -> list[Row]:
-    """Return the rows of these LUNs. A subsystem stands for those of its namespaces on the node whose codes pass `is_affected`."""
-    maps, subsystems, selected = rows[MULTIPATH_MAP], rows[NVME_SUBSYSTEM], []
-    for name in ids:
-        if name in maps:
-            selected.append(maps[name])
-        elif name in subsystems:
-            namespaces = namespace_rows([subsystems[name]], [node]).values()
-            selected += [row for row in namespaces if (cell := row.nodes[node].cell) is not None and is_affected(_codes_of(cell))]
-    return selected
+def _effective(namespace: Cell, subsystem: EffectiveCell) -> EffectiveCell:
+    if subsystem.state is CellState.UNKNOWN:
+        return EffectiveCell(subsystem.state, subsystem.reasons, namespace)
+    return EffectiveCell(read_state(namespace.state), namespace.reasons, namespace)
+
+
+def _merged(other: Row, namespace: Row) -> Row:
+    """Return the row of a namespace together with another row of the same WWID."""
+    cells = dict(other.nodes)
+    for node, effective in namespace.nodes.items():
+        if effective.cell is not None and supersedes(effective.cell, cells[node].cell if node in cells else None):
+            cells[node] = effective
+    state = _state(cells, worst([other.state, namespace.state]))
+    return Row(MULTIPATH_MAP, namespace.id, state, cells, other.findings + namespace.findings)
 
 
 def _codes_of(cell: CellView) -> set[str]:

@@ -35,7 +35,7 @@ from apply.multipathd.topology import sanitize
 from apply.options.portals import canonical_portal
 from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.tasks.inspection.boot_files import Reference
-from apply.volumes.boot.backing import PLUGIN_MOUNT, Backings
+from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import read_entries
 from apply.volumes.boot.nvme_connectors import (
     AUTOCONNECT,
@@ -47,7 +47,7 @@ from apply.volumes.boot.nvme_connectors import (
     Entry,
     read_connectors,
 )
-from apply.volumes.boot.session_stacks import NamedDevices, devices_on
+from apply.volumes.boot.session_stacks import NamedDevices, is_mounted_by_host
 from apply.volumes.boot.tools import host_path
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.errors import abbreviate_list
@@ -290,13 +290,9 @@ class Controllers:
     def _by_platform(self, controller: FabricController) -> _Origin | None:
         if not self._owners.platform:
             return None
-        inventory, disks = self._backings.inventory, self._disks[controller.name]
-        if NamedDevices(inventory, (device for device, _ in self._boot_entries)).on(disks):
+        inventory = self._backings.inventory
+        if is_mounted_by_host(inventory, self._disks[controller.name], NamedDevices(inventory, (name for name, _ in self._boot_entries))):
             return None
-        for device in devices_on(inventory, disks):
-            places = inventory.mount_points(device)
-            if places and not any(map(PLUGIN_MOUNT.search, places)):
-                return None
         return _Origin(returns(f"{self._owners.platform} connects it when it attaches a volume"), sets_names=True)
 
     @cached_property

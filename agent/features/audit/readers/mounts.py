@@ -37,7 +37,7 @@ from apply.host.kernel.nvme_connections import FabricController, fabric_controll
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference, read_references
-from apply.volumes.boot.backing import Backing, Backings, lasting_name, namespace_wwid
+from apply.volumes.boot.backing import Backing, Backings, lasting_name, native_wwid
 from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, BootEntry, is_unstable_name, present_device
 from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
@@ -204,7 +204,7 @@ class _EntryScan:
         return present_device(device, self._root) or present_device(self._encrypted.get(device, ""), self._root)
 
     def _is_no_path(self, kernel: str) -> bool:
-        return kernel.startswith("dm-") or bool(namespace_wwid(self._inventory, kernel))
+        return kernel.startswith("dm-") or bool(native_wwid(self._inventory, kernel))
 
     def _stays_encrypted(self, kernel: str) -> bool:
         """Return whether a device needs an encrypted volume that neither crypttab nor the initramfs opens."""

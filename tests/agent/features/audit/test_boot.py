@@ -95,6 +95,7 @@ async def test_changed_files(host, files, verdict):
         ({"sys/firmware/ibft/target0/target-name": TARGET}, ""),
         (KUBERNETES | {"proc/self/mountinfo": "30 1 253:0 / /var/lib/kubelet/pods/a rw - ext4 /dev/mapper/data rw"}, ""),
         (KUBERNETES | MOUNTED, SESSION),
+        (KUBERNETES | {"proc/self/mountinfo": "30 1 253:0 / /var/lib/kubelet rw - ext4 /dev/mapper/data rw"}, SESSION),
         ({"var/lib/nova/compute_id": ""}, ""),
         ({"proc/cmdline": f"netroot=iscsi:user:{SECRET}@10.0.1.10"}, f"{SESSION}?"),
         (NODE, f"{SESSION}?"),

@@ -1,0 +1,38 @@
+"""The rows of namespaces, if one WWID is in several subsystems or also has a map."""
+
+import pytest
+
+from agent.cluster.diagnosis.impact.namespaces import LunRows
+from agent.cluster.view.reported_cells import GivenCells
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
+from store.health.matrix import CellState, EffectiveCell, RollUp, Row
+
+WWID = "eui.1"
+OLD = Cell(NVME_SUBSYSTEM, "nqn.old", "failed", ("namespace-lost",), {"lost_namespaces": [{"wwid": WWID}]})
+NEW = Cell(NVME_SUBSYSTEM, "nqn.new", "healthy", (), {"namespaces": [{"wwid": WWID, "state": "healthy"}]})
+MAP = Cell(MULTIPATH_MAP, WWID, "healthy")
+NO_MAP = Cell(MULTIPATH_MAP, WWID, "missing")
+
+
+def lun_rows(cells):
+    rows = {MULTIPATH_MAP: {}, NVME_SUBSYSTEM: {}}
+    for cell in cells:
+        state = RollUp.HEALTHY if cell.state == "healthy" else RollUp.FAILED
+        rows[cell.kind][cell.id] = Row(cell.kind, cell.id, state, {"n1": EffectiveCell(CellState(cell.state), cell.reasons, cell)}, ())
+    return LunRows(rows)
+
+
+@pytest.mark.parametrize(("cells", "state"), [([OLD, NEW], "healthy"), ([NEW, OLD], "healthy"), ([OLD], "missing")])
+def test_a_namespace_that_has_moved_to_another_subsystem_is_not_lost(cells, state):
+    rows = lun_rows(cells)
+    assert rows.by_wwid[WWID].nodes["n1"].state == GivenCells({"n1": cells}).namespaces("n1")[WWID].state == state
+    assert [row.nodes["n1"].state for row in rows.on_node("n1", [OLD.id])] == ["missing"], "the old subsystem's problem still has it"
+    assert not rows.on_node("n2", [OLD.id])
+
+
+@pytest.mark.parametrize(
+    ("cells", "state", "reasons"), [([MAP, OLD], "healthy", ()), ([NO_MAP, NEW], "healthy", ()), ([NO_MAP, OLD], "failed", OLD.reasons)]
+)
+def test_a_namespace_that_has_moved_to_or_from_a_map_is_not_lost(cells, state, reasons):
+    row = lun_rows(cells).by_wwid[WWID]
+    assert (row.state, row.nodes["n1"].reasons) == (state, reasons)
