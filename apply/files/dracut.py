@@ -4,17 +4,18 @@ By default, dracut includes the module only if the host needs a multipath map to
 allow-list and the drop-ins. The image is never unpacked: its content is inferred from dracut's configuration and the mounts.
 """
 
-import os
 import re
 from pathlib import Path
 
 from apply.files.host_paths import read_or_empty
-from apply.host.kernel import disks, system
+from apply.files.root_device import boots_from_map
 
 _ASSIGNMENT = re.compile(r"""^[ \t]*(hostonly|(?:force_add_|add_|omit_)?dracutmodules)(\+?)=("[^"]*"|'[^']*'|\S*)""", re.MULTILINE)
-_BOOT_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/etc", "/usr"})
-_MAX_STACK_DEPTH = 8
-"""The number of layers that are searched below a mounted device, such as LVM on LUKS on a partition of a map."""
+
+
+def replaces_initramfs_tools(root: Path) -> bool:
+    """Return whether a Debian host has switched to dracut. It can keep mkinitramfs and the hook of multipath-tools-boot."""
+    return (root / "etc/kernel/postinst.d/dracut").exists() and not (root / "usr/sbin/update-initramfs").exists()
 
 
 def multipath_module(root: Path) -> Path | None:
@@ -36,7 +37,7 @@ def image_paths(root: Path, release: str) -> list[Path]:
     names = [f"boot/initramfs-{release}.img", f"boot/initrd-{release}"]
     if machine_id := read_or_empty(root / "etc/machine-id").strip():
         names += [f"{partition}/{machine_id}/{release}/initrd" for partition in ("efi", "boot", "boot/efi")]
-    if not (root / "usr/sbin/mkinitramfs").exists():
+    if replaces_initramfs_tools(root) or not (root / "usr/sbin/mkinitramfs").exists():
         names.append(f"boot/initrd.img-{release}")
     arch_package = read_or_empty(root / "usr/lib/modules" / release / "pkgbase").strip()
     if arch_package and not (root / "usr/bin/mkinitcpio").exists():
@@ -52,14 +53,3 @@ def _read_settings(root: Path) -> dict[str, list[str]]:
         for name, appends, value in _ASSIGNMENT.findall(read_or_empty(path)):
             settings[name] = [*(settings.get(name, ()) if appends else ()), *value.strip("\"'").split()]
     return settings
-
-
-def boots_from_map(root: Path) -> bool:
-    """Return whether a file system that the host boots with lies on a multipath map."""
-    sources = {source for source, where in system.mount_sources(root) if where in _BOOT_MOUNTS and source.startswith("/dev/")}
-    devices = {Path(os.path.realpath(root / source.lstrip("/"))).name for source in sources}
-    for _ in range(_MAX_STACK_DEPTH):
-        if any(disks.dm_uuid(root / "sys", name).startswith(disks.MAP_PREFIX) for name in devices):
-            return True
-        devices = {below for name in devices for below in disks.below(root / "sys", name)}
-    return False

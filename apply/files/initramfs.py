@@ -9,8 +9,7 @@ mounted, and mounting it by that name fails. dracut's multipath module copies th
 """
 
 import os
-import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,14 +18,13 @@ from apply.files.find_multipaths import written_choice
 from apply.files.friendly_names import aliases_in, parse_bindings
 from apply.files.host_paths import HostPaths, read_or_empty
 from apply.files.render import MAIN_DROP_IN
+from apply.files.root_device import LAST_BOOT, NEXT_BOOT, refers_to, root_names, root_wwid
+from apply.host.kernel import system
 from store.codes.distributions import dracut_command
 from store.codes.finding import encode_note
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 
 _HOOK = "usr/share/initramfs-tools/hooks/multipath"
-_BOOT_FILES = ("boot/grub/grub.cfg", "etc/kernel/cmdline", "proc/cmdline")
-"""The files with the kernel command lines of the next boot and of the last one."""
-_ROOT = re.compile(r"""\broot=/dev/mapper/([^\s"']+?)(?:-part[0-9]+)?(?=["'\s]|$)""")
 
 
 class _Image(NamedTuple):
@@ -35,7 +33,6 @@ class _Image(NamedTuple):
     path: Path
     hook: Path
     command: str
-    is_dracuts: bool = False
 
 
 class Initramfs:
@@ -61,33 +58,35 @@ class Initramfs:
             return None
         with_drop_ins = b"conf.d" in hook or b"config_dir" in hook
         missing_names = [] if with_drop_ins else self._missing_name_notes(image, built)
-        return [*self._stale_notes(image, built, with_drop_ins=with_drop_ins), *missing_names]
+        missing_names = missing_names or self._renamed_root_notes(image, built, with_drop_ins=with_drop_ins)
+        stale = self._stale_notes(image, built, with_drop_ins=with_drop_ins, with_main_conf=b"/etc/multipath.conf" in hook)
+        return [*stale, *missing_names]
 
     def _find_image(self) -> _Image | None:
         """Return the image of initramfs-tools if its multipath hook is installed, or else dracut's if it has the multipath module."""
-        if (self._root / _HOOK).exists():
+        if (self._root / _HOOK).exists() and not dracut.replaces_initramfs_tools(self._root):
             return _Image(self._root / "boot" / f"initrd.img-{self._release}", self._root / _HOOK, "update-initramfs -u")
         module = dracut.multipath_module(self._root)
         if module is None:
             return None
         path = max(dracut.image_paths(self._root, self._release), key=_mtime)
-        return _Image(path, module, dracut_command(f"/{path.relative_to(self._root)}", self._release), is_dracuts=True)
+        return _Image(path, module, dracut_command(f"/{path.relative_to(self._root)}", self._release))
 
-    def _stale_notes(self, image: _Image, built: int, *, with_drop_ins: bool) -> list[str]:
+    def _stale_notes(self, image: _Image, built: int, *, with_drop_ins: bool, with_main_conf: bool) -> list[str]:
         changed = []
         if _mtime(self._paths.wwids) > built and not self._only_unmanaged_lines_changed(built):
             changed.append("allow-list (wwids)")
+        # multipathd creates the file without any name when it starts.
+        has_new_names = _mtime(self._paths.bindings) > built and parse_bindings(self._paths.read_bindings())
+        if has_new_names and not self._only_unmanaged_lines_changed(built):
+            changed.append("list of names (bindings)")
         if with_drop_ins and max(map(_mtime, self._drop_ins()), default=0) > built:
             changed.append("configuration (conf.d)")
-        if image.is_dracuts and _mtime(self._paths.main_conf) > built:
+        if with_main_conf and _mtime(self._paths.main_conf) > built:
             changed.append("multipath.conf")
         if not changed:
             return []
-        return [
-            encode_note(
-                INITRAMFS_STALE, f"{image.path} contains an outdated {' and '.join(changed)}. Run `{image.command}` when convenient"
-            )
-        ]
+        return [encode_note(INITRAMFS_STALE, f"{image.path} contains an outdated {' and '.join(changed)}. Run `{image.command}`")]
 
     def _only_unmanaged_lines_changed(self, built: int) -> bool:
         """Return whether the host keeps its own `find_multipaths`, and the configured LUNs are the same as when the image was built.
@@ -97,20 +96,53 @@ class Initramfs:
         return _mtime(self._paths.conf_dir / MAIN_DROP_IN) <= built and written_choice(self._paths) is False
 
     def _missing_name_notes(self, image: _Image, built: int) -> list[str]:
-        """Return a warning for each map name in a `root=` argument that the image does not define."""
+        """Return a warning for each map name in a `root=` argument that only the omitted drop-ins define."""
         in_image = set(parse_bindings(self._paths.read_bindings()).values())
         if _mtime(self._paths.main_conf) <= built:
             in_image.update(aliases_in(read_or_empty(self._paths.main_conf, "replace")).values())
         texts = [read_or_empty(path, "replace") for path in self._drop_ins()]
         drop_in_only = {name: wwid for text in texts for wwid, name in aliases_in(text).items() if name not in in_image}
-        wanted = {name: file for file in _BOOT_FILES for name in _ROOT.findall(read_or_empty(self._root / file, "replace"))}
         return [
             encode_note(
-                BOOT_NAME, f"/{file} has root=/dev/mapper/{name}, and {image.path} does not contain that alias of {drop_in_only[name]}"
+                BOOT_NAME, f"{file} has root=/dev/mapper/{name}, and {image.path} does not contain that alias of {drop_in_only[name]}"
             )
-            for name, file in sorted(wanted.items())
+            for name, file in sorted(root_names(self._root, (*NEXT_BOOT, *LAST_BOOT)).items())
             if name in drop_in_only
         ]
+
+    def _renamed_root_notes(self, image: _Image, built: int, *, with_drop_ins: bool) -> list[str]:
+        """Return a warning if the root LUN's name has changed in only one of the image and the boot loader.
+
+        The name in the image is known if the host has booted with this image, or if the image is newer than all files that give names.
+        """
+        wwid = root_wwid(self._root)
+        if not wwid:
+            return []
+        booted = set(root_names(self._root, LAST_BOOT))
+        files = [self._paths.main_conf, *(sorted(self._drop_ins()) if with_drop_ins else ())]
+        configured = self._configured_names(wwid, files, booted)
+        if booted and built < system.booted_at(self._root) * 10**9:
+            in_image = booted
+        elif max(map(_mtime, (*files, self._paths.bindings))) <= built:
+            in_image = configured
+        else:
+            return []
+        wanted = root_names(self._root, NEXT_BOOT)
+        if any(refers_to(name, in_image) for name in wanted):
+            return []
+        lacks_alias = f"{image.path}, which `{image.command}` builds, does not contain that alias of {wwid}"
+        return [
+            encode_note(BOOT_NAME, f"{file} has root=/dev/mapper/{name}, and {lacks_alias}")
+            for name, file in sorted(wanted.items())
+            if refers_to(name, booted | configured)  # any other name may be the root of another system
+        ]
+
+    def _configured_names(self, wwid: str, files: Iterable[Path], booted: Iterable[str]) -> set[str]:
+        """Return the names that a LUN can get from these configuration files."""
+        if alias := aliases_in(*(read_or_empty(file, "replace") for file in files if file.is_file())).get(wwid):
+            return {alias}
+        generated = {name for name in booted if name.startswith("mpath")}  # multipathd can generate it without a binding
+        return {wwid, parse_bindings(self._paths.read_bindings()).get(wwid, wwid), *generated}
 
     def _drop_ins(self) -> Iterator[Path]:
         """Yield the drop-ins and their directory, whose modification time changes when a file is removed."""

@@ -309,7 +309,7 @@ BOOT_NAME = NODE_NOTE_CODES.error(
     "boot-name",
     "the next boot will fail because the initramfs lacks the root device's alias",
     "der nächste Start wird fehlschlagen, weil dem initramfs der Alias des Root-Geräts fehlt",
-    f"Define the LUN's alias in `/etc/multipath.conf` too, {THEN_UPDATE_INITRAMFS}. See docs/how-to/boot-from-san.md",
+    f"Define the alias from `root=` in `/etc/multipath.conf`, {THEN_UPDATE_INITRAMFS}. See docs/how-to/boot-from-san.md",
 )
 DUPLICATE_MULTIPATH_OWNER = NODE_NOTE_CODES.warning(
     "duplicate-multipath-owner",

@@ -151,9 +151,10 @@ USUAL_CAUSES: Mapping[str, str] = {
     # Hosts
     "disabled-cmdline": "The host was booted with a parameter that the multipathd service checks as a start condition.",
     "module-missing": "Nothing has loaded the module since the host booted, or the running kernel does not provide it.",
-    "initramfs-stale": "LUNs were added or removed after the initramfs was built. Pathmesh never rebuilds it.",
+    "initramfs-stale": "LUNs or multipath's settings were changed after the initramfs was built. Pathmesh never rebuilds it.",
     "boot-name": (
-        "`root=/dev/mapper/ALIAS` uses an alias that is defined only in /etc/multipath/conf.d, which is not copied into the initramfs."
+        "`root=/dev/mapper/ALIAS` uses an alias that is defined only in /etc/multipath/conf.d, which is not copied into the initramfs. "
+        "Or the root LUN was renamed, and either the initramfs or `root=` still has the old name."
     ),
     "duplicate-multipath-owner": "The host also runs a management tool or storage plugin that maintains its own multipath file.",
     "same-initiator": "The hosts were cloned from one machine or image.",

@@ -6,7 +6,7 @@ import pytest
 
 from store.codes.distributions import with_initramfs_command
 from store.codes.table import hint_for
-from tests.apply.files.test_initramfs import Host
+from tests.apply.files.test_initramfs import ALIAS, HOOK, Host, boot_from_lun
 
 ADDED = 'add_dracutmodules+=" multipath "\n'
 
@@ -15,7 +15,7 @@ def stale_host(root: Path, settings: str, image: str = "boot/initramfs-6.1.img")
     """Return a host whose drop-in has changed since dracut built the image."""
     host = Host(root)
     host.hook.unlink()
-    host.write(root / "usr/lib/dracut/modules.d/90multipath/module-setup.sh", '"$config_dir"/*')
+    host.write(root / "usr/lib/dracut/modules.d/90multipath/module-setup.sh", '/etc/multipath.conf "$config_dir"/*')
     host.write(root / "usr/lib/dracut/dracut.conf.d/01-dist.conf", 'hostonly="yes"\n')
     host.write(root / "etc/dracut.conf.d/local.conf", settings)
     host.write(root / "etc/machine-id", "abc\n")
@@ -70,3 +70,24 @@ def test_a_newer_main_file_outdates_the_image(tmp_path: Path) -> None:
     host.write(tmp_path / "boot/initramfs-6.1.img")
     host.paths.main_conf.write_text("defaults {\n}\n")
     assert "outdated multipath.conf. Run `dracut" in host.note()
+
+
+def test_a_debian_host_that_has_switched_to_dracut_keeps_the_other_hook(tmp_path: Path) -> None:
+    host = stale_host(tmp_path, ADDED, "boot/initrd.img-6.1")
+    host.write(host.hook, HOOK)
+    host.write(tmp_path / "usr/sbin/mkinitramfs")
+    host.write(tmp_path / "etc/kernel/postinst.d/dracut")
+    assert "outdated configuration (conf.d). Run `dracut" in host.note()
+    host.write(tmp_path / "usr/sbin/update-initramfs")
+    assert host.note() == "", "it has switched back, and dracut's configuration file has stayed"
+
+
+def test_a_drop_in_renames_the_root(tmp_path: Path) -> None:
+    host = stale_host(tmp_path, "")
+    host.write(host.paths.main_conf, ALIAS)
+    boot_from_lun(host, "system")
+    host.write(tmp_path / "boot/grub/grub.cfg", "root=/dev/mapper/system")
+    host.write(host.drop_in, ALIAS.replace("system", "renamed"))
+    host.write(host.image)
+    assert host.note().startswith("boot-name: ")
+    assert "then run `dracut --force /boot/initrd.img-6.1 6.1`" in with_initramfs_command(hint_for("boot-name"), host.note())

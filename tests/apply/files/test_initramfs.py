@@ -9,7 +9,7 @@ from apply.files.header import with_header
 from apply.files.host_paths import HostPaths
 from apply.files.initramfs import Initramfs
 
-HOOK = "cp /etc/multipath/wwids $DESTDIR/etc/multipath/\n"
+HOOK = "cp /etc/multipath.conf $DESTDIR/etc/\ncp /etc/multipath/wwids $DESTDIR/etc/multipath/\n"
 WITH_DROP_INS = HOOK + "cp -r /etc/multipath/conf.d $DESTDIR/etc/multipath/\n"
 
 
@@ -53,6 +53,7 @@ def test_the_lines_of_attached_volumes_are_ignored_where_the_host_keeps_find_mul
     host.write(host.drop_in, main)
     host.write(host.image)
     host.write(host.paths.wwids)
+    host.write(host.paths.bindings, "mpatha 3600a\n")
     assert bool(host.note()) is pinned
     host.write(host.drop_in, main)
     assert "outdated allow-list" in host.note(), "the configured LUNs may have changed"
@@ -62,7 +63,7 @@ def test_a_newer_allow_list_is_reported_until_the_image_is_rebuilt(host: Host) -
     host.write(host.image)
     assert host.note() == ""
     host.write(host.paths.wwids)
-    expected = f"initramfs-stale: {host.image} contains an outdated allow-list (wwids). Run `update-initramfs -u` when convenient"
+    expected = f"initramfs-stale: {host.image} contains an outdated allow-list (wwids). Run `update-initramfs -u`"
     assert host.note() == expected
     host.write(host.root / "boot" / "initrd.img-6.2")
     assert host.note() == expected, "the image of another kernel"
@@ -85,6 +86,26 @@ def test_drop_ins_count_where_the_hook_copies_them(host: Host) -> None:
     host.drop_in.unlink()
     host.pass_time()
     assert "outdated configuration (conf.d)." in host.note(), "it is in the image still"
+
+
+def test_a_newer_main_file_is_reported_if_the_hook_copies_it(host: Host) -> None:
+    host.write(host.paths.main_conf)
+    host.write(host.image)
+    assert host.note() == ""
+    host.write(host.paths.main_conf)
+    assert "outdated multipath.conf. Run `update-initramfs -u`" in host.note()
+    host.write(host.hook, "cp /etc/multipath/wwids $DESTDIR/etc/multipath/\n")
+    assert host.note() == ""
+
+
+def test_newer_bindings_are_reported_if_they_contain_a_name(host: Host) -> None:
+    host.write(host.image)
+    host.write(host.paths.bindings, "# Multipath bindings, Version : 1.0\n")
+    assert host.note() == ""
+    host.write(host.paths.bindings, "system 3600a\n")
+    assert "outdated list of names (bindings)." in host.note()
+    host.write(host.image)
+    assert host.note() == ""
 
 
 def test_nothing_is_reported_without_the_package_or_an_image(host: Host) -> None:
@@ -114,7 +135,7 @@ def test_a_root_alias_from_a_drop_in_is_reported_until_the_image_contains_it(hos
     expected = f"boot-name: /{file} has root=/dev/mapper/system, and {host.image} does not contain that alias of 3600a"
     assert host.note() == expected
     host.write(host.paths.main_conf, ALIAS)
-    assert host.note() == expected, "the image is older than the file"
+    assert host.note().endswith(f"\n{expected}"), "the image is older than the file"
     host.write(host.image)
     assert host.note() == ""
 
@@ -129,3 +150,60 @@ def test_a_root_with_an_unmanaged_name_is_ignored(host: Host, root: str) -> None
     host.write(host.root / "boot/grub/grub.cfg", f"linux /vmlinuz {root} ro")
     host.write(host.image)
     assert host.note() == ""
+
+
+def boot_from_lun(host: Host, name: str, uuid: str = "mpath-3600a") -> None:
+    """Build the image, and boot with `name` as the root device. /dev has no such name, as after multipathd has renamed the map."""
+    host.write(host.image)
+    host.write(host.root / "proc/stat", f"cpu 1\nbtime {host.now + 1}\n")
+    host.write(host.root / "proc/cmdline", f"root=/dev/mapper/{name} ro")
+    host.write(host.root / "proc/self/mounts", f"/dev/mapper/{name} / ext4 rw 0 0\n")
+    host.write(host.root / "proc/self/mountinfo", f"30 1 253:0 / / rw - ext4 /dev/mapper/{name} rw\n")
+    host.write(host.root / "sys/block/dm-0/dm/uuid", uuid)
+    (host.root / "sys/dev/block").mkdir(parents=True)
+    (host.root / "sys/dev/block/253:0").symlink_to("../../block/dm-0")
+
+
+@pytest.mark.parametrize(("suffix", "uuid"), [("", "mpath-3600a"), ("-part2", "part2-mpath-3600a"), ("2", "part2-mpath-3600a")])
+@pytest.mark.parametrize("file", ["boot/grub/grub.cfg", "boot/loader/entries/a.conf"])
+@pytest.mark.parametrize(
+    ("is_rebuilt", "wanted", "fails"),
+    [(False, "system", False), (False, "renamed", True), (True, "system", True), (True, "renamed", False), (True, "vg-other", False)],
+)
+def test_a_renamed_root_must_match_in_the_image_and_the_boot_loader(
+    host: Host, suffix: str, uuid: str, file: str, is_rebuilt: bool, wanted: str, fails: bool
+) -> None:
+    host.write(host.paths.main_conf, ALIAS)
+    boot_from_lun(host, f"system{suffix}", uuid)
+    host.write(host.paths.main_conf, ALIAS.replace("system", "renamed"))
+    host.write(host.root / file, f"linux /vmlinuz root=/dev/mapper/{wanted}{suffix} ro")
+    if is_rebuilt:
+        host.write(host.image)
+    assert (f"boot-name: /{file} has root=/dev/mapper/{wanted}" in host.note()) == ("boot-name" in host.note()) == fails
+
+
+def test_an_image_whose_names_are_unknown_is_only_outdated(host: Host) -> None:
+    host.write(host.paths.main_conf, ALIAS)
+    boot_from_lun(host, "system")
+    host.write(host.root / "boot/grub/grub.cfg", "root=/dev/mapper/system")
+    host.write(host.image)
+    host.write(host.paths.main_conf, ALIAS.replace("system", "renamed"))
+    assert "initramfs-stale" in host.note() and "boot-name" not in host.note()
+
+
+@pytest.mark.parametrize(
+    ("name", "uuid", "fails"),
+    [
+        ("system", "mpath-3600a", True),
+        ("bound", "mpath-3600a", False),
+        ("mpathb", "mpath-3600a", False),
+        ("3600a", "mpath-3600a", False),
+        ("vg-root", "LVM-a", False),
+    ],
+)
+def test_the_names_of_a_root_without_an_alias(host: Host, name: str, uuid: str, fails: bool) -> None:
+    host.write(host.paths.bindings, "bound 3600a\n")
+    boot_from_lun(host, name, uuid)
+    host.write(host.root / "boot/grub/grub.cfg", f"root=/dev/mapper/{name}")
+    host.write(host.image)
+    assert ("boot-name" in host.note()) == fails

@@ -17,7 +17,7 @@ UNRELATED = {
     "apply/multipathd/socket_activation.py": "/net/unix",
     "agent/cluster/view/expiry/timers.py": "/boot_id",
     "apply/tasks/retire/steps.py": "/boot_id",
-    "apply/files/initramfs.py": "proc/cmdline",
+    "apply/files/root_device.py": "proc/cmdline",
     "apply/multipathd/facts.py": "proc/cmdline",
     "apply/tasks/inspection/boot_files.py": "proc/cmdline",
     "apply/volumes/boot/iscsi_settings.py": "proc/cmdline",

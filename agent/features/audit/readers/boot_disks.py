@@ -5,8 +5,8 @@ from msgspec.structs import replace
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from apply.files.allow_list_file import WwidsError
-from apply.files.dracut import boots_from_map
 from apply.files.initramfs import Initramfs
+from apply.files.root_device import boots_from_map
 from apply.host.kernel.files import kernel_name
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.boot_claims import disk_claims

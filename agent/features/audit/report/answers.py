@@ -124,6 +124,8 @@ def blocks_reboot(outcome: Outcome, evidence: AuditEvidence, node: str) -> bool:
 
 
 def _effect_on_reboot(check: Check, warning: Warn) -> AuditAnswer:
+    if check.code == boot.INITRAMFS_NOT_READY and warning.key == host.INITRAMFS_STALE:
+        return CANNOT_TELL  # only the time stamps were compared, and most changes do not affect the boot
     return NO if check.about_boot else _effect(_code_of(check, warning), _REFUTES_REBOOT, _DOUBTS_REBOOT)
 
 

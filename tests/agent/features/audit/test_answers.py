@@ -56,6 +56,8 @@ DOUBT = NotChecked("n1", "x", layer="a", settle="Look", can_accept=True)
 @pytest.mark.parametrize(
     ("code", "result", "before", "accepted"),
     [
+        ("initramfs-not-ready", WARNING._replace(key="initramfs-stale"), "yes cannot-tell", "yes yes"),
+        ("initramfs-not-ready", WARNING._replace(key="boot-name"), "yes no", "yes yes"),
         ("slow-failover", WARNING, "no yes", "no yes"),
         ("slow-failover", GAP, "cannot-tell yes", "cannot-tell yes"),
         ("single-point-of-failure", WARNING, "no yes", "no yes"),

@@ -1,0 +1,59 @@
+"""The devices that a host boots with, and the names by which its kernel command lines ask for the root device. All calls block."""
+
+import os
+import re
+from collections.abc import Iterable
+from pathlib import Path
+
+from apply.files.host_paths import read_or_empty
+from apply.host.kernel import disks, system
+
+LAST_BOOT = ("proc/cmdline",)
+NEXT_BOOT = ("boot/grub/grub.cfg", "boot/grub2/grub.cfg", "boot/grub2/grubenv", "boot/loader/entries/*.conf", "etc/kernel/cmdline")
+"""The patterns of the files with the kernel command lines of the next boot."""
+_ROOT = re.compile(r"""\broot=/dev/mapper/([^\s"']+?)(?:-part[0-9]+)?(?=["'\s]|$)""")
+_MAP_OR_PARTITION = re.compile(rf"(?:part[0-9]+-)?{disks.MAP_PREFIX}(.+)")
+_BOOT_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/etc", "/usr"})
+_MAX_STACK_DEPTH = 8
+"""The number of layers that are searched below a mounted device, such as LVM on LUKS on a partition of a map."""
+
+
+def root_names(root: Path, patterns: Iterable[str]) -> dict[str, str]:
+    """Return each name in a `root=/dev/mapper/NAME` of these files, without `-partN`, with the last file that has it."""
+    files = [file for pattern in patterns for file in sorted(root.glob(pattern))]
+    return {name: f"/{file.relative_to(root)}" for file in files for name in _ROOT.findall(read_or_empty(file, "replace"))}
+
+
+def refers_to(name: str, maps: Iterable[str]) -> bool:
+    """Return whether a name is that of one of the maps, or of a partition as RHEL names it."""
+    return any(re.fullmatch(rf"{re.escape(map_name)}(p?[0-9]+)?", name) for map_name in maps)
+
+
+def root_wwid(root: Path) -> str:
+    """Return the WWID of the map that holds the root file system directly or in a partition, or an empty string."""
+    for device in _mounted_devices(root, {"/"}):
+        if match := _MAP_OR_PARTITION.fullmatch(disks.dm_uuid(root / "sys", device)):
+            return match[1]
+    return ""
+
+
+def boots_from_map(root: Path) -> bool:
+    """Return whether a file system that the host boots with lies on a multipath map."""
+    devices = _mounted_devices(root, _BOOT_MOUNTS)
+    for _ in range(_MAX_STACK_DEPTH):
+        if any(disks.dm_uuid(root / "sys", name).startswith(disks.MAP_PREFIX) for name in devices):
+            return True
+        devices = {below for name in devices for below in disks.below(root / "sys", name)}
+    return False
+
+
+def _mounted_devices(root: Path, mount_points: Iterable[str]) -> set[str]:
+    """Return the kernel's names of the devices. A mount's source is outdated after a map was renamed, but Btrfs has no device's number."""
+    sources, numbers = {where: source for source, where in system.mount_sources(root)}, system.mount_numbers(root)
+    devices = set()
+    for where in mount_points:
+        if device := disks.with_number(root / "sys", numbers.get(where, "")):
+            devices.add(device.name)
+        elif sources.get(where, "").startswith("/dev/"):
+            devices.add(Path(os.path.realpath(root / sources[where].lstrip("/"))).name)
+    return devices
