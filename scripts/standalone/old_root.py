@@ -214,6 +214,9 @@ class OldRoot:
 
 
 if __name__ == "__main__":
+    # A background job and `nohup` ignore these signals, and the programs under test would inherit that.
+    for ignored in (signal.SIGINT, signal.SIGHUP):
+        signal.signal(ignored, signal.default_int_handler)
     try:
         OldRoot(Outputs.inside(Path(sys.argv[1])), Path(sys.argv[2])).run()
     except LabError as error:
