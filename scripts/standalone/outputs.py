@@ -84,18 +84,24 @@ def _digest(files: Iterable[Path]) -> str:
     return digest.hexdigest()
 
 
+def write_payload(tree: Path, target: Path, zstd: Path) -> None:
+    """Write `tree` in the format that unpack.c reads."""
+    with tempfile.NamedTemporaryFile() as plain:
+        for path in sorted(tree.rglob("*")):
+            relative = path.relative_to(tree)
+            if not any(map(relative.is_relative_to, _ONLY_IN_THE_ARCHIVE)):
+                kind, content = (stat.S_IFDIR, b"") if path.is_dir() else (stat.S_IFREG, path.read_bytes())
+                plain.write(_ENTRY.pack(kind | _mode(path), len(bytes(relative)), len(content)) + bytes(relative) + content)
+        plain.write(bytes(_ENTRY.size))
+        plain.flush()
+        run(zstd, "-q", "-12", "--check", plain.name, "-o", target)
+
+
 def write_file(tree: Path, target: Path, tools: runtime.Runtime) -> None:
     """Write the program that unpacks and runs `tree`."""
     with tempfile.TemporaryDirectory() as directory:
-        plain, packed = Path(directory, "payload"), Path(directory, "payload.zst")
-        with plain.open("wb") as stream:
-            for path in sorted(tree.rglob("*")):
-                relative = path.relative_to(tree)
-                if not any(map(relative.is_relative_to, _ONLY_IN_THE_ARCHIVE)):
-                    kind, content = (stat.S_IFDIR, b"") if path.is_dir() else (stat.S_IFREG, path.read_bytes())
-                    stream.write(_ENTRY.pack(kind | _mode(path), len(bytes(relative)), len(content)) + bytes(relative) + content)
-            stream.write(bytes(_ENTRY.size))
-        run(tools.prefix / "bin/zstd", "-q", "-12", "--check", plain, "-o", packed)
+        packed = Path(directory, "payload.zst")
+        write_payload(tree, packed, tools.prefix / "bin/zstd")
         zstd = ("-idirafter", tools.prefix / "include", tools.prefix / "lib/libzstd.a", "-pthread")
         compile_program(tools, "unpack.c", target, f"-DPAYLOAD_BYTES={packed.stat().st_size}", *zstd)
         with target.open("ab") as stream:

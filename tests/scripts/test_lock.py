@@ -35,6 +35,11 @@ def test_the_lock_fits_the_project(name, wanted):
         assert requirement.specifier.contains(versions[requirement.name]), f"{requirement}: run ./scripts/lock"
 
 
+def test_the_script_makes_every_lock_file():
+    made = re.findall(r"^lock \S+ (\S+)", (ROOT / "scripts/lock").read_text(), re.MULTILINE)
+    assert sorted(made) == sorted(file.name for file in ROOT.glob("packaging/requirements*.txt"))
+
+
 def test_both_locks_have_the_same_versions():
     assert locked("requirements.txt").items() <= locked("requirements-test.txt").items()
 

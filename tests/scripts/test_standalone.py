@@ -12,7 +12,7 @@ from scripts.hostlab.errors import LabError
 from scripts.standalone import elf, outputs, runtime
 from scripts.standalone.licences import licence_text
 from scripts.standalone.missing_names import missing_names
-from scripts.standalone.tree import FILES
+from scripts.standalone.tree import FILES, STANDARD_LIBRARY, _add_python
 
 needs_compiler = pytest.mark.skipif(not (shutil.which("cc") and shutil.which("readelf")), reason="needs a C compiler and binutils")
 
@@ -56,6 +56,16 @@ def test_the_starter_keeps_the_environment_and_the_real_path(tmp_path):
     python.chmod(0o755)
     output = subprocess.check_output([tmp_path / "link", "a b", ""], env={"ONLY": "this"}, text=True)
     assert output == f"-I|-B|{python.with_name('start.py')}|a b||ONLY=this\0"
+
+
+def test_the_module_path_is_fixed_within_the_build(tmp_path):
+    tools, tree = runtime.Runtime(tmp_path), tmp_path / "tree"
+    for name in ("bin", STANDARD_LIBRARY):
+        (tools.prefix / name).mkdir(parents=True)
+    (tools.prefix / f"bin/python{runtime.PYTHON}").touch()
+    _add_python(tree, tools)
+    entries = (tree / "libexec/pathmesh._pth").read_text().splitlines()
+    assert entries and all((tree / "libexec" / entry).resolve().is_relative_to(tree / STANDARD_LIBRARY) for entry in entries)
 
 
 def test_builds_that_differ_never_share_a_directory(tmp_path):
