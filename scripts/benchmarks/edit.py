@@ -84,7 +84,7 @@ def _rows(nodes: int, few_members: int, rounds: int, baseline: Baseline) -> list
                 time.sleep(REST_SECONDS)
                 measured[name].append(systems[name]())
     times = {name: tuple(values[WARM_UP:]) for name, values in measured.items()}
-    goal = Target(Statistic.MEDIAN, median(times["usual"]))
+    goal = Target(Statistic.MEDIAN, median(times["same job"]))
     edit = ResultRow(f"edit: 10 kB -> committed on the last of {nodes}", "ms", times["current"], NO_REGRESSION, times["limit"], goal=goal)
     return [
         edit.against(times["earlier"]),

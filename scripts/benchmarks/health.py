@@ -12,7 +12,7 @@ from functools import partial
 from statistics import median
 from typing import NamedTuple
 
-from scripts.benchmarks.support.baseline import SOMEWHAT_FASTER, Baseline, with_baseline
+from scripts.benchmarks.support.baseline import NO_REGRESSION, Baseline, with_baseline
 from scripts.benchmarks.support.harness import WAIT_SECONDS, BenchTraceEntry, CpuMeter, TraceReader, scratch_directory
 from scripts.benchmarks.support.table import MIN_ROUNDS, ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
@@ -47,7 +47,7 @@ def measure(quick: bool, baseline: Baseline) -> list[ResultRow]:
 def _rows(rounds: tuple[_Round, ...]) -> list[ResultRow]:
     cpu, latencies, delivered = zip(*rounds, strict=True)
     return [
-        ResultRow("health: CPU of an agent", "s/min", cpu, SOMEWHAT_FASTER),
+        ResultRow("health: CPU of an agent", "s/min", cpu, NO_REGRESSION),
         ResultRow("health: a change -> the last of 9 others", "ms", tuple(itertools.chain(*latencies))),
         ResultRow("health: delivered", "%", (min(delivered),), Target(Statistic.SHARE, 100)),
     ]

@@ -34,8 +34,9 @@ SCRAPE_SECONDS = 15
 MODES = ("manage", "monitor")
 EXPORTER = "prometheus-node-exporter"
 EXPORTER_PORT = 9100
-COUNT_TARGET, COUNT_GOAL = Target(Statistic.BASELINE, 0.7), Target(Statistic.BASELINE, 0.3)
-USER_TIME_TARGET = Target(Statistic.BASELINE, 0.85)
+NO_TARGET = Target()
+COST_TARGET = Target(Statistic.BASELINE, 1.15)
+SAN_TARGET, SAN_GOAL = Target(Statistic.BASELINE, 1.05), Target(Statistic.BASELINE, 0.25)
 NAMES_SHOWN = 3
 
 
@@ -80,21 +81,24 @@ def _rows_of(subject: Subject, measured: Measured, exporter: Measured) -> list[R
     opened, links, started, san_bytes, written_bytes, own, children, multipathd = zip(*measured.windows, strict=True)
     answers = [seconds - alone.multipathd_seconds for seconds, alone in zip(multipathd, exporter.windows, strict=True)]
     user_time = [sum(window) for window in zip(own, children, answers, strict=True)]
-    below_exporter = Target(Statistic.MEDIAN, median(usage.program_seconds + usage.children_seconds for usage in exporter.windows))
+    exporter_time = median(usage.program_seconds + usage.children_seconds for usage in exporter.windows)
 
-    def row(name: str, unit: str, values: Sequence[float], *bounds: Target, kind: str = "") -> ResultRow:
-        target, goal = bounds if bounds and subject.mode else (Target(), Target())
+    def row(
+        name: str, unit: str, values: Sequence[float], target: Target = NO_TARGET, goal: Target = NO_TARGET, kind: str = ""
+    ) -> ResultRow:
+        if not subject.mode:
+            target = goal = NO_TARGET
         return ResultRow(f"{subject.title}: {name}", unit, tuple(values), target, goal=goal, note=measured.notes.get(kind, ""))
 
     parts = {"the agent itself": own, "its programs": children, "multipathd's answers": answers}
     agent_parts = [row(f"  of it {name}", "s/min", values) for name, values in parts.items()]
     return [
-        row("files opened", "/min", opened, COUNT_TARGET, COUNT_GOAL, kind="opened"),
+        row("files opened", "/min", opened, COST_TARGET, kind="opened"),
         row("links read", "/min", links, kind="links"),
-        row("programs started", "/min", started, COUNT_TARGET, COUNT_GOAL, kind="started"),
-        row("read from the SAN", "MB/min", [count / 1e6 for count in san_bytes]),
+        row("programs started", "/min", started, COST_TARGET, kind="started"),
+        row("read from the SAN", "MB/min", [count / 1e6 for count in san_bytes], SAN_TARGET, SAN_GOAL),
         row("written to disk", "kB/min", [count / 1e3 for count in written_bytes]),
-        row("user time, with what it causes", "s/min", user_time, USER_TIME_TARGET, below_exporter),
+        row("user time, with what it causes", "s/min", user_time, COST_TARGET, Target(Statistic.MEDIAN, exporter_time / 2)),
         *(agent_parts if subject.mode else [row("user time of multipathd alone", "s/min", multipathd)]),
         row("resident memory", "MB", [measured.resident_mb]),
     ]

@@ -6,7 +6,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 
-from scripts.benchmarks.support.baseline import NO_SLOWER, SOMEWHAT_FASTER, Baseline
+from scripts.benchmarks.support.baseline import NO_REGRESSION, Baseline
 from scripts.benchmarks.support.harness import agent_cpu_seconds, scratch_directory
 from scripts.benchmarks.support.table import ResultRow
 from scripts.cluster.nodes import PATHMESH, Cluster, Node, running
@@ -24,7 +24,7 @@ def measure(quick: bool, baseline: Baseline) -> list[ResultRow]:
         current, earlier = baseline.alternate(nodes, _round, 30 if quick else 100)
     (cpu, whole), (earlier_cpu, earlier_whole) = zip(*current, strict=True), zip(*earlier, strict=True)
     return [
-        ResultRow("cli: pathmesh status, CPU of command and agent", "ms", cpu, NO_SLOWER, goal=SOMEWHAT_FASTER).against(earlier_cpu),
+        ResultRow("cli: pathmesh status, CPU of command and agent", "ms", cpu, NO_REGRESSION).against(earlier_cpu),
         ResultRow("cli: pathmesh status, whole process", "ms", whole).against(earlier_whole),
     ]
 

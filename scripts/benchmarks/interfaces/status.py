@@ -5,7 +5,7 @@ import time
 from collections.abc import Iterator
 from functools import partial
 
-from scripts.benchmarks.support.baseline import NO_REGRESSION, NO_SLOWER, SOMEWHAT_FASTER, Baseline
+from scripts.benchmarks.support.baseline import NO_REGRESSION, Baseline
 from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TraceReader, require_ok
 from scripts.benchmarks.support.large_cluster import ChangeCell, agent_with_peers
 from scripts.benchmarks.support.loop_probe import LoopProbe, loop_probe
@@ -70,5 +70,5 @@ def _rows(luns: int, nodes: int, rounds: int, baseline: Baseline) -> list[Result
     title = f"status {luns:,} x {nodes}"
     return [
         ResultRow(f"{title}: after one cell changed", "ms", status, NO_REGRESSION).against(earlier_status),
-        ResultRow(f"{title}: the blocked loop", "ms", blocked, NO_SLOWER, goal=SOMEWHAT_FASTER).against(earlier_blocked),
+        ResultRow(f"{title}: the blocked loop", "ms", blocked, NO_REGRESSION).against(earlier_blocked),
     ]

@@ -18,11 +18,9 @@ from unittest.mock import patch
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.revisions import extract_revision
 
-DEFAULT_REVISION = "f55e4791"
-NO_REGRESSION = Target(Statistic.BASELINE, 1.3)
+DEFAULT_REVISION = "d771efaf"
+NO_REGRESSION = Target(Statistic.BASELINE, 1.2)
 """The target that guards a time against a regression. Smaller differences can be noise."""
-NO_SLOWER = Target(Statistic.BASELINE, 1.0)
-SOMEWHAT_FASTER = Target(Statistic.BASELINE, 0.8)
 
 _Subject = TypeVar("_Subject")
 _Value = TypeVar("_Value")
