@@ -36,6 +36,11 @@ def parse_wwid(text: str) -> str:
     return check_wwid(parsed.wwids[0])
 
 
+def is_namespace_wwid(wwid: str) -> bool:
+    """Return whether a WWID has one of the forms that the kernel gives an NVMe namespace."""
+    return wwid.startswith(("uuid.", "eui.", "nvme."))
+
+
 @lru_cache(maxsize=256)
 def check_wwid(text: str) -> str:
     """Return `text` if it is valid as the WWID of a section. Otherwise raise UsageError, with the likely WWID as its hint.

@@ -153,7 +153,8 @@ class LvmCache:
             return
         self._polls_since_query += 1
         inputs = (usage.fingerprint, wanted, maps.readable)
-        if inputs == self._last_inputs and self._polls_since_query < refresh_polls(len(usage.uses), has_storage=bool(wanted)):
+        has_storage = bool(wanted or self._found_elsewhere)
+        if inputs == self._last_inputs and self._polls_since_query < refresh_polls(len(usage.uses), has_storage=has_storage):
             return
         if maps.blocks_io or maps.has_unknown:
             self.state = replace(self.state, failure=IO_HANGS if maps.blocks_io else MAP_UNKNOWN, hanging=maps.hanging)

@@ -113,6 +113,7 @@ class StorageLoop:
         self._uses: dict[str, tuple[str, ...]] = {}
         self._lvm_uses: tuple[Mapping[str, Collection[str]], ...] = ({}, {}, {})
         """The result of `groups_by_lun`."""
+        self._missing_storages: frozenset[str] = frozenset()
         self._history: Mapping[str, VolumeHistory] = {}
         self._map_usage = MapUsage()
         self._scan_requested_at = -math.inf
@@ -138,6 +139,12 @@ class StorageLoop:
                 self._lvm_cache.invalidate()
             self._logins.retry_now()
         self._state.storages.set()
+
+    def look_for_groups(self, storages: frozenset[str]) -> None:
+        """Record the storages of Proxmox VE whose group LVM's last report lacks. Another node's new group causes no event here."""
+        if not storages <= self._missing_storages:
+            self.wake()
+        self._missing_storages = storages
 
     def request_scan(self) -> None:
         """Poll all devices immediately, and trigger a health poll afterwards even if the result is unchanged."""
@@ -278,7 +285,8 @@ class StorageLoop:
         local_storages = self._local_storages()
         await self.users.poll()
         lvm_storages = [storage for storage in local_storages if storage.type == Scope.LVM]
-        lvm_cache.note_found_elsewhere(frozenset(storage.id for storage in lvm_storages if self._remote_luns(storage, lvm_cache.state)))
+        elsewhere = (storage.id for storage in lvm_storages if self._remote_luns(storage, lvm_cache.state))
+        lvm_cache.note_found_elsewhere(self._missing_storages.union(elsewhere))
         await lvm_cache.refresh(self.usage, self.maps, lvm_storages, self._shared_groups(model, lvm_storages))
         session_counts = await run_in_thread(count_iscsi_sessions, self._root)
         self.targets = frozenset(target for target, _, _ in session_counts)

@@ -38,7 +38,7 @@ from apply.volumes.proxmox import (
     nodes_needing_luns,
 )
 from store.codes.host import STORAGE_CFG_OLD
-from store.codes.storages import PROXMOX_LUN_AWAITED, STORAGES_NOT_LOOKED_AT
+from store.codes.storages import LVM_IGNORES_MAP, PROXMOX_LUN_AWAITED, PROXMOX_MISSING, STORAGES_NOT_LOOKED_AT
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, PROXMOX_STORAGES, STORAGE, Cell, mark_unknown
 from store.kv import Records
 from store.limits import limit
@@ -122,6 +122,7 @@ class ProxmoxMonitor:
         """Return the cells of a poll, followed by the cells of Proxmox VE's storages."""
         if not self._cfg.storages and not self._cfg.luns:
             self._targets.update((), LocalStorageView({}))
+            self._storages.look_for_groups(frozenset())
             return cells
         cells = [*cells, *self.requested.cells()]
         if notes := self._notes():
@@ -142,6 +143,7 @@ class ProxmoxMonitor:
                 reported[name] = DiscoveredProxmoxStorage(storage.type, sorted(health.luns), nodes_needing_luns(storage, self._names))
         self._luns = {name: tuple(entry.luns) for name, entry in reported.items()}
         self._grace.retain(reported)
+        self._storages.look_for_groups(frozenset(cell.id for cell in storage_cells if _lacks_group(cell)))
         if reported:
             detail = ProxmoxStorages(self._fit_in_cell(reported)).to_plain()
             storage_cells.append(Cell(PROXMOX_STORAGES, "storages", "healthy", (), detail, {}, time.time()))
@@ -219,6 +221,10 @@ class ProxmoxMonitor:
         if self._omitted > before:
             log.warning("too many Proxmox VE storages for one report", left_out=self._omitted)
         return result
+
+
+def _lacks_group(storage: Cell) -> bool:
+    return bool(storage.detail.get("vg")) and (PROXMOX_MISSING in storage.reasons or LVM_IGNORES_MAP in storage.reasons)
 
 
 def _with_unconfigured_luns(model: Model, wwids: Collection[str]) -> Model:

@@ -17,7 +17,7 @@ from apply.host.path_facts import NvmeAddress, nvme_address
 FABRIC_TRANSPORTS = frozenset({"tcp", "rdma", "fc"})
 TIMEOUT_OPTIONS = {"ctrl-loss-tmo": ("ctrl_loss_tmo", 600), "reconnect-delay": ("reconnect_delay", 10), "keep-alive-tmo": ("kato", 5)}
 """The options of `nvme connect`, each with its attribute and its default. nvme-cli 2.8 has none for `fast_io_fail_tmo`."""
-_DISCOVERY_NQN = "nqn.2014-08.org.nvmexpress.discovery"
+DISCOVERY_NQN = "nqn.2014-08.org.nvmexpress.discovery"
 _KEY_PREFIX = b"DHHC"
 """The beginning of every key in the notation of the NVMe specification. Without a key, the attribute reads `none`."""
 
@@ -120,7 +120,7 @@ def _subsystems(sysfs: Path, *, for_discovery: bool = False) -> Iterator[tuple[s
     for name in list_names(f"{sysfs}/class/nvme-subsystem"):
         directory = f"{sysfs}/class/nvme-subsystem/{name}"
         nqn = read_attribute(f"{directory}/subsysnqn")
-        if for_discovery == (nqn == _DISCOVERY_NQN or read_attribute(f"{directory}/subsystype") == "discovery"):
+        if for_discovery == (nqn == DISCOVERY_NQN or read_attribute(f"{directory}/subsystype") == "discovery"):
             yield directory, nqn
 
 

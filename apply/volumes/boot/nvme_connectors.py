@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from apply.cells.connections import NVME_CONFIG
 from apply.host.kernel.files import list_names, read_bytes_or_empty
+from apply.host.kernel.nvme_connections import DISCOVERY_NQN
 from apply.host.nvme_config import stored_controllers
 from apply.host.path_facts import NvmeAddress
 from apply.volumes.boot.units import Units
@@ -25,10 +26,14 @@ _COMMAND = re.compile(r"\bnvme\s+(connect-all|connect)\b")
 _PLAIN_COMMAND = re.compile(r"[-@:+!]*(?:\S*/)?nvme\s+connect(?:-all)?(?:\s[^$%;'\"\\]*)?")
 _SHORT_OPTIONS = {"t": "transport", "a": "traddr", "s": "trsvcid", "n": "nqn", "w": "host-traddr", "f": "host-iface"}
 _SHORT_OPTIONS |= {"q": "hostnqn", "I": "hostid", "S": "dhchap-secret", "J": "config"}
-_OTHER_VALUES = re.compile(
-    r"[iWPQkclFTC]|nr-(?:io|write|poll)-queues|queue-size|keep-alive-tmo|reconnect-delay|ctrl-loss-tmo|fast_io_fail_tmo|tos|context"
-    r"|dhchap-ctrl-secret"
+_OTHER_TEXTS = ("C", "dhchap-ctrl-secret", "context")
+_NUMBERS = re.compile(
+    r"[iWPQkclFT]|nr-(?:io|write|poll)-queues|queue-size|keep-alive-tmo|reconnect-delay|ctrl-loss-tmo|fast_io_fail_tmo|tos"
 )
+_INTEGER = re.compile(r"-?(?:0|[1-9][0-9]{0,8})")
+_NOT_FOR_CONNECT = ("p", "persistent", "quiet", "force", "no-nbft")
+_NOT_FOR_LINES = ("no-nbft", "context", "config")
+"""The options of `nvme connect-all` that `nvme connect` and a line of discovery.conf do not have."""
 _FLAGS = re.compile(r"[pgGDv]|persistent|hdr-digest|data-digest|duplicate-connect|disable-sqflow|quiet|verbose|force|no-nbft")
 
 
@@ -47,6 +52,8 @@ class Entry(NamedTuple):
     host_id: str = ""
     """The names, if the entry sets its own."""
     has_key: bool = False
+    discovery_nqn: str = ""
+    """The NQN under which the entry expects a discovery controller, unless that is the well-known one."""
 
 
 class Connector(NamedTuple):
@@ -76,10 +83,10 @@ def _file_entries(root: Path) -> Iterator[Entry]:
                 # `connect-all` also takes the entry of an I/O controller for that of a discovery controller.
                 yield Entry(NVME_CONFIG, _with_port(stored.address, ""), stored.interface, "", stored.host_nqn, stored.host_id)
     if _has_content(root, DISCOVERY_CONF):
-        for line in read_bytes_or_empty(root / DISCOVERY_CONF.lstrip("/")).decode(errors="replace").splitlines():
+        for line in read_bytes_or_empty(root / DISCOVERY_CONF.lstrip("/")).decode(errors="replace").split("\n"):
             if line.strip() and not line.lstrip().startswith("#"):
                 # nvme-cli splits at each blank, and ignores the names and the key of a line.
-                entry = _entry(DISCOVERY_CONF, _options(re.split("[ =]", line)), is_direct=False)
+                entry = _entry(DISCOVERY_CONF, _options(re.split("[ =]", line), _NOT_FOR_LINES), is_direct=False)
                 yield entry._replace(host_nqn="", host_id="", has_key=False)
     for name in list_names(root / NVME_DIRECTORY.lstrip("/"), _OTHER_FILES):
         yield Entry(f"{NVME_DIRECTORY}/{name}")
@@ -99,8 +106,8 @@ def _command_entries(unit: str, command: str, of_files: Sequence[Entry]) -> Sequ
     if match is None or "--nbft" in command:
         return ()
     words = re.split(r"\s+|(?<=[a-z])=(?=\S)", command[match.end() :])
-    options = _options(words) if _PLAIN_COMMAND.fullmatch(command) else None
     is_direct = match[1] == "connect"
+    options = _options(words, _NOT_FOR_CONNECT if is_direct else ()) if _PLAIN_COMMAND.fullmatch(command) else None
     if options is None or "config" in options:
         return [Entry(unit)]
     if is_direct or "transport" in options or "traddr" in options:
@@ -112,27 +119,33 @@ def _command_entries(unit: str, command: str, of_files: Sequence[Entry]) -> Sequ
     ]
 
 
-def _options(words: Sequence[str]) -> Mapping[str, str] | None:
-    """Return the values by their long names, or None if an option is unknown. nvme-cli refuses a line with a wrong one."""
+def _options(words: Sequence[str], refused: Sequence[str]) -> Mapping[str, str] | None:
+    """Return the values by their long names, or None if an option or a value may be wrong. nvme-cli refuses such a line."""
     options, pending = {}, iter(words)
     for word in pending:
-        name = word.lstrip("-")
-        if not word.startswith("-") or _FLAGS.fullmatch(name):
+        if not word.startswith("-"):
             continue
-        name = _SHORT_OPTIONS.get(name, name)
-        if name not in _SHORT_OPTIONS.values() and not _OTHER_VALUES.fullmatch(name):
+        name = _SHORT_OPTIONS.get(word.lstrip("-"), word.lstrip("-"))
+        if name in refused:
             return None
-        options[name] = next(pending, "")
+        if _FLAGS.fullmatch(name):
+            continue
+        options[name] = value = next(pending, "")
+        is_text = (name in _SHORT_OPTIONS.values() or name in _OTHER_TEXTS) and bool(value)
+        is_number = _NUMBERS.fullmatch(name) and _INTEGER.fullmatch(value)
+        if not is_text and not is_number:
+            return None
     return options
 
 
 def _entry(place: str, options: Mapping[str, str] | None, *, is_direct: bool) -> Entry:
-    if options is None:
+    if options is None or (is_direct and "nqn" not in options):
         return Entry(place)
-    nqn = options.get("nqn", "") if is_direct else ""
+    nqn = options["nqn"] if is_direct else ""
+    discovery_nqn = "" if is_direct or options.get("nqn") == DISCOVERY_NQN else options.get("nqn", "")
     address = NvmeAddress(*(options.get(name, "") for name in ("transport", "traddr", "trsvcid", "host-traddr")))
     names = options.get("hostnqn", ""), options.get("hostid", "")
-    return Entry(place, _with_port(address, nqn), options.get("host-iface", ""), nqn, *names, "dhchap-secret" in options)
+    return Entry(place, _with_port(address, nqn), options.get("host-iface", ""), nqn, *names, "dhchap-secret" in options, discovery_nqn)
 
 
 def _with_port(address: NvmeAddress, nqn: str) -> NvmeAddress:

@@ -91,7 +91,7 @@ class PathDoubts:
             others = f"other paths through port {self._san.port_name(port)}"
             if detection == inf:
                 return Doubt(f"{others} have failed, and its node's polling interval is unknown", "Restore these paths")
-            return Doubt(f"{others} have just failed, and multipathd may need {detection:g} s to notice more", WAIT)
+            return Doubt(f"{others} have just failed, and its node may need {detection:g} s to notice more", WAIT)
         return None
 
     def _find_failures(self) -> dict[tuple[str, str], float]:

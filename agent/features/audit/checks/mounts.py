@@ -33,6 +33,7 @@ from apply.cells.audit.mounts import (
     NeededLunFacts,
 )
 from apply.cells.audit.names import NameFacts
+from apply.options.wwid import is_namespace_wwid
 from store.codes.audit import mounts as codes
 from store.codes.table import STOPS_IO
 from store.errors import abbreviate_list
@@ -42,6 +43,10 @@ _SWAP_CONSEQUENCE = "The boot waits 90 seconds for the device before it starts t
 _CHOOSE_COPY = (
     "Two LUNs have this file system, and the mounted one may be a snapshot. Keep both as they are, and find out which has the current "
     "data. Then replace the source with that LUN's name in /dev/disk/by-id that begins with dm-uuid or nvme"
+)
+_RESTORE_NAMESPACE = (
+    "Check with `nvme list-subsys` that the host is connected, and on the array that the namespace is mapped to its host NQN. "
+    "If the namespace was removed on purpose, run `pathmesh accept ID --reason TEXT`"
 )
 _SOURCE_FAULTS = {
     PATH_DEVICE: "is one path of a multipath map",
@@ -187,7 +192,8 @@ def _missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
         for (last_boot, broken), luns in alike.items():
             users = abbreviate_list(sorted({user for lun in luns for user in lun.users}), 4)
             problem = f"the {'LUN' if len(luns) == 1 else 'LUNs'} of {users} did not come back after the boot"
-            yield Warn(node, problem, luns=[lun.wwid for lun in luns], key=last_boot, broken=broken)
+            wwids = [lun.wwid for lun in luns]
+            yield Warn(node, problem, _RESTORE_NAMESPACE if all(map(is_namespace_wwid, wwids)) else "", wwids, key=last_boot, broken=broken)
         yield from totals(node, facts.present + sum(map(len, alike.values())), facts.unknown)
 
 

@@ -19,7 +19,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from agent.features.audit.layers.host_nqn import host_nqn_layers
+from agent.features.audit.layers.host_nqn import cure_for_own_host, host_nqn_layers
 from agent.features.audit.layers.hypervisors import storage_starters
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.next_boot import NextBoot
@@ -111,7 +111,7 @@ class Controllers:
             return Layer(Kind.CONTROLLER, name, unreadable(sanitize(f"{error.filename} cannot be read: {error.strerror}")), network)
         below = [*self._starters(controller, origin.unit), *storage_starters(self._boot, origin.owner), *network]
         if not origin.sets_names:
-            below += host_nqn_layers(self._boot.root, controller, origin.entry)
+            below += host_nqn_layers(self._boot.root, controller, origin.entry, self._own_host_cure(controller))
         # Only a unit that runs `nvme` itself has connected when it has started. Proxmox VE also connects for a guest's start.
         is_awaitable = self._boot.units.starts(origin.unit) and origin.unit not in (*DAEMONS, *_FC_UNITS)
         is_on_demand = bool(self._storages(controller)) and not self._early_users(controller)
@@ -150,7 +150,11 @@ class Controllers:
         if self._came_up(controller, ""):
             reason = "nvme-cli has no entry for it, but something else connected it during the last boot"
             return _Origin(not_checked(reason, "Check that this script or the initramfs still does that"), sets_names=True)
-        return _Origin(fails("nothing connects it at boot, because nvme-cli has no entry for it", self._add_entry(controller)))
+        problem = "nothing connects it at boot, because nvme-cli has no entry for it"
+        for entry in (entry for connector in self._connectors for entry in connector.entries):
+            if entry.discovery_nqn == controller.nqn:
+                problem = f"nothing connects it at boot, because `--nqn` in {sanitize(entry.place)} must name a discovery controller"
+        return _Origin(fails(problem, self._add_entry(controller)))
 
     def _entry_doubt(self, controller: FabricController, unit: str, entry: Entry) -> Verdict | None:
         """Return the verdict unless an entry is evidence enough without a boot."""
@@ -176,7 +180,9 @@ class Controllers:
         has_source = listed.host_traddr in (own.host_traddr, controller.source)
         if not has_source or _portal(listed.traddr, "1") != _portal(own.traddr, "1"):
             return False
-        return listed.trsvcid == own.trsvcid or (not entry.nqn and _portal(listed.traddr, listed.trsvcid) in self._discovery_portals)
+        if not entry.nqn and (_portal(listed.traddr, listed.trsvcid), entry.discovery_nqn) in self._discovery_portals:
+            return True
+        return listed.trsvcid == own.trsvcid and not entry.discovery_nqn
 
     def _key_obstacle(self, controller: FabricController, entry: Entry | None) -> Verdict | None:
         if not controller.has_key or (entry is not None and (entry.has_key or entry.address is None)):
@@ -201,15 +207,11 @@ class Controllers:
         mounts = (name for name in units.started if name.endswith(".mount"))
         return is_ordered and (units.starts(_NETWORK_ONLINE) or any("_netdev" in units.value(name, "Mount.Options") for name in mounts))
 
+    def _own_host_cure(self, controller: FabricController) -> str:
+        return cure_for_own_host(self._boot.root, controller, self._controllers)
+
     def _add_entry(self, controller: FabricController) -> str:
-        address = controller.address
-        values = {"transport": address.transport, "traddr": address.traddr, "trsvcid": address.trsvcid}
-        values |= {"host-traddr": address.host_traddr, "host-iface": controller.interface}
-        options = [sanitize(f"--{name}={value}") for name, value in values.items() if value]
-        cure = (
-            f"Check that `{shell_command('nvme', 'discover', *options)}` lists the subsystem. Many arrays need the port {DISCOVERY_PORT} "
-            f"for that. Add these options as a line to {DISCOVERY_CONF}. The boot then connects every subsystem in that list"
-        )
+        cure = self._own_host_cure(controller) or _discovery_cure(controller)
         if not self._boot.units.starts(AUTOCONNECT):
             cure += f". Also run `{shell_command('systemctl', 'enable', AUTOCONNECT)}`"
         return cure
@@ -229,9 +231,10 @@ class Controllers:
         return read_connectors(self._boot.root, self._boot.units)
 
     @cached_property
-    def _discovery_portals(self) -> set[str]:
-        connected = (item.address for item in discovery_controllers(self._boot.root / "sys") if item.works)
-        return {_portal(address.traddr, address.trsvcid) for address in connected}
+    def _discovery_portals(self) -> set[tuple[str, str]]:
+        """The portal of each connected discovery controller, with each `Entry.discovery_nqn` that leads to it."""
+        connected = (item for item in discovery_controllers(self._boot.root / "sys") if item.works)
+        return {(_portal(item.address.traddr, item.address.trsvcid), nqn) for item in connected for nqn in ("", item.nqn)}
 
     # -- the last boot ------------------------------------------------------------------------------------------------
 
@@ -309,13 +312,25 @@ class Controllers:
         return disks
 
 
+def _discovery_cure(controller: FabricController) -> str:
+    address = controller.address
+    values = {"transport": address.transport, "traddr": address.traddr, "trsvcid": address.trsvcid}
+    values |= {"host-traddr": address.host_traddr, "host-iface": controller.interface}
+    options = [sanitize(f"--{name}={value}") for name, value in values.items() if value]
+    cure = (
+        f"Check that `{shell_command('nvme', 'discover', *options)}` lists the subsystem. Many arrays need the port {DISCOVERY_PORT} "
+        f"for that. Add these options as a line to {DISCOVERY_CONF}. The boot then connects every subsystem in that list"
+    )
+    return f"{cure}. It also needs the controller's key as the host's `dhchap_key` in {NVME_CONFIG}" if controller.has_key else cure
+
+
 def _may_lead_to(entry: Entry, controller: FabricController) -> bool:
     if entry.address is None:
         return True
     if entry.address.transport != controller.address.transport or not entry.address.traddr:
         return False
     if not entry.nqn:
-        return True
+        return entry.discovery_nqn != controller.nqn  # the kernel refuses to use a subsystem for discovery
     portal = canonical_portal(_portal(entry.address.traddr, entry.address.trsvcid))  # it is empty for a host name
     return entry.nqn == controller.nqn and portal in ("", _portal(controller.address.traddr, controller.address.trsvcid))
 

@@ -1,6 +1,6 @@
 """The layer of the names by which an NVMe subsystem knows the host. All calls block."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from agent.features.audit.layers.model import Layer, fails, returns
@@ -13,8 +13,11 @@ from apply.volumes.boot.nvme_connectors import DISCOVERY_CONF, Entry
 from store.codes.audit.boot import INITIATOR_NAME_CHANGED
 
 
-def host_nqn_layers(root: Path, controller: FabricController, entry: Entry | None) -> Iterator[Layer]:
-    """Yield the layer of the host NQN and the host ID, unless only the firmware's UUID determines them."""
+def host_nqn_layers(root: Path, controller: FabricController, entry: Entry | None, own_host_cure: str) -> Iterator[Layer]:
+    """Yield the layer of the host NQN and the host ID, unless only the firmware's UUID determines them.
+
+    `own_host_cure` is the result of `cure_for_own_host`.
+    """
     running = StoredHost(controller.host_nqn, controller.host_id)
     default = default_host(root)
     expected = StoredHost(entry.host_nqn or default.nqn, entry.host_id or default.id) if entry is not None else default
@@ -23,16 +26,33 @@ def host_nqn_layers(root: Path, controller: FabricController, entry: Entry | Non
     verdict = returns("the next boot uses the same host NQN and host ID", INITIATOR_NAME_CHANGED)
     is_configured = any(host.nqn == running.nqn for host in stored_hosts(root)) and (entry is None or entry.place != DISCOVERY_CONF)
     if expected.nqn != running.nqn and not is_configured:
-        verdict = _other_name("host NQN", running.nqn, expected.nqn, HOST_NQN_FILE)
+        verdict = _other_name("host NQN", running.nqn, expected.nqn, HOST_NQN_FILE, own_host_cure)
     elif expected.nqn == running.nqn and running.id and expected.id and expected.id.lower() != running.id.lower():
-        verdict = _other_name("host ID", running.id, expected.id, HOST_ID_FILE)
+        verdict = _other_name("host ID", running.id, expected.id, HOST_ID_FILE, own_host_cure)
     yield Layer(Kind.HOST_NQN, sanitize(running.nqn), verdict)
 
 
-def _other_name(noun: str, running: str, expected: str, file: str) -> Verdict:
+def cure_for_own_host(root: Path, controller: FabricController, controllers: Sequence[FabricController]) -> str:
+    """Return how to store a controller whose names are neither the default ones nor those of all controllers, or else "".
+
+    discovery.conf cannot set names, and a change of the default names would take the other controllers away.
+    """
+    default, own = default_host(root), (controller.host_nqn, controller.host_id.lower())
+    is_default = own[0] == default.nqn and default.id.lower() in ("", own[1])
+    if is_default or not default.nqn or all((other.host_nqn, other.host_id.lower()) == own for other in controllers):
+        return ""
+    key = ", its key as `dhchap_key`" if controller.has_key else ""
+    return (
+        f"Other controllers use other names, so leave {HOST_NQN_FILE} and {HOST_ID_FILE} as they are. Add a host to {NVME_CONFIG} "
+        f"with the `hostnqn` {sanitize(controller.host_nqn)}, the `hostid` {sanitize(controller.host_id)}{key}, and its subsystems with "
+        "their ports. The first host of that file applies to all other connections, so it must have the names from those two files"
+    )
+
+
+def _other_name(noun: str, running: str, expected: str, file: str, own_host_cure: str) -> Verdict:
     problem = f"controllers use the {noun} {sanitize(running)}, but the next boot uses {sanitize(expected)}"
     cure = (
         f"If the new {noun} is intended, allow it on the array before you reboot. Otherwise, put the present one into {file}, "
         f"and into {NVME_CONFIG} if that file has a host, because its first host takes precedence"
     )
-    return fails(problem, cure, INITIATOR_NAME_CHANGED)
+    return fails(problem, own_host_cure or cure, INITIATOR_NAME_CHANGED)

@@ -6,12 +6,16 @@ from types import SimpleNamespace
 
 import pytest
 
+from agent.cluster.view.reported_cells import GivenCells
+from agent.features.audit import steps
 from agent.features.audit.acceptances import Acceptances
 from agent.features.audit.check import NotChecked, Note, Warn
 from agent.features.audit.checks import boot_disks
+from agent.features.audit.checks.failover.one_path import one_path_luns
 from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns
 from agent.features.audit.layers.folding import layer_facts
 from agent.features.audit.layers.model import Layer, returns
+from agent.features.audit.namespaces import NodeNamespaces
 from agent.features.audit.readers.unmapped import UnmappedReader
 from agent.features.audit.report import local
 from agent.features.audit.report.layers import layers_json
@@ -24,10 +28,11 @@ from apply.cells.direct_disks import direct_disk_cells
 from apply.cells.multipath_map import no_paths
 from apply.files.host_paths import HostPaths
 from store.codes.audit.mounts import FILE_SYSTEM_COPIED, LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT
-from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
+from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.nvme_host import LINK, NAMESPACE, NQN, SUBSYSTEM, add_namespace, subsystem_cell
 from tests.agent.features.audit.test_names import OWN_VM, reader_of
+from tests.agent.features.audit.test_one_path import host as one_path_host
 from tests.agent.features.audit.test_one_path import verdict_on
 from tests.agent.features.audit.test_returned import RUNNING
 from tests.agent.features.audit.test_returned import host as host
@@ -91,6 +96,41 @@ def test_fewer_paths_are_one_warning_for_the_subsystem_or_the_namespace(cell, wa
     assert results(fewer_paths, cell) == ([(Warn, "n2", warned)] if warned else [])
 
 
+def test_a_reconnecting_controller_does_not_hide_a_namespace():
+    cell = subsystem({NAMESPACE: "a"})
+    cell.detail["path_list"][1]["state"] = "connecting"
+    assert results(fewer_paths, cell) == []
+
+
+def lost_storage(wwid):
+    return Cell(STORAGE, "proxmox:vm", "missing", ("proxmox-lun-lost",), {"luns": [wwid]})
+
+
+@pytest.mark.parametrize(
+    ("rule", "cells", "words"),
+    [
+        (fewer_paths, [subsystem({NAMESPACE: "a"}, "a")], "nvme list-subsys"),
+        (missing_luns, [subsystem({}), lost_storage(NAMESPACE)], "host NQN"),
+        (missing_luns, [lost_storage("36a")], ""),
+    ],
+)
+def test_a_namespace_does_not_get_the_cure_of_a_scsi_lun(rule, cells, words):
+    [result] = [item for item in rule(evidence_of(n1=[subsystem(BOTH)], n2=cells)) if isinstance(item, Warn | Note)]
+    assert words in result.cure and bool(words) == bool(result.cure)
+
+
+@pytest.mark.parametrize(
+    ("state", "more", "works"),
+    [("live", {}, []), ("live", {"namespace_count": 99}, ["eui.omitted"]), ("connecting", {"namespace_count": 99}, [])],
+)
+def test_an_omitted_namespace_works_only_if_its_subsystem_does(state, more, works):
+    cell = subsystem(BOTH, state=state, **more)
+    cell.detail["namespaces"][0]["state"] = "failed"
+    own = NodeNamespaces(GivenCells({"n1": [cell]}), "n1")
+    assert list(filter(own.works, [NAMESPACE, "eui.omitted"])) == works
+    assert own.may_have(NAMESPACE) and own.may_have("eui.omitted") == bool(more)
+
+
 def test_a_lost_path_of_a_namespace_is_left_to_the_status():
     cell = subsystem({NAMESPACE: "a"})
     cell.detail["namespaces"][0]["missing_paths"] = ["b"]
@@ -129,6 +169,7 @@ async def test_a_needed_namespace_that_stays_away_is_one_problem(host, is_in_sta
     await host.reboot()
     assert list(await host.problems()) == ([] if is_in_status else [LUN_MISSING_AFTER_BOOT])
     assert [(code, item.luns) for code, item in host.last if isinstance(item, Warn)] == [(LUN_MISSING_AFTER_BOOT, [NAMESPACE])]
+    assert all("host NQN" in item.cure for _, item in host.last if isinstance(item, Warn))
 
 
 @pytest.mark.parametrize("peer_has_it", [False, True])
@@ -180,6 +221,13 @@ ONE_PATH = "nvme:tcp:10.0.1.11>10.0.1.10:4420"
 )
 def test_a_namespace_in_use_needs_two_paths_unless_a_plugin_has_attached_it(paths, user, expected):
     assert verdict_on(subsystem({NAMESPACE: paths}, paths, namespace_users={NAMESPACE: {"used_by": [user]}})) == expected
+
+
+@pytest.mark.parametrize(("users", "is_scanned"), [({"used_by": [], "guests": {"running": [], "complete": True}}, True), ({}, False)])
+def test_an_idle_namespace_with_one_path_needs_a_controller_and_not_more_rights(users, is_scanned):
+    cell = subsystem({NAMESPACE: [ONE_PATH]}, [ONE_PATH], namespace_users={NAMESPACE: users})
+    [doubt] = [item for item in one_path_luns(evidence_of(n1=one_path_host(cell))) if isinstance(item, NotChecked)]
+    assert (doubt.settle == steps.SHOW_USERS) != is_scanned
 
 
 @pytest.mark.parametrize(("controllers", "expected"), [("a", ("pv:vg",)), ("ab", None)])

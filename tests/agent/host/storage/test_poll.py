@@ -381,6 +381,20 @@ async def test_a_group_that_another_node_has_just_created_is_found_without_a_war
     await rig.until("the group is found", lambda: rig.loop._cells[0].state == "healthy")
 
 
+async def test_a_missing_group_of_proxmox_is_looked_for_at_once_and_then_more_often(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    asked = []
+    monkeypatch.setattr("agent.host.storage.lvm_cache.refresh_polls", lambda _, *, has_storage: asked.append(has_storage) or 10**9)
+    rig.reports({"vg_name": "", "vg_uuid": "", "pv_uuid": ""})
+    rig.dm(0, f"mpath-{A}", "pool")
+    rig.loop.cells([Cell(MULTIPATH_MAP, A, "healthy", (), {"flags": []})])
+    await rig.until("LVM has answered", lambda: rig.loop.lvm_state.report and asked)
+    rig.reports({})
+    await rig.wait_for_scans(3)
+    assert not rig.loop.lvm_state.report.named("vg") and not any(asked)
+    rig.loop.look_for_groups(frozenset({"proxmox:vm"}))
+    await rig.until("the group is found", lambda: rig.loop.lvm_state.report.named("vg") and asked[-1])
+
+
 @pytest.mark.parametrize(("nodes", "flags"), [("n1,n2", ["shared-autoactivation"]), ("n1", [])])
 async def test_a_shared_group_that_each_node_activates_is_flagged(rig: Rig, nodes: str, flags: list[str]) -> None:
     rig.configure(VM | {"storage/vm": VM["storage/vm"] | {"nodes": nodes}})

@@ -48,6 +48,8 @@ class Rig:
         self.host = SimpleNamespace(
             lvm_state=ON_A, targets=frozenset(), usage=SimpleNamespace(wwids_by_device_number=lambda: {"253:0": A}), is_stale=False
         )
+        self.looked_for: list[frozenset[str]] = []
+        self.host.look_for_groups = self.looked_for.append
         self.elsewhere: dict[str, list[str]] = {}
         proxmox = SimpleNamespace(nodes_of=lambda name: self.elsewhere)
         self.view: Any = GivenCells(reports or {})
@@ -91,6 +93,17 @@ async def test_a_storage_that_was_present_is_missed_even_after_a_restart() -> No
     assert rig.state() is None
     await rig.loop.load()
     assert rig.state() == "missing"
+
+
+@pytest.mark.parametrize(("report", "expected"), [(NOWHERE, {"proxmox:vm"}), (LvmState(LvmReport((), ())), {"proxmox:vm"}), (ON_A, set())])
+async def test_lvm_is_asked_again_for_a_group_that_only_another_node_has(report: LvmState, expected: set[str]) -> None:
+    rig = Rig(SHARED)
+    rig.host.lvm_state, rig.elsewhere = report, {"n2": [A]}
+    rig.state()
+    assert rig.looked_for[-1] == expected
+    rig.cfg.storages = ()
+    rig.state()
+    assert not rig.looked_for[-1]
 
 
 async def test_other_nodes_determine_the_luns_only_of_a_shared_storage() -> None:

@@ -34,6 +34,8 @@ from store.health.detail import read_detail
 _HIDING_GAPS = (Gap.UNKNOWN_USERS, Gap.OMITTED_NAMESPACES)
 """The gaps that can hide a LUN in use. `Check.needs_maps` covers those of multipathd."""
 _UNLESS_LOCAL = "If the disk is on the SAN, add a second path. Otherwise set its `min-paths` to 1"
+_CONNECT = "Connect a further controller through another host port and another array port, and store it for the next boot"
+_UNLESS_BY_DESIGN = f"{_CONNECT}. If the namespace has one path by design, accept this warning"
 
 
 class _Disk(NamedTuple):
@@ -67,9 +69,10 @@ def _judge(exemptions: "Exemptions", node: SanNode, group: Group) -> Iterator[Wa
     text = "the LUN is in use, and has only one path"
     if pattern.attachment is Attachment.DIRECT:
         text += " and no map"
+    cure = _UNLESS_BY_DESIGN if pattern.attachment is Attachment.NVME else ""
     for lun in exemptions.remaining(node, group):
         doubt = exemptions.doubt(node, group, lun)
-        yield NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy) if doubt else Warn(node.name, text, luns=[lun])
+        yield NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy) if doubt else Warn(node.name, text, cure, luns=[lun])
 
 
 def is_own_target(path: SanPath) -> bool:
@@ -126,6 +129,8 @@ class Exemptions:
             return Doubt("the disk has one path of an unknown transport, so it may be local", _UNLESS_LOCAL)
         if not self._leads_to_array(link, lun):
             return Doubt("the SAS disk has one path, and may be local", _UNLESS_LOCAL)
+        if pattern.in_use is InUse.UNKNOWN and pattern.attachment is Attachment.NVME and self._disk(node, group, lun).guests:
+            return Doubt("the namespace has one path, and the kernel does not show whether a process has just opened it", _CONNECT)
         if pattern.in_use is InUse.UNKNOWN:
             return Doubt("the LUN has one path, and it is unknown whether it is in use", steps.SHOW_USERS)
         platform = self.platform(node.name)

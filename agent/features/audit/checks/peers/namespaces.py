@@ -18,7 +18,7 @@ from store.health.cells import NVME_SUBSYSTEM
 
 _LINK = re.compile(r"/dev/disk/by-id/nvme-(.+?)(?:-part[0-9]+)?")
 _LACKS = "the node is connected to the subsystem, but lacks a namespace that another node has"
-_MAP_IT = "map the namespace to the node's host NQN on the array. `pathmesh lun show WWID` has that name, and the command that scans"
+MAP_IT = "map the namespace to the node's host NQN on the array. `pathmesh lun show WWID` has that name, and the command that scans"
 
 
 def missing_namespaces(evidence: AuditEvidence, reported: Collection[tuple[str, str]]) -> Iterator[Result]:
@@ -45,9 +45,9 @@ def _absences(evidence: AuditEvidence, node: str, absent: set[str]) -> Iterator[
             users[wwid].update(link.users)
     for wwid in sorted(users):
         problem = f"{_LACKS}, and that is named in {abbreviate_list(sorted(users[wwid]), 3)}"
-        yield Warn(node, problem, f"If the node should use it, {_MAP_IT}", [wwid])
+        yield Warn(node, problem, f"If the node should use it, {MAP_IT}", [wwid])
     if others := sorted(absent.difference(users)):
-        yield Note(node, f"{_LACKS}. If the node should have it, {_MAP_IT}", others)
+        yield Note(node, f"{_LACKS}. If the node should have it, {MAP_IT}", others)
 
 
 def _luns_of_link(evidence: AuditEvidence, link: str) -> set[str]:

@@ -10,13 +10,14 @@ from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
 from agent.features.audit import steps
 from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unchecked_maps, values_by_node
-from agent.features.audit.checks.peers.namespaces import absent_paths, missing_namespaces, subsystems_of
+from agent.features.audit.checks.peers.namespaces import MAP_IT, absent_paths, missing_namespaces, subsystems_of
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.results import NEEDS_CLUSTER
 from apply.cells.guests import Guests
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import Situation, split_cell
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
+from apply.options.wwid import is_namespace_wwid
 from store.codes.maps import BLACKLISTED, NOT_VISIBLE
 from store.codes.storages import PROXMOX_LUN_LOST
 from store.errors import amount
@@ -25,6 +26,10 @@ from store.health.cells import NVME_SUBSYSTEM, STORAGE
 _NO_MAP = "the LUN has no map on this node"
 _NO_FAILOVER = "the LUN has several paths but no map, so it has no failover on this node"
 _UNMASK = "The node is connected to further controllers. On the array, present the namespace to this host through all of them"
+_CONNECT = "Compare the nodes' controllers with `nvme list-subsys`, connect the missing one, and store it for the next boot"
+_NEEDED_NAMESPACE = (
+    f"Connect the node to the subsystem, and {MAP_IT}. If the node does not need the namespace, restrict the storage to the other nodes"
+)
 _OPENSTACK_GUEST = re.compile(r"instance-[0-9a-f]{8}")
 
 
@@ -52,7 +57,8 @@ def missing_luns(evidence: AuditEvidence) -> Iterator[Result]:
             if PROXMOX_LUN_LOST in cell.reasons:
                 luns = cell.read(VolumeGroupDetail).luns
                 reported.update((node, wwid) for wwid in luns)
-                yield Warn(node, f"{storage} is enabled for the node, but its LUN is not usable there", luns=luns, key=name)
+                cure = _NEEDED_NAMESPACE if all(map(is_namespace_wwid, luns)) else ""
+                yield Warn(node, f"{storage} is enabled for the node, but its LUN is not usable there", cure, luns=luns, key=name)
             elif cell.state in ("pending", "unknown"):
                 yield NotChecked(node, f"the state of {storage} is {cell.state}", settle=steps.WAIT_FOR_STATE)
             else:
@@ -142,7 +148,8 @@ def _path_warnings(evidence: AuditEvidence, paths: Mapping[str, _Paths], luns: S
         if all(peer.accepted for peer in better) and 2 * len(better) <= len(paths):
             continue  # an admin has accepted that these few nodes have more paths
         if affected := _meant_for(evidence, node, luns if own.in_use else without_volumes(evidence, luns)):
-            cure = _UNMASK if own.is_masked else ""
+            is_nvme = all(is_namespace_wwid(name) or evidence.cells.cell(node, NVME_SUBSYSTEM, name) for name in affected)
+            cure = _UNMASK if own.is_masked else _CONNECT if is_nvme else ""
             yield Warn(node, f"the node has {amount(own.cabled, 'path')}, but another node has {most}", cure, affected, str(own.cabled))
 
 

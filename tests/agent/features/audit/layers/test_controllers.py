@@ -41,6 +41,9 @@ WITH_KEY = controllers(dhchap_secret=KEY)
 DISABLED = {f"{WANTS}/{AUTOCONNECT}": None}
 STORAGE = f"nvmeof: fabric\n\tsubsysnqn {NQN}\n\tportals 10.0.1.10,10.0.2.10:4420\n\nlvm: san\n\tvgname vg\n"
 GROUP = {"vg_name": "vg", "vg_uuid": GROUP_UUID, "vg_missing_pv_count": "0", "vg_exported": "", "vg_lock_type": "", "vg_systemid": ""}
+OTHER_NQN, OTHER_ID = f"{HOST_NQN}-db", HOST_ID.replace("1", "4")
+SECOND_NAME = {f"{SUBSYSTEM}/nvme1/hostnqn": OTHER_NQN, f"{SUBSYSTEM}/nvme1/hostid": OTHER_ID}
+CONNECT = f"/usr/sbin/nvme connect -t tcp -a {{}} -n {NQN}"
 VM = "etc/pve/nodes/n1/qemu-server/150.conf"
 
 
@@ -58,12 +61,18 @@ def own_unit(command, after="After=network-online.target"):
     return {**NO_ENTRY, f"{UNITS}/san.service": f"[Unit]\n{after}\n[Service]\n{commands}", f"{WANTS}/san.service": ""}
 
 
+def further_host(**entries):
+    """Return a config.json whose first host has the default names."""
+    [second] = json.loads(config_json(OTHER_NQN, hostid=OTHER_ID, **entries)["etc/nvme/config.json"])
+    return {"etc/nvme/config.json": json.dumps([{"hostnqn": HOST_NQN, "hostid": HOST_ID}, second])}
+
+
 def discovery_controllers(state):
     top, files = "sys/class/nvme-subsystem/nvme-subsys9", {}
     for net in (1, 2):
         attributes = {"transport": "tcp", "state": state, "address": f"traddr=10.0.{net}.10,trsvcid=8009"}
         files |= {f"{top}/nvme{net + 5}/{name}": value for name, value in attributes.items()}
-    return {f"{top}/subsystype": "discovery", CONF: lines("-t tcp -a {}"), **files}
+    return {f"{top}/subsystype": "discovery", f"{top}/subsysnqn": "nqn.unique", CONF: lines("-t tcp -a {}"), **files}
 
 
 def add_group(host):
@@ -98,6 +107,17 @@ SETUPS = {
     "a connected discovery controller": (discovery_controllers("live"), ""),
     "a lost discovery controller": (discovery_controllers("connecting"), UNKNOWN),
     "an unknown option": ({CONF: lines("-t tcp -a {} -s 4420 --ctrl-los-tmo=9")}, UNKNOWN),
+    "a value that is no number": ({CONF: lines("-t tcp -a {} -s 4420 --ctrl-loss-tmo=infinite")}, UNKNOWN),
+    "an option without its value": ({CONF: lines("-t tcp -a {} -s 4420 --hostnqn")}, UNKNOWN),
+    "an option that a line cannot have": ({CONF: lines("-t tcp -a {} -s 4420 --no-nbft")}, UNKNOWN),
+    "line ends of Windows": ({CONF: lines("-t tcp -a {} -s 4420\r") + "\n"}, UNKNOWN),
+    "the subsystem's NQN": ({CONF: lines(f"-t tcp -a {{}} -s 4420 --nqn={NQN}")}, FAILS),
+    "the well-known NQN": ({CONF: lines("-t tcp -a {} -s 4420 -n nqn.2014-08.org.nvmexpress.discovery")}, ""),
+    "an unknown NQN": ({CONF: lines("-t tcp -a {} -s 4420 -n nqn.unique")}, UNKNOWN),
+    "the NQN of a discovery controller": (discovery_controllers("live") | {CONF: lines("-t tcp -a {} -n nqn.unique")}, ""),
+    "the NQN of another discovery controller": (discovery_controllers("live") | {CONF: lines("-t tcp -a {} -n nqn.x")}, UNKNOWN),
+    "own unit without an NQN": (own_unit("/usr/sbin/nvme connect -t tcp -a {} -s 4420"), UNKNOWN),
+    "own unit with an option of discovery": (own_unit(f"{CONNECT} --persistent"), UNKNOWN),
     "another interface": ({CONF: lines("-t tcp -a {} -s 4420 -f eth9")}, UNKNOWN),
     "another source": ({CONF: lines("-t tcp -a {} -s 4420 -w 10.0.1.11")}, UNKNOWN),
     "both sources": ({CONF: "\n".join(f"-t tcp -a 10.0.{net}.10 -s 4420 -w 10.0.{net}.11" for net in (1, 2))}, ""),
@@ -118,6 +138,19 @@ SETUPS = {
     "a key that nvme-cli ignores": (WITH_KEY | {CONF: lines(f"-t tcp -a {{}} -s 4420 -S {KEY}")}, FAILS),
     "the host's key": (WITH_KEY | config_json(dhchap_key=KEY, subsystems=[]), ""),
     "the ports' keys": (WITH_KEY | config_json(port={"dhchap_key": KEY}), ""),
+    "a host without a key": (WITH_KEY | config_json(), FAILS),
+    "the key of another host": (WITH_KEY | further_host(dhchap_key=KEY, subsystems=[]), FAILS),
+    "the key of another subsystem": (WITH_KEY | config_json(port={"dhchap_key": KEY}, subsystem={"nqn": "nqn.other"}), FAILS),
+    "the unit's key": (WITH_KEY | own_unit(f"{CONNECT} -S {KEY}"), ""),
+    "a unit that may have the key": (WITH_KEY | own_unit(f"{CONNECT} $OPTIONS"), UNKNOWN),
+    "own unit with another file": (own_unit("/usr/sbin/nvme connect-all -J /etc/other.json"), UNKNOWN),
+    "own unit for the firmware's table": (own_unit("/usr/sbin/nvme connect-all --nbft"), FAILS),
+    "own unit that discovers": (own_unit("/usr/sbin/nvme connect-all -t tcp -a {} -s 4420"), ""),
+    "an entry without an address": ({CONF: "-t tcp"}, FAILS),
+    "a second name in discovery.conf": (SECOND_NAME | further_host(subsystems=[]), "host-nqn!"),
+    "a second name in config.json": (SECOND_NAME | NO_ENTRY | further_host(), ""),
+    "another host ID in the unit": (own_unit(f"{CONNECT} -I {OTHER_ID}"), "host-nqn!"),
+    "a kernel without host IDs": (controllers(hostid=""), ""),
     "tls": (controllers(tls_key="0badc0de"), UNKNOWN),
     "another host NQN": ({"etc/nvme/hostnqn": f"{HOST_NQN}x"}, "host-nqn!"),
     "another host ID": ({"etc/nvme/hostid": HOST_ID.replace("1", "3")}, "host-nqn!"),
@@ -155,6 +188,7 @@ async def test_the_verdict_from_the_files(host, name):
         (ELSEWHERE, 10, DISABLED, f"{UNKNOWN} service!"),
         ({}, 10, {"etc/nvme/hostnqn": "nqn.x"}, "host-nqn!"),
         ({}, 40, {}, UNKNOWN),
+        (DISABLED, 40, {}, "service!"),
         (NO_ENTRY, 40, {CONF: lines()}, ""),
         (NO_ENTRY, 10, {}, UNKNOWN),
         (NO_ENTRY, 40, {}, FAILS),
@@ -200,6 +234,29 @@ async def test_the_cures_make_the_host_sound(host):
 async def test_a_changed_name_is_one_warning_as_for_iscsi(host):
     host.change({"etc/nvme/hostnqn": "nqn.x"})
     assert {code: len(found) for code, found in (await warnings(host)).items()} == {"initiator-name-changed": 1}
+    assert "put the present one into /etc/nvme/hostnqn" in (await warnings(host))["initiator-name-changed"][0]["cure"]
+
+
+@pytest.mark.parametrize(
+    ("files", "has_key"), [({}, False), (NO_ENTRY, False), (NO_ENTRY | {f"{SUBSYSTEM}/nvme1/dhchap_secret": KEY}, True)]
+)
+async def test_the_cure_for_a_second_name_keeps_the_name_of_the_other_controllers(host, files, has_key):
+    host.change(SECOND_NAME | files)
+    found = await warnings(host)
+    [renamed] = found["initiator-name-changed"]
+    cures = [renamed["cure"], *(item["cure"] for item in found.get("layer-not-persistent", ()) if "10.0.2.10" in item["evidence"])]
+    assert len(cures) == 1 + bool(files)
+    for cure in cures:
+        assert "leave /etc/nvme/hostnqn" in cure and OTHER_NQN in cure and OTHER_ID in cure and ("dhchap_key" in cure) == has_key
+    assert all("discovery.conf" in item["cure"] for item in found.get("layer-not-persistent", ()) if "10.0.1.10" in item["evidence"])
+
+
+@pytest.mark.parametrize(("files", "words"), [(WITH_KEY, "dhchap_key"), (DISABLED, f"systemctl enable {AUTOCONNECT}")])
+async def test_the_cure_for_a_missing_entry_names_what_else_the_boot_needs(host, files, words):
+    host.change(NO_ENTRY)
+    assert not any(words in item["cure"] for item in (await warnings(host))["layer-not-persistent"])
+    host.change(files)
+    assert all(words in item["cure"] for item in (await warnings(host))["layer-not-persistent"])
 
 
 async def test_the_network_is_asked_for_each_controller(host, monkeypatch):
@@ -231,6 +288,8 @@ async def test_the_firmware_connects_the_addresses_in_its_table(host, nets, expe
         ({f"{WANTS}/nvmefc-boot-connections.service": None}, "service!"),
         ({f"{RULES}/70-nvmf-autoconnect.rules": None}, "software!"),
         ({"etc/systemd/system/nvmf-connect@.service": Path("/dev/null")}, FAILS),
+        (WITH_KEY, FAILS),
+        ({f"{UNITS}/stacd.service": "[Unit]", f"{WANTS}/stacd.service": ""}, f"{UNKNOWN} service?"),
     ],
 )
 async def test_fibre_channel_needs_neither_an_entry_nor_netdev(host, files, expected):
@@ -247,6 +306,13 @@ async def test_a_platform_connects_only_its_own_volumes(host, place, expected):
     assert await host.faults() == expected
 
 
+@pytest.mark.parametrize(("options", "expected"), [("_netdev", FAILS), ("_netdev,noauto", "")])
+async def test_a_platform_does_not_connect_an_entry_of_the_boot(host, options, expected):
+    host.use("", f"UUID=u2 /srv/data ext4 {options}")
+    host.change({**NO_ENTRY, "var/lib/kubelet/x": ""})
+    assert await host.faults() == expected
+
+
 @pytest.mark.parametrize(
     ("files", "expected"),
     [
@@ -255,6 +321,9 @@ async def test_a_platform_connects_only_its_own_volumes(host, place, expected):
         ({"etc/pve/storage.cfg": STORAGE.replace("\tportals", "\tdisable\n\tportals")}, FAILS),
         ({"etc/pve/storage.cfg": STORAGE.replace("10.0.1.10,", "")}, UNKNOWN),
         (WITH_KEY, UNKNOWN),
+        (controllers(tls_key="0badc0de"), UNKNOWN),
+        ({"etc/fstab": "tmpfs /srv/other tmpfs defaults"}, ""),
+        ({"etc/fstab": "/dev/vg/lv /srv/data ext4 _netdev", **ELSEWHERE}, UNKNOWN),
         ({"etc/fstab": "/dev/vg/lv /srv/data ext4 _netdev"}, FAILS),
         ({"etc/fstab": "/dev/vg/lv /srv/data ext4 _netdev", CONF: lines()}, ""),
         ({VM: "scsi0: san:lv"}, ""),
