@@ -24,6 +24,9 @@ def node(*wwids, state="healthy", **detail):
         (node("a", state="unknown"), node(), "healthy", ()),
         (node("a"), node(state="degraded"), "degraded", ()),
         (node("a", "b"), node("a", namespace_count=65), "healthy", ()),
+        (node("a", "b"), node("a", lost_namespaces=[{"wwid": "b"}]), "healthy", ()),
+        (node("a"), node(paths={"usable": 0}), "healthy", ()),
+        (node(""), node(), "healthy", ()),
         (node("a"), node(namespaces=None), "healthy", ()),
     ],
 )
