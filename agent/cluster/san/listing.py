@@ -3,7 +3,8 @@
 from collections import Counter
 from collections.abc import Iterable, Mapping
 
-from agent.cluster.san.faults.causes import Cause, dead_luns
+from agent.cluster.san.faults.causes import Cause
+from agent.cluster.san.faults.losses import dead_luns
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import NAMED_KINDS, Link, Part, PartKind, host_port_id
 from agent.cluster.san.paths import DOWN_STATES

@@ -4,7 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence, Set
 
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
-from agent.cluster.san.faults.causes import Cause, CauseKind, dead_luns
+from agent.cluster.san.faults.causes import Cause, CauseKind
+from agent.cluster.san.faults.losses import dead_luns
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.ports import path_ends

@@ -1,10 +1,10 @@
 """The paths of disks that are in use without or beside a map. Nothing checks such a path, so its state follows from other evidence."""
 
-from collections.abc import Iterator, Set
+from collections.abc import Collection, Iterable, Iterator, Set
 from typing import NamedTuple
 
 from agent.cluster.san.graph import LinkState, San
-from agent.cluster.san.parts import Link
+from agent.cluster.san.parts import Link, PartKind
 from agent.cluster.san.paths import DOWN_STATES, Attachment, InUse
 
 
@@ -44,6 +44,11 @@ def lost_direct_paths(san: San, presumed_down: Set[Link] = frozenset()) -> Itera
 def unplugged_ports(san: San) -> set[tuple[str, str]]:
     """Return the node and the ID of each host port that reports that its link is down."""
     return {(node.name, port.id) for node in san.nodes.values() for port in node.ports.host_ports if port.link == "down"}
+
+
+def are_unplugged(san: San, links: Iterable[Link], unplugged: Collection[tuple[str, str]]) -> bool:
+    """Return whether the host port of each link has lost its link to a switch. `unplugged` is the result of `unplugged_ports`."""
+    return all((link.node, link.host_port) in unplugged and san.parts_of(link, PartKind.FABRIC) for link in links)
 
 
 def _failed_in_maps(san: San, link: Link) -> set[str]:

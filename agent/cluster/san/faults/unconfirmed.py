@@ -7,8 +7,8 @@ them changes. It only names the shared part too.
 
 from collections.abc import Sequence, Set
 
-from agent.cluster.san.faults.causes import Cause, are_unplugged
-from agent.cluster.san.faults.direct_paths import unplugged_ports
+from agent.cluster.san.faults.causes import Cause
+from agent.cluster.san.faults.direct_paths import are_unplugged, unplugged_ports
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link, Part
 

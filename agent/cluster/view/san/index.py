@@ -9,7 +9,8 @@ from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Protocol
 
-from agent.cluster.san.faults.causes import Cause, find_causes
+from agent.cluster.san.faults.causes import Cause
+from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.faults.unconfirmed import with_unconfirmed_parts
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import San

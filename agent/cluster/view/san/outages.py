@@ -10,8 +10,9 @@ from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages, Rows
 from agent.cluster.diagnosis.symptoms import Blame, explain_rows
 from agent.cluster.san.checks.dependence import Dependence
 from agent.cluster.san.checks.exposure import Exposures
-from agent.cluster.san.faults.causes import Cause, CauseKind, failed_on_working_links, fully_explained
+from agent.cluster.san.faults.causes import Cause, CauseKind
 from agent.cluster.san.faults.direct_paths import unplugged_ports
+from agent.cluster.san.faults.losses import failed_on_working_links, fully_explained
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import NAMED_KINDS, Link, Part
 from agent.cluster.san.ports import normalize_port, path_ends

@@ -10,7 +10,7 @@ from agent.cluster.diagnosis.grouped.listing import ProblemList
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.reasons.lookup import Reasons
 from agent.cluster.diagnosis.rows.builder import diagnosed_rows
-from agent.cluster.san.faults.causes import find_causes
+from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.patterns import may_have_down_paths
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.state_since import StateSince

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from agent.cluster.san.faults.causes import find_causes
+from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.listing import san_json
 from agent.cluster.san.paths import PathState
 from tests.agent.cluster.san.scenarios import Scenario, scenario

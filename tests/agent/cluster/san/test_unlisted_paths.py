@@ -6,8 +6,8 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from agent.cluster.san.faults.causes import find_causes
 from agent.cluster.san.faults.direct_paths import lost_direct_paths
+from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import Attachment, Group, InUse, PathState, Pattern, SanNode, SanPath
 from agent.features.audit.san.weaknesses import audit

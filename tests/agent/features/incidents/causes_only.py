@@ -3,7 +3,7 @@
 from collections import defaultdict
 from types import SimpleNamespace
 
-from agent.cluster.san.faults.causes import find_causes
+from agent.cluster.san.faults.search import find_causes
 from agent.features.incidents.observation import Observation
 
 

@@ -6,7 +6,9 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from agent.cluster.san.faults.causes import CauseKind, find_causes, fully_explained
+from agent.cluster.san.faults.causes import CauseKind
+from agent.cluster.san.faults.losses import fully_explained
+from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.paths import PathState
 from tests.agent.cluster.san.scenarios import TWO_PATHS, Path, Scenario, scenario, scenarios

@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.cluster.san.faults.causes import find_causes
+from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.paths import PathState
 from tests.agent.cluster.san.scenarios import Path, scenario
 

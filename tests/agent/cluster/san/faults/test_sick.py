@@ -3,7 +3,8 @@
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from agent.cluster.san.faults.causes import CauseKind, find_causes
+from agent.cluster.san.faults.causes import CauseKind
+from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.paths import PathState
 from tests.agent.cluster.san.scenarios import TWO_PATHS, Scenario, scenario, scenarios
 

@@ -7,7 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
-from agent.cluster.san.faults.causes import find_causes
+from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.faults.unconfirmed import with_unconfirmed_parts
 from agent.cluster.san.paths import PathState
 from agent.features.alerts.destinations import Destination

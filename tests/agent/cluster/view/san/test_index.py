@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.cluster.san.faults.causes import find_causes
+from agent.cluster.san.faults.search import find_causes
 from agent.cluster.san.gaps import Gap
 from agent.cluster.san.graph import LinkState
 from agent.cluster.san.labels import PortLabel

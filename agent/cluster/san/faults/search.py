@@ -1,0 +1,154 @@
+"""The search for the causes of failed, lost and sick paths: the fewest parts of the SAN, or the LUNs, that explain them.
+
+The result depends only on the snapshot, so all nodes name the same causes.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence, Set
+
+from agent.cluster.san.faults.causes import Cause, CauseKind
+from agent.cluster.san.faults.cover import explain_links
+from agent.cluster.san.faults.direct_paths import unplugged_ports
+from agent.cluster.san.faults.losses import Loss, find_losses, looks_unmapped, luns_by_node, observed_groups, paths_left_of
+from agent.cluster.san.faults.part_causes import BETWEEN_PARTS, PartCauses
+from agent.cluster.san.faults.sick import SickPart, trace_sick_paths
+from agent.cluster.san.graph import LinkState, San
+from agent.cluster.san.parts import Link, Part, PartKind
+from agent.cluster.san.paths import PathState
+from agent.cluster.san.wording import either, paths_through
+from store.errors import amount
+
+MAX_LUN_CAUSES = 3
+"""More LUNs than this that are down on working links share one cause."""
+_SICK_WORDING = {
+    CauseKind.SICK: ("sick:", "are slow or have errors", "They are still in use."),
+    CauseKind.FLAPPING: ("", "are flapping", "They are up at the moment."),
+}
+"""The prefix of the ID, the condition of the paths, and the last sentence."""
+
+
+def find_causes(san: San, lun_name: Callable[[str], str] = str) -> list[Cause]:
+    """Return the causes, the most serious first. `lun_name` returns the name to show for a WWID.
+
+    A single path gets no cause, and neither does a single LUN that has lost some paths on working links: its own problem says it all.
+    The down paths of a node in maintenance are ignored, but its working links still clear a part.
+    """
+    down, observed = _down_causes(san, lun_name), observed_groups(san)
+    explained = {link for cause in down for link in cause.links | cause.failing_links}
+    sick = [_sick_cause(part, CauseKind.SICK) for part in trace_sick_paths(san, observed, PathState.SICK)]
+    # A node in maintenance may have restarted and forgotten the failures, so its links do not clear a flapping part.
+    ignored = explained.union(link for link in san.links if san.nodes[link.node].maintenance)
+    sick += [_sick_cause(part, CauseKind.FLAPPING) for part in trace_sick_paths(san, observed, PathState.FLAPPING, ignored)]
+    return [*down, *sorted(sick, key=lambda cause: (-cause.paths, cause.id))]
+
+
+def _down_causes(san: San, lun_name: Callable[[str], str]) -> list[Cause]:
+    losses = find_losses(san)
+    if not losses:
+        return []
+    down = {link for loss in losses for link in loss.links if link in san.links and san.links[link].state is LinkState.DOWN}
+    unmapped = [loss for loss in losses if looks_unmapped(loss, down)]
+    partly_down = _partly_down_links(san, losses, down)
+    # One LUN's down path is usually no fault of its link. But the last path of a returning link still belongs to that outage.
+    returning = {link for loss in losses if loss.group.pattern.arriving for link in loss.links}
+    failing = {link for link, luns in partly_down.items() if luns > 1 or link in returning}
+    good = {link for link, status in san.links.items() if status.state is LinkState.UP and link not in partly_down}
+    builder = PartCauses(san, losses, frozenset(partly_down), lun_name, down, failing)
+    parts = [_without_links_of_other_fabrics(san, part, good) if part.kind is PartKind.FABRIC else part for part in san.parts]
+    causes = [builder.build(explanation) for explanation in explain_links(parts, down | failing, good)]
+    causes = _without_guesses_about_one_lun(causes, losses, unplugged_ports(san))
+    causes += _lun_causes(unmapped, good, lun_name)
+    return sorted((cause for cause in causes if cause.paths > 1), key=lambda cause: (cause.paths_left, -cause.paths, cause.id))
+
+
+def _partly_down_links(san: San, losses: Sequence[Loss], down: Set[Link]) -> dict[Link, int]:
+    """Return the links that are up, each with its number of LUNs whose path is down. An unmapped LUN says nothing about a link."""
+    partly_down: dict[Link, int] = defaultdict(int)
+    for loss in losses:
+        if looks_unmapped(loss, down):
+            continue
+        for link in set(loss.links):
+            if link in san.links and link not in down:
+                partly_down[link] += len(loss.group.luns)
+    return partly_down
+
+
+def _without_guesses_about_one_lun(causes: Sequence[Cause], losses: Sequence[Loss], unplugged: Set[tuple[str, str]]) -> list[Cause]:
+    """Return the causes without several that one dead LUN explains as well.
+
+    No other LUN can clear the ports of an array that has only one. The LUN's own problem is then the shorter explanation.
+    """
+    dead = luns_by_node(loss for loss in losses if not paths_left_of(loss.group.pattern))
+    by_lun = defaultdict(list)
+    for cause in causes:
+        if cause.luns != 1 or cause.direct or any((link.node, link.host_port) in unplugged for link in cause.links):
+            continue
+        if all(luns <= dead.get(node, frozenset()) for node, luns in cause.affected.items()):
+            by_lun[frozenset().union(*cause.affected.values())].append(cause.id)
+    guesses = {cause_id for ids in by_lun.values() if len(ids) > 1 for cause_id in ids}
+    return [cause for cause in causes if cause.id not in guesses]
+
+
+def _without_links_of_other_fabrics(san: San, fabric: Part, good: Set[Link]) -> Part:
+    """Return a fabric without the good links whose labels name only other fabrics.
+
+    A fabric contains every link that may pass through it, which behind a group address is every link. Those do not show that it works.
+    """
+
+    def is_elsewhere(link: Link) -> bool:
+        names = {san.labels[port].fabric for port in (link.host_port, link.array_port) if port in san.labels} - {""}
+        return bool(names) and fabric.name not in names
+
+    elsewhere = set(filter(is_elsewhere, fabric.links & good))
+    return fabric._replace(links=fabric.links - elsewhere) if elsewhere else fabric
+
+
+def _sick_cause(sick: SickPart, kind: CauseKind) -> Cause:
+    prefix, condition, remark = _SICK_WORDING[kind]
+    parts = tuple(sorted(sick.parts, key=lambda part: part.kind in BETWEEN_PARTS))
+    affected = luns_by_node(Loss(node, group, ()) for node, group in sick.groups)
+    luns = len(frozenset().union(*affected.values()))
+    extent = f"{amount(luns, 'LUN')}, {amount(len(affected), 'node')}"
+    truncated = any(group.pattern.truncated for _, group in sick.groups)
+    summary = f"{'At least ' if truncated else ''}{sick.paths} paths {paths_through(parts[0])} {condition} ({extent})"
+    sentences = [f"{summary}."]
+    if others := [part.title for part in parts[1:] if part.kind not in BETWEEN_PARTS]:
+        sentences.append(f"The cause may also be {either(others)}.")
+    return Cause(
+        id=prefix + parts[0].id,
+        kind=kind,
+        parts=parts,
+        affected=affected,
+        paths=sick.paths,
+        luns=luns,
+        nodes=len(affected),
+        paths_left=min(group.pattern.paths_up for _, group in sick.groups),
+        message=" ".join([*sentences, remark]),
+        sick_links=sick.links,
+        truncated=truncated,
+        summary=summary,
+        flapping=kind is CauseKind.FLAPPING,
+    )
+
+
+def _lun_causes(losses: Sequence[Loss], good: Set[Link], lun_name: Callable[[str], str]) -> list[Cause]:
+    """Return the causes for the LUNs that have no path left on a node, although links that they use are up."""
+    paths: dict[str, dict[str, int]] = defaultdict(dict)
+    for loss in losses:
+        if count := sum(link in good for link in loss.links):
+            for lun in loss.group.luns:
+                paths[lun][loss.node] = count
+    if len(paths) > MAX_LUN_CAUSES:
+        return [_lun_cause("luns", f"{len(paths)} LUNs", paths)]
+    return [_lun_cause(f"lun:{lun}", f"LUN {lun_name(lun)}", {lun: by_node}) for lun, by_node in paths.items()]
+
+
+def _lun_cause(cause_id: str, subject: str, paths: Mapping[str, Mapping[str, int]]) -> Cause:
+    """Build one cause from the number of down paths by LUN and node."""
+    nodes = sorted({node for by_node in paths.values() for node in by_node})
+    affected = {node: frozenset(lun for lun, by_node in paths.items() if node in by_node) for node in nodes}
+    total = sum(sum(by_node.values()) for by_node in paths.values())
+    where = nodes[0] if len(nodes) == 1 else amount(len(nodes), "node")
+    verb = "has" if len(paths) == 1 else "have"
+    message = f"{subject} {verb} no path left on {where} ({total} paths down). Other LUNs still work through the same ports."
+    return Cause(cause_id, CauseKind.LUN, affected, paths=total, luns=len(paths), nodes=len(nodes), paths_left=0, message=message)
