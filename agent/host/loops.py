@@ -1,4 +1,4 @@
-"""The facade that wires and runs this host's loops: apply, tasks, the polls and the slow readers. It also previews an apply.
+"""The facade that wires and runs this host's loops: apply, tasks, the polls and the slow readers.
 
 The apply loop waits for the first health poll, because rendering depends on the installed tools. Every apply is followed
 immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.
@@ -6,9 +6,7 @@ immediately by a poll. The poll loop wakes the apply loop when multipathd starts
 
 import asyncio
 import os
-import time
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -27,7 +25,7 @@ from agent.host.apply_loop import ApplyLoop
 from agent.host.hba_ports import port_sysfs
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from agent.host.health.path_reasons import ReasonReader
-from agent.host.health.periodic_checks import Check, PeriodicChecks, clock_check
+from agent.host.health.periodic_checks import PeriodicChecks, host_checks
 from agent.host.health.poll import PollLoop
 from agent.host.monitor_loop import MonitorLoop
 from agent.host.readers.connections import CONNECTIONS
@@ -37,28 +35,22 @@ from agent.host.readers.source import AuditHost, Source
 from agent.host.readers.subjects import subject_readers
 from agent.host.records_cache import CachedRecords
 from agent.host.removal_gate import RemovalGate
+from agent.host.render_preview import preview_json
 from agent.host.shared_state import HostState
 from agent.host.storage.actions import StorageActions
 from agent.host.storage.allowed_portals import AllowedPortals
-from agent.host.storage.direct_disks import DirectDiskReader
-from agent.host.storage.guests.names import GuestNames
 from agent.host.storage.poll import StorageLoop
-from agent.host.storage.proxmox import ProxmoxMonitor
-from agent.host.storage.proxmox_members import members_cell
-from agent.host.storage.proxmox_polling import StorageCfgWatcher
+from agent.host.storage.readers import StorageReaders
 from agent.host.tasks.journal import TaskStore
 from agent.host.tasks.loop import TaskLoop
-from agent.responses.host import ApplyEffectsJson, OwnRenderJson
-from apply.cells.direct_disks import DirectDiskReport
+from agent.responses.host import OwnRenderJson
 from apply.cells.node_facts import VisibleLun
 from apply.cells.node_maps import NO_MAPS
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.config.model import Model
 from apply.files.dropins import DropIns
 from apply.files.find_multipaths import choose_find_multipaths
-from apply.files.initramfs import Initramfs
-from apply.files.other_managers import other_manager_notes
-from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, keeping_overrides, render_diff, render_drop_ins
+from apply.files.render import render_drop_ins
 from apply.health.baseline import Baseline
 from apply.health.identify_paths import identify_path
 from apply.health.links.traffic import TrafficHistory
@@ -66,25 +58,16 @@ from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
 from apply.health.observation import PathKey
 from apply.health.ports import PortCollector
 from apply.health.sick.monitor import PathIo
-from apply.host.kernel.system import shows_devices
-from apply.host.run_command import HostProgramRunner
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.reply_cache import ReplyCache
-from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.reconciler import Reconciler
-from apply.syntax.proxmox_members import Members
 from apply.volumes.direct.disks import HostDisks
-from apply.volumes.direct.scan import DirectDiskScanner
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
-from store.codes.finding import Finding
-from store.codes.finding_json import MessageJson
-from store.codes.table import hint_for
 from store.document import TRIAL_KEY
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.kv import Records
-from store.threads import run_in_thread
 
 if TYPE_CHECKING:
     from apply.tasks.writes.guard import WriteGuard
@@ -112,8 +95,7 @@ class Host:
         self._state = HostState(name, multipath)
         self._own_maps = NO_MAPS
         self._own_luns: Sequence[VisibleLun] = ()
-        self._own_subsystems: list[object] = []
-        self._has_no_devices = False
+        self._own_subsystems: Sequence[object] = []
 
         # Access to the host. Here and below, a lambda refers to a part that is created later.
         client = self._create_client()
@@ -129,19 +111,18 @@ class Host:
         self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, self._removal_gate)
         """The iSCSI portals at which this host may log in."""
         self._storage_loop = self._create_storage_loop()
-        self._proxmox = self._create_proxmox_monitor(records)
         self.storages = StorageActions(
             name, view, self._storage_loop, self._write_guard, self._removal_gate, self.root, read_only=self.monitor_only
         )
         """The operations that an admin can request on this host's storages."""
 
         # Slow readers.
-        self._direct_disks = self._create_direct_disk_reader()
+        self._storage_readers = self._create_storage_readers(records)
         audit_host = self._create_audit_host(records)
         self._subjects = subject_readers((*readers, CONNECTIONS), audit_host, self._state.poll.set)
         self._reasons = ReasonReader(audit_host, self._retiring, lambda cells: self._poll_loop.report_reasons(cells))
         initiators = DuplicateIqnCheck(name, view, root) if (root := self._access.polled_root) is not None else None
-        self._checks = PeriodicChecks(_periodic_checks(self._access, initiators, clock_skew), self._state.poll.set)
+        self._checks = PeriodicChecks(host_checks(self._access, initiators, clock_skew), self._state.poll.set)
         self._readers = ReaderRunner(self._reader_jobs())
 
         # The main loops. Each uses the ones before it.
@@ -175,23 +156,16 @@ class Host:
             storage_cfg=self._settings.storage_cfg,
         )
 
-    def _create_proxmox_monitor(self, records: Records) -> ProxmoxMonitor | None:
-        """Return None if the settings name no storage.cfg."""
-        storage_cfg, state = self._settings.storage_cfg, self._state
-        if storage_cfg is None:
-            return None
-        watcher = StorageCfgWatcher(storage_cfg, HostProgramRunner(), records, state.poll.set, is_proxmox_host=self._access.is_proxmox_host)
-        return ProxmoxMonitor(state.name, watcher, self._storage_loop, self._view, records, root=self.root, monitor_only=self.monitor_only)
-
-    def _create_direct_disk_reader(self) -> DirectDiskReader | None:
-        """Return None if this host's devices are not polled."""
-        root, settings, wake_poll = self._access.polled_root, self._settings, self._state.poll.set
-        if root is None:
-            return None
-        users = self._storage_loop.users  # its scans of devices and processes are shared, because they are expensive
-        scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path, users.open_files, users.devices))
-        names = GuestNames(settings.proxmox_dir, HostProgramRunner(), time.monotonic, wake_poll) if settings.proxmox_dir else None
-        return DirectDiskReader(scan, settings.multipath.poll_interval_ms / 1000, wake_poll, names=names)
+    def _create_storage_readers(self, records: Records) -> StorageReaders:
+        return StorageReaders(
+            self._settings,
+            self._state,
+            access=self._access,
+            view=self._view,
+            records=records,
+            storage_loop=self._storage_loop,
+            mapped_paths=lambda: self._poll_loop.collector.mapped_paths(),
+        )
 
     def _create_audit_host(self, records: Records) -> AuditHost:
         name, view = self._state.name, self._view
@@ -226,10 +200,10 @@ class Host:
             identify_device=HostDisks(access.device_root, identify_path).running_identity,
             notes=access.notes,
             ports=PortCollector(port_sysfs(self._settings.simulated_root), records, path_ends),
-            monitored=self._proxmox.requested.monitored if self._proxmox is not None else None,
+            monitored=self._storage_readers.monitored,
             check_notes=self._checks.notes,
             initiators=initiators,
-            has_no_devices=lambda: self._has_no_devices,
+            has_no_devices=lambda: self._storage_readers.has_no_devices,
             reply_cache=self._reply_cache,
         )
 
@@ -273,12 +247,7 @@ class Host:
 
     def _reader_jobs(self) -> list[Job]:
         """Return the jobs of all slow readers of this host."""
-        jobs = [*self._checks.jobs, self._reasons.job, *(subject.job for subject in self._subjects)]
-        if self._direct_disks is not None:
-            jobs.append(self._direct_disks.job)
-        if self._proxmox is not None:
-            jobs += self._proxmox.jobs
-        return jobs
+        return [*self._checks.jobs, self._reasons.job, *(subject.job for subject in self._subjects), *self._storage_readers.jobs()]
 
     # -- callbacks of the loops ---------------------------------------------------------------------------------------
 
@@ -291,12 +260,11 @@ class Host:
         """Return the cells of a poll, extended with all storage information and the reasons of down paths."""
         if self._reasons.follow(maps):
             self._readers.wake(self._reasons.job)
-        cells = [*self._storage_loop.cells(maps), *self._direct_disk_cells(), *(subject.cell for subject in self._subjects)]
+        cells = [*self._storage_loop.cells(maps), *self._storage_readers.direct_disk_cells()]
+        cells += [subject.cell for subject in self._subjects]
         cells += [cell for subject in self._subjects for cell in subject.former_cells]
         cells += self._reasons.cells()
-        if self._proxmox is not None:
-            return [*self._proxmox.cells(cells), self._proxmox.members_cell(cells)]
-        return [*cells, members_cell(Members(), error="the setting proxmox.storage_cfg is empty" if self._access.is_proxmox_host else "")]
+        return self._storage_readers.with_proxmox_cells(cells)
 
     async def _retiring(self) -> set[str]:
         """Return the LUNs whose retirement has begun on this host. Raises PathmeshError."""
@@ -309,26 +277,6 @@ class Host:
         inspect = partial(self.tasks.inspect_before_write, wwid)
         name = self._view.config.model.name_of(wwid)
         return WriteGuard(host=self._access.task_host, wwid=wwid, name=name, inspect_everywhere=inspect, ignored=ignored)
-
-    def _direct_disk_cells(self) -> list[Cell]:
-        if self._direct_disks is None:
-            return []
-        if self._proxmox is not None:
-            return self._direct_disks.cells(*self._proxmox.pathless())
-        return self._direct_disks.cells(
-            unread=["storage.cfg (the setting proxmox.storage_cfg is empty)"] if self._access.is_proxmox_host else ()
-        )
-
-    async def _scan_direct_disks(self, root: Path, scanner: DirectDiskScanner, full: bool) -> DirectDiskReport | None:
-        """Return the disks in use without a map, or None for a simulated host that does not show its devices."""
-        report = None
-        if shows_devices(root):
-            own_pids = await self._access.programs.wait_for_readers(0.0)
-            report = await run_in_thread(lambda: scanner.scan(self._poll_loop.collector.mapped_paths(), own_pids, full=full))
-        # A simulated host may show its disks although its LUN file describes no user.
-        is_unused = report is None or (report.complete and not report.disks and not self._storage_loop.users.shows_users)
-        self._has_no_devices = is_unused and not (self._access.is_real or self._access.has_tools)
-        return report
 
     # -- the interface for the rest of the agent ----------------------------------------------------------------------
 
@@ -366,15 +314,23 @@ class Host:
         self.apply_loop.on_change(change)
         self.tasks.on_change(change)
         if self._state.name in change.health:
-            before, self._own_maps = self._own_maps, self._view.maps(self._state.name)
-            listed, self._own_luns = self._own_luns, self._view.node_facts(self._state.name).visible
-            subsystems = self._own_subsystems
-            self._own_subsystems = [(nqn, cell.detail) for nqn, cell in self._view.cells_of(self._state.name, NVME_SUBSYSTEM).items()]
-            if before is not self._own_maps or listed != self._own_luns or subsystems != self._own_subsystems:
-                self._readers.on_maps_changed()
-        if not change.keys and not change.settled:
-            return
-        self.portals.on_change(change)
+            self._follow_own_disks()
+        if change.keys or change.settled:
+            self.portals.on_change(change)
+            self._wake_for_edit(change)
+
+    def _follow_own_disks(self) -> None:
+        """Tell the slow readers if this node's report has other maps, visible LUNs or NVMe subsystems than before."""
+        name, view = self._state.name, self._view
+        maps, luns = view.maps(name), view.node_facts(name).visible
+        subsystems = [(nqn, cell.detail) for nqn, cell in view.cells_of(name, NVME_SUBSYSTEM).items()]
+        has_changed = maps is not self._own_maps or luns != self._own_luns or subsystems != self._own_subsystems
+        self._own_maps, self._own_luns, self._own_subsystems = maps, luns, subsystems
+        if has_changed:
+            self._readers.on_maps_changed()
+
+    def _wake_for_edit(self, change: Publish) -> None:
+        """Wake the polls that read one of the changed keys."""
         name = self._state.name
         read_by_poll = (f"ack/{name}/", DISK_PREFIX, SIZE_PREFIX, MAINTENANCE_PREFIX + name, "storage/", "member/", TRIAL_KEY)
         read_by_storages = ("storage/", "wwid/", "member/", PORTAL_PREFIX, TRIAL_KEY)
@@ -386,8 +342,7 @@ class Host:
     async def run(self) -> None:
         """Poll and apply until cancelled."""
         try:
-            if self._proxmox is not None:
-                await self._proxmox.load()
+            await self._storage_readers.load()
             await self.tasks.load()
             scans = (lambda _: self._storage_loop.refresh_users(), self._refresh_readers)
             async with asyncio.TaskGroup() as group:
@@ -400,8 +355,7 @@ class Host:
                 group.create_task(self._storage_loop.run(), name="storages")
         finally:
             self.apply_loop.on_stop()
-            if self._direct_disks is not None:
-                await self._direct_disks.stop()
+            await self._storage_readers.stop()
 
     @property
     def connectivity(self) -> Connectivity:
@@ -430,52 +384,9 @@ class Host:
             host_files=self.host_files(),
             pin_strict=not self._state.keeps_find_multipaths,
         )
-        rendered = keeping_overrides(rendered, preview.overrides)
-        current = DropIns(self._paths.conf_dir, self._paths.backup_dir).installed()
-        unchanged = {name: current[name] for name in preview.unchanged_files & current.keys() & rendered.files.keys()}
-        planned = {name: file for name, file in ((NAMES_DROP_IN, preview.friendly_names), (MAIN_DROP_IN, preview.main)) if file}
-        rendered = replace(rendered, files={**rendered.files, **planned, **unchanged})
-        return {
-            "files": {name: file.content.decode() for name, file in sorted(rendered.files.items())},
-            "diff": render_diff(self._paths.conf_dir, {name: file.content for name, file in current.items()}, rendered),
-            "skipped": [p.problem_json() for p in rendered.skipped],
-            "mode": self._state.settings.mode,
-            **_preview_json(preview),
-        }
+        return preview_json(rendered, preview, self._paths, self._state.settings.mode)
 
 
 def _busy_timeout(model: Model) -> float:
     """Return the seconds after which multipathd replies that it is busy, or 0 if `uxsock_timeout` is not configured."""
     return int(model.defaults.get("uxsock_timeout", "0")) / 1000
-
-
-def _periodic_checks(access: HostAccess, initiators: DuplicateIqnCheck | None, clock_skew: ClockSkew) -> dict[str, Check]:
-    """Return the periodic host checks. The initramfs belongs to the real machine, so it is not checked for a simulated multipathd."""
-    checks: dict[str, Check] = {"other-managers": partial(run_in_thread, other_manager_notes, access.paths)}
-    if access.has_tools:
-        checks["initramfs"] = partial(run_in_thread, Initramfs(access.paths).notes)
-    if initiators is not None:
-        checks["initiators"] = initiators.notes
-    checks["clock"] = clock_check(clock_skew.offsets)
-    return checks
-
-
-def _preview_json(preview: ApplyPreview) -> ApplyEffectsJson:
-    return {
-        "allow_list": {
-            "append": list(preview.append),
-            "disable": list(preview.disable),
-            "deferred": [_error_json(error) for error in preview.deferred],
-        },
-        "maps": {
-            "known": preview.daemon,
-            "renamed": {wwid: {"from": old, "to": new} for wwid, (old, new) in preview.renamed.items()},
-            "made": list(preview.made),
-            "released": list(preview.released),
-        },
-        "refused": [_error_json(error) for error in preview.refused],
-    }
-
-
-def _error_json(error: Finding) -> MessageJson:
-    return {"code": error.code, "message": error.message, "hint": error.hint or hint_for(error.code)}

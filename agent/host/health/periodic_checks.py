@@ -6,8 +6,14 @@ Each check produces notes for admins. A note starts with its code.
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 
+from agent.cluster.view.clock_skew import ClockSkew
+from agent.host.access import HostAccess
 from agent.host.health.clock_check import ClockCheck
+from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from agent.host.readers.runner import Job
+from apply.files.initramfs import Initramfs
+from apply.files.other_managers import other_manager_notes
+from store.threads import run_in_thread
 
 HOST_CHECK_SECONDS = 60.0
 
@@ -38,6 +44,17 @@ class PeriodicChecks:
         if notes != self._notes[name]:
             self._notes[name] = notes
             self._on_notes_changed()
+
+
+def host_checks(access: HostAccess, initiators: DuplicateIqnCheck | None, clock_skew: ClockSkew) -> dict[str, Check]:
+    """Return the periodic host checks. The initramfs belongs to the real machine, so it is not checked for a simulated multipathd."""
+    checks: dict[str, Check] = {"other-managers": partial(run_in_thread, other_manager_notes, access.paths)}
+    if access.has_tools:
+        checks["initramfs"] = partial(run_in_thread, Initramfs(access.paths).notes)
+    if initiators is not None:
+        checks["initiators"] = initiators.notes
+    checks["clock"] = clock_check(clock_skew.offsets)
+    return checks
 
 
 def clock_check(offsets: Callable[[], Mapping[str, float]]) -> Check:

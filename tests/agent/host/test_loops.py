@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
-from agent.host import loops
+from agent.host.health import periodic_checks
 from gossip.engine import Engine
 from scripts.cluster.nodes import wait_for
 from store.codes.finding import encode_note
@@ -176,7 +176,7 @@ def test_the_note_of_a_periodic_check_is_published(
     tmp_path: Path, settings_in: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     note = encode_note(DUPLICATE_MULTIPATH_OWNER, "another tool writes the same settings")
-    monkeypatch.setattr(loops, "other_manager_notes", lambda _: (note,))
+    monkeypatch.setattr(periodic_checks, "other_manager_notes", lambda _: (note,))
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     with live_node(settings, luns=(WWID,)) as node:
