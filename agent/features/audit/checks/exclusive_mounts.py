@@ -3,14 +3,13 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
+from agent.features.audit import steps
 from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.mounts import ExclusiveMount, MountFacts
 from store.codes.audit.mounts import MOUNT_ON_SEVERAL_NODES
 from store.errors import abbreviate_list
-
-_UPGRADE = "Upgrade Pathmesh on that node"
 
 
 def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
@@ -23,7 +22,7 @@ def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
     silent = [node for node, report in reports.items() if report is None or report.exclusive is None]
     for node, facts in evidence.facts(MountFacts).items():
         if facts.exclusive is None:
-            yield NotChecked(node, "the node runs an older version of Pathmesh", settle=_UPGRADE)
+            yield NotChecked(node, "the node runs an older version of Pathmesh", settle=steps.UPGRADE)
             continue
         entries = [mount for mount in facts.exclusive if mount.at_boot]
         for entry in entries:
@@ -33,7 +32,7 @@ def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
                 )
                 yield Warn(node, problem, luns=entry.luns, key=f"{entry.target} {entry.uuid}")
             elif peers := [peer for peer in silent if not evidence.cells.maps(peer).cells.keys().isdisjoint(entry.luns)]:
-                yield NotChecked(node, f"{peers[0]} has the LUN too, and does not report its mounts", entry.luns, settle=_UPGRADE)
+                yield NotChecked(node, f"{peers[0]} has the LUN too, and does not report its mounts", entry.luns, settle=steps.UPGRADE)
         yield from totals(node, len(entries), facts.unknown)
 
 
