@@ -9,6 +9,7 @@ from functools import cached_property
 
 from agent.features.audit.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.layer_nouns import words_before_name
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, LayerFacts, LayerGroup, Verdict
 from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, PATH_DEVICE
 from store.codes.audit import boot, mounts
@@ -21,9 +22,6 @@ _REPORTING_CODES = frozenset(
 )
 _FAULTS_OF_NAMES = (ELSEWHERE, KERNEL_NAME, MISSING, PATH_DEVICE)
 _MALFORMED = Verdict(evidence="this version of Pathmesh cannot read the layer", cure="Run the audit on that node", is_unreadable=True)
-_NOUNS = {"device-name": "the name", "iscsi-session": "the session to", "nvme-controller": "the controller of", "swap": "the"}
-_NOUNS |= {"luks": "encrypted volume", "md": "md array", "zfs-pool": "ZFS pool", "unknown": "device", "service": "", "software": "package"}
-_NOUNS |= {"host-nqn": "the host NQN"}
 
 
 class NodeLayers:
@@ -99,7 +97,7 @@ def _key(code: Code, group: LayerGroup) -> str:
 
 
 def _result(node: str, code: Code, group: LayerGroup, verdict: Verdict, luns: Sequence[str]) -> Warn | NotChecked:
-    noun = _NOUNS.get(group.kind, group.kind.replace("-", " "))
+    noun = words_before_name(group.kind)
     text = f"{' '.join([noun, *group.names[:1]]).strip()}: {verdict.evidence}"
     if verdict.result == DOES_NOT_RETURN:
         return Warn(node, text, verdict.cure, luns, _key(code, group), verdict=verdict)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from agent.features.audit.layer_nouns import layer_noun
 from agent.responses.audit import AuditLayerJson, AuditReportJson
 from store.errors import list_nodes
 
@@ -10,9 +11,6 @@ TITLE = "What a reboot must restore"
 _MAX_LISTED_NODES = 6
 _LABELS = {"returns": "returns", "does-not-return": "fails", "not-checked": "not-checked"}
 _WORST_FIRST = ("fails", "not-checked", "accepted", "returns")
-_NOUNS = {"iscsi-session": "iSCSI session", "nvme-controller": "NVMe controller", "zfs-pool": "ZFS pool", "luks": "encrypted volume"}
-_NOUNS |= {"md": "md array", "swap": "swap area", "unknown": "device", "software": "package", "address": "IP address"}
-_NOUNS |= {"host-nqn": "host NQN"}
 
 
 class Row(NamedTuple):
@@ -43,7 +41,7 @@ def stacks(report: AuditReportJson, max_names: int) -> Iterator[Stack]:
             name = _name(layer, max_names, len(stack["nodes"]))
             row = Row(_label(layer), name, layer["evidence"], "" if layer["accepted"] else layer["cure"])
             if rows and row.label == "returns" and keys <= listed:
-                repeated.append(_noun(layer))
+                repeated.append(layer_noun(layer["kind"]))
             else:
                 rows.append(row)
             listed |= keys
@@ -55,12 +53,8 @@ def _label(layer: AuditLayerJson) -> str:
     return "accepted" if layer["accepted"] else _LABELS.get(layer["result"], "not-checked")
 
 
-def _noun(layer: AuditLayerJson) -> str:
-    return _NOUNS.get(layer["kind"], layer["kind"].replace("-", " "))
-
-
 def _name(layer: AuditLayerJson, max_names: int, node_count: int) -> str:
-    noun, names = _noun(layer), layer["names"]
+    noun, names = layer_noun(layer["kind"]), layer["names"]
     listed = ", ".join(name.removeprefix(f"{noun} ") for name in sorted(names[:max_names]))
     # `count` includes a layer once for each node, so it does not give the number of further names.
     is_complete = len(names) <= max_names and layer["count"] <= len(names) * node_count
