@@ -9,11 +9,11 @@ from agent.features.audit.layers.devices import PROXMOX_STORAGE, Devices, Setup
 from agent.features.audit.layers.file_backed import is_root_of_container, loop_files, overlay_directories
 from agent.features.audit.layers.hypervisors import storage_starters
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
+from agent.features.audit.layers.mounters import Mounter, runtime_of
 from apply.cells.audit.boot import LIBVIRT
 from apply.cells.audit.layers import RETURNS, Kind, Verdict
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
-from apply.volumes.boot.backing import PLUGIN_MOUNT
 from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, present_device
 from apply.volumes.boot.generators import GENERATORS, generator_of
 from apply.volumes.boot.login_owners import pool_mount_points
@@ -23,17 +23,6 @@ from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
 from store.shell import shell_command
 
-_OF_SYSTEM_CONTAINERS = re.compile(r"/lib/(?:lxc|lxd|incus)/|/storage-pools/|^/mnt/vzsnap")
-"""The places of the runtimes that also activate their logical volumes."""
-_OF_RUNTIMES = re.compile(r"/lib/(?:docker|containers|containerd)/")
-"""The places where container runtimes mount on demand, in addition to `PLUGIN_MOUNT`."""
-_OF_VOLUME_DRIVERS = re.compile(r"/(?:kubelet|kubernetes\.io|csi)/")
-_NAMES_RUNTIME = re.compile(
-    r"\b(?:container[ds]|crio|docker|incus|k[03]s|kata|kubelet|kubernetes|libvirt|lx[cd]|nomad|nova|rexray|rhev|vzsnap)"
-)
-_DATA_DIRECTORY = re.compile(r"/lib/(?:containerd|containers|docker|incus|kubelet|lxc|lxd)/[^/]+$")
-"""The places where an admin gives a runtime its space. The runtime's own mounts are further down."""
-_POOL, _UNNAMED_PLUGIN = "a pool of libvirt", "a volume plugin"
 _ONLY_HERE = "An entry is wrong if a cluster manager or another node mounts this file system. Then accept this warning. Otherwise"
 _ADD_SWAP = "If the host needs it, add it to /etc/fstab without `noauto`, and unmask its unit"
 _MOVE_SWAP = (
@@ -104,10 +93,10 @@ class Mounts:
             return Layer(Kind.MOUNT, name, returns("the initramfs mounts it"), below) if below else None
         if self._units.starts(unit) and self._units.exists(unit):
             return self._with_unit(place, unit, mount, kernel)
-        program, setup = self._program_of(place, mount)
-        if not (below := self._below(mount, kernel, setup)):
+        mounter = self._mounter_of(place, mount)
+        if not (below := self._below(mount, kernel, mounter.setup if mounter else Setup())):
             return None
-        verdict, starters = self._by_program(program) if program else self._not_started(unit, place)
+        verdict, starters = self._by_mounter(mounter) if mounter else self._not_started(unit, place)
         return Layer(Kind.MOUNT, name, verdict, [*starters, *below])
 
     def _with_unit(self, place: str, unit: str, mount: Mount | None, kernel: str) -> Layer | None:
@@ -215,40 +204,24 @@ class Mounts:
                 return fails(problem, "Remove that dependency or the other entry, and run `systemctl daemon-reload`")
         return None
 
-    def _program_of(self, place: str, mount: Mount | None) -> tuple[str, Setup]:
-        """Return the program that makes a mount without a unit, if any, and the layers that it also sets up."""
+    def _mounter_of(self, place: str, mount: Mount | None) -> Mounter | None:
+        """Return the program that makes a mount without a unit, if any."""
         if mount is not None and mount.kind == "zfs":
             if mount.source.partition("/")[0] in self._pools_of_storages:
-                return PROXMOX_STORAGE, Setup(activates=PROXMOX_STORAGE)
-            return "ZFS" if self._units.starts("zfs-mount.service") else "", Setup()
+                return Mounter(PROXMOX_STORAGE, Setup(activates=PROXMOX_STORAGE))
+            return Mounter("ZFS") if self._units.starts("zfs-mount.service") else None
         if place in self._pool_places:
-            return _POOL, Setup()
+            return Mounter("a pool of libvirt", needs_libvirt=True)
         if any(place == where or place.startswith(f"{where}/") for where in self._automounted):
-            return "the automounter", Setup()
-        return self._runtime_of(place)
+            return Mounter("the automounter")
+        return runtime_of(place, self._platform)
 
-    def _runtime_of(self, place: str) -> tuple[str, Setup]:
-        """Return the platform or the container runtime that mounts its volumes at such a place, like `_program_of`."""
-        if _DATA_DIRECTORY.search(place):
-            return "", Setup()
-        if not _NAMES_RUNTIME.search(place):
-            return _UNNAMED_PLUGIN if PLUGIN_MOUNT.search(place) else "", Setup()
-        if place.startswith("/rhev/"):
-            return "oVirt", Setup("oVirt")
-        if _OF_VOLUME_DRIVERS.search(place):
-            program = self._platform or "a volume driver"
-            return program, Setup(opens=program, may_activate=program)
-        if _OF_SYSTEM_CONTAINERS.search(place):
-            return "a container runtime", Setup(activates="a container runtime")
-        if PLUGIN_MOUNT.search(place) or _OF_RUNTIMES.search(place):
-            return "a volume plugin or a container runtime", Setup(may_activate="a container runtime")
-        return "", Setup()
-
-    def _by_program(self, program: str) -> tuple[Verdict, Sequence[Layer]]:
-        """Return the verdict on a mount that a result of `_program_of` makes, and the service that this program needs."""
-        if program == _UNNAMED_PLUGIN:
-            return not_checked(f"it has no entry, but {program} may mount it", "Check that a program mounts it on demand"), ()
-        return returns(f"{program} mounts it"), storage_starters(self._boot, LIBVIRT) if program == _POOL else ()
+    def _by_mounter(self, mounter: Mounter) -> tuple[Verdict, Sequence[Layer]]:
+        """Return the verdict on a mount that a program makes, and the service that this program needs."""
+        if not mounter.is_certain:
+            return not_checked(f"it has no entry, but {mounter.name} may mount it", "Check that a program mounts it on demand"), ()
+        starters = storage_starters(self._boot, LIBVIRT) if mounter.needs_libvirt else ()
+        return returns(f"{mounter.name} mounts it"), starters
 
     def _not_started(self, unit: str, place: str) -> tuple[Verdict, Sequence[Layer]]:
         """Return the verdict on a mount or a swap area whose unit the boot does not start, and the targets that should start it."""
