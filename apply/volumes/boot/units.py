@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from apply.cells.audit.boot import Service, Start
 from apply.host.kernel.files import read_or_empty
+from apply.host.unit_escapes import escape, unescape
 
 _DIRECTORIES = ("etc/systemd/system", "usr/local/lib/systemd/system", "usr/lib/systemd/system", "lib/systemd/system")
 """In order of precedence."""
@@ -26,7 +27,6 @@ _ONLY_ADDED = frozenset({"After", "Before", "BindsTo", "Requires", "RequiresMoun
 _WITHOUT_FILE = (".device", ".slice", ".scope", ".mount")
 """The kinds of unit that can be active without a file."""
 _EARLY_TARGETS = ("local-fs.target", "swap.target", "cryptsetup.target")
-_ESCAPED = re.compile(rb"^\.|[^A-Za-z0-9:_./]")
 
 
 class GeneratedUnits(NamedTuple):
@@ -226,18 +226,13 @@ def unit_name(path: str, kind: str) -> str:
 def path_of(unit: str) -> str:
     """Return the mount point or the device that a unit is named after. This is the inverse of `unit_name`."""
     name = unit.rpartition(".")[0].replace("-", "/").strip("/")
-    return "/" + re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes([int(match[1], 16)]), name.encode()).decode("utf-8", "replace")
+    return f"/{unescape(name)}"
 
 
 def mounts_for(paths: Iterable[str]) -> Iterator[str]:
     """Yield the names of all mount units that may be needed to reach these paths."""
     for path in (PurePosixPath(path) for path in paths if path.startswith("/")):
         yield from (unit_name(str(place), "mount") for place in (path, *path.parents))
-
-
-def escape(name: bytes) -> str:
-    """Return a part of a unit's name with systemd's escapes. Slashes remain."""
-    return _ESCAPED.sub(lambda match: b"\\x%02x" % match[0][0], name).decode()
 
 
 def _template(unit: str) -> str:

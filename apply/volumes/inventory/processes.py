@@ -12,6 +12,7 @@ from functools import cached_property
 
 from apply.cells.guests import Guest, GuestType
 from apply.host.kernel.files import KernelFiles
+from apply.host.unit_escapes import unescape
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.mounts import Mount, parse_mounts
 
@@ -19,7 +20,6 @@ _UDEV_GROUP = "sys/fs/cgroup/system.slice/systemd-udevd.service"
 LIBVIRT_STATE = "run/libvirt/qemu"
 _SCSI_GENERIC_MAJOR = 21
 _NO_DISKS = ("null", "pts/", "shm/", "hugepages/", "mqueue/")
-_UNIT_ESCAPE = re.compile(r"\\x([0-9a-f]{2})")
 _GUEST_GROUP = re.compile(
     r"/(?:lxc/(?P<container>[0-9]{1,9})"
     r"|(?P<vm>[0-9]{1,9})\.scope"
@@ -180,7 +180,7 @@ class Processes:
 
 def _scope_and_guest(program: str, cgroups: str) -> tuple[str, Guest | None]:
     """Return the scope and the guest of a process, given the content of its `cgroup` file."""
-    cgroups = _UNIT_ESCAPE.sub(lambda match: chr(int(match[1], 16)), cgroups)
+    cgroups = unescape(cgroups)
     if match := _GUEST_GROUP.search(cgroups):
         if match["container"]:
             return f"lxc-{match['container']}", Guest(GuestType.CONTAINER.value, int(match["container"]))

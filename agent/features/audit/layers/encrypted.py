@@ -7,9 +7,9 @@ from agent.features.audit.layers.model import fails, not_checked, returns, unrea
 from agent.features.audit.layers.next_boot import TEST_BY_REBOOT, NextBoot
 from apply.cells.audit.layers import Verdict
 from apply.host.kernel.files import read_or_empty
+from apply.host.unit_escapes import escape
 from apply.volumes.boot.entries import CRYPTTAB
 from apply.volumes.boot.generators import GENERATORS, generator_of, mounts_key_device
-from apply.volumes.boot.units import escape
 from apply.volumes.inventory.model import BlockDevice
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
 from store.shell import shell_command

@@ -6,8 +6,8 @@ from agent.features.audit.layers.model import Layer, not_checked, returns
 from agent.features.audit.layers.next_boot import NextBoot
 from apply.cells.audit.layers import Verdict
 from apply.host.kernel.files import read_bytes_or_empty
+from apply.host.unit_escapes import escape
 from apply.multipathd.topology import sanitize
-from apply.volumes.boot.units import escape
 from store.shell import shell_command
 
 _CACHE = "/etc/zfs/zpool.cache"
