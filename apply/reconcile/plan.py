@@ -243,6 +243,6 @@ def names_to_free(
     return frozenset(other for wwid, other in takers if other != wwid and (other in names or other in leaving) and live[other] != other)
 
 
-def abbreviate_names(names: Iterable[str], limit: int = 5) -> str:
+def abbreviate_names(names: Iterable[str]) -> str:
     """Format the first few names for a message, followed by the number of remaining ones."""
-    return abbreviate_list(sorted(names), limit)
+    return abbreviate_list(sorted(names), 5)

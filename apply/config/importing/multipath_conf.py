@@ -66,8 +66,6 @@ class ImportedFile:
     """The sections that become overrides, one for each name."""
     notes: list[Finding] = field(default_factory=list)
     positions: dict[tuple[str, str], Statement] = field(default_factory=dict)
-    has_known_section: bool = False
-    """Whether the file contains any section that multipathd knows."""
 
     @property
     def overrides(self) -> str:
@@ -105,7 +103,6 @@ def read_multipath_conf(text: str) -> ImportedFile:
     """Parse the parts of a multipath.conf that Pathmesh can represent. This never raises."""
     imported = ImportedFile()
     root, errors = parse_conf(text)
-    imported.has_known_section = any(root.sections(*FILE_GRAMMAR.sections))
     for error in errors:
         imported.note("overrides-syntax", "", error, error.message)
     override_sections: dict[str, list[Statement]] = {}

@@ -6,7 +6,7 @@ The command line uses this module too, so it must stay cheap to import. Names co
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from store.errors import abbreviate_list, list_nodes
+from store.errors import abbreviate_list
 
 if TYPE_CHECKING:
     from agent.responses.cells import GuestJson, GuestsJson, ImpactJson
@@ -16,7 +16,7 @@ ALL_GUESTS = 100
 _TYPE_LABELS = {"vm": "VM", "ct": "CT", "libvirt": "VM"}
 
 
-def describe_impact(impact: "Sequence[ImpactJson]", max_listed: int = 3, node_count: int = 0) -> str:
+def describe_impact(impact: "Sequence[ImpactJson]", max_listed: int = 3) -> str:
     """Return a text such as `affects VM 104 (db1) and CT 220 on pve2; storage vmdata on pve2; guests unknown on pve3`.
 
     Each list has at most `max_listed` items. The text is empty if there is no storage and no node has reported on its guests.
@@ -33,9 +33,9 @@ def describe_impact(impact: "Sequence[ImpactJson]", max_listed: int = 3, node_co
     without_guests = [entry for entry in impact if entry not in with_guests]
     unknown = [entry["node"] for entry in without_guests if not (entry["guests"] and entry["guests"]["complete"])]
     if not with_guests and (idle := [entry["node"] for entry in without_guests if entry["node"] not in unknown]):
-        parts.append(f"no running guest on {list_nodes(idle, node_count, max_listed)}")
+        parts.append(f"no running guest on {abbreviate_list(idle, max_listed)}")
     affected = [f"affects {'; '.join(parts)}"] if parts else []
-    return "; ".join([*affected, *([f"guests unknown on {list_nodes(unknown, node_count, max_listed)}"] if unknown else [])])
+    return "; ".join([*affected, *([f"guests unknown on {abbreviate_list(unknown, max_listed)}"] if unknown else [])])
 
 
 def running_guest_lines(by_node: "Mapping[str, GuestsJson | None]") -> list[str]:
