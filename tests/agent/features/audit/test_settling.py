@@ -10,6 +10,7 @@ from agent.cli.commands.audit.text import records
 from agent.cluster.san.gaps import Gap
 from agent.features.audit import steps
 from agent.features.audit.check import NotChecked
+from agent.features.audit.reported_reasons import step_for_reported
 from apply.cells.audit.mounts import STARTING
 from tests.agent.features.audit.test_answers import BY_CODE, DOUBT, giving, report_of
 from tests.agent.features.audit.test_report import host, screen
@@ -38,6 +39,13 @@ def test_every_form_has_the_step(gap, step):
     report = report_of(giving("vg-hidden", gap))
     assert step in report["checks"][0]["not_checked"][0]["cure"]
     assert all(step in form for form in (screen(report), report_page(report), next(records(report))[7]))
+
+
+def test_the_reasons_that_released_nodes_report_keep_their_steps():
+    """These sentences are values on the wire. To reword one, keep the old one in the table of steps too."""
+    released = Path(__file__).with_name("released_reasons.txt").read_text().splitlines()
+    assert len(released) > 20
+    assert [reason for reason in released if not step_for_reported(reason, default="")] == []
 
 
 def test_a_node_that_is_not_checked_as_a_whole_has_the_step_for_its_state():
