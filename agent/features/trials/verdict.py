@@ -33,7 +33,7 @@ ERROR_SECONDS = 5.0
 """How long an error must last. It does not wait for the path checks of the held nodes, because the canary's I/O may be failing."""
 
 
-class Verdict(StrEnum):
+class TrialState(StrEnum):
     """The state of a trial. Clients continue it if it has passed, and abort it if it has harmed a canary."""
 
     APPLYING = "applying"
@@ -82,7 +82,7 @@ class _Condition(Enum):
 class Assessment(NamedTuple):
     """A verdict with its evidence. The `condition` was observed from `since` until `at`, in monotonic seconds."""
 
-    verdict: Verdict
+    verdict: TrialState
     message: str
     problems: Sequence[Finding]
     condition: _Condition
@@ -106,13 +106,13 @@ def assess(previous: Assessment | None, seen: Observation, soak_seconds: float, 
     else:
         since, restarts = now, previous.restarts + 1
     if condition is _Condition.WELL:
-        verdict = Verdict.PASSED if now - since >= soak_seconds else Verdict.SOAKING
+        verdict = TrialState.PASSED if now - since >= soak_seconds else TrialState.SOAKING
     elif condition is _Condition.SUSPECT:
-        verdict = Verdict.HARMED if now - since >= _proof_seconds(seen, problems) else Verdict.APPLYING
+        verdict = TrialState.HARMED if now - since >= _proof_seconds(seen, problems) else TrialState.APPLYING
     else:
-        verdict = Verdict.UNDECIDED if now - since >= PATIENCE_SECONDS else Verdict.APPLYING
-    if verdict is Verdict.APPLYING and restarts >= MAX_RESTARTS:
-        verdict, message = Verdict.UNDECIDED, f"the soak was interrupted repeatedly, and now {message}"
+        verdict = TrialState.UNDECIDED if now - since >= PATIENCE_SECONDS else TrialState.APPLYING
+    if verdict is TrialState.APPLYING and restarts >= MAX_RESTARTS:
+        verdict, message = TrialState.UNDECIDED, f"the soak was interrupted repeatedly, and now {message}"
     return Assessment(verdict, message, problems, condition, since, now, restarts)
 
 

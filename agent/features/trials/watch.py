@@ -14,7 +14,7 @@ from agent.cluster.view.queries.trials import trial_json
 from agent.features.trials.coverage import Coverage
 from agent.features.trials.evidence import UNKNOWN_HEALTH, HealthSnapshot, health_snapshot, observe
 from agent.features.trials.scope import check_triable
-from agent.features.trials.verdict import Assessment, Observation, Verdict, assess
+from agent.features.trials.verdict import Assessment, Observation, TrialState, assess
 from agent.host.loops import Host
 from agent.host.new_polls import poll_all_nodes
 from agent.responses.trials import TrialRecoveryJson, TrialVerdictJson
@@ -63,7 +63,7 @@ class TrialWatch:
             "message": assessment.message,
             "soaked_seconds": min(int(assessment.soaked_seconds), trial.soak),
             "problems": _problems_json(self._view, assessment.problems),
-            "notes": list(self.coverage.notes_after()) if assessment.verdict is Verdict.PASSED else [],
+            "notes": list(self.coverage.notes_after()) if assessment.verdict is TrialState.PASSED else [],
         }
 
     async def recovery(self) -> TrialRecoveryJson:
@@ -80,9 +80,9 @@ class TrialWatch:
 
     def _needs_confirmation(self, assessment: Assessment) -> bool:
         is_new = self._last is None or self._last.verdict is not assessment.verdict
-        if assessment.verdict in (Verdict.PASSED, Verdict.HARMED):
+        if assessment.verdict in (TrialState.PASSED, TrialState.HARMED):
             return is_new or assessment.at - self._confirmed_at >= CONFIRMATION_SECONDS
-        return is_new and assessment.verdict is Verdict.SOAKING
+        return is_new and assessment.verdict is TrialState.SOAKING
 
     async def _observe(self, *, confirm: bool = False) -> Observation:
         silent = set(self.coverage.canaries) - await poll_all_nodes(self._view, self._host, for_trial=True) if confirm else ()
