@@ -193,3 +193,8 @@ def _describe_char(char: str) -> str:
 def strip_punctuation(word: str) -> str:
     """Strip the whitespace, quotes and punctuation that may be copied along with a digest or an edit ID."""
     return word.strip(" \t\r\n\"'`,.;()")
+
+
+def blank_unprintable(text: str) -> str:
+    """Replace unprintable characters with spaces, so that untrusted text cannot add a line or a mail header, or control a terminal."""
+    return "".join(character if character.isprintable() else " " for character in text)

@@ -136,7 +136,7 @@ def base_lun(storage: ProxmoxStorage, model: Model) -> str:
     """Return the configured LUN that the storage's `base` refers to, such as `san:0.0.1.dm-uuid-mpath-3600…`, or an empty string."""
     name = lun_link(storage.base)
     for prefix in ("dm-uuid-mpath-", "scsi-", "nvme-"):
-        if name.startswith(prefix) and _is_managed(name.removeprefix(prefix), model):
+        if name.startswith(prefix) and name.removeprefix(prefix) in model.enabled_wwids:
             return name.removeprefix(prefix)
     return ""
 
@@ -145,7 +145,7 @@ def diagnose_proxmox_storage(
     storage: ProxmoxStorage, model: Model, local: LocalStorageView, known_luns: Iterable[str], remote_nodes: Sequence[str], wall: float
 ) -> ProxmoxHealth | None:
     """Return the health of a storage, or None if no LUN backs it. `known_luns` backed it before, here or on `remote_nodes`."""
-    previous_luns = frozenset(wwid for wwid in known_luns if _is_managed(wwid, model))
+    previous_luns = frozenset(wwid for wwid in known_luns if wwid in model.enabled_wwids)
     detail = VolumeGroupDetail(
         type=storage.type, vg=storage.vgname if storage.type in _LVM_TYPES else "", elsewhere=list(remote_nodes[:_MAX_LISTED])
     )
@@ -154,7 +154,7 @@ def diagnose_proxmox_storage(
             return _diagnose_group(storage, model, local, previous_luns, detail, wall)
         case "iscsi":
             offered = local.luns_by_target.get(storage.target.lower(), ())
-            luns = frozenset(wwid for wwid in offered if _is_managed(wwid, model)) | _unobservable(previous_luns, local)
+            luns = frozenset(wwid for wwid in offered if wwid in model.enabled_wwids) | _unobservable(previous_luns, local)
             if not luns:
                 return None
             if local.sessions is not None and storage.target.lower() not in local.sessions:
@@ -166,7 +166,7 @@ def diagnose_proxmox_storage(
             return _with_lun_health(_cell(storage, "healthy", [], detail, wall), luns, model, local) if luns else None
         case _:
             pool = storage.pool.partition("/")[0]
-            pool_luns = frozenset(wwid for wwid in (local.pools or {}).get(pool, ()) if _is_managed(wwid, model))
+            pool_luns = frozenset(wwid for wwid in (local.pools or {}).get(pool, ()) if wwid in model.enabled_wwids)
             if not pool_luns and (pool in local.imported or not previous_luns):
                 return None
             is_missing = local.pools is not None and not pool_luns
@@ -181,7 +181,7 @@ def _diagnose_group(
     report = local.groups.report if local.groups is not None else None
     groups = report.named(storage.vgname) if report is not None else ()
     if report is not None and groups:
-        luns = frozenset(device.wwid for group in groups for device in report.members(group) if _is_managed(device.wwid, model))
+        luns = frozenset(device.wwid for group in groups for device in report.members(group) if device.wwid in model.enabled_wwids)
         if not luns:
             return None
         luns |= previous_luns if any(group.missing for group in groups) else frozenset()
@@ -246,7 +246,3 @@ def _lun_state(cell: Cell | None) -> CellState:
         health = cell.detail.get("health")
         state = read_state(health) if isinstance(health, str) else CellState.HEALTHY
     return CellState.MISSING if state is CellState.ABSENT else state
-
-
-def _is_managed(wwid: str, model: Model) -> bool:
-    return wwid in model.luns and model.luns[wwid].enabled

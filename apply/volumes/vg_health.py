@@ -208,7 +208,7 @@ def is_on_base(storage: Storage, model: Model, members: Iterable[LvmDevice]) -> 
 
 def is_single_path(device: LvmDevice, model: Model) -> bool:
     """Return whether LVM uses a single path of a LUN that should be accessed through its map."""
-    return device.kind == "path" and _is_managed(device.wwid, model)
+    return device.kind == "path" and device.wwid in model.enabled_wwids
 
 
 def single_paths(direct: Mapping[str, Collection[tuple[str, str]]], group: VolumeGroup, model: Model) -> list[str]:
@@ -217,11 +217,7 @@ def single_paths(direct: Mapping[str, Collection[tuple[str, str]]], group: Volum
     This happens if a volume was activated before multipathd created the map. It lasts until the volume is reactivated, even after
     LVM sees the map.
     """
-    return sorted(name for name, wwid in direct.get(group.uuid, ()) if _is_managed(wwid, model))
-
-
-def _is_managed(wwid: str, model: Model) -> bool:
-    return wwid in model.luns and model.luns[wwid].enabled
+    return sorted(name for name, wwid in direct.get(group.uuid, ()) if wwid in model.enabled_wwids)
 
 
 def groups_by_lun(lvm_state: LvmState, model: Model) -> tuple[_Groups, _Groups, _Groups]:

@@ -7,7 +7,7 @@ import msgspec
 import zmq
 
 from gossip.join.messages import JOIN_HANDSHAKE_SECONDS, JOIN_ZAP_DOMAIN, JoinCode, JoinReply, JoinRequest, decode_reply
-from gossip.join.token_text import TokenCode
+from gossip.join.token_text import NEW_TOKEN_HINT, TokenCode
 from gossip.join.tokens import JoinToken
 from gossip.wire.addresses import TcpEndpoint, parse_endpoint
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
@@ -17,15 +17,15 @@ from store.codes.node_lifecycle import JOIN_BUSY, JOIN_FAILED, JOIN_TIMEOUT, JOI
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.limits import limit
 from store.replica.feature_level import MAX_LEVEL
+from store.text_decoding import blank_unprintable
 
 BAD_KEY = "join-bad-key"
 
-_NEW_TOKEN = "Run `pathmesh token create` on an admin node to get a new token"
 _HINTS: dict[str, str] = {
-    TokenCode.EXPIRED: _NEW_TOKEN,
-    TokenCode.USED: _NEW_TOKEN,
-    TokenCode.REVOKED: _NEW_TOKEN,
-    TokenCode.UNKNOWN: f"A token is stored only on the node that created it, and is deleted one day after it expires. {_NEW_TOKEN}",
+    TokenCode.EXPIRED: NEW_TOKEN_HINT,
+    TokenCode.USED: NEW_TOKEN_HINT,
+    TokenCode.REVOKED: NEW_TOKEN_HINT,
+    TokenCode.UNKNOWN: f"A token is stored only on the node that created it, and is deleted one day after it expires. {NEW_TOKEN_HINT}",
     JoinCode.NAME_TAKEN: (
         "If this host was reinstalled, run `pathmesh node retire NODE` on an admin node and join again. Otherwise use --name"
     ),
@@ -195,16 +195,11 @@ def check_join_reply(endpoint: str, answer: bytes) -> JoinReply:
     reply = decode_reply(answer)
     if reply.ok:
         return reply
-    message = f"node at {endpoint}: {_printable(reply.message or reply.code)}"
-    hint = _printable(reply.hint) or _HINTS.get(reply.code, "")
+    message = f"node at {endpoint}: {blank_unprintable(reply.message or reply.code)}"
+    hint = blank_unprintable(reply.hint) or _HINTS.get(reply.code, "")
     if reply.code in (JoinCode.BUSY, JoinCode.FAILED):
         raise UnavailableError(message, code=JOIN_BUSY if reply.code == JoinCode.BUSY else JOIN_FAILED, hint=hint)
     raise UsageError(message, code=reply.code, hint=hint)
-
-
-def _printable(text: str) -> str:
-    """Replace unprintable characters, so that untrusted text is safe to show in a terminal."""
-    return "".join(character if character.isprintable() else " " for character in text)
 
 
 def _all_failed_error(failures: dict[str, _NotSentError]) -> PathmeshError:

@@ -21,6 +21,10 @@ class Severity(StrEnum):
     INFO = "info"  # resolves automatically, or is purely informational
 
 
+SEVERITY_RANK = {severity: rank for rank, severity in enumerate(Severity)}
+"""For sorting: the worst severity has the lowest number."""
+
+
 class CodeEntry(NamedTuple):
     """The table entry for one code.
 

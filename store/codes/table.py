@@ -14,7 +14,7 @@ from store.codes.audit.paths import AUDIT_PATHS_CODES
 from store.codes.audit.peers import AUDIT_PEERS_CODES
 from store.codes.audit.usable import AUDIT_USABLE_CODES
 from store.codes.cluster import ALARM_CODES, MEMBERSHIP_CODES
-from store.codes.entry import Code, CodeEntry, Severity
+from store.codes.entry import SEVERITY_RANK, Code, CodeEntry, Severity
 from store.codes.hints import fill_placeholders
 from store.codes.host import APPLY_CODES, DAEMON_CODES, NODE_NOTE_CODES
 from store.codes.maps import DRIFT_CODES, FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
@@ -69,7 +69,6 @@ assert len(CODE_TABLE) == sum(len(group.entries) for group in CODE_GROUPS), "a c
 CONDITIONS: Mapping[Code, CodeEntry] = {code: entry for group in CONDITION_GROUPS for code, entry in group.entries.items()}
 """The part of the table that diagnosis, alerts and the web page use. The functions below treat all other codes as unknown."""
 
-_SEVERITY_RANKS = {severity: rank for rank, severity in enumerate(Severity)}
 _TABLE_POSITIONS = {code: place for place, code in enumerate(CONDITIONS)}
 
 
@@ -129,4 +128,4 @@ def hint_for(code: str, **values: str) -> str:
 def worst_first(code: str) -> tuple[int, int, str]:
     """Return a sort key that orders codes by severity and then by table order. Codes from other versions come last."""
     entry = lookup_condition(code)
-    return (_SEVERITY_RANKS[entry.severity], _TABLE_POSITIONS[Code(code)], code) if entry is not None else (len(_SEVERITY_RANKS), 0, code)
+    return (SEVERITY_RANK[entry.severity], _TABLE_POSITIONS[Code(code)], code) if entry is not None else (len(SEVERITY_RANK), 0, code)

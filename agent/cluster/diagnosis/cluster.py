@@ -20,7 +20,7 @@ from agent.cluster.diagnosis.reasons.lookup import NO_REASONS, Reasons
 from agent.cluster.diagnosis.san_errors import SanError
 from store.codes.cluster import CONFLICTS
 from store.codes.distributions import Distribution, with_initramfs_command
-from store.codes.entry import Code, Severity
+from store.codes.entry import SEVERITY_RANK, Code, Severity
 from store.codes.finding import Finding, Subject, decode_note, finding
 from store.codes.host import APPLY_BEHIND
 from store.codes.maps import PATH_USED_DIRECTLY, REPORTER_OFFLINE, REPORTER_STALE, REPORTER_UNHEARD
@@ -34,7 +34,6 @@ from store.health.matrix import Freshness, RollUp, Row, worst
 RESOURCE_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
 """The kinds of resource that hold data, and whose states therefore determine the cluster's state."""
 NO_ROWS: Rows = {kind: {} for kind in (*RESOURCE_KINDS, MULTIPATH_APPLY)}
-_SEVERITY_RANK = {severity: rank for rank, severity in enumerate(Severity)}
 _UNREACHABLE_CODES: Mapping[Freshness, Code] = {
     Freshness.OFFLINE: REPORTER_OFFLINE,
     Freshness.STALE: REPORTER_STALE,
@@ -126,7 +125,7 @@ def diagnose_cluster(evidence: Evidence, of_resources: Iterable[Finding] | None 
     active_codes = {item.code for item in active}
     recent = [item for item in evidence.recent if item.code not in active_codes]
     combined = [*with_path_labels(evidence.with_problem_ids(active), evidence.label_paths), *recent]
-    findings = sorted(combined, key=lambda item: (_SEVERITY_RANK[item.severity], worst_first(item.code)))
+    findings = sorted(combined, key=lambda item: (SEVERITY_RANK[item.severity], worst_first(item.code)))
     return ClusterDiagnosis(_cluster_state(evidence, active), tuple(findings), (*evidence.own, *recent))
 
 

@@ -26,6 +26,7 @@ from store.codes.maps import PATH_FAILED, SINGLE_PATH
 from store.codes.table import worst_first
 from store.errors import abbreviate_list
 from store.limits import limit
+from store.text_decoding import blank_unprintable
 
 ALERT_SCHEMA_VERSION = 1
 GENERAL_HINT = "Run `pathmesh doctor` for details"
@@ -96,12 +97,12 @@ def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
         "passed": _findings(due.transient, origin)[:max_lines],
         "duration": _duration_json(due, origin),
     }
-    subject = _printable(_subject(message, due, problems, origin))
+    subject = blank_unprintable(_subject(message, due, problems, origin))
     return {
         **message,
         "subject": subject,
         "opening": _opening(message, due),
-        "text": "".join(f"{_printable(line)}\n" for line in _lines(message, due, origin)),
+        "text": "".join(f"{blank_unprintable(line)}\n" for line in _lines(message, due, origin)),
     }
 
 
@@ -296,8 +297,3 @@ def _lines(message: AlertMessage, due: DueAlert, origin: Origin) -> Iterator[str
     yield from ("", f"Sent by {message['node']} of cluster {message['cluster']} at {message['time']}.")
     details = ", and `pathmesh status ID` for the details of a problem" if message["problems"] else ""
     yield f"Run `pathmesh status` for the current status{details}."
-
-
-def _printable(line: str) -> str:
-    """Replace unprintable characters, so that text from peers or arrays cannot inject a line or a mail header."""
-    return "".join(char if char.isprintable() else " " for char in line)

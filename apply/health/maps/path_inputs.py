@@ -1,6 +1,5 @@
 """The inputs of the health of a map's paths. They contain no WWID, alias, device name or counter, so most maps have equal ones."""
 
-import re
 from collections.abc import Mapping
 from functools import cached_property
 
@@ -17,10 +16,9 @@ from apply.health.maps.inputs import HostRules, MapInputs, SickPaths, may_carry
 from apply.health.maps.same_disk import DiskFaults
 from apply.health.observation import MapView
 from apply.health.path_history import recovery_time
+from apply.options.values import WWID_PATTERN
 from store.codes.entry import MaybeCode
 from store.codes.maps import PATHS_UNVERIFIED, WRONG_DISK
-
-_MANAGEABLE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@,-]{0,126}")
 
 
 class PathStatus(Struct, frozen=True, gc=False, array_like=True):
@@ -134,7 +132,7 @@ class PathInputsBuilder:
             monitor=rules.monitor,
             flap_failures=rules.flap_failures,
             recovery_seconds=recovery_time(inputs.lun.options if inputs.lun else {}, rules.recovery_defaults),
-            manageable=_MANAGEABLE.fullmatch(inputs.wwid) is not None,
+            manageable=WWID_PATTERN.fullmatch(inputs.wwid) is not None,
             portals=portals,
             sessions=[] if inputs.arriving else self._sessions_for_missing_paths(baseline, present, portals),
             planned_paths=rules.planned_paths & holddown.history.usable if holddown else frozenset(),
