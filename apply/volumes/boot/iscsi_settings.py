@@ -16,7 +16,15 @@ from apply.host.kernel.files import read_bytes_or_empty
 from apply.host.kernel.iscsi import portal_text
 from apply.host.run_command import ProgramRunner
 from apply.options.portals import DEFAULT_INTERFACE, DEFAULT_PORT
-from apply.volumes.boot.record_values import METHOD, RecordValues, parse_values, wanted_text
+from apply.volumes.boot.record_values import (
+    EMPTY_SECRET,
+    METHOD,
+    RecordValues,
+    names_secret,
+    parse_values,
+    wanted_text,
+    without_empty_secrets,
+)
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
 from store.limits import limit
@@ -68,9 +76,13 @@ async def read_iscsi_settings(root: Path, programs: ProgramRunner) -> IscsiSetti
     sources = await run_in_thread(_sources, root)
     if not sources:
         return IscsiSettings()
-    lines = await grep_lines(
-        programs, "--recursive", "--with-filename", "--null", "--only-matching", wanted_text(_NAMES), *map(str, sources)
-    )
+
+    async def matches(expression: str) -> list[str]:
+        return await grep_lines(programs, "--recursive", "--with-filename", "--null", "--only-matching", expression, *map(str, sources))
+
+    lines = await matches(wanted_text(_NAMES))
+    if any(map(names_secret, lines)):  # one expression cannot tell an empty secret from another one without printing a part of that
+        lines = without_empty_secrets(lines, await matches(EMPTY_SECRET))
     return await run_in_thread(_parse, lines)
 
 

@@ -1,7 +1,7 @@
 """The lines of open-iscsi's records that decide what a login gives. grep prints only the name of a secret."""
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
@@ -22,6 +22,8 @@ USUAL_VALUES |= dict.fromkeys(PINGS, "5") | dict.fromkeys(DIGESTS, "None")
 _TARGET, _ADDRESS, _PORT, _INTERFACE = "node.name", "node.conn[0].address", "node.conn[0].port", "iface.iscsi_ifacename"
 _NAMES = (_TARGET, _ADDRESS, _PORT, _INTERFACE, DEVICE, HARDWARE_ADDRESS, INITIATOR, USER, f"{USER}_in")
 _SECRETS = (PASSWORD, f"{PASSWORD}_in")
+EMPTY_SECRET = rf"^\s*({'|'.join(map(re.escape, _SECRETS))})\s*=\s*$"
+"""The expression for the lines that open-iscsi ignores because they have no value (`idbm_recinfo_config` in 2.1.11)."""
 
 Values = Mapping[str, str]
 """The lines of one file that were read. A secret has an empty value."""
@@ -43,6 +45,22 @@ def wanted_text(more_names: Iterable[str]) -> str:
         others = [f"{usual[:length]}([^{usual[length]}[:space:]].*)?" for length in range(len(usual))]
         parts.append(rf"{re.escape(name)}\s*=\s*({'|'.join(others)}|{usual}.+)$")
     return rf"^\s*({'|'.join(parts)})"
+
+
+def names_secret(line: str) -> bool:
+    """Return whether a line of grep's output stands for a secret, which may be empty."""
+    return line.partition("\0")[2].partition("=")[0].strip() in _SECRETS
+
+
+def without_empty_secrets(lines: Iterable[str], empty: Iterable[str]) -> list[str]:
+    """Return grep's output for `wanted_text` without that for `EMPTY_SECRET`. A file may also have the line with a value."""
+    ignored, kept = Counter(line.rstrip() for line in empty), []
+    for line in lines:
+        if ignored[line]:
+            ignored[line] -= 1
+        else:
+            kept.append(line)
+    return kept
 
 
 def parse_values(lines: Iterable[str]) -> RecordValues:

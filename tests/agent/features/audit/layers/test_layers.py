@@ -407,6 +407,24 @@ async def test_no_cure_for_a_rewritten_record_loses_chap_and_no_credential_is_pu
     assert await host.faults() == "iscsi-session!"
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "returns"),
+    [
+        (f" {SECRET}", "", False),
+        (SECRET, " \t", False),
+        (" of-the-array", "", False),
+        (SECRET, "=", True),
+        (SECRET, f"{SECRET}\nnode.session.auth.password =", True),
+    ],
+)
+async def test_an_emptied_secret_is_missing(host, old, new, returns):
+    host.write("sys/class/iscsi_session/session1", username="host1", username_in="array")
+    host.record(1, "automatic", *CHAP, "node.session.auth.username_in = array", "node.session.auth.password_in = of-the-array")
+    file = next(host.root.glob("etc/iscsi/nodes/*/10.0.1.10*/default"))
+    file.write_text(file.read_text().replace(old, new))
+    assert await host.faults() == ("" if returns else "iscsi-session!")
+
+
 async def test_onboot_records_return_if_the_service_logs_in_to_them(host):
     host.record(1, "onboot")
     assert await host.faults() == "iscsi-session!"
