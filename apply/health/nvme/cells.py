@@ -134,6 +134,12 @@ def live_controllers(subsystem: Subsystem) -> frozenset[str]:
     return frozenset(ids[controller.name] for controller in subsystem.controllers if controller_works(controller.state))
 
 
+def reconnecting_controllers(subsystem: Subsystem) -> frozenset[str]:
+    """Return the identities of the controllers that the kernel is trying to connect."""
+    ids = _identities(subsystem.controllers)
+    return frozenset(ids[controller.name] for controller in subsystem.controllers if controller.state in RECONNECTING_STATES)
+
+
 def all_controllers(subsystem: Subsystem) -> frozenset[str]:
     """Return the identities of all controllers, whether connected or not."""
     return frozenset(_identities(subsystem.controllers).values())

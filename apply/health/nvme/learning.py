@@ -2,9 +2,11 @@
 
 from collections.abc import Iterable, Mapping
 
+from msgspec.structs import replace
+
 from apply.config.model import PathmeshDefaults
 from apply.health.baseline import Acceptance, Baseline, expire_acceptance, forget_absent_paths, learn_paths, reset_candidates
-from apply.health.nvme.cells import all_controllers, live_controllers, nvme_baselines, present_namespaces
+from apply.health.nvme.cells import all_controllers, live_controllers, nvme_baselines, present_namespaces, reconnecting_controllers
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, BASELINE_PREFIX, accept_losses, learn_namespaces
 from apply.host.kernel.nvme_records import Subsystem
 
@@ -34,7 +36,7 @@ def learn_nvme(
     for subsystem in subsystems:
         controllers = after.get(subsystem.nqn, Baseline())
         if learning:
-            controllers = learn_paths(controllers, live_controllers(subsystem), wall, window)
+            controllers = _learn_controllers(controllers, subsystem, wall, window)
             controllers = forget_absent_paths(controllers, all_controllers(subsystem), wall, settings.forget_after_days)
         else:
             controllers = reset_candidates(controllers)
@@ -42,3 +44,13 @@ def learn_nvme(
         key = BASELINE_PREFIX + subsystem.nqn
         after[key] = learn_namespaces(after.get(key, Baseline()), present_namespaces(subsystem), controllers.identities, wall, window)
     return after
+
+
+def _learn_controllers(baseline: Baseline, subsystem: Subsystem, wall: float, window: float) -> Baseline:
+    """Learn the live controllers after the window, and immediately those that have worked and now fail.
+
+    The kernel deletes such a controller after `ctrl_loss_tmo`. If it were not expected, that would end its warning like a repair.
+    """
+    failing = reconnecting_controllers(subsystem).intersection(baseline.candidates)
+    learned = learn_paths(baseline, live_controllers(subsystem), wall, window)
+    return replace(learned, identities=tuple(sorted(failing.union(learned.identities)))) if failing else learned

@@ -102,6 +102,23 @@ async def test_a_subsystem_that_vanishes_before_its_controllers_are_learned_is_r
     assert await host.sees(None) is None
 
 
+@pytest.mark.parametrize(
+    ("states", "reasons"),
+    [
+        (("live", "connecting"), ("controller-lost",)),
+        (("live", "deleting"), ("paths-not-learned",)),
+        (("connecting", "connecting"), ("paths-not-learned",)),
+    ],
+)
+async def test_a_controller_that_is_given_up_in_the_learning_window_stays_lost(states: tuple[str, ...], reasons: tuple[str, ...]) -> None:
+    host = Host(learn_window=600)
+    for controllers in [*((ONE, Controller(TWO.name, "nvme:tcp:c>d:4420", "tcp", state)) for state in states), (ONE,), (ONE,), (ONE,)]:
+        namespace = Namespace(1, "eui.a", 512, {controller.name: "optimized" for controller in controllers})
+        host.subsystems, host.now = (Subsystem(NQN, "M", "S", "1", "numa", controllers, (namespace,)),), host.now + 30
+        cells = await host.collector.poll()
+    assert [cell.reasons for cell in cells if cell.kind == NVME_SUBSYSTEM] == [reasons]
+
+
 async def test_a_temporary_acceptance_expires_although_a_permanent_one_follows() -> None:
     host = Host()
     await host.sees({1: "eui.a", 2: "eui.b"})
