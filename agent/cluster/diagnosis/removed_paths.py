@@ -48,20 +48,27 @@ def forget_command(ports: Sequence[str]) -> str:
     return shell_command("pathmesh", "san", "forget", *ports, "--reason", "TEXT")
 
 
-def removal_hint(outage: Outage, places: Mapping[str, Sequence[str]], rows: Rows) -> str:
-    """Return what to run if the paths of a cause were removed on purpose, or "" if no command applies. `places` are its LUNs by node."""
+def removal_hint(outage: Outage | None, places: Mapping[str, Sequence[str]], rows: Rows) -> str:
+    """Return what to run if the lost paths of a problem were removed on purpose, or "" if no command applies.
+
+    `places` are its LUNs by node. A problem without an `outage` covers all their paths on those nodes.
+    """
+
+    def is_covered(node: str, path: str) -> bool:
+        return node in places if outage is None else is_on_links(outage.links, node, path)
+
     names = set().union(*places.values())
     harmed = (row for kind in KINDS_WITH_PATHS for name in names if (row := rows[kind].get(name)))
     ports: set[str] = set()
     for node, detail in _distinct_details(harmed):
-        if any(is_on_links(outage.links, node, path) for path in unusable_paths(detail)):
+        if any(is_covered(node, path) for path in unusable_paths(detail)):
             return ""
-        ports.update(path_ends(path)[1] for path in detail.missing_paths if is_on_links(outage.links, node, path))
+        ports.update(path_ends(path)[1] for path in detail.missing_paths if is_covered(node, path))
     if dead := dead_array_ports(rows, ports):
-        if outage.is_unplugged:  # nothing suggests that the array ports are gone, and `accept` would refuse
+        if outage is not None and outage.is_unplugged:  # nothing suggests that the array ports are gone, and `accept` would refuse
             return ""
         return f"If the {'port was' if len(dead) == 1 else 'ports were'} removed permanently, run `{forget_command(dead)}`"
-    return REMOVED_ON_PURPOSE if ports else ""
+    return REMOVED_ON_PURPOSE if ports or outage is None else ""
 
 
 def _distinct_details(rows: Iterable[Row]) -> Iterator[tuple[str, MapDetail]]:

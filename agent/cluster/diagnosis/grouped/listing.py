@@ -97,7 +97,7 @@ class ProblemList:
         if not needs_problem_id(item.hint):
             return item
         groups = dict.fromkeys(member.group for member in self._members(item)[0])
-        ids = [group.id for group in groups if not self._problem_of[group].is_passing]
+        ids = [group.id for group in groups if self._problem_of[group].may_accept(item.code)]
         return item._replace(hint=with_problem_ids(item.hint, ids))
 
     def with_reasons(self, findings: Sequence[Finding]) -> list[Finding]:

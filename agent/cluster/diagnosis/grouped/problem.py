@@ -37,6 +37,7 @@ from store.health.matrix import EffectiveCell, Row
 
 _MAX_LISTED = 3
 _TAKES_PATH = FOLLOWS_PATH_LOSS | {ANA_INACCESSIBLE}
+_LOSSES = frozenset({PATH_LOST, CONTROLLER_LOST})
 _SEVERITIES = list(Severity)
 
 Places = Mapping[str, Sequence[str]]
@@ -154,7 +155,8 @@ class Problem:
         if self.outage is None and self.reason_step is not None:
             return self._with_removal(self.reason_step.text)
         if self.outage is None:
-            return first_step(self._lead.instructions())
+            step = first_step(self._lead.instructions())
+            return self._with_removal(step) if self.code in _LOSSES and self._removal != REMOVED_ON_PURPOSE else step
         if not self.outage.parts and self._without_access and not self.reason_step:  # the LUN's own hint may warn against the usual steps
             return f"Other LUNs work through the same ports. {first_step(self._grouped(self._without_access)[0].instructions())}"
         step = self.reason_step.text if self.reason_step else self.outage._replace(planned=False).finding().hint
@@ -163,11 +165,13 @@ class Problem:
     @property
     def offers_acceptance(self) -> bool:
         """Whether the next step offers `pathmesh accept`."""
-        if self.is_passing:
-            return False
         if self.outage is None and self.reason_step is None:
-            return needs_problem_id(self.group.leads[0].hint)
+            return needs_problem_id(self.group.leads[0].hint) and self.may_accept(self.code)
         return self._removal == REMOVED_ON_PURPOSE
+
+    def may_accept(self, code: Code) -> bool:
+        """Return whether the hint of a finding with this code may offer `pathmesh accept`, which would otherwise refuse."""
+        return self._removal == REMOVED_ON_PURPOSE if code in _LOSSES else not self.is_passing
 
     def _with_removal(self, step: str) -> str:
         return f"{step}. {with_problem_ids(self._removal, [self.id])}" if self._removal else step
@@ -175,13 +179,11 @@ class Problem:
     @cached_property
     def _removal(self) -> str:
         """What to run if the lost paths were removed on purpose, or "" if no command applies."""
-        if self.is_passing:
+        if self.is_passing or self.severity is not Severity.WARNING or _LOSSES.isdisjoint(self.codes):
             return ""
-        if self.outage is None:
-            return REMOVED_ON_PURPOSE if self.code in (PATH_LOST, CONTROLLER_LOST) else ""
-        may_be_intended = self.severity is Severity.WARNING and not (self.outage.sick or self.outage.flapping)
-        has_lost_paths = PATH_LOST in self.codes or CONTROLLER_LOST in self.codes
-        return removal_hint(self.outage, self.places, self._evidence.rows) if may_be_intended and has_lost_paths else ""
+        if self.outage is not None and (self.outage.sick or self.outage.flapping):
+            return ""
+        return removal_hint(self.outage, self.places, self._evidence.rows)
 
     @cached_property
     def is_passing(self) -> bool:
@@ -330,7 +332,7 @@ class Problem:
     def _with_id(self, item: Finding) -> Finding:
         if not needs_problem_id(item.hint):
             return item
-        return item._replace(hint=with_problem_ids(item.hint, [] if self.is_passing else [self.id]))
+        return item._replace(hint=with_problem_ids(item.hint, [self.id] if self.may_accept(item.code) else []))
 
     def _lead_sentence(self) -> str:
         """Return the lead's message. If a LUN has paths with different faults, the message has all of them."""
