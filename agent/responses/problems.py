@@ -65,7 +65,7 @@ class ProblemPathJson(TypedDict):
 
     `reason` is why it is down. If that is null, `candidates` may list the possible reasons. `why` has either in words, and `evidence`
     the observations behind it. A path whose LUNs have different reasons is listed once for each. `commands` connect the path
-    again. They lack any key that it needs.
+    again. They lack any key that it needs. `caveats` says so, by command.
     """
 
     node: str
@@ -78,6 +78,7 @@ class ProblemPathJson(TypedDict):
     why: NotRequired[str]
     evidence: NotRequired[list[str]]
     commands: NotRequired[list[str]]
+    caveats: NotRequired[dict[str, str]]
 
 
 class RequestedIdJson(TypedDict):

@@ -54,8 +54,17 @@ def details_lines(console: Console, problem: "ProblemDetailsJson") -> Iterator[s
         if len(paths) > len(shown):
             yield f"  and {len(paths) - len(shown)} more: add -v to list all"
         yield from _reason_lines(console, shown)
-        if commands := dict.fromkeys((path["node"], command) for path in shown for command in path.get("commands", ())):
-            yield from ("", console.paint("TO CONNECT", "bold"), *(f"  {printable_line(f'{node}: `{text}`')}" for node, text in commands))
+        yield from _connect_lines(console, shown)
+
+
+def _connect_lines(console: Console, paths: "Sequence[ProblemPathJson]") -> Iterator[str]:
+    caveats = {(path["node"], command): path.get("caveats", {}).get(command) for path in paths for command in path.get("commands", ())}
+    if caveats:
+        yield from ("", console.paint("TO CONNECT", "bold"))
+    for (node, command), caveat in caveats.items():
+        yield f"  {printable_line(f'{node}: `{command}`')}"
+        if caveat:
+            yield f"    {printable_line(caveat)}."
 
 
 def _reason_lines(console: Console, paths: "Sequence[ProblemPathJson]") -> Iterator[str]:

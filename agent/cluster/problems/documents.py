@@ -2,29 +2,33 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from operator import attrgetter
 
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import ProblemList, problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
-from agent.cluster.diagnosis.reasons.connect import connect_commands
+from agent.cluster.diagnosis.reasons.connect import connect_caveats, connect_commands
 from agent.cluster.diagnosis.reasons.lookup import UNKNOWN, ExplainedPaths
 from agent.cluster.diagnosis.reasons.steps import describe
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.cluster.diagnosis.removed_paths import is_on_links
 from agent.cluster.problems.collector import Problems
 from agent.cluster.san.parts import Link
 from agent.cluster.san.ports import path_ends
+from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.matrix.state_since import StateSince
 from agent.cluster.view.san.path_labels import path_labeller
 from agent.cluster.view.san.reasons import current_reasons
 from agent.responses.problems import ClusterProblemJson, ListedProblemJson, ProblemDetailsJson, ProblemPathJson
 from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.path_reasons import Reason
 from apply.health.classify import USABLE
+from apply.host.identity.transports import is_nvme
 from store.codes.table import FOLLOWS_PATH_LOSS, NAMES_PATH_FAULT, OVERRULES_PATHS, STOPS_IO
-from store.health.cells import MULTIPATH_MAP
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import RollUp
 
 _ABOUT_PATHS = FOLLOWS_PATH_LOSS | NAMES_PATH_FAULT | OVERRULES_PATHS | STOPS_IO
@@ -80,13 +84,14 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
         for row in (row for kind in KINDS_WITH_PATHS for name in names if (row := view.matrix.rows(kind).get(name))):
             cell = row.nodes[node].cell if node in row.nodes else None
             for path, state in _unwell_paths(cell.read(MapDetail)) if cell is not None else ():
-                if own_links is None or (node, *path_ends(path)) in own_links:
+                if own_links is None or _leads_over(own_links, node, path):
                     luns[node, path, state].add(row.id)
     label, reasons, paths = path_labeller(view), current_reasons(view, view.fresh_nodes()), list[ProblemPathJson]()
     for (node, path, state), ids in sorted(luns.items()):
         link = Link(node, *path_ends(path))
         for item in reasons.of_link(link, ids) if state in _MAY_HAVE_A_REASON else [ExplainedPaths(link, ids, UNKNOWN)]:
             _, covered, entry = item
+            lost = reasons.lost_connections(item)
             # The other reasons concern the LUNs whose path is down at the moment, which are listed as failed.
             shown = UNKNOWN if state == "flapping" and Reason.REQUESTS_TOO_LARGE not in (entry.reason, *entry.candidates) else entry
             paths.append(
@@ -95,15 +100,29 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
                     "id": path,
                     "name": label(path),
                     "state": state,
-                    "luns": len(covered),
+                    "luns": sum(_disk_count(view, node, name) for name in covered),
                     "reason": shown.reason or None,
                     "candidates": list(shown.candidates),
                     "why": describe(shown),
                     "evidence": list(shown.evidence),
-                    "commands": [command for settings in reasons.lost_connections(item) for command in connect_commands(settings)],
+                    "commands": [command for settings in lost for command in connect_commands(settings)],
+                    "caveats": {command: text for settings in lost for command, text in connect_caveats(settings)},
                 }
             )
     return paths
+
+
+def _leads_over(links: Collection[Link], node: str, path: str) -> bool:
+    """Return whether a path uses one of the links. If the kernel chose a controller's source address, only the link has that."""
+    return is_on_links(links, node, path) if is_nvme(path) else (node, *path_ends(path)) in links
+
+
+def _disk_count(view: ClusterView, node: str, name: str) -> int:
+    """Return the number of a subsystem's namespaces on a node, including the lost ones, or 1 for a LUN."""
+    if (cell := view.cell(node, NVME_SUBSYSTEM, name)) is None:
+        return 1
+    detail = cell.read(SubsystemDetail)
+    return (detail.namespace_count or 0) + (detail.lost_namespace_count or 0)
 
 
 def _unwell_paths(detail: MapDetail) -> Iterator[tuple[str, str]]:

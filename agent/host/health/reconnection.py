@@ -111,7 +111,19 @@ class Reconnection:
         lost = [settings for settings in candidates if settings.interface not in in_use]
         if not lost:
             lost = [replace(settings, flags=(*settings.flags, "duplicate-connect")) for settings in candidates[:1]]
-        return [_with_entry(settings, entries.get(settings.interface)) for settings in lost]
+        return [self._with_entry(settings, entries.get(settings.interface)) for settings in lost]
+
+    def _with_entry(self, settings: ConnectionSettings, entry: StoredController | None) -> ConnectionSettings:
+        """Add what only the stored entry has: the digests, which sysfs does not show, and the key."""
+        if entry is None or settings.host_nqn not in ("", entry.host_nqn):
+            return settings
+        settings = replace(settings, flags=tuple(dict.fromkeys((*settings.flags, *entry.flags))))
+        if not entry.has_key:
+            return settings
+        # Given the file, nvme-cli connects all entries that have the host's names, and no others.
+        has_other_id = bool(settings.host_id and entry.host_id) and settings.host_id != entry.host_id
+        includes_plugin = any(other.application for other in self._entries if other.host_nqn == entry.host_nqn)
+        return replace(settings, key=(Key.NEEDED if has_other_id or includes_plugin else Key.STORED).value)
 
     def _like_a_sibling(self, nqn: str) -> list[ConnectionSettings]:
         """Return the settings of another controller of the subsystem. If that is bound to an interface, the lost one's is unknown."""
@@ -164,11 +176,3 @@ class Reconnection:
 
 def _of_entry(entry: StoredController) -> ConnectionSettings:
     return ConnectionSettings(interface=entry.interface, nqn=entry.nqn, host_nqn=entry.host_nqn, host_id=entry.host_id)
-
-
-def _with_entry(settings: ConnectionSettings, entry: StoredController | None) -> ConnectionSettings:
-    """Add what only the stored entry has: the digests, which sysfs does not show, and the key."""
-    if entry is None or settings.host_nqn not in ("", entry.host_nqn):
-        return settings
-    flags = tuple(dict.fromkeys((*settings.flags, *entry.flags)))
-    return replace(settings, flags=flags, key=Key.STORED.value if entry.has_key else settings.key)

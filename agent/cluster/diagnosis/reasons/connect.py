@@ -11,6 +11,15 @@ from store.shell import shell_command
 _TIMEOUTS = ("ctrl-loss-tmo", "reconnect-delay", "keep-alive-tmo")
 _FLAGS = ("tls", "hdr-digest", "data-digest", "duplicate-connect")
 """The only options that a peer's report can add to a command."""
+_ISCSI_CAVEATS: dict[str, str] = {
+    Key.NEEDED: "First add the CHAP credentials to the new record",
+    Key.UNKNOWN: "If the target has CHAP credentials, first add them to the new record",
+}
+_NVME_CAVEATS: dict[str, str] = {
+    Key.NEEDED: "The path needs a key, so add --dhchap-secret, and any key of the controller",
+    Key.UNKNOWN: "If the array requires a key, add --dhchap-secret",
+    Key.STORED: "nvme-cli 2.11 and later connect all missing paths in that file",
+}
 
 
 def connect_commands(settings: ConnectionSettings) -> list[str]:
@@ -21,6 +30,12 @@ def connect_commands(settings: ConnectionSettings) -> list[str]:
     if is_nvme(settings.path) and identity.transport and settings.nqn:
         return [_nvme_command(identity, settings)]
     return []
+
+
+def connect_caveats(settings: ConnectionSettings) -> list[tuple[str, str]]:
+    """Return the command that connects with what an admin must know about its key, or nothing if no key is involved."""
+    text = (_ISCSI_CAVEATS if is_in_session(settings.path) else _NVME_CAVEATS).get(settings.key)
+    return [(command, text) for command in connect_commands(settings)[-1:] if text]
 
 
 def _iscsi_commands(identity: PathIdentity, settings: ConnectionSettings) -> list[str]:

@@ -9,7 +9,7 @@ from agent.cluster.san.graph import LinkState, San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import DOWN_STATES, PathState
 from agent.cluster.san.ports import path_ends
-from apply.cells.connections import ConnectionSettings
+from apply.cells.connections import ConnectionSettings, Key
 from apply.cells.path_reasons import MAX_CONNECTIONS, MAX_ENTRIES, MAX_LISTED_LUNS, DownPaths, PathReasons, Remedy
 from apply.host.identity.transports import is_nvme
 
@@ -82,7 +82,11 @@ class Reasons:
         on_link = [settings for settings in self._connections.get(paths.link.node, ()) if path_ends(settings.path) == ends]
         own = [settings for settings in on_link if settings.lun in paths.luns]
         # A connection names only one of its LUNs, which may belong to another problem. A native subsystem has its own controllers.
-        return own or [settings for settings in on_link if settings.lun != settings.nqn]
+        lost = own or [settings for settings in on_link if settings.lun != settings.nqn]
+        if not self._in_maintenance:
+            return lost
+        # nvme-cli 2.11 reads a stored key only to connect all stored paths, and any of those may lead through a part in maintenance.
+        return [replace(settings, key=Key.NEEDED.value) if settings.key == Key.STORED else settings for settings in lost]
 
     def _is_in_maintenance(self, link: Link) -> bool:
         if link.host_port:

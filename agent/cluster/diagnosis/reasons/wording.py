@@ -30,10 +30,12 @@ _NOT_CONNECTED = "The path from {nodes} to {ports} is not connected"
 _PORT_FIRST = "No node reaches {ports}, so the array port must work first. Then run"
 _CONNECT = {
     "not-connected.connect": "`{command}` on {nodes}",
-    "not-connected.key": "`{command}` on {nodes}. The path needs a key, so add `--dhchap-secret` to each command",
+    "not-connected.key": (
+        "`{command}` on {nodes}. The path needs a key, so add `--dhchap-secret` to each command, and any key of the controller"
+    ),
     "not-connected.maybe-key": "`{command}` on {nodes}. If the array requires a key, add `--dhchap-secret` to each command",
     "not-connected.stored-key": (
-        "`{command}` on {nodes}. nvme-cli 2.11 and later then use only the settings in that file, and also connect its other missing paths"
+        "`{command}` on {nodes}. nvme-cli 2.11 and later then ignore its timeouts, and connect all missing paths in that file"
     ),
     "not-connected.chap": "`{prepare}` on {nodes}, add the CHAP credentials that the path needs to the record, and run `{command}`",
     "not-connected.maybe-chap": "`{prepare}` on {nodes}, add CHAP credentials to the record if the target has any, and run `{command}`",

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from agent.cluster.diagnosis.reasons.connect import connect_commands
+from agent.cluster.diagnosis.reasons.connect import connect_caveats, connect_commands
 from agent.cluster.diagnosis.reasons.lookup import Reasons
 from agent.cluster.diagnosis.reasons.steps import reason_step
 from agent.cluster.san.graph import San
@@ -58,14 +58,43 @@ def test_no_command_for_a_part_in_maintenance_or_a_plugin():
     assert step({"n1": SESSION}, remedy="plugin").key == "not-connected.plugin"
 
 
+@pytest.mark.parametrize(("node", "is_advised"), [("n1", False), ("n2", True)])
+def test_a_controller_without_a_source_address_waits_for_the_maintenance_of_its_port(node, is_advised):
+    settings = ConnectionSettings("nvme:tcp:->10.0.1.200:4420", lun="nqn.a", nqn="nqn.a")
+    link = Link("n1", *path_ends(settings.path))
+    reports = {"n1": PathReasons([DownPaths(*link[1:], "not-connected", remedy="connect", rest=True)], [settings])}
+    reasons = Reasons(San(()), reports, {Link(node, "nvme:10.0.1.11", link.array_port)})
+    assert [reasons.lost_connections(item) for item in reasons.of_link(link, {"nqn.a"})] == [[settings] * is_advised]
+    assert not any(map(reasons.lost_connections, reasons.of_link(link, {"nqn.b"}))), "another subsystem has its own controllers"
+
+
 def test_the_step_says_if_a_key_is_needed():
     assert "needs a key" in step({"n1": replace(CONTROLLER, key="needed")}).text
     stored = step({"n1": replace(CONTROLLER, key="stored")}).text
-    assert "key" not in stored and "other missing paths" in stored
-    assert "other missing paths" not in step({"n1": replace(CONTROLLER, key="")}).text
+    assert "key" not in stored and "all missing paths" in stored
+    assert "all missing paths" not in step({"n1": replace(CONTROLLER, key="")}).text
     with_chap = step({"n1": replace(SESSION, key="needed", lacks_record=True)})
     assert "CHAP" in with_chap.text and "-o new" not in with_chap.values["command"], "a second `-o new` would erase the credentials"
     assert "-o new && iscsiadm" in step({"n1": replace(SESSION, lacks_record=True)}).values["command"]
+
+
+@pytest.mark.parametrize(
+    ("settings", "key", "words"),
+    [(CONTROLLER, "needed", "needs a key"), (CONTROLLER, "stored", "all missing paths"), (SESSION, "needed", "CHAP")],
+)
+def test_each_listed_command_says_if_it_needs_a_key(settings, key, words):
+    settings = replace(settings, key=key, lacks_record=True)
+    [(command, caveat)] = connect_caveats(settings)
+    assert command == connect_commands(settings)[-1] and words in caveat
+    assert not connect_caveats(replace(settings, key=""))
+
+
+def test_the_file_with_the_key_is_not_used_while_any_part_is_in_maintenance():
+    lost = {"n1": replace(CONTROLLER, key="stored")}
+    assert "--config" in step(lost).text
+    during = step(lost, in_maintenance=["n9"])
+    assert "nvme connect" in during.text and "--config" not in during.text and "needs a key" in during.text
+    assert "key" not in step({"n1": replace(CONTROLLER, key="")}, in_maintenance=["n9"]).text
 
 
 def test_an_incident_keeps_the_reason_for_which_the_kernel_gave_up():
@@ -138,3 +167,22 @@ def test_a_controller_that_is_given_up_and_then_all_of_them():
         night.cluster.run("san", "maintenance", port.address, "on", "--reason", "work")
         night.fail(port.name, vanish=True, seconds=4 * POLL_SECONDS)
         assert "nvme connect" not in night.cluster.run("status", only_problem(night)["id"], check=False).stdout
+
+
+@pytest.mark.slow
+def test_the_details_list_the_controllers_whose_source_address_the_kernel_chose(monkeypatch):
+    def write_unbound(file, text, *arguments, **options):
+        if file.name == "address":
+            write(file.with_name("dhchap_secret"), "DHHC-1:00:c2VjcmV0:")
+        return write(file, text.replace("host_traddr=", "src_addr="), *arguments, **options)
+
+    write = Path.write_text
+    monkeypatch.setattr(Path, "write_text", write_unbound)
+    with running(setup="nvme-tcp") as night:
+        night.cluster.run("defaults", "set", "learn-window=0")
+        night.cluster.wait(3 * POLL_SECONDS)
+        night.fail(night.hosts.array_ports[0].name, vanish=True, seconds=4 * POLL_SECONDS)
+        problem = only_problem(night)
+        assert problem["cause"] and [(path["node"], path["luns"]) for path in problem["paths"]] == [("n1", 3), ("n2", 3)]
+        listed = night.cluster.run("status", problem["id"], check=False).stdout.partition("TO CONNECT")[2]
+        assert listed.count("`nvme connect ") == listed.count("needs a key") == 2 and "host-traddr" not in listed

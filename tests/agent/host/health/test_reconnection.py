@@ -115,6 +115,24 @@ def test_a_stored_entry_provides_the_settings_and_the_key(nvme):
     assert nvme.commands(LOST, remembers=False) == [f"{CONNECT} {options}"]
 
 
+@pytest.mark.parametrize(
+    ("changes", "other_host", "application", "key"),
+    [
+        ({"hostid": "7"}, HOST_NQN, "", "stored"),
+        ({}, "nqn.other", "nvme-stas", "stored"),
+        ({}, HOST_NQN, "nvme-stas", "needed"),
+        ({"hostid": "8"}, HOST_NQN, "", "needed"),
+        ({"hostnqn": "nqn.other"}, HOST_NQN, "", ""),
+    ],
+)
+def test_the_file_is_named_only_if_it_connects_this_path_and_none_of_a_plugin(nvme, changes, other_host, application, key):
+    nvme.write({f"{CONTROLLERS}/nvme0/hostnqn": HOST_NQN, f"{CONTROLLERS}/nvme0/hostid": "7"}, nvme.before)
+    [(name, text)] = stored(dhchap_key=SECRET).items()
+    other = {"nqn": f"{NQN}2", "application": application, "ports": [{"transport": "tcp", "traddr": "127.0.5.1"}]}
+    nvme.write({name: json.dumps([json.loads(text)[0] | changes, {"hostnqn": other_host, "subsystems": [other]}])})
+    assert [settings.key for settings in nvme.examine(LOST).connections] == [key]
+
+
 @pytest.mark.parametrize("files", [stored(traddr="127.0.3.1", dhchap_key=SECRET), {"etc/nvme/config.json": "[{"}])
 def test_the_entry_of_another_path_is_not_used(nvme, files):
     nvme.write(files)
@@ -131,6 +149,13 @@ def test_of_two_controllers_to_one_portal_the_lost_one_is_connected(nvme):
         nvme.write({f"{CONTROLLERS}/{name}/address": f"traddr=127.0.1.1,trsvcid=4420,host_iface=eth{name[-1]}" for name in names}, root)
     assert nvme.examine(LOST) is None
     assert nvme.commands(LOST._replace(path=f"{LOST.path}#2")) == [f"{CONNECT} --host-iface=eth0 --ctrl-loss-tmo=60"]
+
+
+def test_a_second_controller_with_the_same_settings_is_connected_as_a_duplicate(nvme):
+    for root, names in ((nvme.before, ("nvme0", "nvme1")), (nvme.root, ("nvme1",))):
+        nvme.write({f"{CONTROLLERS}/{name}/address": "traddr=127.0.1.1,trsvcid=4420" for name in names}, root)
+    [command] = nvme.commands(LOST._replace(path=f"{LOST.path}#2"))
+    assert command.endswith("--duplicate-connect")
 
 
 def test_a_lost_connection_is_remembered_until_another_one_replaces_it(nvme):
@@ -174,6 +199,14 @@ def test_the_login_uses_the_interface_that_the_session_had(iscsi):
     records = iscsi.records({}, {"interface": "san1"})
     assert iscsi.commands(iscsi.lost, iscsi=records) == [iscsi.login.replace("default", "san1")]
     assert iscsi.commands(iscsi.lost, iscsi=records, remembers=False) == []
+
+
+def test_without_a_memory_and_a_record_the_default_interface_is_used_only_if_there_is_no_other(iscsi):
+    assert iscsi.commands(iscsi.lost, remembers=False)[-1] == iscsi.login
+    assert iscsi.commands(iscsi.lost, remembers=False, iscsi=IscsiSettings(interface_devices={"san1": "eth1"})) == []
+    for file in iscsi.root.glob("sys/class/iscsi_session/*/ifacename"):
+        file.write_text("san2")
+    assert iscsi.commands(iscsi.lost, remembers=False) == []
 
 
 @pytest.mark.parametrize(
