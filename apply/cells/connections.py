@@ -3,6 +3,8 @@
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
+from msgspec import UNSET, UnsetType
+
 from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
 
@@ -60,3 +62,5 @@ class ConnectionFacts(Facts, frozen=True):
     iscsi_names: Sequence[str] = ()
     wwpns: Sequence[str] = ()
     host_nqns: Sequence[str] = ()
+    host_nqns_by_subsystem: Mapping[str, Sequence[str]] | UnsetType = UNSET
+    """The host NQNs by lower-case subsystem, if the node uses several."""

@@ -27,7 +27,10 @@ class Obstacle(Detail, frozen=True, omit_defaults=True):
     place: str = ""
     """The file and the line of a blacklist rule. It is empty if only the running multipathd has the rule."""
     exception: str = ""
-    """The narrowest entry of `blacklist_exceptions` that lifts the obstacle. It is empty for a rule that matches by WWID."""
+    """The narrowest entry of `blacklist_exceptions` that lifts the obstacle.
+
+    It is empty for a rule that matches by WWID, and for one that matches by property if no exception is safe.
+    """
     admits: tuple[str, ...] = ()
     """The first of the other disks that are excluded now, and would not be with the exception."""
     more_admitted: int = 0

@@ -19,6 +19,11 @@ class Route(NamedTuple):
     target: str = ""
     is_namespace: bool = False
 
+    @property
+    def uses_nvme(self) -> bool:
+        """Whether the disk is a namespace, with native multipath or below a map."""
+        return self.is_namespace or is_nvme(self.port)
+
 
 class LackingNode(NamedTuple):
     """A node without the disk. `gap` is the reason why that is uncertain, if it is."""
@@ -56,14 +61,15 @@ def explain_absence(node: LackingNode, routes: Collection[Route], port_name: Cal
 
     if node.gap:
         return absence(UNKNOWN, f"it is not known whether the node sees it, because {node.gap}", "")
-    if connected and any(route.is_namespace for route in connected):
+    is_connected = f"the other nodes reach it through {where}, to which the node is connected too"
+    if any(route.uses_nvme for route in connected):
         rescan = shell_command("nvme", "ns-rescan", f"/dev/{node.controller or 'CONTROLLER'}")
         hint = f"If the node needs it, attach it on the array to {host}. If it does not appear, run `{rescan}` on {node.name}"
-        return absence(NOT_PRESENTED, f"the node is connected to {where}, so it is not attached to the node or has not been scanned", hint)
+        return absence(NOT_PRESENTED, f"{is_connected}, so it is not attached to the node or has not been scanned", hint)
     rescan = shell_command("pathmesh", "lun", "rescan", "--node", node.name)
     if connected:
         hint = f"If the node needs it, map it on the array to {host}, and run `{rescan}`"
-        return absence(NOT_PRESENTED, f"the node is connected to {where}, so it is not mapped to the node or has not been scanned", hint)
+        return absence(NOT_PRESENTED, f"{is_connected}, so it is not mapped to the node or has not been scanned", hint)
     hint = f"If the node needs it, allow {host} on the array, and {_how_to_connect(routes)}"
     if reached:
         targets = abbreviate_list(sorted({route.target for route in reached}), _MAX_LISTED)
@@ -75,7 +81,7 @@ def explain_absence(node: LackingNode, routes: Collection[Route], port_name: Cal
 
 
 def _how_to_connect(routes: Collection[Route]) -> str:
-    if any(route.is_namespace or is_nvme(route.port) for route in routes):
+    if any(route.uses_nvme for route in routes):
         return "connect the node to the subsystem"
     return "log the node in to the target" if any(is_in_session(route.port) for route in routes) else "check its zoning and its cables"
 
@@ -84,8 +90,8 @@ def _initiators(facts: ConnectionFacts, routes: Collection[Route]) -> list[str]:
     """Return the node's names in the protocols of these routes."""
     names: set[str] = set()
     for route in routes:
-        if route.is_namespace or is_nvme(route.port):
-            names.update(facts.host_nqns)
+        if route.uses_nvme:
+            names.update((facts.host_nqns_by_subsystem or {}).get(route.target) or facts.host_nqns)
         elif is_in_session(route.port):
             names.update(facts.iscsi_names)
         elif medium_of(route.port) is Medium.FC:

@@ -108,7 +108,8 @@ def _refusal(lun: UnmappedLun, own: UnmappedGroup, groups: Mapping[str, Unmapped
 
 def _step(lun: UnmappedLun, group: UnmappedGroup, groups: Mapping[str, UnmappedGroup | None]) -> str:
     actions = [*_precautions(groups), *(action for obstacle in group.obstacles for action in _remedies(lun, obstacle))]
-    actions.append(f"run `{_creating_command(lun, group)}`")
+    is_cluster_wide = bool(lun.managed_nodes) and lun.entry is not Entry.ENABLED
+    actions.append(f"run `{_creating_command(lun, group)}`{'' if is_cluster_wide else ' on that node'}")
     first, *others = actions
     sentences = [f"If the LUN should have a map, {'first ' if others else ''}{first}", *(f"Then {action}" for action in others)]
     return ". ".join([*sentences, *([] if group.obstacles else [_LOG])])
@@ -135,6 +136,8 @@ def _remedies(lun: UnmappedLun, obstacle: Obstacle) -> Iterator[str]:
         case Cause.MISSING_PROPERTY if not obstacle.exception:
             trigger = shell_command("udevadm", "trigger", "--settle", "--action=change", *(f"/dev/{dev}" for dev in lun.devs))
             yield "correct the udev rules that should set the property" + (f", and run `{trigger}`" if lun.devs else "")
+        case Cause.BLACKLIST if not obstacle.exception and obstacle.value.startswith("property "):
+            yield "narrow that rule so that it spares these paths. An exception would exclude all disks that lack the property"
         case Cause.BLACKLIST | Cause.MISSING_PROPERTY if obstacle.exception or not lun.managed_nodes:
             # Pathmesh writes the exception for a configured WWID itself.
             yield _add_exception(obstacle, obstacle.exception or f"wwid {exact_pattern(lun.name)}")

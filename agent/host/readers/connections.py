@@ -4,6 +4,8 @@ import re
 from collections import defaultdict
 from pathlib import Path
 
+from msgspec import UNSET
+
 from agent.cluster.san.ports import normalize_port, path_ends
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import UNLIMITED
@@ -72,7 +74,16 @@ def connection_facts(root: Path, connections: HostConnections) -> ConnectionFact
         iscsi_names=_names(iscsi_names),
         wwpns=_names({port.wwpn for port in fc.host_ports(sysfs)}),
         host_nqns=_names(host_nqns),
+        host_nqns_by_subsystem=_host_nqns_by_subsystem(connections) if len(host_nqns) > 1 and lists_targets else UNSET,
     )
+
+
+def _host_nqns_by_subsystem(connections: HostConnections) -> dict[str, list[str]]:
+    names: dict[str, set[str]] = defaultdict(set)
+    for controller in connections.controllers:
+        if controller.works:
+            names[sanitize(controller.nqn.lower())].add(controller.host_nqn)
+    return {subsystem: _names(names[subsystem]) for subsystem in sorted(names)}
 
 
 def _names(names: set[str]) -> list[str]:

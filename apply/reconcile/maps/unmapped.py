@@ -66,7 +66,12 @@ class MapRules:
             obstacle = Obstacle(
                 Cause.BLACKLIST.value, sanitize(_rule_text(rule)), sanitize(f"{file}:{rule.statement.line}") if file else ""
             )
-            yield obstacle if rule.criterion == "wwid" else self._with_exception(obstacle, _exception(rule, matched, path), path.wwid)
+            # Where no property is required yet, the first exception for one would exclude all disks that lack it.
+            is_first_property = rule.criterion == "property" and not self._filters_with("")[1].excepted_properties
+            if rule.criterion == "wwid" or is_first_property:
+                yield obstacle
+            else:
+                yield self._with_exception(obstacle, _exception(rule, matched, path), path.wwid)
 
     def _missing_property(self, paths: Sequence[PathDevice]) -> Iterator[Obstacle]:
         for path in paths:

@@ -1,6 +1,7 @@
 """The rules that say why a node has no map for a LUN, or does not see it."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -8,14 +9,20 @@ from msgspec.structs import replace
 
 from agent.cluster.diagnosis.absence import LackingNode, Route, explain_absence
 from agent.cluster.diagnosis.no_map import Entry, UnmappedLun, explain_no_map
+from agent.cluster.san.graph import San
+from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
+from agent.host.readers.connections import connection_facts
+from agent.reports.missing_disks import lun_absences
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.connections import ConnectionFacts, ReachedPort
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
+from apply.cells.node_facts import NodeFacts
 from apply.cells.unmapped import Obstacle, UnmappedDisk, UnmappedFacts, UnmappedGroup
+from apply.health.reasons.connections import HostConnections
 from scripts.golden.host.path_reasons import UNMAPPED
 from store.codes.hints import commands_in
-from store.health.cells import Cell
+from store.health.cells import MULTIPATH_MAP, Cell
 from tests.agent.features.audit.evidence import evidence_of
 
 NOT_ALLOWED = UnmappedGroup(obstacles=(Obstacle("allow-list", "strict"),))
@@ -45,6 +52,18 @@ def test_the_step_depends_on_the_mode(group, in_monitor_mode, if_managed):
 def test_an_exception_names_the_disks_that_it_admits_and_never_a_managed_file():
     assert "also admits sda" in step(BY_NAME) and "of the cluster's overrides" in step(BY_NAME)
     assert "admits" not in step(BY_WWID) and "of /etc/multipath.conf" in step(BY_WWID)
+
+
+def test_a_rule_without_a_safe_exception_is_narrowed():
+    group = UnmappedGroup(obstacles=(Obstacle("blacklist", 'property "ID_BUS"', "/etc/multipath.conf:2"),))
+    for text in (step(group), step(group, n1=group)):
+        assert "first narrow that rule" in text and "blacklist_exceptions" not in text
+    assert "narrow" not in step(BY_WWID) + step(BY_NAME)
+
+
+def test_a_command_that_acts_on_one_host_says_so():
+    assert step(NOT_ALLOWED).endswith("` on that node") and step(NOT_ALLOWED, Entry.ENABLED, n1=NOT_ALLOWED).endswith("` on that node")
+    assert step(NOT_ALLOWED, n1=NOT_ALLOWED).endswith("`")
 
 
 def test_paths_of_different_sizes_are_rescanned_before_any_map():
@@ -88,6 +107,26 @@ def test_what_must_be_stopped_comes_before_the_command_on_every_managed_node(fac
 def test_some_luns_are_never_offered(group, entry):
     for text in (step(group, entry), step(group, entry, n1=group)):
         assert "multipath -a" not in text and "lun add" not in text
+
+
+@pytest.mark.parametrize("facts", [{"is_boot_disk": True}, {"manager": "Longhorn"}])
+def test_another_managed_node_can_forbid_the_map(facts):
+    text = step(NOT_ALLOWED, n1=NOT_ALLOWED, n2=replace(NOT_ALLOWED, **facts))
+    assert "n2" in text and not commands_in(text)
+
+
+def test_the_old_report_of_another_managed_node_proves_nothing():
+    facts = UnmappedFacts([replace(NOT_ALLOWED, luns=(UnmappedDisk("36a", ("sdb", "sdc")),))], has_managed_files=True)
+    cells = evidence_of(n1=[facts], n2=[facts]).cells
+    assert "not current" in explain_no_map(UnmappedLuns(cells, None, ["n2"]).lun("36a", "n1")).step
+    assert "first" not in explain_no_map(UnmappedLuns(cells, None).lun("36a", "n1")).step
+
+
+@pytest.mark.parametrize(("retires", "cancelled", "entry"), [(True, False, "RETIRED"), (True, True, "NONE"), (False, False, "NONE")])
+def test_a_retirement_counts_before_any_node_has_reported_it(retires, cancelled, entry):
+    task = SimpleNamespace(wwid="36a", operation=SimpleNamespace(retires=retires), cancelled=cancelled)
+    config = SimpleNamespace(monitored=SimpleNamespace(luns={}), tasks={"t": SimpleNamespace(task=task)})
+    assert UnmappedLuns(evidence_of(n1=[]).cells, config).entry("36a") is Entry[entry]
 
 
 def test_the_view_adds_a_newer_user_a_failed_reading_and_a_retirement_elsewhere():
@@ -134,3 +173,47 @@ def test_a_node_is_either_not_connected_or_lacks_the_mapping(route, ports, compl
 
 def test_another_disk_proves_the_connection_of_a_node_without_facts():
     assert explain_absence(LackingNode("n2", ConnectionFacts(), ["sas:5000"]), [Route("sas:5000")], str).reason == "not-presented"
+
+
+def test_a_namespace_below_a_map_is_not_scanned_like_a_lun():
+    port = path_ends("nvme:tcp:->10.0.1.200:4420")[1]
+    hint = explain_absence(LackingNode("n2", ConnectionFacts([ReachedPort(port)])), [Route(port)], str).hint
+    assert "nvme ns-rescan" in hint and "lun rescan" not in hint
+
+
+def test_of_several_host_nqns_only_that_of_the_subsystem_is_named(tmp_path):
+    for number, (subsystem, host) in enumerate((("nqn.a", "nqn.host"), ("nqn.B", "nqn.keyed"))):
+        controller = tmp_path / f"sys/class/nvme-subsystem/nvme-subsys{number}/nvme{number}"
+        controller.mkdir(parents=True)
+        files = {"../subsysnqn": subsystem, "transport": "tcp", "address": "traddr=127.0.2.1,trsvcid=4420", "state": "live"}
+        for name, text in {**files, "hostnqn": host}.items():
+            (controller / name).write_text(text)
+    node = LackingNode("n2", connection_facts(tmp_path, HostConnections(tmp_path / "sys", path_ends)))
+
+    def names(subsystem):
+        return explain_absence(node, [Route("nvme:127.0.2.1:4420", subsystem, is_namespace=True)], str).initiators
+
+    assert (names("nqn.b"), names("nqn.not-connected")) == (["nqn.keyed"], ["nqn.host", "nqn.keyed"])
+
+
+def absences_of_n2(*, daemon="running", is_fresh=True, is_retired=False, omitted=0, cells=()):
+    """Return the reasons why n2 lacks a LUN that n1 has without a map."""
+    group = UnmappedGroup((UnmappedDisk("36a", ("sdb", "sdc")),), array_ports=(FC_PORT,), is_retired=is_retired)
+    view = evidence_of(
+        n1=[UnmappedFacts([group])], n2=[ConnectionFacts([ReachedPort(FC_PORT)], True), UnmappedFacts(omitted=omitted), *cells]
+    ).cells
+    view.node_facts = lambda _: NodeFacts(daemon=daemon)
+    view.fresh_nodes = lambda: ["n1", "n2"] if is_fresh else ["n1"]
+    view.excluded_nodes, view.maintenance, view.san = set, dict, lambda: San(())
+    return [entry["reason"] for entry in lun_absences(view, UnmappedLuns(view, None), "36a")]
+
+
+def test_a_node_lacks_a_lun_only_if_it_would_report_it():
+    assert absences_of_n2() == absences_of_n2(daemon="not-installed") == ["not-presented"]
+    assert absences_of_n2(daemon="down") == absences_of_n2(is_fresh=False) == ["unknown"]
+    assert absences_of_n2(omitted=1) == ["unknown"]
+    assert absences_of_n2(cells=[Cell(MULTIPATH_MAP, "36a", "pending")]) == ["unknown"]
+
+
+def test_no_node_is_told_to_scan_for_a_retired_lun():
+    assert not absences_of_n2(is_retired=True)

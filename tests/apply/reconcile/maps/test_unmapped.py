@@ -53,6 +53,11 @@ def test_a_rule_is_named_with_its_place_and_the_narrowest_exception(rule, except
     assert not obstacles(text + section("blacklist_exceptions", lines))
 
 
+def test_the_first_exception_for_a_property_is_never_advised():
+    text = section("blacklist", 'property "ID_BUS"')
+    assert [(item.value, item.exception) for item in obstacles(text, running=text)] == [('property "ID_BUS"', "")]
+
+
 def test_rules_for_other_disks_are_no_obstacle():
     assert not obstacles(section("blacklist", 'wwid "^SSD"', 'devnode "^sda$"', 'property "ID_ATA"', 'device {\nvendor "ATA"\n}'))
 
