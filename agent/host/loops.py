@@ -19,6 +19,7 @@ from agent.cluster.view.clock_skew import ClockSkew
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.connectivity import Connectivity
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX
+from agent.cluster.view.expiry.timers import boot_id
 from agent.cluster.view.queries.trials import canary_token
 from agent.host.access import HostAccess
 from agent.host.apply_loop import ApplyLoop
@@ -39,6 +40,7 @@ from agent.host.render_preview import preview_json
 from agent.host.shared_state import HostState
 from agent.host.storage.actions import StorageActions
 from agent.host.storage.allowed_portals import AllowedPortals
+from agent.host.storage.known_namespaces import KnownNamespaces
 from agent.host.storage.poll import StorageLoop
 from agent.host.storage.readers import StorageReaders
 from agent.host.tasks.journal import TaskStore
@@ -110,7 +112,7 @@ class Host:
         # Storages.
         self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, self._removal_gate)
         """The iSCSI portals at which this host may log in."""
-        self._storage_loop = self._create_storage_loop()
+        self._storage_loop = self._create_storage_loop(records)
         self.storages = StorageActions(
             name, view, self._storage_loop, self._write_guard, self._removal_gate, self.root, read_only=self.monitor_only
         )
@@ -144,13 +146,14 @@ class Host:
             read_only=self.monitor_only,
         )
 
-    def _create_storage_loop(self) -> StorageLoop:
+    def _create_storage_loop(self, records: Records) -> StorageLoop:
         return StorageLoop(
             self._state,
             self._view,
             self._access.programs if self._access.has_tools else None,
             allowed=self.portals.current,
             desired_config=lambda: self.apply_loop.desired_config(),
+            known_namespaces=KnownNamespaces(records, boot_id()),
             simulated_root=self._settings.simulated_root,
             proxmox_dir=self._settings.proxmox_dir,
             storage_cfg=self._settings.storage_cfg,

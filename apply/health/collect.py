@@ -124,6 +124,7 @@ class HealthCollector:
         self._udev = udev
         self._subsystems: tuple[Subsystem, ...] = ()
         self._omitted_subsystems = 0
+        self._not_native: frozenset[str] = frozenset()
         self._visible: list[VisibleLun] = []
         self._replies = PollReplies(None)
         self._nvme_memory: Mapping[NvmeKey, PathMemory] = {}
@@ -308,13 +309,15 @@ class HealthCollector:
             await self._persist_baselines(before, after)
         observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall)
         self._nvme_memory = observed.memory
+        # After a boot without native multipath, a learned subsystem is not lost. The rules for maps and plain disks apply to it.
+        cells = [cell for cell in observed.cells if cell.id not in self._not_native]
         self._nvme_holddown = {
             cell.id: update_holddown(
                 self._nvme_holddown.get(cell.id), cell, view.now, flap_failures=view.flap_failures, planned=view.planned_paths
             )
-            for cell in observed.cells
+            for cell in cells
         }
-        return [with_holddown(cell, self._nvme_holddown[cell.id], view.wall) for cell in observed.cells]
+        return [with_holddown(cell, self._nvme_holddown[cell.id], view.wall) for cell in cells]
 
     async def has_lost_baselines(self) -> bool:
         """Return whether any stored baseline was unreadable at startup. Raises PathmeshError if the records cannot be loaded."""
@@ -339,7 +342,7 @@ class HealthCollector:
         for wwid in exact:
             devices = view.lun_paths[wwid].hcil if wwid in view.lun_paths else ()
             paths[wwid] = {dev: size for dev in devices if (size := self._devices.path_size(dev))}
-        self._subsystems, self._omitted_subsystems = self._nvme()
+        self._subsystems, self._omitted_subsystems, self._not_native = self._nvme()
         self._visible = visible_luns(view.lun_paths, view.model.configured_wwids, view.facts, view.retired)
         sessions = self._devices.sessions()
         diskless = frozenset(session for session in sessions if not session.disks)

@@ -6,7 +6,8 @@ import time
 
 import pytest
 
-from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS
+from agent.cluster.diagnosis.cause_hints import REFUSED_HINT
+from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab import qemu
 from scripts.hostlab.booting.host import Boot
@@ -18,7 +19,7 @@ from scripts.hostlab.nvme.target import PORTS
 from store.codes.hints import commands_in
 from tests.host.conftest import skip_or_fail
 from tests.host.path_reasons import repairs_in, wait_step
-from tests.host.reboots.nvme import BOOTS, NvmeBench, Setup
+from tests.host.reboots.nvme import BOOTS, KEYED_ID, NvmeBench, Setup
 
 pytestmark = pytest.mark.nightly
 
@@ -89,6 +90,53 @@ def test_the_printed_command_restores_a_path_that_was_given_up(bench, setup):
     host.guest.run(" ".join([command, *(f"{option} {KEY}" for option in options)]))
     wait_state(bench, setup.name, "healthy", paths=2)
     assert host.guest.run(settings).out == before
+
+
+def test_a_volume_stays_dead_when_its_namespace_returns_as_a_new_device(bench):
+    host, guest = bench.host, bench.host.guest
+    write = "dd if=/dev/zero of=/srv/replaced/file bs=4k count=1 oflag=direct conv=fsync"
+    bench.make(Setup("replaced", f"connect {SHORT_TIMEOUT}; use_volume; sync"))
+    wait_state(bench, "replaced", "healthy", paths=2)
+    host.run("audit", "--refresh", check=False)  # The agent must have seen the users of the old device.
+    bench.set_ports("replaced", *PORTS, up=False)
+    wait_for("the kernel has deleted both controllers", lambda: not guest.run("ls /sys/class/nvme").out.strip(), SECONDS, 1)
+    wait_state(bench, "replaced", "failed")
+    bench.set_ports("replaced", *PORTS, up=True)
+    bench.run("replaced", "connect")
+
+    wait_step(host, "deactivate the logical volumes")
+    assert guest.run(write, check=False).code != 0
+    guest.run("systemctl restart pathmesh", seconds=300)
+    host.hang_up()
+    host.wait_ready()
+    wait_step(host, "deactivate the logical volumes")
+    assert host.run("check", check=False).code == 2
+    guest.run("umount /srv/replaced && vgchange -an replaced && vgchange -ay replaced && mount /srv/replaced", seconds=2 * SECONDS)
+    guest.run(write)
+    wait_for("no problem is left", lambda: "namespace-replaced" not in json.dumps(host.get("/v1/status")["problems"]), SECONDS, 1)
+    wait_state(bench, "replaced", "healthy")
+
+
+def test_an_inaccessible_port_is_one_problem_that_points_to_the_array(bench):
+    bench.make(Setup("refused", "connect; use"))
+    wait_state(bench, "refused", "healthy", paths=2)
+    subsystem = bench.subsystems["refused"]
+    bench.array.change(subsystem, lambda target: target.set_ana_state(2, "inaccessible"))
+    try:
+        wait_step(bench.host, REFUSED_HINT)
+        assert len([problem for problem in bench.host.get("/v1/status")["problems"] if subsystem.nqn in problem["ids"]]) == 1
+    finally:
+        bench.array.change(subsystem, lambda target: target.set_ana_state(2, "optimized"))
+
+
+def test_the_cure_for_a_second_host_nqn_keeps_the_first(bench):
+    """The setup `keyed` shows that the file which the cure describes survives a reboot."""
+    for setup in (Setup("first-name", "connect"), Setup("second-name", "connect_with_key; use", keyed=True)):
+        bench.make(setup)
+        wait_state(bench, setup.name, "healthy", paths=2)
+    layers = causes(bench.audit()["second-name"])
+    assert {layer["kind"] for layer in layers} == {Kind.CONTROLLER, Kind.HOST_NQN}
+    assert all("leave /etc/nvme/hostnqn" in layer["cure"] and KEYED_ID in layer["cure"] for layer in layers)
 
 
 def lvm_processes(guest):

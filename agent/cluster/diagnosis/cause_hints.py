@@ -13,6 +13,7 @@ FLAPPING_IP_HINT = FLAPPING_HINT.replace(_ENDS, _MTU_AND_END)
 FLAPPING_IP_PATH_HINT = hint_for(FLAPPING).replace(_ENDS, _MTU_AND_END)
 REMOVED_ON_PURPOSE = "If the paths were removed on purpose, run `pathmesh accept ID --reason TEXT`"
 MAPPING_HINT = "Unless the LUN was removed on purpose, check its state and its mapping on the array"
+REFUSED_HINT = "The NVMe controllers are connected. Check on the array that the namespaces are online and attached to all of them"
 
 _MAPPING = "Check on the array that the LUN is online and mapped to the hosts"
 _RETIRE = "If the array has removed the LUN, run `pathmesh lun retire LUN --dead`"

@@ -24,6 +24,7 @@ _UNEXPLAINED_CODES = frozenset({NOT_ASSEMBLED, BLACKLISTED, NOT_VISIBLE})
 _USE_TEXTS = {"mount": "mounted on {}", "swap": "swap", "pv": "volume group {}", "md": "RAID array {}", "zfs": "ZFS pool {}"}
 _USE_TEXTS |= {"dm": "held by {}", "open": "opened by {}", "loop": "loop device {}", "journal": "a journal", "export": "exported as {}"}
 _BYPASS_HINT = "Stop the user of the path device on NODE, and configure it to use the LUN's map in /dev/mapper instead"
+_NOT_NATIVE = "If nvme_core.multipath=N is set on NODE by mistake, remove it and reboot when the host is empty, so that no map is needed"
 _RETIRED_HINT = "The LUN was retired. Stop the user of the path device on NODE, and run `pathmesh lun retire LUN` again"
 
 
@@ -47,6 +48,8 @@ def direct_use_findings(uses: DirectUses, rows: Mapping[str, Mapping[str, Row]],
                 problem = problem._replace(hint=_RETIRED_HINT)
             elif disks[0].has_map:
                 problem = problem._replace(hint=_bypass_hint(disks))
+            elif disks[0].dev.startswith("nvme"):
+                problem = problem._replace(hint=f"{_NOT_NATIVE}. {problem.hint}")
             yield problem
 
 

@@ -17,6 +17,7 @@ from agent.cluster.diagnosis.cause_hints import (
     MAPPING_HINT,
     ON_WORKING_LINKS,
     PLANNED_HINT,
+    REFUSED_HINT,
     SICK_HINT,
 )
 from agent.cluster.san.faults.remainder import Remainder
@@ -81,6 +82,8 @@ class Outage(NamedTuple):
     """The paths that are left. Its text is a part of the messages."""
     is_unplugged: bool = False
     """Whether a host port of the links reports that it has no link."""
+    is_refused: bool = False
+    """Whether all NVMe controllers are connected, so that the paths are down only because of their ANA states."""
     is_in_maintenance: bool = False
     """Whether the links are down and belong to parts in maintenance. That is not `planned` if a LUN has no path left."""
     first_part: str = ""
@@ -122,7 +125,9 @@ class Outage(NamedTuple):
             return MAPPING_HINT
         if self.flapping:
             return FLAPPING_IP_HINT if any(medium_of(array_port) is Medium.IP for _, _, array_port in self.links) else FLAPPING_HINT
-        return SICK_HINT if self.sick else ""
+        if self.sick:
+            return SICK_HINT
+        return REFUSED_HINT if self.is_refused else ""
 
 
 class Explanation(NamedTuple):

@@ -24,6 +24,7 @@ from agent.cluster.view.queries.remote_usage import remote_volume_groups
 from agent.host.shared_state import HostState
 from agent.host.storage.guests.names import GuestNames
 from agent.host.storage.iscsi_logins import DiscoveryCredentials, IscsiLogins, SessionKey, login_targets
+from agent.host.storage.known_namespaces import KnownNamespaces
 from agent.host.storage.lvm_cache import LvmCache, MapSummary
 from agent.host.storage.namespace_users import namespace_users, with_namespace_users
 from agent.host.storage.users import UserScanner
@@ -77,6 +78,7 @@ class StorageLoop:
         *,
         allowed: Callable[[], Awaitable[PortalPolicy]] = _no_portals,
         desired_config: Callable[[], Awaitable[ConfigView | None]] | None = None,
+        known_namespaces: KnownNamespaces | None = None,
         root: Path = Path("/"),
         simulated_root: Path | None = None,
         proxmox_dir: Path | None = None,
@@ -96,6 +98,7 @@ class StorageLoop:
         self._programs = programs
         self._allowed = allowed
         self._desired_config = desired_config
+        self._known_namespaces = known_namespaces
         self._interval = state.settings.poll_interval_ms / 1000
         self._root = simulated_root or root
         self._simulated = simulated_root is not None
@@ -232,6 +235,8 @@ class StorageLoop:
         """Poll until cancelled."""
         if self._programs is None and not self._simulated:
             return
+        if self._known_namespaces is not None:
+            await self.users.resume(await self._known_namespaces.load())
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._poll_forever(), name="storage-polls")
@@ -251,6 +256,7 @@ class StorageLoop:
                     await self._poll(self._programs, self._lvm_cache)
                 else:
                     await self._poll_simulated_host()
+                await self._save_namespaces()
             except Exception as error:  # the loop must survive whatever the host's files contain
                 log.error("failed to poll storages", why=str(error), exc_info=not isinstance(error, PathmeshError))
             await wait_for_event(self._state.storages, self._interval)
@@ -264,9 +270,14 @@ class StorageLoop:
                 if self._can_scan:
                     await (self.users.scan_guests() if has_path_failed else self.users.scan_devices())
                     self._publish(self._cells, self._polled_at)
+                    await self._save_namespaces()
             except Exception as error:  # as above
                 log.error("failed to scan the users of maps", why=str(error), exc_info=not isinstance(error, PathmeshError))
             self._changes.pause(min(CHANGE_PAUSE_FACTOR * (self._monotonic() - started), self._interval))
+
+    async def _save_namespaces(self) -> None:
+        if self._known_namespaces is not None:
+            await self._known_namespaces.save(self.usage)
 
     def _has_lost_path(self, cell: Cell) -> bool:
         """Return whether a map or a subsystem has fewer usable paths than in the previous health poll."""

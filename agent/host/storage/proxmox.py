@@ -15,8 +15,9 @@ from agent.host.storage.poll import StorageLoop
 from agent.host.storage.proxmox_absent import LoginGrace, absent_luns
 from agent.host.storage.proxmox_luns import RequestedOnHost
 from agent.host.storage.proxmox_members import members_cell, shared_storages
-from agent.host.storage.proxmox_polling import PROXMOX_POLL_SECONDS, ProxmoxRecord, StorageCfgWatcher
+from agent.host.storage.proxmox_polling import PROXMOX_POLL_SECONDS, PROXMOX_RECORD_KIND, StorageCfgWatcher
 from agent.host.storage.proxmox_targets import KnownTargets
+from agent.host.storage.saved_value import SavedValue
 from apply.cells.direct_disks import PathlessStorage
 from apply.cells.node_facts import NodeFacts
 from apply.cells.nvme_subsystem import SubsystemDetail
@@ -73,7 +74,7 @@ class ProxmoxMonitor:
         self._cfg = cfg
         self._storages = storages
         self._view = view
-        self._record = ProxmoxRecord[dict[str, tuple[str, ...]]](records, _LUNS, {})
+        self._record = SavedValue[dict[str, tuple[str, ...]]](records, PROXMOX_RECORD_KIND, _LUNS, {})
         self._root = root
         self._monitor_only = monitor_only
         self._pools: Mapping[str, Collection[str]] | None = None

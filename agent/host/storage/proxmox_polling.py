@@ -1,4 +1,4 @@
-"""Polling of Proxmox VE: the read-only watcher of its files, and the saved records that `ProxmoxMonitor` shares.
+"""Polling of Proxmox VE: the read-only watcher of its files.
 
 storage.cfg, multipath.cfg and .members are on pmxcfs, a FUSE file system. While pmxcfs hangs, any process that touches a file hangs
 too. The files are therefore read by a subprocess, one at a time. The agent does not block on it, and has no stuck thread that could
@@ -15,17 +15,16 @@ import os
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Generic, TypeVar
 
-import msgspec
 import structlog
 
+from agent.host.storage.saved_value import SavedValue
 from apply.host.pmxcfs import misses_file, run_reader
 from apply.host.run_command import ProgramRunner
 from apply.syntax.multipath_cfg import ProxmoxLun, read_multipath_cfg
 from apply.syntax.proxmox_members import Members, read_members
 from apply.syntax.storage_cfg import BLOCK_TYPES, PATHLESS_TYPES, ProxmoxStorage, read_storage_cfg
-from store.errors import PathmeshError, UnavailableError
+from store.errors import UnavailableError
 from store.kv import Records
 from store.threads import run_in_thread
 
@@ -40,7 +39,6 @@ MULTIPATH_CFG = "multipath.cfg"
 _MEMBERS = ".members"
 _NO_SUCH_FILE = "no-such-file"
 
-RecordValue = TypeVar("RecordValue")
 
 log = structlog.get_logger("host")
 
@@ -65,12 +63,12 @@ class StorageCfgWatcher:
         self._truncated = False
         self.luns: tuple[ProxmoxLun, ...] = ()
         """The entries of multipath.cfg."""
-        self._luns_record = ProxmoxRecord[tuple[ProxmoxLun, ...]](records, MULTIPATH_CFG, ())
+        self._luns_record = SavedValue[tuple[ProxmoxLun, ...]](records, PROXMOX_RECORD_KIND, MULTIPATH_CFG, ())
         self._luns_failures = 0
         self._luns_hash: int | None = None
         self._file = file
         self._programs = programs
-        self._record = ProxmoxRecord[tuple[ProxmoxStorage, ...]](records, _CFG_RECORD, ())
+        self._record = SavedValue[tuple[ProxmoxStorage, ...]](records, PROXMOX_RECORD_KIND, _CFG_RECORD, ())
         self._on_update = on_update
         self._failures = 0
         self._text_hash: int | None = None
@@ -210,35 +208,3 @@ class StorageCfgWatcher:
         if (storages, pathless) != (self.storages, self.pathless):
             self.storages, self.pathless = storages, pathless
             self._on_update()
-
-
-class ProxmoxRecord(Generic[RecordValue]):
-    """A value that is saved for the next run of the agent."""
-
-    def __init__(self, records: Records, name: str, empty: RecordValue) -> None:
-        self._records = records
-        self._name = name
-        self._saved = empty
-        self._failing = False
-
-    async def load(self, record_type: type[RecordValue]) -> RecordValue:
-        """Return the saved value, or the empty one if it is missing or unreadable. Later polls recreate it."""
-        try:
-            if (data := (await self._records.load(PROXMOX_RECORD_KIND)).get(self._name)) is not None:
-                self._saved = msgspec.json.decode(data, type=record_type)
-        except (PathmeshError, msgspec.MsgspecError) as error:
-            log.info("failed to load record", what=self._name, why=type(error).__name__)
-        return self._saved
-
-    async def save(self, value: RecordValue) -> None:
-        """Save the value unless it is saved already. After a failure, such as a full disk, the next call tries again."""
-        if value == self._saved:
-            return
-        try:
-            await self._records.change(PROXMOX_RECORD_KIND, {self._name: msgspec.json.encode(value)})
-        except PathmeshError as error:
-            if not self._failing:
-                log.warning("failed to save record", what=self._name, code=error.code)
-            self._failing = True
-        else:
-            self._saved, self._failing = value, False

@@ -5,7 +5,8 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from agent.host.storage.proxmox_polling import ProxmoxRecord
+from agent.host.storage.proxmox_polling import PROXMOX_RECORD_KIND
+from agent.host.storage.saved_value import SavedValue
 from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.volumes.proxmox import LocalStorageView, ProxmoxHealth
@@ -22,7 +23,7 @@ class KnownTargets:
     """The memory of the targets. It needs no LUN, because the unconfigured LUNs of a target may come and go."""
 
     def __init__(self, records: Records, boot: str) -> None:
-        self._record = ProxmoxRecord[Targets](records, TARGETS_RECORD, {})
+        self._record = SavedValue[Targets](records, PROXMOX_RECORD_KIND, TARGETS_RECORD, {})
         self._boot = boot
         self._targets: Targets = {}
 

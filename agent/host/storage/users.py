@@ -76,6 +76,14 @@ class UserScanner:
         """Whether the host can be scanned. A simulated host can only after a LUN has had a user."""
         return self._programs is not None or self._counts_file.exists()
 
+    async def resume(self, earlier: HostUsage) -> None:
+        """Let the next scan look for the namespaces that an earlier run of the agent has seen."""
+        async with self._lock:
+            numbers = {device.number for device in self.usage.namespaces}
+            unknown = (device for device in earlier.namespaces if device.number not in numbers)
+            stacked = {wwid: (*self.usage.stacked.get(wwid, ()), *above) for wwid, above in earlier.stacked.items()}
+            self.usage = replace(self.usage, namespaces=(*self.usage.namespaces, *unknown), stacked={**self.usage.stacked, **stacked})
+
     async def poll(self, *, full: bool = False) -> None:
         """Scan the devices and their open counts. A `full` scan uses no earlier result."""
         async with self._lock:

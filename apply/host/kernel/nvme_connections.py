@@ -66,6 +66,11 @@ def discovery_controllers(sysfs: Path) -> Iterator[FabricController]:
     return _controllers(sysfs, for_discovery=True)
 
 
+def connected_subsystems(sysfs: Path) -> frozenset[str]:
+    """Return the NQNs of the subsystems that have a controller in any state. It is cheap enough for every poll."""
+    return frozenset(nqn for directory, nqn in _subsystems(sysfs) if any(map(CONTROLLER_NAME.fullmatch, list_names(directory))))
+
+
 def is_in_boot_table(sysfs: Path, controller: FabricController) -> bool:
     """Return whether the firmware's table (NBFT) has a controller's subsystem and address. It stores each address as one of IPv6."""
     try:

@@ -53,3 +53,5 @@ class NvmeScan(NamedTuple):
 
     subsystems: tuple[Subsystem, ...] = ()
     omitted: int = 0
+    not_native: frozenset[str] = frozenset()
+    """The NQNs of the subsystems that are connected while native multipath is turned off. Their namespaces are ordinary disks."""

@@ -12,6 +12,7 @@ from apply.host.identity.path_identity import nvme_identity
 from apply.host.kernel import nvme
 from apply.host.kernel.disks import SECTOR_BYTES
 from apply.host.kernel.files import read_attribute
+from apply.host.kernel.nvme_connections import connected_subsystems
 from apply.host.kernel.nvme_records import Controller, Namespace, NvmeScan, Subsystem
 from apply.host.path_facts import nvme_address
 from store.limits import limit
@@ -33,7 +34,7 @@ class NvmeSysfs:
         if not os.access(f"{self.root}/class/nvme-subsystem", os.F_OK):  # fast path for most hosts, on every poll
             return NvmeScan()
         if nvme.is_multipath_off(self.root):
-            return NvmeScan()
+            return NvmeScan(not_native=connected_subsystems(self.root))
         try:
             directories = _matching(self.root / "class" / "nvme-subsystem", _SUBSYSTEM)
         except OSError:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import msgspec
 
+from agent.host.storage.known_namespaces import SavedDevice, SavedScan
 from apply.cells.audit.facts import facts_cell
 from apply.cells.connections import ConnectionFacts, ReachedPort
 from apply.cells.guests import Guest, Guests
@@ -30,3 +31,8 @@ def namespace_user_files() -> Iterator[tuple[str, bytes]]:
     yield "subsystem.cell", msgspec.msgpack.encode(Cell(NVME_SUBSYSTEM, "nqn.a", "failed", (), detail.to_plain()))
     facts = ConnectionFacts([ReachedPort("nvme:10.0.1.10:4420", ["nqn.a"], loss_seconds=600)])
     yield "connections.cell", msgspec.msgpack.encode(facts_cell(ConnectionFacts.SUBJECT, facts, "", 0.0))
+
+
+def namespace_device_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of each file."""
+    yield "last-scan.record", msgspec.json.encode(SavedScan("boot-1", (SavedDevice("nvme0n1", "259:1", "eui.01", {"dm-0": "LVM-a"}),)))

@@ -10,6 +10,7 @@ from unittest.mock import patch
 
 import pytest
 
+from agent.cluster.diagnosis.cause_hints import REFUSED_HINT
 from agent.host.storage import poll
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
@@ -124,6 +125,27 @@ def test_a_failed_port_and_a_dead_namespace_each_have_their_own_guests_and_stora
         assert [hit["wwid"] for hit in night.cluster.get("/v1/search?q=db1")["luns"]] == dead["ids"][:1]
 
 
+@pytest.mark.parametrize("has_lost_controller", [False, True])
+def test_a_port_that_the_array_makes_inaccessible_is_one_problem_without_a_word_of_cables(has_lost_controller):
+    with running() as night:
+        subsystem = night.cluster.directory / "n2/multipathd.sock.host/sys/class/nvme-subsystem/nvme-subsys0"
+        for file in subsystem.glob("nvme0/*/ana_state"):
+            file.write_text("inaccessible")
+        if has_lost_controller:
+            (subsystem / "nvme0/state").write_text("connecting")
+        night.cluster.wait(60)
+        [problem] = problems(night)
+        assert problem["cause"] and (problem["hint"] == REFUSED_HINT) != has_lost_controller
+        assert harm(problem) == {102: "fewer-paths", 104: "fewer-paths"}
+
+
+def test_two_removed_namespaces_are_listed_once():
+    with running() as night:
+        night.fail("vm-02", "vm-03", seconds=60, vanish=True)
+        [problem] = problems(night)
+        assert harm(problem) == {102: "no-disk", 103: "no-disk"}
+
+
 def test_a_guest_has_no_disk_if_its_namespace_returns_as_a_new_device():
     with running() as night:
         night.fail("vm-02", seconds=30, vanish=True)
@@ -141,6 +163,21 @@ def test_a_guest_has_no_disk_if_its_namespace_returns_as_a_new_device():
         assert guest_states(night) == {101: "healthy", 102: "failed", 103: "healthy", 104: "healthy"}
         assert [item["id"] for item in night.json("guest", "show", "102")["problems"]] == [problem["id"]]
         assert not night.json("guest", "show", "104")["problems"]
+        with night.stopped("n2"):
+            pass
+        night.cluster.wait(60)
+        assert [(item["id"], harm(item)) for item in problems(night)] == [(problem["id"], {102: "no-disk"})]
+
+
+def test_a_host_that_has_turned_native_multipath_off_has_not_lost_its_subsystem():
+    with running() as night:
+        parameter = night.cluster.directory / "n2/multipathd.sock.host/sys/module/nvme_core/parameters/multipath"
+        parameter.parent.mkdir(parents=True, exist_ok=True)
+        parameter.write_text("N")
+        night.cluster.wait(60)
+        assert not problems(night)
+        night.fail("n2-hba0", "n2-hba1", seconds=60, vanish=True)
+        assert [(problem["severity"], problem["nodes"]) for problem in problems(night)] == [("error", ["n2"])]
 
 
 def test_the_guests_of_a_subsystem_that_the_kernel_gave_up_have_no_disk():

@@ -20,7 +20,7 @@ connect_bound() { # [OPTION …]: bind each controller to its interface and its 
         nvme connect -t tcp -a $address -s $SERVICE -n $NQN $source "$@"
     done
 }
-discover_at_boot() { for address; do echo "--transport=tcp --traddr=$address --trsvcid=$SERVICE"; done >> /etc/nvme/discovery.conf; }
+discover_at_boot() { for address; do echo "--transport=tcp --traddr=$address --trsvcid=$SERVICE$MORE"; done >> /etc/nvme/discovery.conf; }
 store_with_key() { printf %s "$KEYED_ENTRIES" > /etc/nvme/config.json; }
 connect_with_key() { connect --hostnqn $KEYED_NQN --hostid $KEYED_ID --dhchap-secret $KEY "$@"; }
 use() { # [DEVICE [SOURCE [OPTIONS]]]
@@ -76,6 +76,8 @@ BOOTS = (
             # The other setups' discovery controllers might list these paths.
             Setup("unstored", "connect; use", NOT_CHECKED, Kind.CONTROLLER),
             Setup("one-port", "connect; discover_at_boot $A; use", NOT_CHECKED, Kind.CONTROLLER),
+            Setup("own-nqn", f'MORE=" --nqn=$NQN"; {STORED}; use', NOT_CHECKED, Kind.CONTROLLER),
+            Setup("bad-value", f'MORE=" --ctrl-loss-tmo=infinite"; {STORED}; use', NOT_CHECKED, Kind.CONTROLLER),
         ),
     ),
     alone(Setup("no-entry", "connect; use", DOES_NOT_RETURN, Kind.CONTROLLER), has_cure=True),

@@ -25,7 +25,17 @@ from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject
-from store.codes.maps import CONTROLLER_LOST, DIRECT_PATH_DOWN, FLAPPING, IO_HANGS, NAMESPACE_LOST, PATH_LEFT_OUT, SUSPENDED
+from store.codes.hints import needs_problem_id
+from store.codes.maps import (
+    ANA_INACCESSIBLE,
+    CONTROLLER_LOST,
+    DIRECT_PATH_DOWN,
+    FLAPPING,
+    IO_HANGS,
+    NAMESPACE_LOST,
+    PATH_LEFT_OUT,
+    SUSPENDED,
+)
 from store.codes.storages import LVM_BLOCKED, PROXMOX_LUN_DEGRADED
 from store.codes.table import (
     FOLLOWS_LUN,
@@ -297,7 +307,10 @@ def _causes_of(findings: Sequence[Finding], node: str, outages: Outages) -> list
     if is_flapping or worst.code in FOLLOWS_SICK_PATH:  # rule 1 applies to these only if no other path is down
         return harming(outage for outage in outages.causes if outage.sick and outage.flapping == is_flapping)
     if worst.code == NAMESPACE_LOST and all(item.code != CONTROLLER_LOST for item in findings):
-        return harming(outages.lun_causes)  # the array has removed the namespaces, and every port works
+        # The array has removed the namespaces, and every port works. Each has a cause, but one finding names them all.
+        return harming(outages.lun_causes)[:1]
+    if worst.code == ANA_INACCESSIBLE and not needs_problem_id(worst.hint):  # the problem of a part could not be accepted
+        return harming(outage for outage in outages.causes if outage.is_refused and not outage.planned)
     if worst.code in NO_ACCESS:
         failed_parts = (outage for outage in outages.causes if not outage.sick)
         return harming(outages.lun_causes) or harming(failed_parts) or dead_on_any_node()

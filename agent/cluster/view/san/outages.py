@@ -19,6 +19,7 @@ from agent.cluster.san.ports import normalize_port, path_ends
 from agent.cluster.view.expiry.maintenance import Maintenance
 from agent.cluster.view.matrix.rows import Matrix
 from agent.cluster.view.san.index import SanIndex
+from store.codes.maps import ANA_INACCESSIBLE, CONTROLLER_LOST
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
 from store.health.matrix import Row
 
@@ -94,7 +95,7 @@ class SanOutages:
             return NO_OUTAGES
         # The snapshot has no iSCSI sessions. It lacks the other details of LUNs too, which must be current if problems are silenced.
         san = self._view.san()
-        rows = [row for kind in (RESOURCE_KINDS if parts else [STORAGE]) for row in self._view.matrix.rows(kind).values()]
+        rows = [row for kind in (RESOURCE_KINDS if parts else [NVME_SUBSYSTEM, STORAGE]) for row in self._view.matrix.rows(kind).values()]
         if self._cached is None or self._cached[0] is not san or self._cached[1:4] != (causes, parts, rows):
             self._cached = (san, causes, parts, rows, build_outages(san, causes, parts, self._view.matrix.rows_by_kind()))
         return self._cached[4]
@@ -126,7 +127,7 @@ def build_outages(san: San, causes: Sequence[Cause], parts: Sequence[Part], rows
     blames = _Blames(san, causes, parts)
     down = {link for cause in causes for link in cause.links | cause.failing_links}
     return Outages(
-        causes=[_outage(san, cause, blames) for cause in causes if cause.parts],
+        causes=[_with_refusal(_outage(san, cause, blames), rows) for cause in causes if cause.parts],
         explained=explain_rows({kind: rows[kind] for kind in RESOURCE_KINDS}, blames.of_path, blames.of_portal),
         maintenance=[part.title for part in parts],
         lun_causes=[_outage(san, cause, blames) for cause in causes if not cause.parts],
@@ -177,6 +178,17 @@ def _outage(san: San, cause: Cause, blames: _Blames) -> Outage:
         first_part=cause.parts[0].title if cause.parts else "",
         direct=frozenset((path.link.node, lun) for path in cause.direct for lun in path.luns),
     )
+
+
+def _with_refusal(outage: Outage, rows: Rows) -> Outage:
+    """Return the outage, marked if it harms only subsystems that have all their controllers, and whose array refuses paths."""
+    subsystems = rows[NVME_SUBSYSTEM]
+    for node, names in outage.harmed.items():
+        for name in names:
+            reasons = subsystems[name].nodes[node].reasons if name in subsystems and node in subsystems[name].nodes else ()
+            if ANA_INACCESSIBLE not in reasons or CONTROLLER_LOST in reasons:
+                return outage
+    return outage._replace(is_refused=any(outage.harmed.values()) and not outage.sick)
 
 
 def _subsystems(san: San, node: str, luns: frozenset[str]) -> frozenset[str]:

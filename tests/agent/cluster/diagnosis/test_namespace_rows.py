@@ -2,8 +2,11 @@
 
 import pytest
 
-from agent.cluster.diagnosis.impact.namespaces import LunRows
+from agent.cluster.diagnosis.cluster import NO_ROWS
+from agent.cluster.diagnosis.direct_use import direct_use_findings
+from agent.cluster.diagnosis.impact.namespaces import LunRows, namespace_rows
 from agent.cluster.view.reported_cells import GivenCells
+from apply.cells.direct_disks import DirectDisk
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.health.matrix import CellState, EffectiveCell, RollUp, Row
 
@@ -36,3 +39,16 @@ def test_a_namespace_that_has_moved_to_another_subsystem_is_not_lost(cells, stat
 def test_a_namespace_that_has_moved_to_or_from_a_map_is_not_lost(cells, state, reasons):
     row = lun_rows(cells).by_wwid[WWID]
     assert (row.state, row.nodes["n1"].reasons) == (state, reasons)
+
+
+def test_an_old_report_does_not_make_a_namespace_healthy():
+    row = Row(NVME_SUBSYSTEM, NEW.id, RollUp.UNKNOWN, {"n1": EffectiveCell(CellState.UNKNOWN, ("reporter-offline",), NEW)}, ())
+    [namespace] = namespace_rows(row).values()
+    assert (namespace.state, namespace.nodes["n1"].state) == ("unknown", "unknown")
+
+
+@pytest.mark.parametrize(("dev", "expected"), [("nvme0n1", True), ("sdb", False)])
+def test_a_namespace_that_is_used_through_one_of_its_devices_points_to_native_multipath(dev, expected):
+    uses = {(WWID, "n1"): [DirectDisk(WWID, dev, paths=2, confirmed=True, used_by=["mount:/srv"])]}
+    [finding] = direct_use_findings(uses, NO_ROWS)
+    assert ("nvme_core.multipath" in finding.hint) == expected

@@ -28,6 +28,7 @@ async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Pa
     found = DuplicateIqnCheck("n1", view, tmp_path)
     assert (await found.notes(), found.names) == ([], ()), "it has no session"
     sessions(tmp_path, OWN, OWN)
+    facts["n1"] = NodeFacts(initiators=[OWN])
     assert (await found.notes(), found.names) == ([], (OWN,))
     sessions(tmp_path, OWN, MASTER.upper())
     assert await found.notes() == [f"same-initiator: several hosts have the iSCSI initiator name {MASTER}"]

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from agent.cluster.diagnosis.rows.nvme import diagnose_subsystem
+from agent.host.storage.known_namespaces import RECORD_KIND, RECORD_NAME, KnownNamespaces
 from agent.host.storage.namespace_users import namespace_users, with_namespace_users
 from agent.host.storage.users import UserScanner
 from apply.cells.audit.facts import read_facts
@@ -16,7 +17,8 @@ from apply.health.nvme.luns import disk_cells
 from apply.simulated.tree.maps import MapLayout
 from apply.simulated.tree.writer import TreeWriter
 from apply.simulated.users import GuestSpec, Users
-from apply.volumes.usage import classify_device, scan_usage
+from apply.volumes.usage import HostUsage, classify_device, scan_usage
+from scripts.memory_records import MemoryRecords
 from store.health.cells import Cell
 from store.health.matrix import CellState, EffectiveCell, Expectation
 from store.limits import limit
@@ -108,6 +110,46 @@ async def test_a_namespace_that_returns_is_sound_if_nothing_has_the_old_device(h
     await host.guests()
     host.write(number, {number: users})
     assert list(await host.guests()) == [WWID] and not host.cell().detail["flags"]
+
+
+@pytest.mark.parametrize(("boot", "has_scanned", "expected"), [("a", False, [101]), ("a", True, [101]), ("b", False, None)])
+async def test_the_users_of_an_old_device_are_known_after_a_restart_in_the_same_boot(host, boot, has_scanned, expected):
+    records = MemoryRecords()
+    host.write(1, {1: guest(101)})
+    await host.guests()
+    await KnownNamespaces(records, "a").save(host.scanner.usage)
+    host.write(2, {1: guest(101)})
+    host.scanner = UserScanner(host.root, None, None, 1.0, lambda: 0.0)
+    if has_scanned:
+        await host.guests()
+    await host.scanner.resume(await KnownNamespaces(records, boot).load())
+    assert (await host.guests()).get(FORMER) == expected
+
+
+async def test_a_host_without_namespaces_saves_no_record():
+    records = MemoryRecords()
+    await KnownNamespaces(records, "a").save(HostUsage())
+    assert not await records.load(RECORD_KIND)
+
+
+async def test_the_golden_record_is_readable():
+    records, file = MemoryRecords(), Path(__file__).parents[3] / "data/golden/namespace_devices-1/last-scan.record"
+    await records.change(RECORD_KIND, {RECORD_NAME: file.read_bytes()})
+    usage = await KnownNamespaces(records, "boot-1").load()
+    assert [(device.number, device.wwid, device.holders) for device in usage.namespaces] == [("259:1", "eui.01", ("dm-0",))]
+    assert [(device.kernel, device.uuid) for device in usage.all_devices] == [("dm-0", "LVM-a")]
+
+
+@pytest.mark.parametrize("files", [{"sys/block/nvme0n1/dev": "259:7"}, {"sys/dev/block/259:1/dev": "259:1"}])
+async def test_a_device_whose_name_or_number_is_reused_has_been_released(host, files):
+    host.write(1, {1: guest(101)})
+    before = scan_usage(host.root)
+    host.write(None, {1: guest(101)})
+    assert scan_usage(host.root, before=before).namespaces
+    for name, text in files.items():
+        (host.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (host.root / name).write_text(text)
+    assert not scan_usage(host.root, before=before).namespaces
 
 
 async def test_another_volume_under_the_same_kernel_name_is_no_user_of_the_old_device(host):

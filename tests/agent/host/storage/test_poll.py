@@ -13,7 +13,7 @@ from agent.base.settings.schema import MultipathSettings
 from agent.host.shared_state import HostState
 from agent.host.storage import lvm_cache, poll, users
 from agent.host.storage.iscsi_logins import FIRST_LOGIN_SECONDS
-from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS, refresh_polls
+from agent.host.storage.lvm_cache import LVM_REFRESH_POLLS, may_block_io, refresh_polls
 from agent.host.storage.poll import StorageLoop
 from apply.config.login_portals import PortalPolicy
 from apply.config.model import build_model
@@ -297,7 +297,9 @@ async def test_a_map_that_is_suspended_hangs_too(rig: Rig) -> None:
 async def test_lvm_waits_while_a_namespace_hangs(rig: Rig, controllers: str, ana: str, hanging: set[str]) -> None:
     rig.configure(VM)
     rig.reports({})
-    rig.loop.cells(diagnose(subsystem(controllers, controllers, ("optimized", "optimized"), (ana, ana))))
+    [cell] = diagnose(subsystem(controllers, controllers, ("optimized", "optimized"), (ana, ana)))
+    assert may_block_io(cell)
+    rig.loop.cells([cell])
     await rig.wait_for_scans(5)
     assert rig.calls("lvm") == [] and rig.loop.maps.hanging & {"eui.1", "eui.2"} == hanging
     rig.loop.cells(diagnose(subsystem("live", "dead", ("optimized", "optimized"), ("optimized", "optimized"))))

@@ -26,6 +26,7 @@ def node(*wwids, state="healthy", **detail):
         (node("a", "b"), node("a", namespace_count=65), "healthy", ()),
         (node("a", "b"), node("a", lost_namespaces=[{"wwid": "b"}]), "healthy", ()),
         (node("a"), node(paths={"usable": 0}), "healthy", ()),
+        (node("a"), node(state="pending"), "pending", ()),
         (node(""), node(), "healthy", ()),
         (node("a"), node(namespaces=None), "healthy", ()),
     ],
