@@ -40,7 +40,8 @@ def wait_step(node: Node, words: str) -> str:
 
 def repairs_in(hint: str) -> list[str]:
     """Return the commands of a next step, apart from those that only show or accept something."""
-    return [command for command in commands_in(hint) if not command.startswith(("journalctl", "pathmesh status", "pathmesh accept"))]
+    others = ("journalctl", "pathmesh status", "pathmesh accept", "pathmesh san forget")
+    return [command for command in commands_in(hint) if not command.startswith(others)]
 
 
 def follow_step(node: Node, words: str) -> None:

@@ -18,7 +18,7 @@ from scripts.hostlab.nvme.lab import NvmeLab
 from scripts.hostlab.nvme.target import PORTS
 from store.codes.hints import commands_in
 from tests.host.conftest import skip_or_fail
-from tests.host.path_reasons import repairs_in, wait_step
+from tests.host.path_reasons import problems_with_paths, repairs_in, wait_step
 from tests.host.reboots.nvme import BOOTS, KEYED_ID, NvmeBench, Setup
 
 pytestmark = pytest.mark.nightly
@@ -81,7 +81,7 @@ def test_the_printed_command_restores_a_path_that_was_given_up(bench, setup):
     bench.set_ports(setup.name, 1, up=False)
     hint = wait_step(host, f"--nqn={bench.subsystems[setup.name].nqn}")
     print(hint)
-    assert "must work first" in hint and KEY not in hint
+    assert "must work first" in hint and KEY not in hint and "pathmesh accept" not in hint
     bench.set_ports(setup.name, 1, up=True)
     assert host.guest.run("ls /sys/class/nvme").out.count("nvme") == 1, "the kernel has deleted the controller"
 
@@ -137,6 +137,35 @@ def test_the_cure_for_a_second_host_nqn_keeps_the_first(bench):
     layers = causes(bench.audit()["second-name"])
     assert {layer["kind"] for layer in layers} == {Kind.CONTROLLER, Kind.HOST_NQN}
     assert all("leave /etc/nvme/hostnqn" in layer["cure"] and KEYED_ID in layer["cure"] for layer in layers)
+
+
+def test_the_details_have_a_command_for_each_controller_that_was_given_up_before_it_was_learned(bench):
+    host, timeouts = bench.host, "--reconnect-delay 2 --ctrl-loss-tmo 20"
+    setups = (Setup("new", f"connect {timeouts}"), Setup("new-keyed", f"connect_with_key {timeouts}", keyed=True))
+
+    def all_commands():
+        paths = [path for problem in problems_with_paths(host) for path in problem["paths"]]
+        caveats = {command: path["caveats"].get(command, "") for path in paths for command in path["commands"]}
+        return caveats if len(caveats) == 4 else None
+
+    host.run("defaults", "unset", "learn-window")
+    try:
+        for setup in setups:
+            bench.make(setup)
+            wait_state(bench, setup.name, "healthy")
+        host.run("audit", "--refresh", check=False)
+        for setup in setups:
+            bench.set_ports(setup.name, *PORTS, up=False)
+        commands = wait_for("each controller has its command", all_commands, SECONDS, 1)
+    finally:
+        host.run("defaults", "set", "learn-window=0")
+    assert sum("needs a key" in caveat for caveat in commands.values()) == 2
+    for setup in setups:
+        bench.set_ports(setup.name, *PORTS, up=True)
+    for command, caveat in commands.items():
+        host.guest.run(f"{command} --dhchap-secret {KEY}" if caveat else command)
+    for setup in setups:
+        wait_state(bench, setup.name, "healthy", paths=2)
 
 
 def lvm_processes(guest):
