@@ -126,6 +126,10 @@ class NetworkVerdicts:
             rival = rival_route(flow, links, (plan.elsewhere for plan in self._started))
             doubt = same or (f"after a boot, the packets may go {_way(rival)} instead" if rival else "")
             return self._with_doubt(evidence, doubt, claim.plan if claim else None, [flow])
+        if not planned and flow.is_bound and flow.peer.version == 4 and not route.gateway:
+            # The kernel then treats the peer as a neighbour. Whether it accepts the replies depends on rp_filter.
+            why = f"the connection is bound to {route.interface}, which would have no route to {flow.peer}"
+            return not_checked(why, "Bind it to the interface in the peer's network, or configure a route")
         instead = f"it would go {_way(planned[0][0])}" if planned else "there would be none"
         problem = f"the route to {flow.peer} goes {_way(route)} now, but after a boot {instead}"
         obstacle = Obstacle(problem, f"Add the route to the configuration of {claim.plan.manager if claim else 'the network manager'}")

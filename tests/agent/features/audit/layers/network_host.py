@@ -67,7 +67,7 @@ class NetworkHost:
         }
         self.peers = {"10.0.1.11": "10.9.0.10", "10.0.2.11": "10.0.2.10", "10.0.3.11": "10.0.3.10"}
         self.routes = {"10.0.1.11": Route("eth1", "10.0.1.1"), "10.0.2.11": Route("br0"), "10.0.3.11": Route("bond0.5")}
-        self.details, self.below = {}, {}
+        self.details, self.below, self.bound = {}, {}, {}
         for number in range(1, 5):
             self.add_link(f"eth{number}", InterfaceDetails(macs=(f"02:00:00:00:00:0{number}",)))
         self.add_link("tap0", InterfaceDetails("tun"))
@@ -139,7 +139,7 @@ class NetworkHost:
         self.tools.begin(requested=requested)
         boot = NextBoot(self.root, self.tools, LastBoot(self.root, self.booted, BOOT_SECONDS), Units(self.root))
         sessions = {
-            number: Peer(f"{peer}:3260", Connection(peer, 3260, source, 40000, "") if source else None)
+            number: Peer(f"{peer}:3260", Connection(peer, 3260, source, 40000, self.bound.get(source, "")) if source else None)
             for number, (source, peer) in enumerate(self.peers.items())
         }
         netlink = Netlink(self.addresses.values, self.details.__getitem__, lambda connection: self.routes[connection.source])

@@ -211,6 +211,16 @@ async def test_an_interface_without_sessions_may_take_the_packets(tmp_path):
     assert [await host.verdict() for host in hosts.values()] == ["10.9.0.10?"] * 3
 
 
+@pytest.mark.parametrize(
+    ("device", "gateway", "verdict"), [("br0", "", "10.8.0.10?"), ("", "", "10.8.0.10"), ("br0", "10.0.2.1", "10.8.0.10")]
+)
+async def test_a_bound_session_sends_without_a_route(tmp_path, device, gateway, verdict):
+    host = NetworkHost(tmp_path, "networkd")
+    host.peers["10.0.2.11"], host.routes["10.0.2.11"], host.bound["10.0.2.11"] = "10.8.0.10", Route("br0", gateway), device
+    host.reboot()
+    assert await host.verdict() == verdict
+
+
 async def test_a_session_without_a_route_is_not_checked(tmp_path):
     host = NetworkHost(tmp_path, "networkd")
     host.routes["10.0.1.11"] = None
