@@ -328,8 +328,9 @@ SAME_INITIATOR = NODE_NOTE_CODES.warning(
     "several hosts have the same iSCSI initiator name, NVMe host NQN or host ID",
     "mehrere Hosts haben denselben iSCSI-Initiatornamen, dieselbe NVMe-Host-NQN oder Host-ID",
     "For iSCSI, put a name from `iscsi-iname` into /etc/iscsi/initiatorname.iscsi. For NVMe, put a new random UUID into /etc/nvme/hostid, "
-    "and nqn.2014-08.org.nvmexpress:uuid: with that UUID into /etc/nvme/hostnqn. Allow the new name on the array, and reboot the host "
-    "when it is empty. Until then, the array treats the hosts as one, and a login by one can end the session of the other",
+    "and replace a shared host NQN in /etc/nvme/hostnqn by nqn.2014-08.org.nvmexpress:uuid: with that UUID. Allow the new name on the "
+    "array, and reboot the host when it is empty. Until then, the array treats the hosts as one, and a login by one can end the session "
+    "of the other",
 )
 ALERT_FAILED = NODE_NOTE_CODES.warning(
     "alert-failed",
