@@ -4,6 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 
 from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.grouped.affected import harmed_disks, lost_disks
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.guests import running_guests
@@ -42,9 +43,9 @@ def _guests(view: ClusterView, problems: Sequence[Problem]) -> Counter[str]:
         if problem.severity is Severity.INFO:
             continue
         for node in problem.places:
-            harmed[node] |= problem.harmed_disks(node)
+            harmed[node] |= harmed_disks(problem, node)
         for node in problem.places_without_disk:
-            lost[node] |= problem.lost_disks(node)
+            lost[node] |= lost_disks(problem, node)
     counts = Counter[str]()
     for guest in running_guests(view, view.fresh_nodes()):
         if not guest.current:
