@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.reasons.connect import connect_commands
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
-from agent.cluster.diagnosis.reasons.wording import NAMES, STEPS
+from agent.cluster.diagnosis.reasons.wording import NAMES, OTHER_PATHS, STEPS, WITH_AGENT
 from apply.cells.connections import ConnectionSettings, Key
 from apply.cells.path_reasons import DownPaths, ListedDevice, Reason, Remedy
 from apply.host.identity.transports import Medium, is_in_session, medium_of
@@ -41,8 +41,17 @@ class ReasonStep(NamedTuple):
     @property
     def text(self) -> str:
         """What is known, and what to do."""
-        others = [self._filled(STEPS["others"][1])] if self.has_others else []
-        return ". ".join([self.fact, self._filled(STEPS[self.key][1]), *others])
+        sentences = [self.text_without_agent]
+        if self.key in WITH_AGENT:
+            sentences.append(self._filled(WITH_AGENT[self.key]))
+        if self.has_others:
+            sentences.append(self._filled(OTHER_PATHS))
+        return ". ".join(sentences)
+
+    @property
+    def text_without_agent(self) -> str:
+        """The `text` without the commands that need an agent."""
+        return f"{self.fact}. {self._filled(STEPS[self.key][1])}"
 
     def _filled(self, template: str) -> str:
         return template.format(**self.values, candidates="; ".join(NAMES[name] for name in self.candidates))

@@ -55,7 +55,7 @@ STEPS: dict[str, tuple[str, str]] = {
     **{f"{key}.port": (_NOT_CONNECTED, f"{_PORT_FIRST} {action}") for key, action in _CONNECT.items()},
     "not-connected.plugin": (
         _NOT_CONNECTED,
-        "A storage plugin manages the connection, so check the array port and the plugin's log. `{details}` names the plugin",
+        "A storage plugin manages the connection, so check the array port and the plugin's log",
     ),
     "not-connected.maintenance": (
         _NOT_CONNECTED,
@@ -101,10 +101,7 @@ STEPS: dict[str, tuple[str, str]] = {
         "and that its LUN is not being retired",
     ),
     "device-offline.set-running": (_OFFLINE, f"{_KERNEL_LOG}, then run `{{command}}`"),
-    "device-offline.delete": (
-        _OFFLINE,
-        f"{_KERNEL_LOG}. Then run `{{command}}` and `pathmesh lun rescan`, so that the disk is identified again",
-    ),
+    "device-offline.delete": (_OFFLINE, _KERNEL_LOG),
     "alua-state": ("The ALUA state of the array port {ports} denies access to {nodes}", "Check the port's controller on the array"),
     "lun-refused": (
         "The array refuses commands from {nodes} at {ports}, although the connection works",
@@ -117,13 +114,13 @@ STEPS: dict[str, tuple[str, str]] = {
     "requests-too-large.raise-limit": (_TOO_LARGE, "Run `{command}` there, and remove the rule that has lowered the limit"),
     "candidates": (
         "The connection from {nodes} to {ports} is down. Possible reasons: {candidates}",
-        "Check the array port and the way to it. `{details}` shows what is known",
+        "Check the array port and the way to it",
     ),
     "candidates.alone": (_DOWN_ALONE, "Check the link and the zoning of {nodes}, and the host's access on the array"),
     "candidates.alone.ip": (_DOWN_ALONE, "Check the link and the route of {nodes}, and the host's access on the array"),
     "candidates.detour": (
         "The connection from {nodes} to {ports} is down, and its route now uses {detour} instead of {interface}",
-        "Unless that is intended, restore the route there. `{details}` lists the other possible reasons",
+        "Unless that is intended, restore the route there",
     ),
     "candidates.device": (
         "Commands from {nodes} fail at {ports}, although the connection works. Possible reasons: {candidates}",
@@ -132,14 +129,23 @@ STEPS: dict[str, tuple[str, str]] = {
     "candidates.requests": (
         "The connection from {nodes} to {ports} is up, but a device accepts smaller requests than its map sends. "
         "Possible reasons: {candidates}",
-        "Compare `max_sectors_kb` of the device and the map. `{details}` shows both",
+        "Compare `max_sectors_kb` of the device and the map",
     ),
     "logged-in": (_LOGGED_IN, f"{_READ_LOG}: timeouts point to link errors or congestion, and rejected commands to the LUN's mapping"),
     "logged-in.ip": (_LOGGED_IN, f"{_READ_LOG}: timeouts point to the network or its MTU, and rejected commands to the LUN's mapping"),
-    "others": ("", "`{details}` lists the other paths"),
 }
 """What is known, and what to do. A key is a reason, followed by a remedy or by `alone` if other nodes reach the array port.
 The suffix `port` means that no node reaches it.
 
 A step that any transport can have must not name things of IP, such as the MTU. Its variant with the suffix `ip` does.
 """
+
+WITH_AGENT = {
+    "not-connected.plugin": "`{details}` names the plugin",
+    "candidates": "`{details}` shows what is known",
+    "candidates.detour": "`{details}` lists the other possible reasons",
+    "candidates.requests": "`{details}` shows both",
+    "device-offline.delete": "Then run `{command}` and `pathmesh lun rescan`, so that the disk is identified again",
+}
+"""The last sentence of the steps that end with a command that needs an agent. `audit --local` leaves it out."""
+OTHER_PATHS = "`{details}` lists the other paths"

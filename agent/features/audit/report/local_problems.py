@@ -1,6 +1,5 @@
 """The problems that `pathmesh status` would show for the LUNs of a host without an agent: their causes, and why paths are down."""
 
-import re
 import time
 from asyncio import sleep, timeout
 from collections.abc import Sequence
@@ -38,7 +37,6 @@ _KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM)
 _PAUSES = 2
 """The pauses between the readings of down paths. The array's refusal of a LUN shows only after two."""
 _PAUSE_SECONDS = 1.05 * BRIEF_SECONDS / _PAUSES
-_SENTENCE_END = re.compile(r"(?<=\.) ")
 
 
 async def read_reasons(host: AuditHost, polled: Sequence[Cell]) -> PathReasons:
@@ -94,8 +92,7 @@ def _problem_json(problem: Problem) -> ListedProblemJson:
 
 def _next_step(problem: Problem) -> str:
     if problem.reason_step is not None:
-        sentences = _SENTENCE_END.split(problem.reason_step.text)
-        return " ".join(sentence for sentence in sentences if "`pathmesh " not in sentence).removesuffix(".")
+        return problem.reason_step.text_without_agent
     if problem.outage is not None and problem.outage.parts and not problem.outage.sick:
         return problem.outage.finding().hint
     return explain_hint(problem.notable_codes[0] if problem.notable_codes else problem.code)

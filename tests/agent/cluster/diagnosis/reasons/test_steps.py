@@ -11,7 +11,7 @@ from agent.cluster.diagnosis.grouped.attribution import Group as FindingGroup
 from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_guesses
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from agent.cluster.diagnosis.reasons.lookup import Reasons
-from agent.cluster.diagnosis.reasons.wording import NAMES, STEPS
+from agent.cluster.diagnosis.reasons.wording import NAMES, OTHER_PATHS, STEPS, WITH_AGENT
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Group, PathState, Pattern, SanNode, SanPath
@@ -176,10 +176,16 @@ def test_only_a_cable_that_the_evidence_allows_is_mentioned():
     assert "cable" in finding(PATH_FAILED).hint and "cable" not in without_guesses(finding(PATH_FAILED)).hint
 
 
+def test_a_command_that_needs_an_agent_is_only_in_the_sentences_that_a_local_audit_omits():
+    assert [key for key, sentences in STEPS.items() if re.search(r"\{details\}|`pathmesh ", "".join(sentences))] == []
+
+
 def test_the_page_has_the_same_sentences():
     page = {key: json.loads(text) for key, text in re.findall(r'"reason\.(\S+)": (".*"),', (STATIC / "strings/en.js").read_text())}
     expected = {f"name.{reason}": NAMES[reason] for reason in Reason}
-    expected |= {f"step.{key}" if fact else key: f"{fact}. {action}.".removeprefix(". ") for key, (fact, action) in STEPS.items()}
+    expected |= {f"step.{key}": f"{fact}. {action}." for key, (fact, action) in STEPS.items()}
+    expected |= {f"step.{key}": f"{expected[f'step.{key}']} {sentence}." for key, sentence in WITH_AGENT.items()}
+    expected["others"] = f"{OTHER_PATHS}."
     assert {key: re.sub("[“”]", "`", text) for key, text in page.items()} == expected
     assert STEPS.keys() >= set(Reason)
 
