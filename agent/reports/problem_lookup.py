@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.grouped.attribution import Group
+from agent.cluster.diagnosis.grouped.group import Group
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.problems.documents import problem_details_json, problems_including

@@ -11,8 +11,8 @@ any                  its ID is listed again                                     
 from collections.abc import Collection, Mapping, Sequence, Set
 from typing import NamedTuple
 
-from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS
 from agent.cluster.diagnosis.grouped.extent import Places
+from agent.cluster.diagnosis.grouped.group import NO_ACCESS
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.outages import Link
 from store.codes.table import FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH, NAMES_PATH_FAULT

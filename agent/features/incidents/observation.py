@@ -10,7 +10,7 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS
-from agent.cluster.diagnosis.grouped.attribution import restricted_to
+from agent.cluster.diagnosis.grouped.group import restricted_to
 from agent.cluster.diagnosis.impact.namespaces import namespace_rows
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import Reasons

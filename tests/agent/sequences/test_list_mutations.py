@@ -77,7 +77,7 @@ MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
     ("features.audit.problems.Acceptances", lambda original: lambda _: original({}), FACTS, "the list differs from the truth"),
     ("features.tasks.findings._dead_lun_findings", NOTHING, RETIREMENT, "the list differs from the truth"),
     ("features.tasks.findings.Contribution", returning(lambda found: type(found)(found.findings)), RETIREMENT, "contradicts"),
-    (f"{GROUPED}.attribution._merged", NOTHING, FACTS, "not every finding is in a problem"),
+    (f"{GROUPED}.attribution.merged_groups", NOTHING, FACTS, "not every finding is in a problem"),
     (f"{GROUPED}.problem.Problem.severity", lambda _: Severity.WARNING, FACTS, "grouping has lowered a severity"),
     (f"{GROUPED}.problem.Problem.code", lambda _: "no-paths", scenarios.shrunk_then_reboot, "a risk is only a symptom"),
     (f"{GROUPED}.problem.Problem.harmed", lambda _: {"n3": frozenset(LUNS[:1])}, PATH, "the harm of another"),

@@ -10,17 +10,16 @@ The findings about the paths of one LUN on one node stay together. They belong t
 
 A storage that only repeats the state of its LUNs joins their problem. One that LVM cannot report joins that of the map that hangs.
 Every other finding is a problem of its own, so a risk to data or a warning against a step is never a symptom. Equal problems of several
-LUNs or nodes are then merged, as far as `group_findings` does.
+LUNs or nodes are then merged, as far as `group_findings` does (`merging.py`).
 """
 
-import hashlib
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 from itertools import islice
 from typing import NamedTuple
 
-from agent.cluster.diagnosis.grouping import group_findings
+from agent.cluster.diagnosis.grouped.group import NO_ACCESS, Group, lead_order, on_nodes
+from agent.cluster.diagnosis.grouped.merging import Bundle, general_groups, merged_groups, set_ids
 from agent.cluster.diagnosis.impact.collect import StoragesOn, no_storages
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from store.codes.entry import Severity
@@ -37,44 +36,9 @@ from store.codes.maps import (
     SUSPENDED,
 )
 from store.codes.storages import LVM_BLOCKED, PROXMOX_LUN_DEGRADED
-from store.codes.table import (
-    FOLLOWS_LUN,
-    FOLLOWS_PATH_LOSS,
-    FOLLOWS_SICK_PATH,
-    HANGS_IO,
-    HIDES_STATE,
-    LACKS_DEVICE,
-    NAMES_PATH_FAULT,
-    OVERRULES_PATHS,
-    RISKS_DATA,
-    STOPS_IO,
-    worst_first,
-)
+from store.codes.table import FOLLOWS_LUN, FOLLOWS_PATH_LOSS, FOLLOWS_SICK_PATH, HANGS_IO, HIDES_STATE, NAMES_PATH_FAULT, OVERRULES_PATHS
 
-ID_CHARS = 8
-NO_ACCESS = STOPS_IO | LACKS_DEVICE
-"""The codes of a LUN that a node cannot use for lack of paths."""
 _ABOUT_PATHS = FOLLOWS_PATH_LOSS | FOLLOWS_LUN | NAMES_PATH_FAULT | NO_ACCESS
-_SEVERITY_RANK = {severity: rank for rank, severity in enumerate(Severity)}
-
-
-@dataclass(eq=False)
-class Group:
-    """The ungrouped findings of one problem. Either an `outage` or the `leads` name it."""
-
-    id: str = ""
-    outage: Outage | None = None
-    leads: list[Finding] = field(default_factory=list)
-    symptoms: list[Finding] = field(default_factory=list)
-    planned: bool = False
-    """Whether the maintenance of a part explains the problem."""
-    general: bool = False
-    """Whether the messages of the leads are complete, so that they need no names of LUNs and nodes."""
-
-    @property
-    def findings(self) -> list[Finding]:
-        """The leads and the symptoms."""
-        return [*self.leads, *self.symptoms]
 
 
 def attribute(
@@ -82,31 +46,12 @@ def attribute(
 ) -> list[Group]:
     """Return the problems. The `general` findings have a complete message. The `located` ones still need their LUNs and nodes in it."""
     rules = _Attribution(outages, storages_on)
-    groups = [*_general_groups(general), *rules.groups(located)]
-    _set_ids(groups)
+    groups = [*general_groups(general), *rules.groups(located)]
+    set_ids(groups)
     return groups
 
 
-def lead_order(item: Finding) -> tuple[object, ...]:
-    """Return a sort key that puts first the finding that names a problem best."""
-    return _SEVERITY_RANK[item.severity], item.code not in RISKS_DATA, item.code not in NAMES_PATH_FAULT, worst_first(item.code)
-
-
-def on_nodes(item: Finding, nodes: Sequence[str]) -> Finding:
-    """Return an ungrouped finding for some of its nodes."""
-    return item if len(nodes) == len(item.nodes) else item._replace(nodes=tuple(nodes))
-
-
-@dataclass(eq=False)
-class _Bundle:
-    """A lead with its symptoms, before equal leads are merged."""
-
-    lead: Finding
-    symptoms: list[Finding] = field(default_factory=list)
-    planned: bool = False
-
-
-_Owner = Group | _Bundle
+_Owner = Group | Bundle
 """The problem that a symptom is added to: a cause, or another finding."""
 
 
@@ -132,7 +77,7 @@ class _Attribution:
         self._outages = outages
         self._storages_on = storages_on
         self._of_cause = {outage.id: Group(outage=outage, planned=outage.planned) for outage in outages.all_causes}
-        self._bundles: list[_Bundle] = []
+        self._bundles: list[Bundle] = []
         self._placed_luns: list[_PlacedLun] = []
         self._hanging: dict[str, dict[_Owner, None]] = defaultdict(dict)
         """By node, the problems in which I/O hangs."""
@@ -142,9 +87,9 @@ class _Attribution:
         of_hosts, by_resource, of_storages = [], defaultdict(list), []
         for item in self._without_explained(findings):
             if not item.nodes:  # the other rules work node by node
-                self._bundles.append(_Bundle(item))
+                self._bundles.append(Bundle(item))
             elif not item.ids:
-                of_hosts.append(_Bundle(item))
+                of_hosts.append(Bundle(item))
             elif item.about is Subject.STORAGE:
                 of_storages.append(item)
             else:
@@ -158,7 +103,7 @@ class _Attribution:
                 self._place_storage(item, luns)
         troubled = {name for ids in by_resource for name in ids}
         causes = [group for group in self._of_cause.values() if _is_listed(group, troubled)]
-        return [*causes, *_merged(self._bundles)]
+        return [*causes, *merged_groups(self._bundles)]
 
     # -- rule 1 -------------------------------------------------------------------------------------------------------
 
@@ -200,7 +145,7 @@ class _Attribution:
         if last is not None and (last.lead.ids, last.lead.nodes) == (item.ids, item.nodes):
             last.symptoms.append(item)
         else:
-            self._bundles.append(_Bundle(item, planned=True))
+            self._bundles.append(Bundle(item, planned=True))
 
     # -- rules 2 to 5 -------------------------------------------------------------------------------------------------
 
@@ -209,16 +154,16 @@ class _Attribution:
         about_paths, overruling = [], []
         for item in sorted(items, key=lead_order):
             if item.code in OVERRULES_PATHS:
-                overruling.append(_Bundle(item))
+                overruling.append(Bundle(item))
                 self._bundles.append(overruling[-1])
             elif item.code in _ABOUT_PATHS:
                 about_paths.append(item)
             else:
-                self._bundles.append(_Bundle(item))
+                self._bundles.append(Bundle(item))
         for alike in self._alike_nodes(about_paths, overruling):
             self._place_paths(alike)
 
-    def _alike_nodes(self, about_paths: Sequence[Finding], overruling: Sequence[_Bundle]) -> Iterable[_AlikeNodes]:
+    def _alike_nodes(self, about_paths: Sequence[Finding], overruling: Sequence[Bundle]) -> Iterable[_AlikeNodes]:
         """Choose the owners on each node, and join the nodes that are alike, so that a finding is split no further than necessary."""
         alike: dict[tuple[object, ...], _AlikeNodes] = {}
         for node in dict.fromkeys(node for item in about_paths for node in item.nodes):
@@ -230,7 +175,7 @@ class _Attribution:
             alike[key].nodes.append(node)
         return alike.values()
 
-    def _owners_of_paths(self, findings: Sequence[Finding], node: str, overruling: Sequence[_Bundle]) -> Sequence[_Owner]:
+    def _owners_of_paths(self, findings: Sequence[Finding], node: str, overruling: Sequence[Bundle]) -> Sequence[_Owner]:
         """Apply rules 2 to 4. Return no owner if none of them applies."""
         for bundle in overruling:
             if node in bundle.lead.nodes:
@@ -244,7 +189,7 @@ class _Attribution:
         for owner in owners:
             owner.symptoms += [worst, *others]
         if not owners:
-            self._bundles.append(_Bundle(worst, others))
+            self._bundles.append(Bundle(worst, others))
             owners = self._bundles[-1:]
         self._placed_luns += [_PlacedLun(worst, owner) for owner in owners]
         if any(item.code in HANGS_IO for item in alike.findings):
@@ -279,7 +224,7 @@ class _Attribution:
         for owner, nodes in nodes_by_owner.items():
             owner.symptoms.append(on_nodes(item, nodes))
         if unexplained:
-            self._bundles.append(_Bundle(on_nodes(item, unexplained)))
+            self._bundles.append(Bundle(on_nodes(item, unexplained)))
 
     def _parts_beside_dead_namespace(self, item: Finding, luns: Sequence[_PlacedLun], node: str) -> list[_Owner]:
         """Return the failed parts behind a degraded storage whose subsystem is in the problem of another, dead namespace."""
@@ -345,7 +290,7 @@ def _has_down_path(worst: Finding) -> bool:
     return worst.code == IO_HANGS or (worst.code in NAMES_PATH_FAULT and worst.code not in (SUSPENDED, PATH_LEFT_OUT))
 
 
-def _without_repeats(findings: Iterable[Finding], of_hosts: Sequence[_Bundle]) -> Iterator[Finding]:
+def _without_repeats(findings: Iterable[Finding], of_hosts: Sequence[Bundle]) -> Iterator[Finding]:
     """Add each finding to the hosts' problems that it repeats, such as a multipathd that is down. Yield it for the other nodes."""
     for item in findings:
         nodes = list(item.nodes)
@@ -375,66 +320,3 @@ def _is_listed(group: Group, troubled: set[str]) -> bool:
     if outage.parts or group.symptoms:
         return True
     return troubled.isdisjoint((*outage.luns, *outage.subsystems))
-
-
-def _merged(bundles: Iterable[_Bundle]) -> Iterator[Group]:
-    """Yield one group for the bundles with equal leads, or several if `group_findings` keeps their LUNs and nodes apart."""
-    alike: dict[tuple[object, ...], list[_Bundle]] = defaultdict(list)
-    for bundle in bundles:
-        lead = bundle.lead
-        alike[lead.code, lead.severity, lead.message, lead.hint, lead.about, bool(lead.nodes), bundle.planned].append(bundle)
-    for same in alike.values():
-        extents = group_findings((bundle.lead._replace(cause="") for bundle in same), str)
-        if len(extents) == 1:
-            symptoms = [item for bundle in same for item in bundle.symptoms]
-            yield Group(leads=[bundle.lead for bundle in same], symptoms=symptoms, planned=same[0].planned)
-        else:
-            yield from (_part_of(same, extent) for extent in extents)
-
-
-def _part_of(bundles: Sequence[_Bundle], extent: Finding) -> Group:
-    """Return the group for the LUNs and nodes of a grouped finding."""
-    group, ids, nodes = Group(planned=bundles[0].planned), set(extent.ids), set(extent.nodes)
-    for bundle in bundles:
-        lead = bundle.lead
-        is_about_other_luns = bool(lead.ids) and ids.isdisjoint(lead.ids)
-        if is_about_other_luns or nodes.isdisjoint(lead.nodes):
-            continue
-        lead = lead._replace(ids=tuple(name for name in lead.ids if name in ids))
-        group.leads += restricted_to(nodes, [lead])
-        group.symptoms += restricted_to(nodes, bundle.symptoms)
-    return group
-
-
-def restricted_to(nodes: set[str], findings: Iterable[Finding]) -> Iterator[Finding]:
-    """Yield the ungrouped findings as far as they concern these nodes."""
-    for item in findings:
-        if common := [node for node in item.nodes if node in nodes]:
-            yield on_nodes(item, common)
-
-
-def _general_groups(findings: Iterable[Finding]) -> list[Group]:
-    """Return a group for each finding. The configuration's warnings of one kind share a group, because there can be thousands."""
-    groups: dict[object, Group] = {}
-    for index, item in enumerate(findings):
-        is_mergeable = bool(item.key) and item.severity is not Severity.ERROR
-        key = (item.code, item.severity, item.option) if is_mergeable else index
-        groups.setdefault(key, Group(general=True)).leads.append(item)
-    return list(groups.values())
-
-
-def _set_ids(groups: Sequence[Group]) -> None:
-    """Derive each ID from the cause, or from the code and the first place. It is the same on all nodes, whatever the words."""
-    subjects = [_subject(group) for group in groups]
-    counts = Counter(subjects)
-    for group, subject in zip(groups, subjects, strict=True):
-        words = subject
-        if counts[subject] > 1:  # only their texts tell these problems apart
-            words = (*subject, group.leads[0].message, group.leads[0].hint)
-        group.id = hashlib.sha256("\n".join(("problem", *words)).encode(errors="replace")).hexdigest()[:ID_CHARS]
-
-
-def _subject(group: Group) -> tuple[str, ...]:
-    if group.outage is not None:
-        return (group.outage.id,)
-    return min((lead.code, lead.key, lead.option, min(lead.ids, default=""), min(lead.nodes, default="")) for lead in group.leads)

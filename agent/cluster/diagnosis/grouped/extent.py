@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, Group, lead_order
+from agent.cluster.diagnosis.grouped.group import NO_ACCESS, Group, lead_order
 from agent.cluster.diagnosis.grouped.harm import TAKES_DISK
 from agent.cluster.diagnosis.grouped.last_report import NOT_REPORTING, last_errors
 from agent.cluster.diagnosis.grouped.text import with_section

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Set
 
-from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS
+from agent.cluster.diagnosis.grouped.group import NO_ACCESS
 from agent.responses.cells import GuestsJson
 from agent.responses.problems import AffectedGuestJson, Harm
 from store.codes.audit.usable import IO_FAILING

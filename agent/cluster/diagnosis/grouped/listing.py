@@ -8,7 +8,8 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, general_findings, host_findings, resource_findings
-from agent.cluster.diagnosis.grouped.attribution import Group, attribute, on_nodes, restricted_to
+from agent.cluster.diagnosis.grouped.attribution import attribute
+from agent.cluster.diagnosis.grouped.group import Group, on_nodes, restricted_to
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.reason_choice import DOWN_PATHS, without_guesses
 from agent.cluster.diagnosis.grouped.unknown import unknown_reasons

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent, places_of
+from agent.cluster.diagnosis.grouped.group import NO_ACCESS
 from agent.cluster.diagnosis.outages import Outage
 from agent.cluster.diagnosis.rank import LAST_PATH_LABEL, is_last_path
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, io_fails, path_counts

@@ -4,8 +4,8 @@ from functools import cached_property
 
 from agent.cluster.diagnosis.cause_hints import ARRIVING_HINT, PLANNED_HINT, REMOVED_ON_PURPOSE
 from agent.cluster.diagnosis.grouped.affected import problem_impact
-from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, lead_order
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent
+from agent.cluster.diagnosis.grouped.group import NO_ACCESS, lead_order
 from agent.cluster.diagnosis.grouped.message import message_of_cause, message_of_dead_luns, message_without_cause
 from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_guesses
 from agent.cluster.diagnosis.outages import cause_finding

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from agent.cluster.diagnosis.cause_hints import BEHIND_FAILED_PART, FLAPPING_IP_PATH_HINT, ON_WORKING_LINKS, WITH_REASON
-from agent.cluster.diagnosis.grouped.attribution import NO_ACCESS, Group
+from agent.cluster.diagnosis.grouped.group import NO_ACCESS, Group
 from agent.cluster.diagnosis.outages import Outages
 from agent.cluster.diagnosis.reasons.lookup import ExplainedPaths, Reasons
 from agent.cluster.diagnosis.reasons.steps import LOGGED_IN, ReasonStep, reason_step

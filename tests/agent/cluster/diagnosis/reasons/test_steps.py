@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.cluster.diagnosis.grouped.attribution import Group as FindingGroup
+from agent.cluster.diagnosis.grouped.group import Group as FindingGroup
 from agent.cluster.diagnosis.grouped.reason_choice import choose_step, without_guesses
 from agent.cluster.diagnosis.outages import NO_OUTAGES, Outage, Outages
 from agent.cluster.diagnosis.reasons.lookup import Reasons

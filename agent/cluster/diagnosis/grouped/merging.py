@@ -1,0 +1,78 @@
+"""The last steps of the grouping: equal problems of several LUNs or nodes become one, and each gets its ID. This module does no I/O."""
+
+import hashlib
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from agent.cluster.diagnosis.grouped.group import Group, restricted_to
+from agent.cluster.diagnosis.grouping import group_findings
+from store.codes.entry import Severity
+from store.codes.finding import Finding
+
+ID_CHARS = 8
+
+
+@dataclass(eq=False)
+class Bundle:
+    """A lead with its symptoms, before equal leads are merged."""
+
+    lead: Finding
+    symptoms: list[Finding] = field(default_factory=list)
+    planned: bool = False
+
+
+def merged_groups(bundles: Iterable[Bundle]) -> Iterator[Group]:
+    """Yield one group for the bundles with equal leads, or several if `group_findings` keeps their LUNs and nodes apart."""
+    alike: dict[tuple[object, ...], list[Bundle]] = defaultdict(list)
+    for bundle in bundles:
+        lead = bundle.lead
+        alike[lead.code, lead.severity, lead.message, lead.hint, lead.about, bool(lead.nodes), bundle.planned].append(bundle)
+    for same in alike.values():
+        extents = group_findings((bundle.lead._replace(cause="") for bundle in same), str)
+        if len(extents) == 1:
+            symptoms = [item for bundle in same for item in bundle.symptoms]
+            yield Group(leads=[bundle.lead for bundle in same], symptoms=symptoms, planned=same[0].planned)
+        else:
+            yield from (_part_of(same, extent) for extent in extents)
+
+
+def _part_of(bundles: Sequence[Bundle], extent: Finding) -> Group:
+    """Return the group for the LUNs and nodes of a grouped finding."""
+    group, ids, nodes = Group(planned=bundles[0].planned), set(extent.ids), set(extent.nodes)
+    for bundle in bundles:
+        lead = bundle.lead
+        is_about_other_luns = bool(lead.ids) and ids.isdisjoint(lead.ids)
+        if is_about_other_luns or nodes.isdisjoint(lead.nodes):
+            continue
+        lead = lead._replace(ids=tuple(name for name in lead.ids if name in ids))
+        group.leads += restricted_to(nodes, [lead])
+        group.symptoms += restricted_to(nodes, bundle.symptoms)
+    return group
+
+
+def general_groups(findings: Iterable[Finding]) -> list[Group]:
+    """Return a group for each finding. The configuration's warnings of one kind share a group, because there can be thousands."""
+    groups: dict[object, Group] = {}
+    for index, item in enumerate(findings):
+        is_mergeable = bool(item.key) and item.severity is not Severity.ERROR
+        key = (item.code, item.severity, item.option) if is_mergeable else index
+        groups.setdefault(key, Group(general=True)).leads.append(item)
+    return list(groups.values())
+
+
+def set_ids(groups: Sequence[Group]) -> None:
+    """Derive each ID from the cause, or from the code and the first place. It is the same on all nodes, whatever the words."""
+    subjects = [_subject(group) for group in groups]
+    counts = Counter(subjects)
+    for group, subject in zip(groups, subjects, strict=True):
+        words = subject
+        if counts[subject] > 1:  # only their texts tell these problems apart
+            words = (*subject, group.leads[0].message, group.leads[0].hint)
+        group.id = hashlib.sha256("\n".join(("problem", *words)).encode(errors="replace")).hexdigest()[:ID_CHARS]
+
+
+def _subject(group: Group) -> tuple[str, ...]:
+    if group.outage is not None:
+        return (group.outage.id,)
+    return min((lead.code, lead.key, lead.option, min(lead.ids, default=""), min(lead.nodes, default="")) for lead in group.leads)
