@@ -112,7 +112,7 @@ def _paths_json(problem: Problem, source: Problems) -> list[ProblemPathJson]:
     return paths
 
 
-def _leads_over(links: Collection[Link], node: str, path: str) -> bool:
+def _leads_over(links: Collection[tuple[str, str, str]], node: str, path: str) -> bool:
     """Return whether a path uses one of the links. If the kernel chose a controller's source address, only the link has that."""
     return is_on_links(links, node, path) if is_nvme(path) else (node, *path_ends(path)) in links
 
