@@ -172,9 +172,14 @@ def test_a_controller_that_is_given_up_and_then_all_of_them():
 @pytest.mark.slow
 def test_the_details_list_the_controllers_whose_source_address_the_kernel_chose(monkeypatch):
     def write_unbound(file, text, *arguments, **options):
-        if file.name == "address":
+        if file.name == "address" and "host_traddr=" in text:
+            text = text.replace("host_traddr=", "src_addr=")
             write(file.with_name("dhchap_secret"), "DHHC-1:00:c2VjcmV0:")
-        return write(file, text.replace("host_traddr=", "src_addr="), *arguments, **options)
+            controller = file.parents[5] / "class/nvme" / file.parent.name  # the host port of the link is read from here
+            controller.mkdir(parents=True, exist_ok=True)
+            write(controller / "address", text)
+            write(controller / "transport", "tcp")
+        return write(file, text, *arguments, **options)
 
     write = Path.write_text
     monkeypatch.setattr(Path, "write_text", write_unbound)
