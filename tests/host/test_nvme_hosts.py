@@ -168,6 +168,20 @@ def test_the_details_have_a_command_for_each_controller_that_was_given_up_before
         wait_state(bench, setup.name, "healthy", paths=2)
 
 
+def test_a_subsystem_is_not_lost_when_native_multipath_is_turned_off(bench):
+    host = bench.host
+    reload = "umount -q /srv/*; nvme disconnect-all; udevadm settle; modprobe -r nvme_tcp nvme_fabrics nvme_core && modprobe nvme_core"
+    bench.make(Setup("plain", "connect"))
+    wait_state(bench, "plain", "healthy", paths=2)
+    try:
+        host.guest.run(f"{reload} multipath=N && modprobe nvme_tcp", seconds=SECONDS)
+        bench.run("plain", "connect; use")
+        wait_step(host, "nvme_core.multipath=N")
+        assert not [problem for problem in host.get("/v1/status")["problems"] if problem["severity"] == "error"]
+    finally:
+        host.guest.run(f"{reload} && modprobe nvme_tcp", seconds=SECONDS)
+
+
 def lvm_processes(guest):
     """Return the PID of each LVM process that the agent has started."""
     lines = guest.run("ps -o pid=,args= $(cat /sys/fs/cgroup/system.slice/pathmesh.service/cgroup.procs)").out.splitlines()
