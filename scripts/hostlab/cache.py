@@ -69,7 +69,7 @@ def require_tools(tools: Sequence[str], purpose: str) -> None:
 _PACKAGES = {
     "apt-get": "apt", "apt-config": "apt", "dpkg-deb": "dpkg", "mke2fs": "e2fsprogs", "ip": "iproute2", "unshare": "util-linux",
     "mount": "mount", "chroot": "coreutils", "nsenter": "util-linux", "cc": "gcc libc6-dev",
-    "qemu-system-x86_64": "qemu-system-x86", "debugfs": "e2fsprogs", "taskset": "util-linux",
+    "qemu-system-x86_64": "qemu-system-x86", "debugfs": "e2fsprogs", "taskset": "util-linux", "strip": "binutils", "readelf": "binutils",
 }  # fmt: skip
 
 

@@ -95,12 +95,14 @@ def test_a_function_that_the_bundled_python_lacks_is_found(tmp_path):
     assert missing_names(python, [source]) == ["os.nice"]
 
 
-def test_a_missing_micromamba_is_named(monkeypatch):
+@pytest.mark.parametrize(("tool", "advice"), [("micromamba", "install micromamba"), ("readelf", "apt-get install binutils")])
+def test_a_missing_tool_is_named(monkeypatch, tool, advice):
     monkeypatch.setattr(outputs.platform, "machine", lambda: "x86_64")
     monkeypatch.setattr(runtime, "is_cached", lambda: False)
-    monkeypatch.setattr(shutil, "which", lambda name, **_: None if name == "micromamba" else name)
-    with pytest.raises(LabError, match="micromamba not found"):
+    monkeypatch.setattr(shutil, "which", lambda name, **_: None if name == tool else name)
+    with pytest.raises(LabError, match=f"{tool} not found") as raised:
         outputs.check_machine()
+    assert advice in str(raised.value)
 
 
 def test_the_lock_has_all_wanted_packages_with_their_hashes():
