@@ -12,6 +12,8 @@ LAST_BOOT = ("proc/cmdline",)
 NEXT_BOOT = ("boot/grub/grub.cfg", "boot/grub2/grub.cfg", "boot/grub2/grubenv", "boot/loader/entries/*.conf", "etc/kernel/cmdline")
 """The patterns of the files with the kernel command lines of the next boot."""
 _ROOT = re.compile(r"""\broot=/dev/mapper/([^\s"']+?)(?:-part[0-9]+)?(?=["'\s]|$)""")
+_ANY_ROOT = re.compile(r"""\broot=((?:/dev/|[A-Z]+=)[^\s"']+)""")
+"""GRUB's own `set root=hd0,gpt2` and `--set=root` do not match."""
 _MAP_OR_PARTITION = re.compile(rf"(?:part[0-9]+-)?{disks.MAP_PREFIX}(.+)")
 _BOOT_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/etc", "/usr"})
 _MAX_STACK_DEPTH = 8
@@ -20,8 +22,18 @@ _MAX_STACK_DEPTH = 8
 
 def root_names(root: Path, patterns: Iterable[str]) -> dict[str, str]:
     """Return each name in a `root=/dev/mapper/NAME` of these files, without `-partN`, with the last file that has it."""
-    files = [file for pattern in patterns for file in sorted(root.glob(pattern))]
-    return {name: f"/{file.relative_to(root)}" for file in files for name in _ROOT.findall(read_or_empty(file, "replace"))}
+    return {name: file for file, text in _texts(root, patterns).items() for name in _ROOT.findall(text)}
+
+
+def boots_with_other_root(root: Path, device: str) -> bool:
+    """Return whether the files of the next boot have a `root=` argument, and none of them has this device."""
+    arguments = {argument for text in _texts(root, NEXT_BOOT).values() for argument in _ANY_ROOT.findall(text)}
+    return bool(arguments) and device not in arguments
+
+
+def _texts(root: Path, patterns: Iterable[str]) -> dict[str, str]:
+    files = (file for pattern in patterns for file in sorted(root.glob(pattern)))
+    return {f"/{file.relative_to(root)}": read_or_empty(file, "replace") for file in files}
 
 
 def refers_to(name: str, maps: Iterable[str]) -> bool:

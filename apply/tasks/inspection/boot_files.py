@@ -45,6 +45,8 @@ class Reference(NamedTuple):
     """The lower-case iSCSI target or NVMe subsystem to which that storage connects when the guest starts."""
     is_unsaved: bool = False
     """Whether a running guest has the disk, but its stored configuration does not."""
+    is_of_last_boot: bool = False
+    """Whether the running kernel's command line has the device. The boot loader may have been changed since."""
 
 
 @dataclass(frozen=True)
@@ -70,8 +72,10 @@ def read_references(root: Path) -> tuple[list[Reference], Sequence[str]]:
         reference = Reference(entry.device, text, entry.target in SYSTEM_MOUNTS, on_demand=not entry.starts_at_boot)
         references += [reference._replace(entry=entry), *(reference._replace(device=device) for device in entry.other_devices)]
     for file in ("proc/cmdline", "etc/kernel/cmdline"):
-        arguments = (argument for argument in read_or_empty(root / file).split() if argument.startswith("root="))
-        references += [Reference(device_path(argument.removeprefix("root=")), f"/{file} ({argument})", True) for argument in arguments]
+        for argument in read_or_empty(root / file).split():
+            if argument.startswith("root="):
+                device = device_path(argument.removeprefix("root="))
+                references.append(Reference(device, f"/{file} ({argument})", True, is_of_last_boot=file == "proc/cmdline"))
     for uuid in read_or_empty(root / "etc/kernel/proxmox-boot-uuids").split():
         references.append(Reference(device_path(f"UUID={uuid}"), f"/etc/kernel/proxmox-boot-uuids ({uuid})", True))
     return references, unread

@@ -10,6 +10,7 @@ import msgspec
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.storage import BaseVolumeGroupDetail
+from apply.files.root_device import boots_with_other_root
 from apply.host.kernel.files import KernelFiles
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference, read_references
@@ -77,6 +78,7 @@ class NameReader:
         unknown: str,
     ) -> NameFacts:
         files, inventory = KernelFiles(self._root), Inventory(self._root)
+        references = [reference for reference in references if not _is_former_root(reference, self._root)]
         names = _used_names(references, [*simulated, *inventory.mapper_devices()], files, groups) if _entries_by_name(references) else []
         if unread := describe_unread([*unread_files, *sorted(files.unread), *inventory.unread]):
             # The unread source may be the one that explains a name.
@@ -84,6 +86,11 @@ class NameReader:
             unknown = unknown or unread[0]
         listed, links = _bounded(names, 0.75), _bounded(_absent_links(references, self._root), 0.125)
         return NameFacts(listed, sanitize(unknown) or (TOO_MANY if len(listed) < len(names) else ""), links or msgspec.UNSET)
+
+
+def _is_former_root(reference: Reference, root: Path) -> bool:
+    """Return whether the root device has lost the name that the host booted with, and the boot loader no longer uses that name."""
+    return reference.is_of_last_boot and not present_device(reference.device, root) and boots_with_other_root(root, reference.device)
 
 
 def _absent_links(references: Iterable[Reference], root: Path) -> list[UsedName]:

@@ -96,6 +96,27 @@ async def test_other_names_pass(host, files):
 
 
 @pytest.mark.parametrize(
+    ("boot_loader", "warns"),
+    [
+        ("set root=hd0,gpt2", True),
+        ("linux /new root=/dev/mapper/data\nlinux /old root=/dev/mapper/former", True),
+        ("linux /vmlinuz root=/dev/mapper/data", False),
+        ("linux /vmlinuz root=UUID=5f1c", False),
+    ],
+)
+async def test_the_former_name_of_the_root_counts_until_the_boot_loader_has_another(host, boot_loader, warns):
+    host.change({"proc/cmdline": "root=/dev/mapper/former ro", "boot/grub/grub.cfg": boot_loader})
+    assert [result.key for result in await results(reader_of(host))] == ["former"] * warns
+    host.change(fstab("former"))
+    assert [result.key for result in await results(reader_of(host))] == ["former"]
+
+
+async def test_the_name_that_the_host_has_booted_with_stays_in_use_while_it_exists(host):
+    host.change({"proc/cmdline": "root=/dev/mapper/data", "boot/grub/grub.cfg": "root=UUID=5f1c"})
+    assert [name.name for name in (await reader_of(host).read(False)).names] == ["data"]
+
+
+@pytest.mark.parametrize(
     ("files", "cell"),
     [
         (fstab("pve-vm--1--disk--0"), None),
