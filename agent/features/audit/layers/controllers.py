@@ -196,6 +196,8 @@ class Controllers:
             f"Add the key as `dhchap_key` to the host's entry in {NVME_CONFIG}, and let only root read that file. "
             "Until the reboot, the controller's directory in /sys/class/nvme has the key"
         )
+        if own_host := self._own_host_cure(controller):
+            cure = f"{own_host}. {cure}"
         return fails(f"it authenticates with a key that {NVME_CONFIG} lacks", cure)
 
     def _waits_for_network(self, unit: str) -> bool:

@@ -43,6 +43,7 @@ STORAGE = f"nvmeof: fabric\n\tsubsysnqn {NQN}\n\tportals 10.0.1.10,10.0.2.10:442
 GROUP = {"vg_name": "vg", "vg_uuid": GROUP_UUID, "vg_missing_pv_count": "0", "vg_exported": "", "vg_lock_type": "", "vg_systemid": ""}
 OTHER_NQN, OTHER_ID = f"{HOST_NQN}-db", HOST_ID.replace("1", "4")
 SECOND_NAME = {f"{SUBSYSTEM}/nvme1/hostnqn": OTHER_NQN, f"{SUBSYSTEM}/nvme1/hostid": OTHER_ID}
+SECOND_KEY = {f"{SUBSYSTEM}/nvme1/dhchap_secret": KEY}
 CONNECT = f"/usr/sbin/nvme connect -t tcp -a {{}} -n {NQN}"
 VM = "etc/pve/nodes/n1/qemu-server/150.conf"
 
@@ -150,6 +151,11 @@ SETUPS = {
     "a second name in discovery.conf": (SECOND_NAME | further_host(subsystems=[]), "host-nqn!"),
     "a second name in config.json": (SECOND_NAME | NO_ENTRY | further_host(), ""),
     "another host ID in the unit": (own_unit(f"{CONNECT} -I {OTHER_ID}"), "host-nqn!"),
+    "a kernel without host NQNs": (controllers(hostnqn=""), ""),
+    "a name from the unit that reads the files": (
+        {f"{UNITS}/{AUTOCONNECT}": "[Unit]\n[Service]\nExecStart=/usr/sbin/nvme connect-all -q nqn.x"},
+        "host-nqn!",
+    ),
     "a kernel without host IDs": (controllers(hostid=""), ""),
     "tls": (controllers(tls_key="0badc0de"), UNKNOWN),
     "another host NQN": ({"etc/nvme/hostnqn": f"{HOST_NQN}x"}, "host-nqn!"),
@@ -237,9 +243,7 @@ async def test_a_changed_name_is_one_warning_as_for_iscsi(host):
     assert "put the present one into /etc/nvme/hostnqn" in (await warnings(host))["initiator-name-changed"][0]["cure"]
 
 
-@pytest.mark.parametrize(
-    ("files", "has_key"), [({}, False), (NO_ENTRY, False), (NO_ENTRY | {f"{SUBSYSTEM}/nvme1/dhchap_secret": KEY}, True)]
-)
+@pytest.mark.parametrize(("files", "has_key"), [({}, False), (NO_ENTRY, False), (SECOND_KEY, True), (NO_ENTRY | SECOND_KEY, True)])
 async def test_the_cure_for_a_second_name_keeps_the_name_of_the_other_controllers(host, files, has_key):
     host.change(SECOND_NAME | files)
     found = await warnings(host)
@@ -346,6 +350,16 @@ async def test_a_guest_must_start_after_the_unit_that_connects(host, order, expe
     host.enable("pve-guests.service", f"[Unit]\n{order}")
     host.change({VM: f"onboot: 1\nscsi0: {LINK}", "etc/pve/local": Path("etc/pve/nodes/n1")})
     assert await host.faults() == expected
+
+
+async def test_a_guest_whose_start_connects_its_storage_need_not_wait_for_the_unit(host):
+    host.use("", "")
+    host.enable("pve-guests.service", "[Unit]")
+    host.change({VM: f"onboot: 1\nscsi0: fabric:nvme-{NAMESPACE}", "etc/pve/local": Path("etc/pve/nodes/n1")})
+    host.change({"etc/pve/storage.cfg": STORAGE, f"{WANTS}/network-online.target": ""})
+    assert await host.faults() == ""
+    host.change({VM: f"onboot: 1\nscsi0: {LINK}"})
+    assert await host.faults() == "guest!"
 
 
 async def test_a_volume_group_on_a_namespace_is_judged_like_one_on_a_map(host):
