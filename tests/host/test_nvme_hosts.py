@@ -118,9 +118,9 @@ def test_a_volume_stays_dead_when_its_namespace_returns_as_a_new_device(bench):
 
 
 def test_an_inaccessible_port_is_one_problem_that_points_to_the_array(bench):
-    bench.make(Setup("refused", "connect; use"))
+    subsystem = bench.subsystems["refused"] = bench.array.add_subsystem("refused", namespaces=3)  # a single path gets no cause
+    bench.run("refused", "connect")
     wait_state(bench, "refused", "healthy", paths=2)
-    subsystem = bench.subsystems["refused"]
     bench.array.change(subsystem, lambda target: target.set_ana_state(2, "inaccessible"))
     try:
         wait_step(bench.host, REFUSED_HINT)

@@ -4,6 +4,7 @@ import json
 from typing import NamedTuple
 
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, Kind
+from scripts.cluster.nodes import wait_for
 from scripts.hostlab.booting.host import STEPS, Boot
 from scripts.hostlab.nvme.array import ADDRESSES, KEY, host_nqn
 
@@ -138,5 +139,12 @@ class NvmeBench:
         if self.host.guest.wait_booted() is Boot.EMERGENCY:
             self.host.reboot()
         self.host.wait_ready()
-        for subsystem in self.subsystems.values():
-            self.host.run("lun", "accept", subsystem.nqn, "--node", self.host.name, check=False)
+        wait_for("the node expects no subsystem", self._accept_losses, 120, 2)
+
+    def _accept_losses(self):
+        """Return whether no subsystem is left. An acceptance has no effect before the agent has noticed the loss."""
+        subsystems = self.host.get("/v1/status")["subsystems"]
+        for subsystem in subsystems:
+            if subsystem["state"] == "failed":
+                self.host.run("lun", "accept", subsystem["nqn"], "--node", self.host.name, check=False)
+        return not subsystems
