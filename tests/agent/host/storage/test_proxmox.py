@@ -13,7 +13,7 @@ import pytest
 from agent.cluster.view.reported_cells import GivenCells
 from agent.host.readers.runner import ReaderRunner
 from agent.host.storage.proxmox import ProxmoxMonitor
-from agent.host.storage.proxmox_absent import LoginGrace
+from agent.host.storage.proxmox_absent import LoginGrace, absent_luns
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.cells.storage import ProxmoxStorages
@@ -21,6 +21,7 @@ from apply.config.expected_nodes import Consumer, ProxmoxNodes, expected_nodes
 from apply.config.model import build_model
 from apply.syntax.proxmox_members import Members
 from apply.syntax.storage_cfg import ProxmoxStorage, read_storage_cfg
+from apply.volumes.proxmox import LocalStorageView
 from apply.volumes.vg_health import LvmState
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from scripts.memory_records import MemoryRecords
@@ -357,3 +358,12 @@ async def test_a_namespace_of_another_node_is_needed_only_if_a_shared_storage_la
     rig = Rig(storage, reports={"n1": [FACTS], "n2": [of_peer]})
     rig.host.lvm_state, rig.elsewhere = NOWHERE, {"n2": ["eui.99"]}
     assert (storage_on_namespaces(rig, *[UP] * count) or [None])[0] == state
+
+
+@pytest.mark.parametrize(("groups", "expected"), [(NOWHERE, {"eui.98"}), (LvmState(), set())])
+def test_the_namespace_in_a_base_is_missed_only_if_lvm_lacks_the_group(groups: LvmState, expected: set[str]) -> None:
+    """The other namespaces of a peer do not count."""
+    storage = ProxmoxStorage("lvm", "vm", vgname="vg", shared=True, base="fabric:nvme-eui.98")
+    of_peer = Cell(NVME_SUBSYSTEM, NQN, "healthy", (), {"namespaces": [{"wwid": "eui.99", "state": "healthy"}]})
+    reports = GivenCells({"n1": [FACTS], "n2": [of_peer]})
+    assert absent_luns(storage, "n1", LocalStorageView({}, groups), {"n2": ["eui.98"]}, reports) == expected

@@ -228,6 +228,20 @@ async def test_an_empty_record_shows_the_last_event(host, monkeypatch, entries, 
     assert await host.faults() == expected
 
 
+async def test_a_mount_does_not_depend_on_the_controllers_of_another_subsystem(host):
+    top = "sys/class/nvme-subsystem/nvme-subsys5"
+    host.change({f"{top}/subsysnqn": "nqn.other"})
+    host.write(f"{top}/nvme5", transport="tcp", state="live", address="traddr=10.0.7.10,trsvcid=4420")
+    stacks = (await host.report())["layers"]
+    assert [stack["result"] for stack in stacks if stack["kind"] == "mount"] == ["returns"]
+    assert "not-checked" in [stack["result"] for stack in stacks]
+
+
+async def test_a_subsystems_nqn_in_an_entry_is_named_as_the_mistake(host):
+    host.change(SETUPS["the subsystem's NQN"][0])
+    assert all("`--nqn`" in warning["evidence"] for warning in (await warnings(host))["layer-not-persistent"])
+
+
 async def test_the_cures_make_the_host_sound(host):
     host.change({**NO_ENTRY, "etc/fstab": "/dev/nvme0n1p1 /srv/data ext4 _netdev"})
     found = await warnings(host)
@@ -322,6 +336,7 @@ async def test_a_platform_does_not_connect_an_entry_of_the_boot(host, options, e
     [
         ({}, ""),
         ({CONF: lines(), **DISABLED}, ""),
+        ({CONF: lines(), **DISABLED, f"{WANTS}/network-online.target": ""}, ""),
         ({"etc/pve/storage.cfg": STORAGE.replace("\tportals", "\tdisable\n\tportals")}, FAILS),
         ({"etc/pve/storage.cfg": STORAGE.replace("10.0.1.10,", "")}, UNKNOWN),
         (WITH_KEY, UNKNOWN),
