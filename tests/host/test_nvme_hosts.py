@@ -111,6 +111,10 @@ def test_a_volume_stays_dead_when_its_namespace_returns_as_a_new_device(bench):
     host.wait_ready()
     wait_step(host, "deactivate the logical volumes")
     assert host.run("check", check=False).code == 2
+    for options in ((), ("--local",)):
+        report = json.loads(host.run("audit", *options, "-o", "json", check=False, seconds=2 * SECONDS).out)
+        assert report["answers"]["failover"]["answer"] != "yes", options
+    assert "removed a disk below replaced-" in str(report["checks"])
     guest.run("umount /srv/replaced && vgchange -an replaced && vgchange -ay replaced && mount /srv/replaced", seconds=2 * SECONDS)
     guest.run(write)
     wait_for("no problem is left", lambda: "namespace-replaced" not in json.dumps(host.get("/v1/status")["problems"]), SECONDS, 1)

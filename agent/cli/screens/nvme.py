@@ -108,7 +108,7 @@ def _show_lines(console: Console, subsystem: "SubsystemDetailsJson") -> Iterator
     yield from format_table(("", ""), facts, color=False, indent="  ")
     cells = _sorted_cells(subsystem)
     nodes: list[list[TableCell]] = [
-        [name, state_cell(cell["state"]), _live_controllers(cell), format_age(cell["age_seconds"]), ", ".join(cell["reasons"]) or MISSING]
+        [name, state_cell(cell["state"]), _live_controllers(cell), format_age(cell["age_seconds"]), _problem_codes(cell)]
         for name, cell in cells
     ]
     label = labeller_of(subsystem)
@@ -142,6 +142,11 @@ def _show_lines(console: Console, subsystem: "SubsystemDetailsJson") -> Iterator
     if impact := describe_impact(subsystem.get("affects") or (), ALL_GUESTS):
         yield from wrap_lines(console, [printable_line(impact)])
     yield from absence_lines(console, subsystem.get("not_visible") or (), with_wwids=True)
+
+
+def _problem_codes(cell: "SubsystemCellJson") -> str:
+    """Return the codes of a node. Some errors leave the subsystem's state unchanged, and are only among its flags."""
+    return ", ".join(dict.fromkeys((*cell["reasons"], *cell["flags"]))) or MISSING
 
 
 def _show_records(subsystem: "SubsystemJson") -> Iterator[tuple[str, str, str, str]]:

@@ -163,6 +163,8 @@ def test_a_guest_has_no_disk_if_its_namespace_returns_as_a_new_device():
         assert guest_states(night) == {101: "healthy", 102: "failed", 103: "healthy", 104: "healthy"}
         assert [item["id"] for item in night.json("guest", "show", "102")["problems"]] == [problem["id"]]
         assert not night.json("guest", "show", "104")["problems"]
+        shown = night.cluster.run("lun", "show", night.hosts.wwids["vm-02"], check=False).stdout.splitlines()
+        assert [line.split()[0] for line in shown if line.endswith("namespace-replaced")] == ["n2"]
         with night.stopped("n2"):
             pass
         night.cluster.wait(60)

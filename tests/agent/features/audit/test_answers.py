@@ -71,6 +71,7 @@ DOUBT = NotChecked("n1", "x", layer="a", settle="Look", can_accept=True)
         ("host-problem", WARNING._replace(cause="path-used-directly"), "no yes", "no yes"),
         ("host-problem", WARNING._replace(cause="boot-name"), "yes no", "yes yes"),
         ("host-problem", WARNING._replace(cause="not-visible"), "cannot-tell cannot-tell", "yes yes"),
+        ("host-problem", WARNING._replace(cause="namespace-replaced"), "cannot-tell cannot-tell", "yes yes"),
         ("host-problem", WARNING._replace(cause="alert-failed"), "yes yes", "yes yes"),
         ("node-without-agent", Warn("pve9", "x"), "cannot-tell cannot-tell", "yes yes"),
         ("node-without-agent", NotChecked("pve9", "x"), "cannot-tell cannot-tell", "cannot-tell cannot-tell"),

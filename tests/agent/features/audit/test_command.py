@@ -178,3 +178,31 @@ def test_the_local_audit_reports_a_lasting_use_of_one_path(tmp_path, monkeypatch
 
     monkeypatch.setattr(local, "sleep", pause)
     assert ("sda (mounted on /srv) without a map" in run(settings, "audit", "--local", status=int(lasts))) == lasts
+
+
+@pytest.mark.parametrize(
+    ("uuid", "below", "user", "is_doubted"),
+    [
+        ("LVM-1", "nvme0n1", "mount", True),
+        ("LVM-1", "nvme0n1p1", "guest", True),
+        ("LVM-1", "sdb", "holder", True),
+        ("LVM-1", "nvme0n1", "", False),
+        ("LVM-1", "sda1", "holder", False),
+        ("mpath-36002", "sdb", "holder", False),
+    ],
+)
+def test_the_local_audit_does_not_vouch_for_a_used_volume_on_a_removed_disk(tmp_path, uuid, below, user, is_doubted):
+    settings = make_settings(tmp_path)
+    host = Host(settings.simulated_root)
+    host.disks("sda")
+    for name, text in {"dev": "253:0", "dm/name": "vg-data", "dm/uuid": uuid, f"slaves/{below}": ""}.items():
+        host.write(f"sys/block/dm-0/{name}", text)
+    host.write("dev/dm-0")
+    if user == "mount":
+        host.mount("253:0")
+    elif user == "guest":
+        host.process(100, "kvm", "dm-0")
+    elif user == "holder":
+        host.write("sys/block/dm-0/holders/md0")
+    doubted = [code for code, check in checks(settings, "--local").items() if "removed a disk below vg-data" in str(check["not_checked"])]
+    assert sorted(doubted) == (["layer-not-persistent", "lun-with-one-path"] if is_doubted else [])
