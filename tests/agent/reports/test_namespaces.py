@@ -6,11 +6,14 @@ The guests 101 to 104 use the namespaces vm-01 to vm-04, on the nodes n1 and n2 
 import contextlib
 import shutil
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
 
 from agent.cluster.diagnosis.cause_hints import REFUSED_HINT
+from agent.cluster.diagnosis.outages import Outage
+from agent.cluster.view.san.outages import _with_refusal
 from agent.host.storage import poll
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
@@ -137,6 +140,15 @@ def test_a_port_that_the_array_makes_inaccessible_is_one_problem_without_a_word_
         [problem] = problems(night)
         assert problem["cause"] and (problem["hint"] == REFUSED_HINT) != has_lost_controller
         assert harm(problem) == {102: "fewer-paths", 104: "fewer-paths"}
+
+
+@pytest.mark.parametrize(
+    ("reasons", "is_refused"), [(["ana-inaccessible"], True), (["ana-inaccessible", "controller-lost"], False), ([], False)]
+)
+def test_a_port_is_refused_only_if_its_subsystems_have_all_their_controllers(reasons, is_refused):
+    outage = Outage("id", "", "", ("port",), 1, 1, (), ("n1",), frozenset(), harmed={"n1": frozenset({"nqn"})})
+    rows = {"nvme.subsystem": {"nqn": SimpleNamespace(nodes={"n1": SimpleNamespace(reasons=reasons)})}}
+    assert _with_refusal(outage, rows).is_refused == is_refused
 
 
 def test_two_removed_namespaces_are_listed_once():

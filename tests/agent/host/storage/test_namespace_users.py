@@ -126,6 +126,14 @@ async def test_the_users_of_an_old_device_are_known_after_a_restart_in_the_same_
     assert (await host.guests()).get(FORMER) == expected
 
 
+async def test_a_scan_takes_precedence_over_the_saved_devices(host):
+    host.write(1, {1: guest(101)})
+    await host.guests()
+    scanned = host.scanner.usage.namespaces
+    await host.scanner.resume(HostUsage(namespaces=tuple(device._replace(wwid="eui.other") for device in scanned)))
+    assert scanned and host.scanner.usage.namespaces == scanned
+
+
 async def test_a_host_without_namespaces_saves_no_record():
     records = MemoryRecords()
     await KnownNamespaces(records, "a").save(HostUsage())
