@@ -142,6 +142,17 @@ def test_a_port_that_the_array_makes_inaccessible_is_one_problem_without_a_word_
         assert harm(problem) == {102: "fewer-paths", 104: "fewer-paths"}
 
 
+def test_an_inaccessible_namespace_stays_a_warning_in_a_maintenance():
+    with running() as night:
+        night.cluster.wait(70)
+        night.cluster.run("san", "maintenance", "10.0.1.200:4420", "on", "--reason", "cable")
+        subsystem = night.cluster.directory / "n2/multipathd.sock.host/sys/class/nvme-subsystem/nvme-subsys0"
+        for file in subsystem.glob("nvme0/*/ana_state"):
+            file.write_text("inaccessible")
+        night.cluster.wait(60)
+        assert [problem["code"] for problem in problems(night) if problem["severity"] == "warning"] == ["ana-inaccessible"]
+
+
 @pytest.mark.parametrize(
     ("reasons", "is_refused"), [(["ana-inaccessible"], True), (["ana-inaccessible", "controller-lost"], False), ([], False)]
 )
