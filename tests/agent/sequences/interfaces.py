@@ -85,6 +85,7 @@ class TheList:
         self.has_returned_paths = any(
             "recovering" in cell.reasons or (cell.cell and "paths_arriving" in cell.cell.detail) for cell in cells
         )
+        self._cells = {node: [row.nodes[node] for row in rows if node in row.nodes] for node in evidence.reporters}
         self.findings: dict[Entry, list[Finding]] = defaultdict(list)
         for finding in (*evidence.own, *evidence.recent, *all_findings(evidence)):
             for entry in entries([finding._asdict()]):
@@ -93,6 +94,18 @@ class TheList:
 
     def on(self, node: str) -> set[Entry]:
         return {entry for entry in self.entries if entry.node == node}
+
+    def can_accept_losses(self, nodes: Iterable[str]) -> bool:
+        """Return True if these nodes have only lost paths, and another node shows that the array's ports work. Otherwise it depends."""
+        if not any(cells and all(cell.state == "healthy" for cell in cells) for cells in self._cells.values()):
+            return False
+        for node in nodes:
+            if any(entry.level is Level.CRITICAL or entry.code in ("flapping", "path-slow") for entry in self.on(node)):
+                return False
+            counts = [cell.cell.detail["paths"] for cell in self._cells.get(node, ()) if cell.cell]
+            if any(paths["usable"] < paths["visible"] for paths in counts):
+                return False
+        return True
 
 
 class Answers(NamedTuple):

@@ -50,7 +50,8 @@ def same_hints(interface: str, findings: Iterable[Json], listed: TheList) -> Non
         if entries([shown]):
             hint, expected = _ACCEPTED_IDS.sub("ID ", shown["hint"]), _hints(listed, shown)
             # Nothing can be accepted in maintenance, nor in a problem in which the paths of any LUN have just returned.
-            if listed.has_returned_paths or listed.in_maintenance.intersection(shown["nodes"]):
+            is_passing = listed.has_returned_paths or listed.in_maintenance.intersection(shown["nodes"])
+            if is_passing or (shown["code"] == "path-lost" and not listed.can_accept_losses(shown["nodes"])):
                 expected |= {with_problem_ids(text, ()) for text in expected}
             assert hint in expected, f"{interface} disagrees with the list about the hint of {shown['code']}: {hint!r}, not {expected}"
 

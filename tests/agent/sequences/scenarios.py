@@ -161,6 +161,25 @@ def port_vanishes(steps: Sequences) -> None:
     steps.port_fails(NODES, 0, vanish=True)
 
 
+def one_blocked_port_returns(steps: Sequences) -> None:
+    """The LUNs stop being failed one poll after their path has returned."""
+    steps.ports_are_blocked(["n2"], (0, 1, 2, 3))
+    steps.seconds_pass()
+    steps.seconds_pass()
+    steps.audit_warnings_are_accepted(IO_FAILING)
+    steps.seconds_pass()
+    steps.seconds_pass()
+    steps.ports_return(["n2"], [0], steps=3)
+
+
+def paths_vanish_beside_failed_ones(steps: Sequences) -> None:
+    steps.ports_are_blocked(["n2"], (0, 1, 2, 3))
+    for _ in range(4):
+        steps.seconds_pass()
+    steps.ports_return(["n2"], [0], steps=1)
+    steps.paths_vanish(["n2"], LUN, (1, 2, 3))
+
+
 SCENARIOS: list[Scenario] = [
     flapping_then_up,
     flapping_then_last_path,
@@ -182,4 +201,6 @@ SCENARIOS: list[Scenario] = [
     all_ports_are_blocked_across_a_restart,
     paths_arrive_across_a_restart_and_stay_outside,
     some_paths_of_a_dead_lun_return,
+    one_blocked_port_returns,
+    paths_vanish_beside_failed_ones,
 ]

@@ -20,7 +20,7 @@ from agent.cluster.view.expiry.maintenance import Maintenance
 from agent.cluster.view.matrix.rows import Matrix
 from agent.cluster.view.san.index import SanIndex
 from store.codes.maps import ANA_INACCESSIBLE, CONTROLLER_LOST
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.health.matrix import Row
 
 
@@ -93,9 +93,9 @@ class SanOutages:
         if not causes and not parts and not self._view.san_index.has_down_paths():
             self._cached = None
             return NO_OUTAGES
-        # The snapshot has no iSCSI sessions. It lacks the other details of LUNs too, which must be current if problems are silenced.
+        # The snapshot has neither iSCSI sessions nor the states of LUNs, which can change while their paths stay as they are.
         san = self._view.san()
-        rows = [row for kind in (RESOURCE_KINDS if parts else [NVME_SUBSYSTEM, STORAGE]) for row in self._view.matrix.rows(kind).values()]
+        rows = [row for kind in RESOURCE_KINDS for row in self._view.matrix.rows(kind).values()]
         if self._cached is None or self._cached[0] is not san or self._cached[1:4] != (causes, parts, rows):
             self._cached = (san, causes, parts, rows, build_outages(san, causes, parts, self._view.matrix.rows_by_kind()))
         return self._cached[4]
