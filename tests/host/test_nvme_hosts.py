@@ -111,10 +111,11 @@ def test_a_volume_stays_dead_when_its_namespace_returns_as_a_new_device(bench):
     host.wait_ready()
     wait_step(host, "deactivate the logical volumes")
     assert host.run("check", check=False).code == 2
-    for options in ((), ("--local",)):
-        report = json.loads(host.run("audit", *options, "-o", "json", check=False, seconds=2 * SECONDS).out)
-        assert report["answers"]["failover"]["answer"] != "yes", options
-    assert "removed a disk below replaced-" in str(report["checks"])
+    report = json.loads(host.run("audit", "-o", "json", check=False).out)
+    # `host.run` runs the client outside the guest, but this command must read the guest's files.
+    local = json.loads(guest.run("pathmesh audit --local -o json 2> /dev/null", check=False, seconds=2 * SECONDS).out)
+    assert "yes" not in (report["answers"]["failover"]["answer"], local["answers"]["failover"]["answer"])
+    assert "removed a disk below replaced-" in str(local["checks"])
     guest.run("umount /srv/replaced && vgchange -an replaced && vgchange -ay replaced && mount /srv/replaced", seconds=2 * SECONDS)
     guest.run(write)
     wait_for("no problem is left", lambda: "namespace-replaced" not in json.dumps(host.get("/v1/status")["problems"]), SECONDS, 1)
