@@ -13,8 +13,11 @@ from agent.cluster.san.ports import path_ends
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import split_cell
 from apply.health.classify import USABLE
+from store.codes.maps import CONTROLLER_LOST, PATH_LOST
 from store.health.matrix import CellState, EffectiveCell, Row
 from store.shell import shell_command
+
+LOSS_CODES = frozenset({PATH_LOST, CONTROLLER_LOST})
 
 
 def is_on_links(links: Collection[Link], node: str, path: str) -> bool:

@@ -11,14 +11,14 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.outages import Link
-from agent.cluster.diagnosis.removed_paths import dead_array_ports, forget_command, is_on_links, unusable_paths
+from agent.cluster.diagnosis.removed_paths import LOSS_CODES, dead_array_ports, forget_command, is_on_links, unusable_paths
 from agent.cluster.san.faults.direct_paths import unplugged_ports
 from agent.cluster.san.graph import San
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.namespaces import namespace_losses
 from agent.edits.accept.paths import ENDED_BY_ACCEPTING, NodePaths, cell_with_paths, plan_paths
-from agent.features.accept.targets import LOSS_CODES, PathTarget, refusal
+from agent.features.accept.targets import PathTarget, refusal
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from store.codes.entry import Code

@@ -19,6 +19,7 @@ from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.outages import Link
+from agent.cluster.diagnosis.removed_paths import LOSS_CODES
 from agent.cluster.view.cluster_view import ClusterView
 from agent.features.audit.check import Check
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
@@ -33,10 +34,8 @@ from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import (
     ANA_INACCESSIBLE,
-    CONTROLLER_LOST,
     NO_OPTIMIZED,
     PATH_FAILED,
-    PATH_LOST,
     PATH_SUSPECT,
     SINGLE_POINT_OF_FAILURE,
 )
@@ -44,7 +43,6 @@ from store.codes.table import NAMES_PATH_FAULT, OVERRULES_PATHS, RISKS_DATA
 from store.errors import UsageError, quote_for_message
 from store.shell import shell_command
 
-LOSS_CODES = frozenset({PATH_LOST, CONTROLLER_LOST})
 PATH_CODES = LOSS_CODES | PATH_COUNT_CODES | {NO_OPTIMIZED}
 """The warnings that end when the current paths are accepted."""
 _FAILURE_CODES = frozenset({PATH_FAILED, PATH_SUSPECT})

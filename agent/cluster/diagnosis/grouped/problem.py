@@ -12,18 +12,16 @@ from agent.cluster.diagnosis.outages import cause_finding
 from agent.cluster.diagnosis.rank import RANK_OK
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
 from agent.cluster.diagnosis.redundancy import path_counts
-from agent.cluster.diagnosis.removed_paths import removal_hint
+from agent.cluster.diagnosis.removed_paths import LOSS_CODES, removal_hint
 from agent.responses.cells import SinceJson
 from agent.responses.problems import ClusterProblemJson, ProblemImpactJson
 from apply.cells.situations import split_cell
 from store.codes.entry import SEVERITY_RANK, Code, Severity
 from store.codes.finding import Finding
 from store.codes.hints import first_step, needs_problem_id, with_problem_ids
-from store.codes.maps import CONTROLLER_LOST, PATH_LOST, RECOVERING
+from store.codes.maps import PATH_LOST, RECOVERING
 from store.codes.table import FOLLOWS_PATH_LOSS, OVERRULES_PATHS, RISKS_DATA, worst_first
 from store.health.cells import MULTIPATH_MAP
-
-_LOSSES = frozenset({PATH_LOST, CONTROLLER_LOST})
 
 
 class Problem(ProblemExtent):
@@ -90,7 +88,7 @@ class Problem(ProblemExtent):
             return self._with_removal(self.reason_step.text)
         if self.outage is None:
             step = first_step(self._with_id(self.lead).instructions())
-            return self._with_removal(step) if self.code in _LOSSES and self._removal != REMOVED_ON_PURPOSE else step
+            return self._with_removal(step) if self.code in LOSS_CODES and self._removal != REMOVED_ON_PURPOSE else step
         if not self.outage.parts and self.without_access and not self.reason_step:  # the LUN's own hint may warn against the usual steps
             worst = self._with_id(self.grouped(self.without_access)[0])
             return f"Other LUNs work through the same ports. {first_step(worst.instructions())}"
@@ -106,7 +104,7 @@ class Problem(ProblemExtent):
 
     def may_accept(self, code: Code) -> bool:
         """Return whether the hint of a finding with this code may offer `pathmesh accept`, which would otherwise refuse."""
-        return self._removal == REMOVED_ON_PURPOSE if code in _LOSSES else not self.is_passing
+        return self._removal == REMOVED_ON_PURPOSE if code in LOSS_CODES else not self.is_passing
 
     def _with_removal(self, step: str) -> str:
         return f"{step}. {with_problem_ids(self._removal, [self.id])}" if self._removal else step
@@ -114,7 +112,7 @@ class Problem(ProblemExtent):
     @cached_property
     def _removal(self) -> str:
         """What to run if the lost paths were removed on purpose, or "" if no command applies."""
-        if self.is_passing or self.severity is not Severity.WARNING or _LOSSES.isdisjoint(self.codes):
+        if self.is_passing or self.severity is not Severity.WARNING or LOSS_CODES.isdisjoint(self.codes):
             return ""
         if self.outage is not None and (self.outage.sick or self.outage.flapping):
             return ""
