@@ -115,6 +115,7 @@ def test_a_volume_stays_dead_when_its_namespace_returns_as_a_new_device(bench):
     # `host.run` runs the client outside the guest, but this command must read the guest's files.
     local = json.loads(guest.run("pathmesh audit --local -o json 2> /dev/null", check=False, seconds=2 * SECONDS).out)
     assert "yes" not in (report["answers"]["failover"]["answer"], local["answers"]["failover"]["answer"])
+    assert "removed a disk below replaced-" in str(report["checks"])
     assert "removed a disk below replaced-" in str(local["checks"])
     guest.run("umount /srv/replaced && vgchange -an replaced && vgchange -ay replaced && mount /srv/replaced", seconds=2 * SECONDS)
     guest.run(write)

@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 
+from msgspec import UNSET, UnsetType
+
 from apply.cells.audit.boot import UNLIMITED
 from apply.cells.audit.facts import Facts
 from store.health.detail import Detail
@@ -79,6 +81,8 @@ class FailoverFacts(Facts, frozen=True):
     """The WWIDs of the SCSI disks that have several paths and no map, including those that multipathd ignores."""
     simulated: bool = False
     """Whether the host is simulated, so that it has neither timeouts nor request sizes."""
+    on_removed_disks: str | UnsetType = UNSET
+    """The abbreviated list of the used volumes below which the kernel has removed a disk."""
 
 
 def longest(*times: int) -> int:

@@ -21,6 +21,7 @@ _NATIVE = FailoverGroup([PathTimeouts("nvme", 8, hold=-1, setting="kato")], is_n
 FAILOVER_SAMPLES = {
     "failover": FailoverFacts([_MAPS, _NATIVE], "", ["iqn.2001-05.com.example:a"], ["3600c0ff0003a11112222333302000000"]),
     "without-daemon": FailoverFacts(maps_unknown="multipathd is not running", simulated=True),
+    "removed-disks": FailoverFacts(on_removed_disks="vg-data, vg-logs"),
     "peers": PeerFacts([MapSettings("DellEMC", "ME5", {"no_path_retry": "18"}, unset=["dev_loss_tmo"])], ["mpath", "san"]),
 }
 

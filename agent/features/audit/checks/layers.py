@@ -3,12 +3,14 @@
 from collections.abc import Iterator
 
 from agent.features.audit.check import Check, NotChecked, Result
+from agent.features.audit.checks.removed_disks import removed_disk_gaps
 from agent.features.audit.evidence import AuditEvidence
 from apply.cells.audit.layers import LayerFacts
 from store.codes.audit.boot import LAYER_NOT_PERSISTENT
 
 
 def _omitted_layers(evidence: AuditEvidence) -> Iterator[Result]:
+    yield from removed_disk_gaps(evidence)
     for node, facts in evidence.facts(LayerFacts).items():
         if facts.unknown:
             yield NotChecked(node, facts.unknown, settle="Remove that cause, and repeat the audit")

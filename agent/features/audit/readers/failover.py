@@ -15,7 +15,9 @@ from apply.host.kernel import disks
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import DaemonSnapshot, sanitize
-from store.errors import PathmeshError
+from apply.volumes.inventory.reader import Inventory
+from apply.volumes.inventory.removed_disks import volumes_on_removed_disks
+from store.errors import PathmeshError, abbreviate_list
 from store.threads import run_in_thread
 
 MAX_TARGETS = 4
@@ -36,6 +38,9 @@ class FailoverReader:
         except PathmeshError as error:
             unknown = sanitize(error.message)
         facts = await run_in_thread(failover_facts, root / "sys", access.paths, daemon)
+        volumes = await run_in_thread(volumes_on_removed_disks, Inventory(root, self._host.devices))
+        if volumes:
+            facts = replace(facts, on_removed_disks=abbreviate_list([sanitize(name) for name in volumes], 3))
         return replace(facts, maps_unknown=unknown, simulated=not access.is_real)
 
 

@@ -6,7 +6,6 @@ from asyncio import gather, sleep
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 
 from agent.base.settings.schema import Settings
 from agent.cluster.diagnosis.direct_use import direct_use_findings, single_path_uses
@@ -20,7 +19,7 @@ from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.readers.table import SOURCES
 from agent.features.audit.report.document import report_json, status_of
 from agent.features.audit.report.local_problems import add_local_problems, explain_hint, read_reasons
-from agent.features.audit.results import Outcome, run_check
+from agent.features.audit.results import run_check
 from agent.features.audit.table import CHECKS
 from agent.host.access import HostAccess
 from agent.host.hba_ports import port_sysfs
@@ -44,12 +43,7 @@ from apply.health.ports import PortCollector
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.kernel.system import shows_devices
 from apply.multipathd.client import MultipathdClient
-from apply.multipathd.topology import sanitize
 from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
-from apply.volumes.inventory.reader import Inventory
-from apply.volumes.inventory.removed_disks import volumes_on_removed_disks
-from store.codes.audit.boot import LAYER_NOT_PERSISTENT
-from store.codes.audit.failover import LUN_WITH_ONE_PATH
 from store.codes.finding import Finding, Subject, decode_note, finding
 from store.codes.host import DAEMON_DOWN
 from store.codes.table import lookup_condition
@@ -60,7 +54,6 @@ from store.threads import run_in_thread
 
 _CONFIRM_SECONDS = 3.0
 """How long the use of a device must last. A shorter one may be a probe, or part of attaching a volume."""
-_RESTART_VOLUMES = "Restore the disk, stop the users of these volumes, and deactivate and activate them"
 _UNREADABLE = "Pathmesh does not understand the replies of this multipathd"
 
 
@@ -99,8 +92,6 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     if direct is not None and direct.unread:
         of_doctor = CHECKS.index(DOCTOR_CHECK)
         outcomes[of_doctor] = outcomes[of_doctor].with_gap(f"cannot read {abbreviate_list(direct.unread, 3)}", steps.AS_ROOT)
-    if direct is not None and access.polled_root is not None:
-        outcomes = await run_in_thread(_with_dead_volumes, outcomes, access.polled_root, name)
     if cells.node_facts(name).daemon == "garbage":  # it may be a release that Pathmesh does not know, so no check can vouch for the host
         gap = (_UNREADABLE, "Upgrade multipath-tools, or report its version as a bug of Pathmesh", Place((name,), ()))
         outcomes = [item.with_gap(*gap)._replace(examined=0) if status_of(item) == "passed" else item for item in outcomes]
@@ -108,15 +99,6 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     report = report_json(outcomes, evidence, cluster=None, refreshed=True, san=san, strict_node=strict_node, with_inventory=inventory)
     add_local_problems(report, outcomes, evidence, reasons)
     return report
-
-
-def _with_dead_volumes(outcomes: list[Outcome], root: Path, node: str) -> list[Outcome]:
-    """Keep both answers from a yes if a used volume has lost its disk. Only an agent that has seen the disk knows which LUN it was."""
-    names = sorted(map(sanitize, volumes_on_removed_disks(Inventory(root))))
-    if not names:
-        return outcomes
-    gap = (f"the kernel has removed a disk below {abbreviate_list(names, 3)}", _RESTART_VOLUMES, Place((node,), ()))
-    return [item.with_gap(*gap) if item.check.code in (LUN_WITH_ONE_PATH, LAYER_NOT_PERSISTENT) else item for item in outcomes]
 
 
 async def _with_users(cells: list[Cell], access: HostAccess) -> list[Cell]:

@@ -186,6 +186,7 @@ def test_the_local_audit_reports_a_lasting_use_of_one_path(tmp_path, monkeypatch
         ("LVM-1", "nvme0n1", "mount", True),
         ("LVM-1", "nvme0n1p1", "guest", True),
         ("LVM-1", "sdb", "holder", True),
+        ("LVM-1", "nvme0n1", "unreadable", True),
         ("LVM-1", "nvme0n1", "", False),
         ("LVM-1", "sda1", "holder", False),
         ("mpath-36002", "sdb", "holder", False),
@@ -195,14 +196,32 @@ def test_the_local_audit_does_not_vouch_for_a_used_volume_on_a_removed_disk(tmp_
     settings = make_settings(tmp_path)
     host = Host(settings.simulated_root)
     host.disks("sda")
-    for name, text in {"dev": "253:0", "dm/name": "vg-data", "dm/uuid": uuid, f"slaves/{below}": ""}.items():
-        host.write(f"sys/block/dm-0/{name}", text)
-    host.write("dev/dm-0")
+    add_volume(host, uuid, below, user)
+    assert doubts_about_volume(settings, "--local") == (["layer-not-persistent", "lun-with-one-path"] if is_doubted else [])
+
+
+def test_an_agent_that_never_saw_the_removed_disk_does_not_vouch_for_its_volume(node):
+    host = Host(node.settings.simulated_root)
+    add_volume(host, "LVM-1", "nvme0n1", "holder")
+    assert doubts_about_volume(node.settings) == ["layer-not-persistent", "lun-with-one-path"]
+    (node.settings.simulated_root / "sys/block/dm-90/holders/md0").unlink()
+    assert doubts_about_volume(node.settings) == []
+
+
+def add_volume(host, uuid, below, user):
+    for name, text in {"dev": "253:90", "dm/name": "vg-data", "dm/uuid": uuid, f"slaves/{below}": ""}.items():
+        host.write(f"sys/block/dm-90/{name}", text)
+    host.write("dev/dm-90")
     if user == "mount":
-        host.mount("253:0")
+        host.mount("253:90")
     elif user == "guest":
-        host.process(100, "kvm", "dm-0")
+        host.process(100, "kvm", "dm-90")
     elif user == "holder":
-        host.write("sys/block/dm-0/holders/md0")
-    doubted = [code for code, check in checks(settings, "--local").items() if "removed a disk below vg-data" in str(check["not_checked"])]
-    assert sorted(doubted) == (["layer-not-persistent", "lun-with-one-path"] if is_doubted else [])
+        host.write("sys/block/dm-90/holders/md0")
+    elif user == "unreadable":
+        (host.root / "proc/self/mountinfo").unlink()
+
+
+def doubts_about_volume(settings, *options):
+    report = checks(settings, *options)
+    return sorted(code for code, check in report.items() if "removed a disk below vg-data" in str(check["not_checked"]))

@@ -18,6 +18,7 @@ from agent.features.audit import steps
 from agent.features.audit.check import NotChecked, Result, Warn
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.checks.peers.presence import is_orchestrated
+from agent.features.audit.checks.removed_disks import removed_disk_gaps
 from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.objects import NO_WORKING_PATH
 from agent.features.audit.san_report import audit_of
@@ -49,6 +50,7 @@ class _Disk(NamedTuple):
 
 def one_path_luns(evidence: AuditEvidence) -> Iterator[Result]:
     """Find the LUNs in use that have one path. Failed and lost paths count, because the status reports them."""
+    yield from removed_disk_gaps(evidence)
     exemptions = Exemptions(evidence)
     for node in evidence.san_nodes:
         yield from (NotChecked(node.name, f"the node {gap}", settle=steps.OF_GAPS[gap]) for gap in node.gaps if gap in _HIDING_GAPS)
