@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from apply.files.host_paths import read_or_empty
@@ -59,13 +59,14 @@ def boots_from_map(root: Path) -> bool:
     return False
 
 
-def _mounted_devices(root: Path, mount_points: Iterable[str]) -> set[str]:
+def _mounted_devices(root: Path, mount_points: Collection[str]) -> set[str]:
     """Return the kernel's names of the devices. A mount's source is outdated after a map was renamed, but Btrfs has no device's number."""
-    sources, numbers = {where: source for source, where in system.mount_sources(root)}, system.mount_numbers(root)
     devices = set()
-    for where in mount_points:
-        if device := disks.with_number(root / "sys", numbers.get(where, "")):
+    for where, mount in system.topmost_mounts(root).items():
+        if where not in mount_points:
+            continue
+        if device := disks.with_number(root / "sys", mount.number):
             devices.add(device.name)
-        elif sources.get(where, "").startswith("/dev/"):
-            devices.add(Path(os.path.realpath(root / sources[where].lstrip("/"))).name)
+        elif mount.source.startswith("/dev/"):
+            devices.add(Path(os.path.realpath(root / mount.source.lstrip("/"))).name)
     return devices

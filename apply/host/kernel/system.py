@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 from apply.host.kernel.files import read_or_empty
+from apply.host.kernel.mounts import Mount, parse_mounts
 
 
 def shows_devices(root: Path) -> bool:
@@ -21,16 +22,9 @@ def lacks_module(root: Path, name: str) -> bool:
     return (root / "sys/module").is_dir() and not (root / "sys/module" / name).is_dir()
 
 
-def mount_sources(root: Path) -> list[tuple[str, str]]:
-    """Return the source and the mount point of each mount, with the kernel's escapes."""
-    mounts = (line.split() for line in read_or_empty(root / "proc/self/mounts").splitlines())
-    return [(fields[0], fields[1]) for fields in mounts if len(fields) > 1]
-
-
-def mount_numbers(root: Path) -> dict[str, str]:
-    """Return the device number, `major:minor`, of the topmost mount at each mount point, with the kernel's escapes."""
-    mounts = (line.split() for line in read_or_empty(root / "proc/self/mountinfo").splitlines())
-    return {fields[4]: fields[2] for fields in mounts if len(fields) > 4}
+def topmost_mounts(root: Path) -> dict[str, Mount]:
+    """Return the visible mount at each mount point."""
+    return {mount.where: mount for mount in parse_mounts(read_or_empty(root / "proc/self/mountinfo"))}
 
 
 def booted_at(root: Path) -> int:

@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from apply.cells.audit.boot import Start
 from apply.host.kernel.files import KernelFiles, kernel_name
+from apply.host.kernel.mounts import unescaped
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.model import BlockDevice
-from apply.volumes.inventory.mounts import unescaped
 
 FSTAB, CRYPTTAB = "/etc/fstab", "/etc/crypttab"
 INITRAMFS_MOUNTS = ("/", "/usr")

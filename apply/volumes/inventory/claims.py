@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 
 from apply.host.kernel.files import KernelFiles, kernel_name
+from apply.host.kernel.mounts import Mount
 from apply.volumes.inventory.loop_devices import backing_numbers
 from apply.volumes.inventory.model import Use, UseKind
-from apply.volumes.inventory.mounts import Mount
 
 _REMOTE_FILE_SYSTEMS = ("nfs", "cifs", "smb", "ceph", "fuse", "9p", "ocfs2", "gfs2")
 _LIO = "sys/kernel/config/target/core"

@@ -12,9 +12,9 @@ from functools import cached_property
 
 from apply.cells.guests import Guest, GuestType
 from apply.host.kernel.files import KernelFiles
+from apply.host.kernel.mounts import Mount, parse_mounts
 from apply.host.unit_escapes import unescape
 from apply.volumes.inventory.model import Process
-from apply.volumes.inventory.mounts import Mount, parse_mounts
 
 _UDEV_GROUP = "sys/fs/cgroup/system.slice/systemd-udevd.service"
 LIBVIRT_STATE = "run/libvirt/qemu"

@@ -51,7 +51,7 @@ def test_only_an_image_with_the_module_is_checked(tmp_path: Path, settings: str,
 @pytest.mark.parametrize(("mount_point", "warns"), [("/", True), ("/srv", False)])
 def test_a_host_that_boots_from_a_map_has_the_module(tmp_path: Path, mount_point: str, warns: bool) -> None:
     host = stale_host(tmp_path, "")
-    host.write(tmp_path / "proc/self/mounts", f"/dev/mapper/vg-lv {mount_point} xfs rw 0 0\n")
+    host.write(tmp_path / "proc/self/mountinfo", f"30 1 0:35 / {mount_point} rw - btrfs /dev/mapper/vg-lv rw\n")
     (tmp_path / "dev/mapper").mkdir(parents=True)
     (tmp_path / "dev/mapper/vg-lv").symlink_to("../dm-2")
     host.write(tmp_path / "sys/block/dm-2/slaves/dm-0")

@@ -157,7 +157,6 @@ def boot_from_lun(host: Host, name: str, uuid: str = "mpath-3600a") -> None:
     host.write(host.image)
     host.write(host.root / "proc/stat", f"cpu 1\nbtime {host.now + 1}\n")
     host.write(host.root / "proc/cmdline", f"root=/dev/mapper/{name} ro")
-    host.write(host.root / "proc/self/mounts", f"/dev/mapper/{name} / ext4 rw 0 0\n")
     host.write(host.root / "proc/self/mountinfo", f"30 1 253:0 / / rw - ext4 /dev/mapper/{name} rw\n")
     host.write(host.root / "sys/block/dm-0/dm/uuid", uuid)
     (host.root / "sys/dev/block").mkdir(parents=True)

@@ -12,13 +12,13 @@ from agent.features.audit.layers.model import Layer, fails, not_checked, returns
 from agent.features.audit.layers.mounters import Mounter, runtime_of
 from apply.cells.audit.boot import LIBVIRT
 from apply.cells.audit.layers import RETURNS, Kind, Verdict
+from apply.host.kernel.mounts import Mount
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, present_device
 from apply.volumes.boot.generators import GENERATORS, generator_of
 from apply.volumes.boot.login_owners import pool_mount_points
 from apply.volumes.boot.units import path_of, unit_name
-from apply.volumes.inventory.mounts import Mount
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
 from store.shell import shell_command

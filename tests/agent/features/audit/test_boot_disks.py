@@ -26,7 +26,7 @@ MOUNTED = {"proc/self/mountinfo": "30 1 8:32 / /srv rw - ext4 /dev/sdc rw"}
 BY_UUID = {"etc/fstab": "UUID=1234 /srv ext4 defaults 0 0", "dev/disk/by-uuid/1234": Path("dev/sdc")}
 OPENED = {"proc/70/comm": "kvm", "proc/70/fd/3": Path("dev/sdc")}
 IMAGE = f"boot/initrd.img-{os.uname().release}"
-FROM_LUN = {"proc/self/mounts": "/dev/mapper/data / ext4 rw 0 0"}
+FROM_LUN = {"proc/self/mountinfo": "30 1 253:0 / / rw - ext4 /dev/mapper/data rw"}
 
 
 class Host(BootHost):
@@ -120,7 +120,7 @@ async def test_lvm_races_multipathd_for_an_unlisted_lun(host, mode, wwids, uuid,
         (FROM_LUN, 100, [Examined, Warn], ["initramfs-stale"]),
         (FROM_LUN | {"proc/cmdline": "root=/dev/mapper/data"}, 0, [Examined, Warn], ["boot-name"]),
         (FROM_LUN | {"usr/share/initramfs-tools/hooks/multipath": None}, 0, [NotChecked], []),
-        ({"proc/self/mounts": "/dev/sdc / ext4 rw 0 0"}, 100, [], []),
+        ({"proc/self/mountinfo": "30 1 8:32 / / rw - ext4 /dev/sdc rw"}, 100, [], []),
     ],
 )
 async def test_the_initramfs_of_a_host_that_boots_from_a_lun(host, files, age, kinds, keys):
