@@ -15,22 +15,21 @@ from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.connectivity import Connectivity, ConnectivityFilter, connectivity_cell, observe_connectivity
 from agent.host.health.agent_facts import AgentFacts, FactsCellCache
 from agent.host.health.arrival_grace import ArrivalGrace
-from agent.host.health.baseline_recovery import BaselineRecovery, BaselineResponder, offered_baselines
+from agent.host.health.baseline_exchange import BaselineExchange
 from agent.host.health.boot_grace import BootGrace
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from agent.host.health.link_ages import LinkAgeTracker
 from agent.host.health.map_format import MapFormat
 from agent.host.health.path_questions import PathQuestions
 from agent.host.health.poll_context import PollContextBuilder, UsageSource
+from agent.host.health.poll_pacing import PollPacing
 from agent.host.health.uevents import UeventWatcher
 from agent.host.shared_state import HostState
 from agent.host.storage.proxmox_luns import Monitored
 from apply.cells.apply_outcome import ApplyState, apply_cell
 from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.path_reasons import PATH_REASONS_CELL
-from apply.health.classify import PathClass
 from apply.health.collect import HealthCollector
-from apply.health.holddown import GOOD_POLLS
 from apply.health.maps.inputs import PollContext, same_for_health
 from apply.health.ports import PortCollector
 from apply.health.wrong_disks import WrongDiskTracker
@@ -44,10 +43,8 @@ from apply.multipathd.check_interval import CheckIntervalProbe
 from apply.multipathd.client import MultipathdClient, MultipathdError
 from apply.multipathd.facts import DaemonVersion
 from apply.multipathd.reply_cache import ReplyCache
-from gossip.engine import TICK_MS
 from gossip.events import Publish
-from gossip.runner import Runner, aligned_delay, boottime_ms
-from gossip.sync.health_push import HEALTH_PUSH_INTERVAL_MS
+from gossip.runner import Runner, boottime_ms
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, Cell, changed_by_identity, mark_unknown
@@ -59,14 +56,8 @@ BOOT_GRACE_SECONDS = 120.0
 
 There is no grace period if the learning window is zero.
 """
-SLOW_POLL_PAUSE_FACTOR = 4
-"""The shortest pause before a periodic poll, as a multiple of the previous poll's duration. An overloaded agent thus polls less often."""
-MAX_PAUSE_QUERY_TIMEOUTS = 2
-"""The limit of that pause, in query timeouts. It must stay well below the time after which peers consider a poll late."""
 MAX_POLL_DELAY_SECONDS = 30.0
 """How late a poll may be before the paths count as unobserved in the meantime."""
-FOLLOW_UP_POLL_SECONDS = 1.0
-"""The pause between polls while multipathd checks a path for the first time. No kernel event announces that the check has succeeded."""
 
 log = structlog.get_logger("host")
 
@@ -140,8 +131,7 @@ class PollLoop:
         self._facts_cache = FactsCellCache()
         self._clock_corrections = ClockCorrections()
         self._format = MapFormat(self._engine, view)
-        self._responder = BaselineResponder()
-        self._recovery = BaselineRecovery(records, self.collector.adopt, time.monotonic)
+        self._baselines = BaselineExchange(state.name, self._engine, view, self.collector, records)
         self._uptime = uptime
         self._boot_grace = BootGrace()
         self._arrival_grace = ArrivalGrace()
@@ -150,9 +140,7 @@ class PollLoop:
         self.backports = BackportProbe(client, lambda: self.collector.facts.pid)
         self._check_interval = CheckIntervalProbe(client)
         self._last_requests: Mapping[str, int] = {}
-        self._last_duration = 0.0
-        self._follow_up_polls = 0
-        """How many more polls follow quickly. After a path's first check, the hold-down needs `GOOD_POLLS` of them."""
+        self._pacing = PollPacing()
         self._complete_maps: set[str] = set()
         """The maps that apply is waiting for and that had all their paths at the last poll."""
         self._initiators = initiators
@@ -160,7 +148,7 @@ class PollLoop:
         self._uevents: UeventWatcher | None = None
         if state.settings.udev == "auto":
             self._uevents = UeventWatcher(
-                state.poll.set, lambda: self._last_duration, on_device=self._on_device, on_listening=self._on_listening
+                state.poll.set, lambda: self._pacing.last_duration, on_device=self._on_device, on_listening=self._on_listening
             )
 
     def _on_device(self, kernel: str | None) -> None:
@@ -176,7 +164,7 @@ class PollLoop:
         """Track new incarnations of peers, and poll immediately if a peer needs another format, its baselines or a new poll."""
         if change.health and self._format.is_outdated(change.health):
             self._state.poll.set()
-        if change.health and self._responder.update(self._engine.health.streams, self._state.name, change.health):
+        if change.health and self._baselines.is_asked_by(change.health):
             self._state.poll.set()
         if change.health and self.link_ages.read_requests(self._engine.health.streams, set(change.health) - {self._state.name}):
             self._state.poll.set()
@@ -236,15 +224,7 @@ class PollLoop:
             await wait_for_event(self._state.poll, self._pause())
 
     def _pause(self) -> float:
-        """Return the seconds until the next periodic poll. Kernel events still trigger a poll immediately."""
-        settings = self._state.settings
-        regular = _poll_delay(settings.poll_interval_ms, time.time())
-        if self.collector.facts.state in ("timeout", "busy"):  # the poll was long, but it only waited
-            return regular
-        if self._follow_up_polls:
-            regular = min(regular, FOLLOW_UP_POLL_SECONDS)
-        regular = min(regular, self.collector.seconds_until_block_is_problem())
-        return max(regular, min(SLOW_POLL_PAUSE_FACTOR * self._last_duration, MAX_PAUSE_QUERY_TIMEOUTS * settings.query_timeout_ms / 1000))
+        return self._pacing.pause(self._state.settings, self.collector.facts.state, self.collector.seconds_until_block_is_problem())
 
     def _has_recovered(self) -> bool:
         """Return whether a map that apply is waiting for regained all its paths in this poll."""
@@ -275,8 +255,7 @@ class PollLoop:
         await self._view.prepare_config()
         corrected_by = self._clock_corrections.reported()  # before `wall`, or peers could take an old time for the corrected one
         started, wall, config = time.perf_counter(), time.time(), self._view.host_config
-        if not self._recovery.done:
-            await self._recover_baselines()
+        await self._baselines.recover()
         requests = self.link_ages.open_requests(self._state.name)
         if requests != self._last_requests:  # a confirmed answer must not depend on an outdated route or WWID
             self._last_requests = requests
@@ -284,7 +263,7 @@ class PollLoop:
             self._wrong_disks.expire()
         task_cells = self._state.tasks.cells
         observed = await self._collect(requests)
-        self._plan_follow_up_polls(observed=observed)
+        self._pacing.plan_follow_ups(self._cells if observed else ())
         if self.collector.awaits_usage and self._usage is not None:
             self._usage.request_scan()
         if not self._cells:
@@ -294,10 +273,10 @@ class PollLoop:
         now = boottime_ms() / 1000
         self.link_ages.record_poll(self._cells if observed else None, now)
         report.append(self.link_ages.cell(requests, now, wall, returned=self._view.san_watch.returns(), simulated=self._has_no_devices()))
-        report += [self._connectivity_cell(), *self._offers(), *task_cells, *self._state.extra_cells]
+        report += [self._connectivity_cell(), *self._baselines.offers(), *task_cells, *self._state.extra_cells]
         self._runner.observe(self._format.encode(self._stamp_changed(report, wall)))
         self._last_report = (config, report) if config is self._view.host_config else None
-        self._last_duration = time.perf_counter() - started
+        self._pacing.last_duration = time.perf_counter() - started
 
     async def _collect(self, requests: Mapping[str, int]) -> bool:
         """Replace the cells with those of a new poll. Return whether the paths were observed."""
@@ -312,12 +291,6 @@ class PollLoop:
                 mark_unknown(cell, NOT_COLLECTED) if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) else cell for cell in self._cells
             ]
             return False
-
-    def _plan_follow_up_polls(self, *, observed: bool) -> None:
-        if observed and any(map(_awaits_first_check, self._cells)):
-            self._follow_up_polls = GOOD_POLLS
-        elif self._follow_up_polls:
-            self._follow_up_polls -= 1
 
     def _cells_after_grace(self) -> list[Cell]:
         """Return the polled cells and those of the storages. Paths that are still arriving, or late after a boot, are not reported lost."""
@@ -335,32 +308,6 @@ class PollLoop:
         fresh, self._polled = changed_by_identity(self._polled, cells), cells
         old = {cell.key for cell in (cells if fresh is None else fresh) if cell.kind == MULTIPATH_MAP and cell.observed_at < wall}
         return [msgspec.structs.replace(cell, observed_at=wall) if cell.key in old else cell for cell in cells] if old else cells
-
-    # -- baselines ----------------------------------------------------------------------------------------------------
-
-    async def _recover_baselines(self) -> None:
-        """Ask the peers for this node's baselines if they may have been lost."""
-        engine = self._engine
-        caught_up = engine.member is not None and engine.member.active and engine.caught_up
-        alone = engine.member is not None and len(self._view.config.members) <= 1
-        try:
-            await self._recovery.step(
-                lost=engine.identity.restored or await self.collector.has_lost_baselines(),
-                alone=alone,
-                caught_up=caught_up,
-                offers=lambda: offered_baselines(engine.health.streams, self._state.name),
-            )
-        except PathmeshError as error:
-            log.warning("failed to recover the learned paths", code=error.code, why=error.message)
-
-    def _offers(self) -> list[Cell]:
-        """Return the cells that offer baselines to peers that lost their database."""
-        streams = self._engine.health.streams
-        self._responder.update(streams, self._state.name, streams.keys())
-        self._responder.retain_members(self._engine.replica.registry.by_name.keys())
-        if not self._responder.pending:
-            return []
-        return self._responder.offers(streams, self._state.name, self._view.fresh_nodes(), time.time())
 
     def _may_learn(self, config: ConfigView) -> bool:
         """Return whether the currently visible paths may be learned."""
@@ -391,7 +338,7 @@ class PollLoop:
             notes=self._notes(),
             level=feature_level.MAX_LEVEL,
             monitor_only=self._state.settings.monitor_only,
-            asks_for_paths=self._recovery.asking,
+            asks_for_paths=self._baselines.is_asking,
             initiators=self._initiators.names if self._initiators is not None else (),
             keeps_find_multipaths=self._state.keeps_find_multipaths,
             backports=self.backports.keywords,
@@ -399,18 +346,6 @@ class PollLoop:
             clock_corrected_by=clock_corrected_by,
         )
         return self._facts_cache.extend(facts, agent, wall)
-
-
-def _poll_delay(interval_ms: int, wall: float) -> float:
-    """Return the seconds until the next regular poll. Align it with a tick, unless the push rate limit could then delay its result."""
-    return aligned_delay(interval_ms, wall) if interval_ms >= HEALTH_PUSH_INTERVAL_MS + TICK_MS else interval_ms / 1000
-
-
-def _awaits_first_check(cell: Cell) -> bool:
-    """Return whether a map that is not healthy has a path without a check result. This lasts at most `TRANSIENT_SECONDS`."""
-    if cell.kind != MULTIPATH_MAP or cell.state not in ("pending", "degraded", "failed"):
-        return False
-    return any(path["class"] == PathClass.TRANSIENT for path in cell.detail.get("path_list", ()))
 
 
 def _has_all_paths(cell: Cell) -> bool:

@@ -12,7 +12,7 @@ import pytest
 
 from agent.base.settings.schema import MultipathSettings
 from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
-from agent.host.health import baseline_recovery
+from agent.host.health import baseline_recovery, poll_pacing
 from agent.host.health import poll as poll_loop
 from agent.host.health.poll import BOOT_GRACE_SECONDS, PollLoop
 from agent.host.shared_state import HostState
@@ -198,7 +198,7 @@ async def test_a_node_that_lost_its_database_recovers_its_baseline(
 
     cluster["n2"].engine.health.own.begin_epoch(2, 10**9)
     wiped = PolledNode(cluster["n2"], tmp_path, "06_one_path_removed")
-    monkeypatch.setattr(wiped.loop._recovery, "_monotonic", lambda: wiped_now[0])
+    monkeypatch.setattr(wiped.loop._baselines._recovery, "_monotonic", lambda: wiped_now[0])
     wiped_now = [0.0]
     found = await wiped.poll()
     assert (found.detail["baseline"], found.reasons) == (BOTH[:1], ("single-path",))
@@ -458,7 +458,7 @@ async def test_a_changed_report_of_an_idle_map_has_the_current_time(memory_clust
 
 @pytest.mark.parametrize(("interval", "seconds"), [(10_000, 9.7), (1_000, 0.7), (500, 0.5), (1_250, 1.25)])
 def test_a_periodic_poll_is_aligned_to_a_tick_and_is_never_late(interval: int, seconds: float) -> None:
-    assert poll_loop._poll_delay(interval, 7.3) == pytest.approx(seconds)
+    assert poll_pacing._poll_delay(interval, 7.3) == pytest.approx(seconds)
 
 
 async def test_an_overloaded_agent_reports_the_cause_and_recovers(memory_cluster: Any, tmp_path: Path) -> None:
@@ -483,7 +483,7 @@ async def test_an_overloaded_agent_reports_the_cause_and_recovers(memory_cluster
 async def test_slow_polls_lengthen_the_pause(memory_cluster: Any, tmp_path: Path, duration: float, pause: float) -> None:
     loop = PolledNode(memory_cluster("n1")["n1"], tmp_path).loop
     loop._state.settings = MultipathSettings(poll_interval_ms=500)
-    loop._last_duration = duration
+    loop._pacing.last_duration = duration
     assert loop._pause() == pause
 
 
