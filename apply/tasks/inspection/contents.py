@@ -95,7 +95,7 @@ async def _starts_with_zeros(programs: ProgramRunner, node: str) -> bool:
     advertises. Linux's own target can fail those, and a failed request fails a path of the map.
     """
     start = await run_probe(programs, node, "dd", f"if={node}", f"bs={MIB}", "iflag=direct", f"count={PROBED_MIB}")
-    if start.strip("\0"):
+    if start != "\0" * len(start):  # `strip` would block the event loop many times longer
         return False
     size = int(await run_probe(programs, node, "blockdev", "--getsize64", node))
     if len(start) < min(size, PROBED_MIB * MIB):
