@@ -37,6 +37,9 @@ from store.replica.snapshot import make_snapshot, read_snapshot
 # A shell starts background jobs with SIGINT ignored. Processes that tests start would inherit this and never exit.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
+# With Python's threshold of 700 objects, the garbage collector takes a quarter of the time of the collection of tests.
+gc.set_threshold(50_000)
+
 # Screens are wrapped if COLUMNS is set. The readline module sets it, so parallel workers would inherit it from their controller.
 os.environ.pop("COLUMNS", None)
 
@@ -217,7 +220,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 def pytest_collection_finish() -> None:
     """Freeze the objects of the collected tests, so that the garbage collector does not scan them repeatedly."""
-    gc.collect()
     gc.freeze()
 
 

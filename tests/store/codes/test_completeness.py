@@ -16,13 +16,19 @@ NOT_CODES = {"ok"}
 """The code of a join reply that reports success."""
 NOT_PROBLEMS = {"FileFormat", "__init__"}
 """Callables whose `code` is something else, or whose name does not identify the callee."""
+LEAVES = (ast.Name, ast.expr_context, ast.Constant, ast.Attribute)
 UNNAMED_CALLABLES = {"Code": 0, "warn": 0}
 """The position of the code for callables without a `def` or `class`."""
 
 
-def code_positions(tree: ast.AST) -> Iterator[tuple[str, int | None]]:
+def searched_nodes(tree: ast.AST) -> list[ast.AST]:
+    """Return the nodes of a tree, except for the most frequent kinds, which matter only as parts of other nodes."""
+    return [node for node in ast.walk(tree) if not isinstance(node, LEAVES)]
+
+
+def code_positions(nodes: list[ast.AST]) -> Iterator[tuple[str, int | None]]:
     """Yield the name of each function and class, with the position of its parameter `code` if it has one."""
-    for node in ast.walk(tree):
+    for node in nodes:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             names = [argument.arg for argument in node.args.args]
         elif isinstance(node, ast.ClassDef):
@@ -82,10 +88,10 @@ def literals(node: ast.expr | None, constants: Mapping[str, ast.expr]) -> Iterat
         yield from literals(part, constants)
 
 
-def codes_in(tree: ast.Module, positions: Mapping[str, int | None]) -> set[str]:
-    positions = {**positions, **dict(code_positions(tree)), **UNNAMED_CALLABLES}
+def codes_in(tree: ast.Module, nodes: list[ast.AST], positions: Mapping[str, int | None]) -> set[str]:
+    positions = {**positions, **dict(code_positions(nodes)), **UNNAMED_CALLABLES}
     constants = {ast.unparse(node.targets[0]): node.value for node in tree.body if isinstance(node, ast.Assign)}
-    expressions = (expression for node in ast.walk(tree) for expression in code_expressions(node, positions))
+    expressions = (expression for node in nodes for expression in code_expressions(node, positions))
     return {code for expression in expressions for code in literals(expression, constants)} - NOT_CODES
 
 
@@ -94,8 +100,9 @@ def used_codes() -> dict[str, str]:
     """Return each code that the product names by a literal, with one file that does."""
     paths = [path for package in ("agent", "apply", "gossip", "store") for path in (ROOT / package).rglob("*.py")]
     trees = {path: ast.parse(path.read_text()) for path in paths}
-    positions = {name: position for tree in trees.values() for name, position in code_positions(tree) if position is not None}
-    return {code: str(path.relative_to(ROOT)) for path, tree in trees.items() for code in codes_in(tree, positions)}
+    nodes = {path: searched_nodes(tree) for path, tree in trees.items()}
+    positions = {name: position for of_file in nodes.values() for name, position in code_positions(of_file) if position is not None}
+    return {code: str(path.relative_to(ROOT)) for path, tree in trees.items() for code in codes_in(tree, nodes[path], positions)}
 
 
 def test_every_code_in_the_product_is_in_the_table() -> None:
@@ -121,4 +128,5 @@ def test_every_described_code_is_used() -> None:
     ],
 )
 def test_the_search_finds_a_new_code(source: str) -> None:
-    assert codes_in(ast.parse(source), {}) == {"new-code"}
+    tree = ast.parse(source)
+    assert codes_in(tree, searched_nodes(tree), {}) == {"new-code"}

@@ -127,12 +127,12 @@ class LayerHost(MountHost):
         verdicts = [(layer.kind, facts.verdicts[layer.verdict]) for layer in facts.layers]
         return "\n".join(f"{kind}{_MARKS[verdict.result]} {verdict.evidence}" for kind, verdict in verdicts if verdict.result in _MARKS)
 
-    async def faults(self):
+    async def faults(self, report=None):
         """Return the kinds of the layers that do not return, with `!`, and of those that are not checked, with `?`.
 
         This also asserts that the layers agree with the result of `--strict`.
         """
-        report = await self.report()
+        report = report or await self.report()
         rows = [layer for stack in report["layers"] for layer in stack["layers"] if layer["result"] != "returns"]
         assert bool(rows) == bool(report["summary"]["warning"] or report["strict"]["not_checked"]), report["checks"]
         assert all(layer["evidence"] and layer["code"] for layer in rows), rows

@@ -179,8 +179,9 @@ async def test_the_verdict_from_the_files(host, name):
     files, expected = SETUPS[name]
     host.change(files)
     host.install({file: text for file, text in files.items() if file.startswith(UNITS)})
-    assert await host.faults() == expected
-    assert "a-secret-key" not in json.dumps(await host.report())
+    report = await host.report()
+    assert await host.faults(report) == expected
+    assert "a-secret-key" not in json.dumps(report)
 
 
 @pytest.mark.parametrize(
