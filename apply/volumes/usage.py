@@ -177,8 +177,14 @@ def parse_open_counts(text: str) -> dict[str, int]:
 
 def bounded_uses(uses: Collection[str]) -> tuple[str, ...]:
     """Return the uses sorted, truncated to fit into a cell, and with unprintable characters replaced."""
-    clean = sorted({"".join(char if char.isprintable() else "?" for char in use)[:_MAX_USE_LENGTH] for use in uses})
+    clean = sorted({_printable(use[:_MAX_USE_LENGTH]) for use in uses})
     return tuple(clean[:MAX_USES])
+
+
+def _printable(text: str) -> str:
+    if text.isprintable():
+        return text
+    return "".join(char if char.isprintable() else "?" for char in text)
 
 
 def can_run_guests(root: Path) -> bool:

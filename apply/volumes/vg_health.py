@@ -181,11 +181,12 @@ def find_twins(lvm_state: LvmState, model: Model, uuids: Collection[str] | None 
     LVM prefers the LUN that it has found first, which says nothing about the original. A LUN is called a copy only if a storage's
     base or the node's record names another LUN, the two agree, and no node has used any other LUN.
     """
+    shared = lvm_state.report.twins(uuids) if lvm_state.report is not None else {}
+    if not shared:
+        return Twins(frozenset(), frozenset(), frozenset())
     bases = {storage.base[1] for storage in model.storages.values() if storage.base is not None}
     copies, undecided, ignored = set[str](), set[str](), set[str]()
-    for uuid, devices in lvm_state.report.twins().items() if lvm_state.report is not None else ():
-        if uuids is not None and uuid not in uuids:
-            continue
+    for uuid, devices in shared.items():
         luns, history = {device.wwid for device in devices}, lvm_state.history.get(uuid, VolumeHistory())
         preferred = min(devices, key=lambda device: device.duplicate)
         originals = luns & {*bases, history.original}

@@ -4,7 +4,7 @@ One command provides everything: `lvm pvs --all` lists every device that LVM sca
 caller identifies each device as a map or a path (`LvmDevice.kind`, `LvmDevice.wwid`).
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 import msgspec
@@ -73,11 +73,15 @@ class LvmReport:
         """Return the physical volumes of a group that are present."""
         return tuple(d for d in self.devices if d.group_uuid == group.uuid and d.number)
 
-    def twins(self) -> dict[str, list[LvmDevice]]:
-        """Return the devices of each physical volume that is on several LUNs, such as a LUN and its snapshot, by its UUID."""
+    def twins(self, uuids: Collection[str] | None = None) -> dict[str, list[LvmDevice]]:
+        """Return the devices of each physical volume that is on several LUNs, such as a LUN and its snapshot, by its UUID.
+
+        `uuids` restricts the search. Each poll searches once for each volume group, so its time would otherwise grow quickly.
+        """
         by_uuid: dict[str, list[LvmDevice]] = {}
         for device in self.devices:
-            if device.uuid and device.wwid:
+            is_wanted = uuids is None or device.uuid in uuids
+            if is_wanted and device.uuid and device.wwid:
                 by_uuid.setdefault(device.uuid, []).append(device)
         return {uuid: devices for uuid, devices in by_uuid.items() if len({device.wwid for device in devices}) > 1}
 

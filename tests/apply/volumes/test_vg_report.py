@@ -212,6 +212,13 @@ def test_a_lun_is_called_the_copy_only_on_evidence(has_base: bool, history: Volu
         assert "unmap" not in advice.lower() and "import" not in advice and "snap_tier1" in advice
 
 
+def test_the_copy_of_another_group_leaves_a_group_healthy() -> None:
+    original, copy = (member(number, "other", OTHER) | {"pv_uuid": "Zq3xT1"} for number in (MAP, "253:1"))
+    seen, made = report(member(DISK), original, copy | {"pv_duplicate": "duplicate"}), model()
+    assert list(seen.twins()) == ["Zq3xT1"]
+    assert group_cell(made.storages["vm"], made, LvmState(seen), 1.0).state == "healthy"
+
+
 def test_a_group_that_each_node_activates_is_flagged_and_worsens_nothing() -> None:
     found = cell(LvmState(report(member()), at_boot=frozenset({GROUP.replace("-", "")})))
     assert (found.state, found.reasons, found.detail["flags"]) == ("healthy", (), ["shared-autoactivation"])
