@@ -115,6 +115,16 @@ class Site:
     def ok_to_stop(self, *parts: str) -> Any:
         return json.loads(self.n1.run("san", "ok-to-stop", *map(self.name, parts), "--settle", "0", "--json", check=False).out)
 
+    def wait_ok_to_stop(self, part: str) -> None:
+        """Wait for a yes. The output of a failed test shows the reasons for the other answers."""
+
+        def is_yes() -> bool:
+            reply = self.ok_to_stop(part)
+            print(reply)
+            return reply["answer"] == "yes"
+
+        wait(f"{part} may be stopped", is_yes)
+
     def wait_healthy(self) -> None:
         for wwid in (BUSY, IDLE):
             wait_cells(self.nodes, wwid, "healthy", {node.name: "healthy" for node in self.nodes}, WAIT_SECONDS)

@@ -139,7 +139,7 @@ def test_the_audit_sees_the_transport(site: Site) -> None:
 @pytest.mark.parametrize("fast_io_fail", ["off", "120"])
 def test_no_yes_relies_on_a_blocked_port(site: Site, fast_io_fail: str) -> None:
     site.set_timeouts(fast_io_fail, LONG_DEV_LOSS)
-    wait("c1 may be stopped", lambda: site.ok_to_stop("c1")["answer"] == "yes")
+    site.wait_ok_to_stop("c1")
     site.san.stop("c0")
     wait("the paths are blocked", lambda: site.device_states(site.n1).count("blocked") == CONTROLLER.paths)
     answers = [site.ok_to_stop("c1")]
@@ -152,7 +152,7 @@ def test_no_yes_relies_on_a_blocked_port(site: Site, fast_io_fail: str) -> None:
     assert site.ready_paths(site.n1) == PATHS, "multipathd must not have noticed, or this test shows nothing"
     assert [answer for answer in answers if answer["answer"] == "yes"] == []
     site.san.start("c0")
-    wait("c1 may be stopped again", lambda: site.ok_to_stop("c1")["answer"] == "yes")
+    site.wait_ok_to_stop("c1")
 
 
 @pytest.mark.parametrize("part", [HOST_LINK, ARRAY_PORT, CONTROLLER], ids=["host-link", "array-port", "controller"])
@@ -178,6 +178,7 @@ def test_an_unplanned_outage_is_one_problem_and_one_incident(site: Site, part: P
     assert [alert["kind"] for alert in site.alerts()[:1]] == ["problem"]
     assert site.ok_to_stop(*part.others)["answer"] == "no"
     restore(site, watch, part)
+    watch.until("the alert is resolved", lambda: site.alerts()[-1]["kind"] == "resolved")
     alerts = site.alerts()
     print(*(f"{alert['time']} {alert['kind']}: {alert['subject']}" for alert in alerts), sep="\n")
     assert alerts[-1]["kind"] == "resolved" and all(len(alert["problems"]) <= 1 for alert in alerts), alerts
