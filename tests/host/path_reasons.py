@@ -29,13 +29,13 @@ def wait_reason(viewer: Node, reason: str, seconds: float = 60) -> Any:
     return problem
 
 
-def wait_step(node: Node, words: str) -> str:
+def wait_step(node: Node, words: str, seconds: float = 60) -> str:
     """Return the next step that contains these words."""
 
     def find() -> str:
         return next((problem["hint"] for problem in node.get("/v1/status")["problems"] if words in problem["hint"]), "")
 
-    return wait_for(f"a next step has {words!r}", find, 60, 0.5)
+    return wait_for(f"a next step has {words!r}", find, seconds, 0.5)
 
 
 def repairs_in(hint: str) -> list[str]:

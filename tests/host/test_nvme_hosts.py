@@ -26,6 +26,8 @@ pytestmark = pytest.mark.nightly
 SECONDS = 90
 ANSWER_SECONDS = 10
 """The longest time for the status. A request that waits for LVM takes much longer."""
+DIRECT_USE_SECONDS = 150
+"""The longest time until the use of a path device is reported. Two scans must find it, and they are 50 seconds apart."""
 IDENTITY, TIMEOUTS = "*/address */hostnqn */hostid", "*/ctrl_loss_tmo */reconnect_delay"
 SHORT_TIMEOUT = "--reconnect-delay 2 --ctrl-loss-tmo 10"
 
@@ -182,7 +184,7 @@ def test_a_subsystem_is_not_lost_when_native_multipath_is_turned_off(bench):
     try:
         host.guest.run(f"{reload} multipath=N && modprobe nvme_tcp", seconds=SECONDS)
         bench.run("plain", "connect; use")
-        wait_step(host, "nvme_core.multipath=N")
+        wait_step(host, "nvme_core.multipath=N", DIRECT_USE_SECONDS)
         assert not [problem for problem in host.get("/v1/status")["problems"] if problem["severity"] == "error"]
     finally:
         host.guest.run(f"{reload} && modprobe nvme_tcp", seconds=SECONDS)
