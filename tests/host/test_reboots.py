@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from agent.features.audit.readers.needed import BOOT_SECONDS
+from agent.features.audit.readers.needed import BOOT_SECONDS, BUSY_BOOT_SECONDS
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.booting.array import PORTALS
 from scripts.hostlab.booting.host import Boot
@@ -58,6 +58,10 @@ def run(host, target, commands, lun=1):
     return host.guest.run(["sh", "-c", f'eval "$STEPS"; {commands}'], seconds=300, env={"STEPS": STEPS, **variables})
 
 
+def uptime(host):
+    return float(host.guest.read("/proc/uptime").split()[0])
+
+
 def problems(host):
     """Return the JSON of each problem of the status, by its code."""
     return {problem["code"]: problem for problem in host.get("/v1/status")["problems"]}
@@ -77,8 +81,9 @@ def test_a_missing_mount_and_a_boot_onto_a_snapshot_are_errors(booting):
         make_cluster([host], mode="monitor")
         host.wait_ready()
         host.run("defaults", "set", "learn-window=5")
-        # A copy that appears while the host is still booting may be the original, and only late.
-        wait_for("the boot has ended", lambda: float(host.guest.read("/proc/uptime").split()[0]) > BOOT_SECONDS, SECONDS, 2)
+        # A copy that appears while the host is still booting may be the original, and only late. The longer limit applies, because
+        # the copy's own events keep udev busy.
+        wait_for("the boot has ended", lambda: uptime(host) > BUSY_BOOT_SECONDS, BUSY_BOOT_SECONDS, 5)
         host.run("audit", "--refresh", check=False, seconds=300)
 
         disks = lab.directory / "array.d"
