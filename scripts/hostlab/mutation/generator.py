@@ -64,8 +64,10 @@ def stored_between(before: Mapping[str, str | None], after: Mapping[str, str | N
             stored += [] if path in before else [Stored("link", path)]
         elif path not in before:
             stored.append(Stored("file", path, _settings(text)))
-        elif added := tuple(line for line in _settings(text) if line not in (before[path] or "").splitlines()):
-            stored.append(Stored("lines", path, added))
+        else:
+            old_lines = set((before[path] or "").splitlines())
+            if added := tuple(line for line in _settings(text) if line not in old_lines):
+                stored.append(Stored("lines", path, added))
     return stored
 
 
