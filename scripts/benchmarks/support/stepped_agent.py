@@ -63,9 +63,9 @@ class Steps:
     async def poll(self, _: None) -> tuple[int, int]:
         """Poll the host, and return the position of this node's report."""
         state = self._node.host._state
-        polled = state.polled = asyncio.Event()
+        state.polled.clear()  # A new event would never wake the loops that still wait for the first poll.
         state.poll.set()
-        await polled.wait()
+        await state.polled.wait()
         position: tuple[int, int] = self._streams[self._node.identity.name].head.content
         return position
 
