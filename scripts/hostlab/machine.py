@@ -43,6 +43,13 @@ class Done:
     err: str
     late: bool = False
 
+    def json(self) -> Any:
+        """Parse the output, whatever the exit status. Raises CommandFailed with the command's error if the output is not JSON."""
+        try:
+            return json.loads(self.out)
+        except ValueError:
+            raise CommandFailed(f"exit {self.code} without JSON: {self.out[:200]!r}: {self.err.strip()[-800:]}") from None
+
 
 @dataclass
 class Guest:

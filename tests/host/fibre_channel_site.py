@@ -113,7 +113,7 @@ class Site:
         return sorted(map(json.loads, lines), key=lambda alert: alert["time"])
 
     def ok_to_stop(self, *parts: str) -> Any:
-        return json.loads(self.n1.run("san", "ok-to-stop", *map(self.name, parts), "--settle", "0", "--json", check=False).out)
+        return self.n1.run("san", "ok-to-stop", *map(self.name, parts), "--settle", "0", "--json", check=False).json()
 
     def wait_ok_to_stop(self, part: str) -> None:
         """Wait for a yes. The output of a failed test shows the reasons for the other answers."""

@@ -115,7 +115,7 @@ def check_guest_group(node, disk):
 def audit_locally(node):
     """Return the open checks of `audit --local`, which must leave the host as it is."""
     before = node.guest.run(f"udevadm settle; {HOST_STATE}").out
-    report = json.loads(node.run("audit", "--local", "-o", "json", check=False, seconds=180).out)
+    report = node.run("audit", "--local", "-o", "json", check=False, seconds=180).json()
     changes = set(node.guest.run(HOST_STATE).out.splitlines()) ^ set(before.splitlines())
     assert not changes, "\n".join(sorted(changes))
     return open_checks(report)

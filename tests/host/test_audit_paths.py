@@ -70,7 +70,7 @@ def is_problem(node):
 
 def ask_to_stop(node, number):
     """Return the answer, and the codes with which it names unproven paths."""
-    report = json.loads(node.run("san", "ok-to-stop", PORTALS[number], "--settle", "0", "-o", "json", check=False).out)
+    report = node.run("san", "ok-to-stop", PORTALS[number], "--settle", "0", "-o", "json", check=False).json()
     print(report)
     assert report["confirmed"]
     return report["answer"], {entry["topic"] for entry in report["not_checked"]} & {"mtu-probe", "large-pings"}
@@ -122,7 +122,7 @@ def test_a_path_that_loses_jumbo_frames_is_found_and_not_relied_on(guests):
     with guests("n1", systemd=True) as [node]:
         set_up(node)
         set_switches(node, 1500, 9000)
-        local = json.loads(node.run("audit", "--local", "-o", "json", check=False, seconds=180).out)
+        local = node.run("audit", "--local", "-o", "json", check=False, seconds=180).json()
         assert find_check(local)["status"] == "warning", find_check(local)
         make_cluster([node], mode="monitor")
         wait_for("the problem is reported without a request", lambda: is_problem(node), 60)

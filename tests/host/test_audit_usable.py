@@ -57,10 +57,7 @@ def set_up(node):
 
 
 def audit(node, code, *, local=False):
-    if local:
-        report = json.loads(node.run("audit", "--local", "-o", "json", check=False, seconds=180).out)
-    else:
-        report = node.get("/v1/audit?refresh=1")
+    report = node.run("audit", "--local", "-o", "json", check=False, seconds=180).json() if local else node.get("/v1/audit?refresh=1")
     check = next(check for check in report["checks"] if check["code"] == code)
     print(check)
     return check

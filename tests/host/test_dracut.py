@@ -1,7 +1,5 @@
 """A host that boots from a LUN with dracut's image: the audit's verdict on a current and a stale image, beside a real reboot."""
 
-import json
-
 import pytest
 
 from scripts.hostlab import dracut
@@ -32,7 +30,7 @@ def audit(node):
 
     The best answer is `cannot-tell`, because the audit cannot know that the image sets up the lab's adapter. Nothing else may be open.
     """
-    report = json.loads(node.run("audit", "--local", "-o", "json", check=False, seconds=180).out)
+    report = node.run("audit", "--local", "-o", "json", check=False, seconds=180).json()
     checks = {check["code"]: check for check in report["checks"] if BY_CODE[check["code"]].about_boot}
     own = checks.pop("initramfs-not-ready")
     others = [item for check in checks.values() for item in (*check["warnings"], *check["not_checked"])]

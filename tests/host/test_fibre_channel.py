@@ -121,7 +121,7 @@ def assert_one_problem_and_one_incident(site: Site, watch: Watch, *, planned: bo
 
 def test_the_audit_sees_the_transport(site: Site) -> None:
     def audit() -> Any:
-        return json.loads(site.n1.run("audit", "--json", check=False).out)
+        return site.n1.run("audit", "--json", check=False).json()
 
     site.set_timeouts("5", LONG_DEV_LOSS)
     sound = audit()

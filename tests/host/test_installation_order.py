@@ -21,7 +21,7 @@ PACKAGE_DIRECTORIES = "/etc/lvm /run/lvm /etc/iscsi /var/lib/iscsi"
 
 def blocked(node: Node) -> str:
     """Return the doctor's message about blocked directories, or an empty string."""
-    findings = json.loads(node.run("doctor", "-o", "json", check=False).out)["findings"]
+    findings = node.run("doctor", "-o", "json", check=False).json()["findings"]
     return "".join(f"{item['message']}: {item['hint']}" for item in findings if item["code"] == "directory-blocked")
 
 

@@ -113,9 +113,9 @@ def test_a_volume_stays_dead_when_its_namespace_returns_as_a_new_device(bench):
     host.wait_ready()
     wait_step(host, "deactivate the logical volumes")
     assert host.run("check", check=False).code == 2
-    report = json.loads(host.run("audit", "-o", "json", check=False).out)
+    report = host.run("audit", "-o", "json", check=False).json()
     # `host.run` runs the client outside the guest, but this command must read the guest's files.
-    local = json.loads(guest.run("pathmesh audit --local -o json 2> /dev/null", check=False, seconds=2 * SECONDS).out)
+    local = guest.run("pathmesh audit --local -o json 2> /dev/null", check=False, seconds=2 * SECONDS).json()
     assert "yes" not in (report["answers"]["failover"]["answer"], local["answers"]["failover"]["answer"])
     assert "removed a disk below replaced-" in str(report["checks"])
     assert "removed a disk below replaced-" in str(local["checks"])

@@ -124,7 +124,7 @@ class Bench:
                     self.host.guest.run(commands[position], seconds=180)
 
     def _report(self, option):
-        return json.loads(self.host.run("audit", option, "-o", "json", check=False, seconds=300).out)
+        return self.host.run("audit", option, "-o", "json", check=False, seconds=300).json()
 
     def _warnings(self, report):
         by_owner = {}

@@ -129,9 +129,7 @@ class NvmeBench:
     def audit(self):
         """Return the audit's entry for the mount of each setup, by name."""
         self.host.wait_ready()
-        result = self.host.run("audit", "--refresh", "-o", "json", check=False)
-        assert result.out, result.err
-        report = json.loads(result.out)
+        report = self.host.run("audit", "--refresh", "-o", "json", check=False).json()
         own = [user for user in report["layers"] if self.host.name in user["nodes"]]
         return {name: user for name in self.subsystems for user in own if f"/srv/{name}" in user["names"]}
 
