@@ -17,6 +17,8 @@ from tests.agent.features.incidents.night import running_night
 pytestmark = pytest.mark.slow
 
 LUN = "vm-02"
+ORDINARY_SETUPS = ("pure-fc", "me5-iscsi", "direct-sas", "nvme-tcp", "group-address")
+"""One setup for each transport, and the one that needs a label. The others run nightly."""
 
 
 def problems(night):
@@ -65,7 +67,7 @@ def no_flapping(monkeypatch):
 
 @pytest.mark.usefixtures("no_flapping")
 @pytest.mark.parametrize("every_part", [False, pytest.param(True, marks=pytest.mark.nightly)])
-@pytest.mark.parametrize("setup", SETUPS)
+@pytest.mark.parametrize("setup", [pytest.param(name, marks=() if name in ORDINARY_SETUPS else pytest.mark.nightly) for name in SETUPS])
 def test_each_fault_of_the_catalogue_is_one_problem(setup, every_part):
     with running_night(setup) as night:
         parts = prepare(night)
