@@ -5,6 +5,8 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Any
 
+import pytest
+
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import Node, begin, each, wait_cells
@@ -50,6 +52,7 @@ def cut_a_portal_for_all_nodes(nodes: list[Node], target: Node, wwid: str) -> No
         assert incident["end"] and 0 < incident["seconds"] < time.monotonic() - cut_at, incident
 
 
+@pytest.mark.nightly  # Four guests take minutes. The ordinary run has these faults and answers on simulated hosts.
 def test_a_portal_that_one_node_or_all_nodes_cannot_reach(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1", "n2", "n3", "target") as booted:
         *nodes, target = booted
