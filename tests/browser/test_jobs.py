@@ -14,7 +14,6 @@ from playwright.sync_api import Browser, Locator, Page, expect
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from tests.browser.navigation import open_panel
 
-pytestmark = pytest.mark.nightly  # The tests of the panels cover the same actions.
 LISTED, SEEN = range(1, 13), range(13, 18)
 
 
@@ -90,7 +89,7 @@ class Job:
         assert self.page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
 
-@pytest.fixture(params=[1280, 360])
+@pytest.fixture(params=[1280, pytest.param(360, marks=pytest.mark.nightly)])
 def job(request: pytest.FixtureRequest, site: Cluster, visit: Any) -> Job:
     """The first screen, with vm-01 to vm-12 listed. The page counts the clicks."""
     first = site.nodes[0]
