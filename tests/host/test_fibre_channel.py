@@ -4,7 +4,6 @@ All tests share one set of guests, and each leaves them healthy. The agents run 
 """
 
 import contextlib
-import json
 import os
 from collections.abc import Iterator
 from typing import Any, NamedTuple
@@ -197,7 +196,7 @@ def test_a_lun_is_grown_while_it_is_written(site: Site) -> None:
 def test_a_lun_is_found_and_retired(site: Site) -> None:
     number, wwid = 2, lun_wwid(2)
     site.san.map(number)
-    [found] = json.loads(site.n1.run("lun", "rescan", "--json").out)["task"]["luns"]
+    [found] = site.n1.run("lun", "rescan", "--json").json()["task"]["luns"]
     assert (found["wwid"], found["size_bytes"], found["paths"]) == (wwid, LUN_MIB << 20, {"n1": 4, "n2": 4}), found
     site.n1.run("lun", "add", wwid, "--alias", "new")
     wait_cells(site.nodes, wwid, "healthy", {node.name: "healthy" for node in site.nodes}, WAIT_SECONDS)

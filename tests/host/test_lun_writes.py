@@ -3,7 +3,6 @@
 The commands run on n1, which is also the array. A process that is named like QEMU and holds a disk open stands in for a running guest.
 """
 
-import json
 from contextlib import contextmanager
 
 from scripts.cluster.nodes import wait_for
@@ -101,7 +100,7 @@ def leave_the_physical_volume_of_a_running_guest(nodes, array):
         with unchanged(array, INSIDE), running_guest(node, disk):
             assert f"guest's disk on {node.name}" in refused(n1, "storage", "create-vg", "inside")
             result = n1.run("lun", "resize", "inside", "--pvresize", "-o", "json", check=False, seconds=SECONDS)
-        parts = json.loads(result.out)["task"]["nodes"]
+        parts = result.json()["task"]["nodes"]
         assert result.code == 1 and [(part["size_bytes"] >> 20, part["commands"]) for part in parts] == [(mebibytes, [])] * 2, parts
         assert f"guest's disk on {node.name}" in parts[0]["message"] and "pvresize in the guest" in parts[0]["hint"], parts
 

@@ -3,7 +3,6 @@
 The first node is also the array, which saves booting a third guest. Each step starts from the state that the previous one left.
 """
 
-import json
 import re
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -34,7 +33,7 @@ WRITER = """
 
 def start_task(node: Node, *words: str) -> str:
     """Run a `lun` command without waiting, and return the ID of its task."""
-    return json.loads(node.run("lun", *words, "--no-wait", "-o", "json").out)["task"]["id"]
+    return node.run("lun", *words, "--no-wait", "-o", "json").json()["task"]["id"]
 
 
 def wait_part(viewer: Node, task: str, of: str, state: str) -> Any:
@@ -108,7 +107,7 @@ def check_that_the_agents_are_restricted(nodes: list[Node]) -> None:
 def find_a_new_lun(nodes: list[Node], array: SharedArray) -> None:
     array.map(len(ALIASES), NEW)
     assert [node.san.paths(NEW) for node in nodes] == [[], []]
-    [found] = json.loads(nodes[1].run("lun", "rescan", "-o", "json", seconds=TASK_SECONDS).out)["task"]["luns"]
+    [found] = nodes[1].run("lun", "rescan", "-o", "json", seconds=TASK_SECONDS).json()["task"]["luns"]
     assert (found["wwid"], found["size_bytes"], found["paths"], found["fewer_paths"]) == (NEW, 64 * MIB, {"n1": 2, "n2": 2}, []), found
     nodes[1].run("lun", "add", NEW, "--alias", "new")
     wait_healthy(nodes, NEW)
@@ -131,7 +130,7 @@ def grow_a_shared_storage_of_proxmox(nodes: list[Node], array: SharedArray) -> N
     before = n2.guest.run("vgs -o vg_seqno vms").out
     array.grow(NEW, 96)
     result = n1.run("lun", "resize", "new", "--pvresize", "-o", "json", check=False, seconds=TASK_SECONDS)
-    answer = json.loads(result.out)
+    answer = result.json()
     first, second = answer["task"]["nodes"]
     assert "group vms on n1, even" in " ".join(answer["plan"]["warnings"]), answer
     assert "vms/disk" in " ".join(first["notes"]) and second["notes"] == [], answer
@@ -227,7 +226,7 @@ def reuse_the_number_during_a_retirement(nodes: list[Node], array: SharedArray) 
     assert_no_map(n2, OLD)
 
     # The devices that were left alone hide the new disk on n2, until the admin runs the commands that a rescan shows.
-    report = json.loads(n1.run("lun", "rescan", "-o", "json", seconds=TASK_SECONDS).out)["task"]
+    report = n1.run("lun", "rescan", "-o", "json", seconds=TASK_SECONDS).json()["task"]
     assert [(row["wwid"], row["fewer_paths"]) for row in report["luns"]] == [(SUCCESSOR, ["n2"])], report
     for command in wait_part(n1, report["id"], "n2", "done")["commands"]:
         n2.guest.run(command, seconds=TASK_SECONDS)
@@ -285,7 +284,7 @@ def check_that_no_alarm_remains(nodes: list[Node]) -> None:
     nodes[0].run("check")
 
     # The array still exports the pool, so a scan brings its devices back, but no map.
-    found = {row["wwid"]: row for row in json.loads(nodes[0].run("lun", "rescan", "-o", "json", seconds=TASK_SECONDS).out)["task"]["luns"]}
+    found = {row["wwid"]: row for row in nodes[0].run("lun", "rescan", "-o", "json", seconds=TASK_SECONDS).json()["task"]["luns"]}
     assert {wwid: row["retired"] for wwid, row in found.items()} == {POOL: True, SUCCESSOR: False}, found
     for node in nodes:
         assert len(node.san.paths(POOL)) == 2
