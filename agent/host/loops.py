@@ -29,6 +29,7 @@ from agent.host.health.path_reasons import ReasonReader
 from agent.host.health.periodic_checks import PeriodicChecks, host_checks
 from agent.host.health.poll import PollLoop
 from agent.host.monitor_loop import MonitorLoop
+from agent.host.readers.access import AuditAccess
 from agent.host.readers.connections import CONNECTIONS
 from agent.host.readers.runner import Job, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
@@ -175,7 +176,7 @@ class Host:
         return AuditHost(
             name,
             self._settings,
-            self._access,
+            AuditAccess(self._access),
             view,
             records,
             SharedSnapshot(partial(self._access.daemon_control, self._reply_cache)),

@@ -15,8 +15,9 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import BinaryIO, Protocol
 
 from apply.host.distribution import install_hint
@@ -61,8 +62,8 @@ class ProgramRunner(Protocol):
     def has(self, name: str) -> bool:
         """Return whether the program is installed."""
 
-    async def run(self, *argv: str, seconds: float) -> ProgramOutput:
-        """Run a program and return its output, whatever its exit status.
+    async def run(self, *argv: str, seconds: float, directory: Path | None = None) -> ProgramOutput:
+        """Run a program and return its output, whatever its exit status. `directory` becomes its TMPDIR.
 
         Raise UnavailableError with the code `program-missing`, `program-failed` if it cannot be started, `program-timeout` if it
         takes longer than `seconds`, or `program-stuck` if an earlier instance still hangs.
@@ -97,8 +98,9 @@ class HostProgramRunner:
     def has(self, name: str) -> bool:
         return shutil.which(name, path=self.search) is not None
 
-    async def run(self, *argv: str, seconds: float) -> ProgramOutput:
-        return await self._run(argv, asyncio.subprocess.DEVNULL, seconds)
+    async def run(self, *argv: str, seconds: float, directory: Path | None = None, launcher: Sequence[str] = ()) -> ProgramOutput:
+        """See `ProgramRunner`. A `launcher` is a command that gets the program's path and arguments, and replaces itself with it."""
+        return await self._run(argv, asyncio.subprocess.DEVNULL, seconds, directory, launcher)
 
     async def run_with_input(self, program: str, data: bytes, *arguments: str, seconds: float) -> ProgramOutput:
         """Like `run`, with `data` on the program's standard input."""
@@ -108,16 +110,19 @@ class HostProgramRunner:
             stdin.seek(0)
             return await self._run((program, *arguments), stdin.fileno(), seconds)
 
-    async def _run(self, argv: tuple[str, ...], stdin: int, seconds: float) -> ProgramOutput:
+    async def _run(
+        self, argv: tuple[str, ...], stdin: int, seconds: float, directory: Path | None = None, launcher: Sequence[str] = ()
+    ) -> ProgramOutput:
         name, program = argv[0], self._resolve(argv[0])
         try:
             process = await asyncio.create_subprocess_exec(
+                *launcher,
                 program,
                 *argv[1:],
                 stdin=stdin,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.PIPE,
-                env=_environment(self.search),
+                env=_environment(self.search, directory),
                 start_new_session=True,
             )
         except OSError as error:
@@ -279,9 +284,10 @@ def _kill(process: asyncio.subprocess.Process) -> None:
         os.killpg(process.pid, signal.SIGKILL)
 
 
-def _environment(search: str) -> Mapping[str, str]:
+def _environment(search: str, directory: Path | None = None) -> Mapping[str, str]:
     """Return a fixed environment that inherits nothing: the C locale for messages, and no LVM warnings about open descriptors."""
-    return {"PATH": search, "LC_ALL": "C", "LVM_SUPPRESS_FD_WARNINGS": "1"}
+    temporary = {} if directory is None else {"TMPDIR": str(directory)}
+    return {"PATH": search, "LC_ALL": "C", "LVM_SUPPRESS_FD_WARNINGS": "1", **temporary}
 
 
 _PACKAGES: Mapping[str, str] = {

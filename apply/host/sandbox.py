@@ -1,4 +1,4 @@
-"""Detection of directories that the systemd unit should leave writable, but that are read-only for the running agent.
+"""Detection of the systemd unit's sandbox, and of directories that it should leave writable, but that are read-only for the agent.
 
 systemd applies `ReadWritePaths` once, when the agent starts, and skips directories that do not exist then. A directory that a package
 creates later, or that is deleted and created again, stays read-only for the agent and its programs until the agent restarts.
@@ -14,6 +14,17 @@ ISCSI_DIRECTORIES = ("/etc/iscsi", "/var/lib/iscsi", "/run/lock")
 RESTART_HINT = "Run `systemctl restart pathmesh`. Restarting the agent does not interrupt I/O"
 _HOST_VIEW = "proc/1/root"
 """The file system as systemd sees it, without the unit's restrictions. Access requires CAP_SYS_PTRACE, which the unit grants."""
+
+
+def is_under_unit(root: Path = Path("/")) -> bool:
+    """Return whether the mounts of this process are read-only, as under `ProtectSystem=strict`.
+
+    Some hosts have a read-only root, but none has a read-only /run. Neither directory can be an automount.
+    """
+    try:
+        return _is_read_only(root / "run") and _is_read_only(root)
+    except OSError:
+        return False
 
 
 def blocked_directories(directories: Iterable[str], root: Path = Path("/")) -> list[str]:

@@ -39,7 +39,13 @@ _UNUSED_IN_SITE = (
     "sqlalchemy/testing", "alembic/testing", "alembic/templates", "apprise/i18n/**/*.po",
     "certifi/cacert.pem",  # only the host's certificates count
 )  # fmt: skip
-_NEED_SOURCES = ("anyio", "apprise/plugins", "pathmesh/store/migrations", "pathmesh/agent/features/alerts/notify")
+_NEED_SOURCES = (
+    "anyio",
+    "apprise/plugins",
+    "pathmesh/store/migrations",
+    "pathmesh/agent/features/alerts/notify",
+    "pathmesh/apply/host/confinement",
+)
 """The packages that read their own source, list their `.py` files, or run one as a script."""
 
 

@@ -6,7 +6,7 @@ from typing import NamedTuple, Protocol
 
 from agent.base.settings.schema import Settings
 from agent.cluster.view.reported_cells import ReportedCells
-from agent.host.access import HostAccess
+from agent.host.readers.access import AuditAccess
 from apply.cells.audit.facts import Facts, FactsT
 from apply.multipathd.topology import DaemonSnapshot
 from apply.volumes.inventory.device_cache import DeviceCache
@@ -28,7 +28,7 @@ class AuditHost(NamedTuple):
 
     node: str
     settings: Settings
-    access: HostAccess
+    access: AuditAccess
     cells: ReportedCells
     """The reports, including this node's last poll."""
     records: Records

@@ -4,12 +4,11 @@ No other generator runs, because some write below /run. The output goes into a t
 """
 
 import os
-import shutil
-import tempfile
 from collections import defaultdict
 from functools import partial
 from pathlib import Path
 
+from apply.host.confinement.runner import temporary_directory
 from apply.host.kernel.files import read_or_empty
 from apply.host.run_command import ProgramRunner
 from apply.volumes.boot.entries import CRYPTTAB, FSTAB
@@ -22,7 +21,6 @@ from store.threads import run_in_thread
 GENERATORS = {FSTAB: "systemd-fstab-generator", CRYPTTAB: "systemd-cryptsetup-generator"}
 _DIRECTORIES = tuple(f"{prefix}/systemd/system-generators" for prefix in ("etc", "usr/local/lib", "usr/lib", "lib"))
 """In order of precedence."""
-_IN_MEMORY = "/dev/shm"
 _ENVIRONMENT = {"SYSTEMD_LOG_TARGET": "null", "SYSTEMD_SYSFS_CHECK": "0"}
 """A generator would write to the kernel's log, and skip all devices if a sandbox has made /sys read-only."""
 
@@ -43,24 +41,12 @@ async def generate_units(root: Path, tools: Tools, table: str) -> GeneratedUnits
 
 
 async def _run(root: Path, generator: Path, table: str, programs: ProgramRunner) -> GeneratedUnits:
-    try:
-        work = await run_in_thread(_temporary_directory)
-    except OSError as error:
-        raise UnavailableError(f"there is no temporary directory for {generator.name}: {error.strerror}", code=PROGRAM_FAILED) from None
-    try:
+    async with temporary_directory(generator.name) as work:
         source, output = await run_in_thread(_prepare, root, table, work)
         environment = {**_ENVIRONMENT, f"SYSTEMD_{Path(table).name.upper()}": str(source)}
         # As at boot, the units of the other lines count even if the generator fails on one line.
-        await run_tool(programs, str(generator), *[str(output)] * 3, environment=environment)
+        await run_tool(programs, str(generator), *[str(output)] * 3, environment=environment, directory=work)
         return await run_in_thread(_read_units, output)
-    finally:
-        await run_in_thread(partial(shutil.rmtree, work, ignore_errors=True))
-
-
-def _temporary_directory() -> Path:
-    """Create a private directory, in memory if possible. Under the agent's unit, /tmp is read-only."""
-    parent = os.environ.get("RUNTIME_DIRECTORY") or _IN_MEMORY
-    return Path(tempfile.mkdtemp(prefix="pathmesh-", dir=parent if os.access(parent, os.W_OK) else None))
 
 
 def _prepare(root: Path, table: str, work: Path) -> tuple[Path, Path]:

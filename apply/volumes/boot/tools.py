@@ -5,7 +5,8 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
-from apply.host.run_command import HostProgramRunner, ProgramOutput, ProgramRunner
+from apply.host.confinement.runner import ConfinedRunner
+from apply.host.run_command import ProgramOutput, ProgramRunner
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
 from store.limits import limit
@@ -28,7 +29,7 @@ class Tools:
     and blocks only later runs of the same tool (see `apply.host.run_command`).
     """
 
-    def __init__(self, root: Path, programs: HostProgramRunner) -> None:
+    def __init__(self, root: Path, programs: ConfinedRunner) -> None:
         self._root = root
         self._programs = programs
         self._runners: dict[str, ProgramRunner] = {}
@@ -75,12 +76,14 @@ class Tools:
         return hash(tuple(times for file in files for times in change_times(self._root / file.lstrip("/"))))
 
 
-async def run_tool(programs: ProgramRunner, *argv: str, environment: Mapping[str, str] | None = None) -> ProgramOutput:
+async def run_tool(
+    programs: ProgramRunner, *argv: str, environment: Mapping[str, str] | None = None, directory: Path | None = None
+) -> ProgramOutput:
     """Run a program with the time limit. Raises UnavailableError, without the program's output, unless its answer is complete."""
     prefix = ("env", *(f"{name}={value}" for name, value in environment.items())) if environment else ()
     name = Path(argv[0]).name
     try:
-        output = await programs.run(*prefix, *argv, seconds=ASK_SECONDS)
+        output = await programs.run(*prefix, *argv, seconds=ASK_SECONDS, directory=directory)
     except UnavailableError as error:
         if not prefix:
             raise

@@ -70,15 +70,11 @@ class _Questions:
         """The managers' files and the running network."""
         self.is_cancelled = False
 
-    def __call__(
-        self, *argv: str, stdin: Path | None = None, environment: Mapping[str, str] | None = None, state: object = None
-    ) -> ProgramOutput:
+    def __call__(self, *argv: str, stdin: Path | None = None, state: object = None) -> ProgramOutput:
         if self.is_cancelled:
             raise asyncio.CancelledError
         command = argv if stdin is None else ("sh", "-c", 'exec "$@" < "$0"', str(stdin), *argv)
-        answer = self._tools.ask(
-            argv[0], lambda programs: run_tool(programs, *command, environment=environment), key=command, state=(self.inputs, state)
-        )
+        answer = self._tools.ask(argv[0], lambda programs: run_tool(programs, *command), key=command, state=(self.inputs, state))
         return asyncio.run_coroutine_threadsafe(answer, self._loop).result()
 
 

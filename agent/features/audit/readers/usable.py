@@ -85,7 +85,7 @@ class UsableReader:
     def __init__(self, host: AuditHost) -> None:
         self._host = host
         self._monitors: _Monitors | None = None
-        self._causes = IoCauses(lambda: host.access.task_host.devices, lambda wwid: host.access.task_host.report_other_disk(wwid))
+        self._causes = IoCauses(host.access.scsi_devices, host.access.report_other_disk)
         self._stored: Memory | None = None
         self._store_failed = False
         self._trial = ""

@@ -23,6 +23,7 @@ from agent.features.audit.results import run_check
 from agent.features.audit.table import CHECKS
 from agent.host.access import HostAccess
 from agent.host.hba_ports import port_sysfs
+from agent.host.readers.access import AuditAccess
 from agent.host.readers.runner import READ_TIMEOUT_SECONDS, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
 from agent.host.readers.source import AuditHost
@@ -62,7 +63,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     multipath = replace(settings.multipath, mode="monitor")
     settings, name, records = replace(settings, multipath=multipath), settings.node.name, MemoryRecords()
     client = MultipathdClient(multipath.socket, multipath.program, multipath.query_timeout_ms / 1000, read_only=True, must_see_daemon=True)
-    access = HostAccess(name, settings, client)
+    access = AuditAccess(HostAccess(name, settings, client))
     collector = HealthCollector(
         client,
         records,
@@ -101,7 +102,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     return report
 
 
-async def _with_users(cells: list[Cell], access: HostAccess) -> list[Cell]:
+async def _with_users(cells: list[Cell], access: AuditAccess) -> list[Cell]:
     """Add the users to the cells of the maps and namespaces that have one path. No other users decide a warning on a single host."""
     namespaces = [namespace for cell in cells if cell.kind == NVME_SUBSYSTEM for namespace in namespace_cells(cell).values()]
     wwids = {cell.id for cell in (*cells, *namespaces) if cell.kind == MULTIPATH_MAP and cell.read(MapDetail).paths["visible"] == 1}
@@ -124,7 +125,7 @@ async def _with_users(cells: list[Cell], access: HostAccess) -> list[Cell]:
     return [with_uses(cell, known[cell.id], scanner.guests.get(cell.id)) if cell.id in known else cell for cell in cells]
 
 
-async def _scan_direct_disks(access: HostAccess, collector: HealthCollector) -> DirectDiskReport | None:
+async def _scan_direct_disks(access: AuditAccess, collector: HealthCollector) -> DirectDiskReport | None:
     root = access.polled_root
     if root is None or not shows_devices(root):
         return None

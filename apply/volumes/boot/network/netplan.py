@@ -8,7 +8,6 @@ the definition, or a file that is no YAML, and start the others. Their library i
 """
 
 import json
-import os
 import re
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase
@@ -83,9 +82,7 @@ def fill_plans(host: NetworkHost, plans: Mapping[str, Plan]) -> dict[str, str]:
 
 def _ask(host: NetworkHost) -> tuple[str | None, bool]:
     """Return the configuration that the boot would use, or None if it would use none, and whether the files have an error."""
-    # Older versions need temporary files, and under the agent's unit, /tmp is read-only.
-    writable = os.environ.get("RUNTIME_DIRECTORY")
-    output = host.ask("netplan", "get", environment={"TMPDIR": writable} if writable else None)
+    output = host.ask("netplan", "get")
     has_error = bool(_REJECTION.search(output.stderr))
     if has_error:
         output = host.ask("/usr/bin/python3", "-IB", "-c", SKIPPING_ERRORS)

@@ -27,9 +27,7 @@ class Ask(Protocol):
     The answer is cached until a manager's file, a link or the `state` changes.
     """
 
-    def __call__(
-        self, *argv: str, stdin: Path | None = None, environment: Mapping[str, str] | None = None, state: object = None
-    ) -> ProgramOutput: ...
+    def __call__(self, *argv: str, stdin: Path | None = None, state: object = None) -> ProgramOutput: ...
 
 
 @dataclass(frozen=True)

@@ -34,7 +34,7 @@ class RecordingPrograms:
     def sibling(self):
         return self
 
-    async def run(self, *argv, seconds):
+    async def run(self, *argv, seconds, directory=None):
         result = await HostProgramRunner().run(*argv, seconds=seconds)
         self.output += result.stdout + result.stderr
         return result

@@ -46,7 +46,7 @@ class MountHost(BootHost):
     def sibling(self):
         return self
 
-    async def run(self, program, *arguments, seconds):
+    async def run(self, program, *arguments, seconds, directory=None):
         if program != "lvm":
             return await HostProgramRunner().run(program, *arguments, seconds=seconds)
         self.ran_lvm = True

@@ -69,8 +69,8 @@ class Node(Host):
         vars(self.cells).update(maps=given.maps, node_facts=given.node_facts, cells_of=given.cells_of)
 
     def restart(self, *, is_local=False, is_real=True):
-        task_host = SimpleNamespace(devices=self.devices, report_other_disk=self.other_disks.append)
-        access = SimpleNamespace(is_real=is_real, has_tools=True, polled_root=self.root, task_host=task_host)
+        access = SimpleNamespace(is_real=is_real, has_tools=True, polled_root=self.root)
+        access.scsi_devices, access.report_other_disk = lambda: self.devices, self.other_disks.append
         self.reader = usable.UsableReader(AuditHost("n1", None, access, self.cells, self.records, None, is_local))
 
     async def scan(self, seconds=10):

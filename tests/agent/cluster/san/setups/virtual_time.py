@@ -39,7 +39,7 @@ def _run_inline(_worker: object, work: Callable[..., Any], *args: Any, **kwargs:
     return future
 
 
-async def _run_program_inline(runner: HostProgramRunner, argv: tuple[str, ...], stdin: int, _seconds: float) -> ProgramOutput:
+async def _run_program_inline(runner: HostProgramRunner, argv: tuple[str, ...], stdin: int, *_: object) -> ProgramOutput:
     """Run a program to its end. On a busy machine, its timeout would otherwise expire before it has started."""
     result = subprocess.run([runner._resolve(argv[0]), *argv[1:]], stdin=stdin, capture_output=True, text=True, check=False)
     return ProgramOutput(result.returncode, result.stdout, result.stderr)
@@ -88,6 +88,7 @@ def virtual_loop() -> Iterator[asyncio.AbstractEventLoop]:
         stack.enter_context(patch.multiple(time, **{real.__name__: virtual for real, virtual in _CLOCKS.items()}))
         stack.enter_context(patch.object(WorkerThread, "run", _run_inline))
         stack.enter_context(patch.object(HostProgramRunner, "_run", _run_program_inline))
+        stack.enter_context(patch("apply.host.confinement.runner.needs_launcher", return_value=False))
         _active.append(_JumpingSelector())
         stack.callback(_active.clear)
         yield stack.enter_context(asyncio.Runner(loop_factory=lambda: _Loop(_active[0]))).get_loop()

@@ -94,7 +94,7 @@ class LayerHost(MountHost):
         enabled = {"vg_autoactivation": "enabled", "lv_autoactivation": "enabled", "lv_skip_activation": ""}
         self.volumes = [{"vg_name": "vg", "lv_name": "lv", "vg_tags": "", "lv_tags": "", **enabled, **flags}]
 
-    async def run(self, program, *arguments, seconds):
+    async def run(self, program, *arguments, seconds, directory=None):
         self.started.append(program)
         if program == "blkid":
             return self.signature or self._signature_of(Path(arguments[-1]))

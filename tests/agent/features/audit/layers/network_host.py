@@ -126,7 +126,7 @@ class NetworkHost:
     def sibling(self):
         return self
 
-    async def run(self, *argv, seconds):
+    async def run(self, *argv, seconds, directory=None):
         command = " ".join(argv).replace(str(self.root), "")
         self.asked.append(command)
         answer = self.answers[command]

@@ -318,13 +318,6 @@ async def test_only_the_last_boot_vouches_for_a_manager_that_cannot_be_asked(tmp
     assert await host.verdict() == "10.9.0.10? eth1?"
 
 
-async def test_netplan_gets_a_writable_directory_under_the_unit(tmp_path, monkeypatch):
-    host = NetworkHost(tmp_path, "netplan")
-    monkeypatch.setenv("RUNTIME_DIRECTORY", "/run/pathmesh")
-    host.answers = {"env TMPDIR=/run/pathmesh netplan get": host.answers["netplan get"]}
-    assert await host.verdict() == ""
-
-
 @pytest.mark.parametrize(
     "answer", [UnavailableError("no answer within 15 s", code="program-timeout"), [1, "", "ModuleNotFoundError: yaml"]]
 )
