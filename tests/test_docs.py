@@ -95,6 +95,8 @@ def commands(text: str) -> Iterator[list[str]]:
 
 def unknown(words: list[str]) -> str:
     """Return the first subcommand or option that `pathmesh` does not have, or an empty string."""
+    if words[:2] == ["demo", "on"]:
+        return unknown(words[3:])
     everywhere = {name: option for option in [*global_options(environment=True), *root.params] for name in option.opts}
     command: click.Command = root
     context = click.Context(root, info_name="pathmesh", **root.context_settings)
@@ -126,6 +128,7 @@ def test_an_unknown_command_is_detected() -> None:
     block = "n1# pathmesh --json lun add X --alias a && pathmesh status --frob\n$ pathmesh init --name n1"
     text = f"Say `pathmesh lun frob X`.\n\n```\n{block}\n```\n"
     assert [unknown(words) for words in commands(text)] == ["", "--frob", "", "frob"]
+    assert unknown(["demo", "on", "n2", "audit", "--frob"]) == "--frob"
 
 
 def test_documented_settings_exist() -> None:

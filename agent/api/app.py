@@ -49,6 +49,7 @@ from agent.api.operations.tasks.table import OPERATIONS as TASK_OPERATIONS
 from agent.api.requests import check_no_body, check_parameters, json_decoder_for, json_response, with_normalized_query
 from agent.api.routes import Access, Operation
 from agent.api.startup_gate import StartupGate, is_caught_up
+from agent.api.unreplicated import UNREPLICATED_HEADER, change_count, is_isolated
 from agent.base.access.clients import Client, require_writer
 from agent.base.access.usernames import acting_for, username_cache
 from agent.node import Node
@@ -176,7 +177,12 @@ class _Endpoint:
         if not operation.skip_startup_gate:
             await self._startup_gate.wait()
         self._node.dispatcher.flush()
+        engine = self._node.runner.engine
+        changes_before = None if operation.method == "GET" else change_count(engine)
         response = await operation.handler(self._node, request)
+        has_written = changes_before is not None and change_count(engine) > changes_before
+        if has_written and is_isolated(engine):
+            response.headers[UNREPLICATED_HEADER] = "true"
         await response(request.scope, request.receive, send)
 
 

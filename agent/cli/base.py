@@ -77,15 +77,16 @@ class Command(click.Command):
                 attach_completion(ctx, param, file=_is_file_param(param))
         for param in self.params:
             value = ctx.params.get(param.name or "")
-            if isinstance(value, str | tuple) and not _is_file_param(param):
+            if isinstance(value, str | tuple) and not _is_file_param(param) and param.type is not click.UNPROCESSED:
                 ctx.params[param.name or ""] = _decode_argument(param, value)
         return rest
 
     def invoke(self, ctx: click.Context) -> Any:
-        if ctx.ensure_object(Console).demo:
+        console = ctx.ensure_object(Console)
+        if console.demo:
             from agent.cli.running_demo import demo_refusal
 
-            if refusal := demo_refusal(ctx):
+            if refusal := demo_refusal(ctx, is_demo_on=console.demo_node is not None):
                 raise CliUsageError(refusal, ctx)
         return super().invoke(ctx)
 
@@ -240,9 +241,13 @@ class RootGroup(CommandGroup):
 
     def main(self, *args: Any, **kwargs: Any) -> NoReturn:
         """Run the command line and exit with its status. Errors caused by a user or a peer never end in a traceback."""
+        sys.exit(self.run(*args, **kwargs))
+
+    def run(self, *args: Any, **kwargs: Any) -> int:
+        """Run a command line and return its exit status. The arguments are those of `main`."""
         kwargs["standalone_mode"] = False
         console = kwargs.setdefault("obj", Console())
-        sys.exit(run_command(console, lambda: self._run(*args, **kwargs)))
+        return run_command(console, lambda: self._run(*args, **kwargs))
 
     def _run(self, *args: Any, **kwargs: Any) -> object:
         try:

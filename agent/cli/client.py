@@ -67,11 +67,15 @@ def section_path(base: str, name: str) -> str:
 
 
 class AgentClient:
-    """A client for the agent at one Unix socket. `timeout` limits the total duration of each request, in seconds."""
+    """A client for the agent at one Unix socket. `timeout` limits the total duration of each request, in seconds.
 
-    def __init__(self, path: str, timeout: float) -> None:
+    `on_unreplicated` is called after each write that the agent has saved while it reaches no other node.
+    """
+
+    def __init__(self, path: str, timeout: float, on_unreplicated: Callable[[], None] = lambda: None) -> None:
         self.path = path
         self.timeout = timeout
+        self._on_unreplicated = on_unreplicated
 
     def request(
         self,
@@ -101,6 +105,8 @@ class AgentClient:
             head.append(f"Content-Length: {len(content)}")
         with self._send(head, content) as reader:
             status, headers = reader.read_successful_head()
+            if "pathmesh-unreplicated" in headers:
+                self._on_unreplicated()
             return Response(status, headers, reader.read_body(status, headers))
 
     def get(self, path: str, query: Mapping[str, str | None] | None = None) -> Any:
@@ -142,7 +148,7 @@ class AgentClient:
             except TimeoutError:
                 raise self._timeout_error() from None
             except (OSError, ValueError) as error:
-                raise AgentUnreachable.from_connect(self.path, error) from None
+                raise self._connect_error(error) from None
             try:
                 connection.sendall("\r\n".join(head).encode() + b"\r\n\r\n" + content)
             except TimeoutError:
@@ -150,6 +156,9 @@ class AgentClient:
             except OSError:
                 pass  # the agent may reject a large body and close early, but its response can still be read
             yield _ResponseReader(connection, deadline, self._timeout_error)
+
+    def _connect_error(self, error: OSError | ValueError) -> AgentUnreachable:
+        return AgentUnreachable.from_connect(self.path, error)
 
     def _timeout_error(self) -> AgentUnreachable:
         return AgentUnreachable(

@@ -1,4 +1,4 @@
-"""Discovery of the running demo, and the rules of the option --demo.
+"""Discovery of the running demo, and the rules that the option --demo and the command `demo on` share.
 
 A demo that is ready has a socket bound in its directory. The kernel lists bound sockets, so the demo needs no file elsewhere, and a
 demo that was killed leaves no stale entry.
@@ -7,12 +7,16 @@ demo that was killed leaves no stale entry.
 import os
 import re
 import socket
+from collections.abc import Iterable
 from pathlib import Path
 
 import click
 from click.core import ParameterSource
 
+from agent.cli.client import AgentClient
 from agent.cli.errors import AgentUnreachable
+from store.errors import UsageError, quote_for_message
+from store.shell import shell_command
 
 MARKER = "pathmesh-demo.sock"
 DIRECTORY_VARIABLE = "PATHMESH_DEMO_DIR"
@@ -48,21 +52,57 @@ def _is_own_demo(directory: Path) -> bool:
         marker = directory / MARKER
         if {directory.lstat().st_uid, marker.lstat().st_uid} != {os.geteuid()}:
             return False
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as probe:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as probe:
             probe.connect(str(marker))
     except OSError:
         return False
     return True
 
 
-def demo_refusal(ctx: click.Context) -> str:
-    """Return why this command line cannot be used with --demo, or an empty string."""
+def require_nodes(directory: Path, names: Iterable[str]) -> None:
+    """Raise `UsageError` unless the demo in a directory has all of these nodes."""
+    nodes = sorted((file.parent.name for file in directory.glob("n*/pathmesh.toml")), key=lambda name: (len(name), name))
+    for name in names:
+        if name not in nodes:
+            raise UsageError(f"the demo has no node {quote_for_message(name)}", code="not-found", hint=f"Use one of {', '.join(nodes)}")
+
+
+def socket_of(node_directory: Path) -> str:
+    """Return the path of the socket of a demo's node."""
+    return f"{node_directory}/run/pathmesh.sock"
+
+
+class DemoClient(AgentClient):
+    """A client for an agent of the demo. Its errors do not send the user to systemd, which controls the real agent."""
+
+    def _connect_error(self, error: OSError | ValueError) -> AgentUnreachable:
+        if not isinstance(error, FileNotFoundError | ConnectionRefusedError):
+            return super()._connect_error(error)
+        node = Path(self.path).parents[1].name
+        start = shell_command("pathmesh", "demo", "start", node)
+        hint = f"Start it with `{start}`, or ask another node with `pathmesh demo on NODE COMMAND`"
+        return AgentUnreachable(f"node {node} of the demo is stopped", hint=hint)
+
+
+def demo_refusal(ctx: click.Context, *, is_demo_on: bool) -> str:
+    """Return why this command line cannot be used with --demo or `demo on`, or an empty string."""
+    selector = "`demo on`" if is_demo_on else "--demo"
+    command = ctx.find_root().invoked_subcommand
+    if command in SETUP_COMMANDS:
+        return f"{selector} cannot be used with {command}, because the demo sets up its own nodes"
+    if command == "demo" and is_demo_on:
+        return f"{selector} cannot be used with demo, whose commands do not run on a node"
+    if option := target_option(ctx):
+        return f"{selector} cannot be used with {option}"
+    return ""
+
+
+def target_option(ctx: click.Context) -> str:
+    """Return --socket or --config if the command line has one of them, or else an empty string."""
     level: click.Context | None = ctx
     while level is not None:
-        if level.parent is None and level.invoked_subcommand in SETUP_COMMANDS:
-            return f"--demo cannot be used with {level.invoked_subcommand}, because the demo sets up its own nodes"
         for option in ("socket", "config"):
             if level.get_parameter_source(option) is ParameterSource.COMMANDLINE:
-                return f"--demo cannot be used with --{option}"
+                return f"--{option}"
         level = level.parent
     return ""

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from agent.cli.client import AgentClient
 from agent.cli.errors import AgentUnreachable
+from agent.cli.running_demo import socket_of
 from agent.demo.directory import locked
 from agent.demo.nodes import START_SECONDS, NotReached, wait_for
 from agent.demo.san import SimulatedSan
@@ -40,9 +41,8 @@ def change_san(directory: Path, action: str, parts: Sequence[str]) -> list[str]:
                 time.sleep(TAKEOVER_SECONDS)
             san.write()
         # The agents are asked at the same time, which makes up for the polls in the phases.
-        with ThreadPoolExecutor(san.nodes) as threads:
-            list(threads.map(partial(_wait_for_polls, directory), san.node_names))
-        _wait_for_polls(directory, "n1")  # an improvement is reported only after two polls
+        wait_for_new_polls(directory, san.node_names)
+        _wait_for_polls(directory, _first_running(san))  # an improvement is reported only after two polls
     except ValueError as error:
         raise UsageError(str(error)) from None
     except (NotReached, OSError) as error:
@@ -67,11 +67,22 @@ def _pass_phases(san: SimulatedSan, goal: SimulatedSan) -> None:
         if parts:
             san.hold(phase, *parts)
             san.write()
-            _wait_for_polls(san.directory, "n1")
+            _wait_for_polls(san.directory, _first_running(san))
+
+
+def _first_running(san: SimulatedSan) -> str:
+    """Return the first node whose agent has not been stopped, or n1 if there is none. An agent removes its socket when it stops."""
+    return next((name for name in san.node_names if Path(socket_of(san.directory / name)).exists()), "n1")
+
+
+def wait_for_new_polls(directory: Path, nodes: Sequence[str]) -> None:
+    """Wait until each of these nodes has a new poll of all nodes that it reaches. Raises NotReached."""
+    with ThreadPoolExecutor(len(nodes)) as threads:
+        list(threads.map(partial(_wait_for_polls, directory), nodes))
 
 
 def _wait_for_polls(directory: Path, node: str) -> None:
-    client = AgentClient(str(directory / node / "run/pathmesh.sock"), 2 * REFRESH_SECONDS)
+    client = AgentClient(socket_of(directory / node), 2 * REFRESH_SECONDS)
     wait_for(f"{node} sees the change", partial(_refresh, client), START_SECONDS)
 
 

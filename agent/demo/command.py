@@ -1,17 +1,19 @@
 """The `pathmesh demo` commands."""
 
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
 
-from agent.cli.base import CliUsageError, CommandGroup
-from agent.cli.running_demo import DIRECTORY_VARIABLE, find_demo
+from agent.cli.base import CliUsageError, CommandGroup, RootGroup, exit_with
+from agent.cli.running_demo import DIRECTORY_VARIABLE, find_demo, require_nodes, target_option
 from agent.cli.terminal.console import Console
 from store.errors import PathmeshError
 from store.shell import shell_command
 
 _DIRECTORY = click.Path(path_type=Path)
+_directory_option = click.option("--dir", "chosen", type=_DIRECTORY, metavar="DIR", help="The demo's directory, if several are running.")
 
 
 @click.group(cls=CommandGroup, invoke_without_command=True)
@@ -27,7 +29,8 @@ def demo(ctx: click.Context, setup: str, nodes: int, chosen: Path | None, keep: 
 
     The demo runs until you press Ctrl-C. It needs no root, and does not touch this host's storage or agent.
 
-    Use `pathmesh --demo COMMAND` to query it. If several demos are running, set PATHMESH_DEMO_DIR to the directory of one.
+    Use `pathmesh --demo COMMAND` to run a command on its first node, and `pathmesh demo on NODE COMMAND` for any node. If several demos
+    are running, set PATHMESH_DEMO_DIR to the directory of one.
 
     \b
     Example:
@@ -54,22 +57,94 @@ def demo(ctx: click.Context, setup: str, nodes: int, chosen: Path | None, keep: 
         raise PathmeshError(f"the demo cannot start: {error}") from None
 
 
+# The arguments are not called `node` and `nodes`, for which shell completion would ask the host's real agent.
+@demo.command("on", context_settings={"allow_interspersed_args": False})
+@_directory_option
+@click.argument("target", metavar="NODE")
+@click.argument("words", nargs=-1, required=True, type=click.UNPROCESSED, metavar="COMMAND...")
+@click.pass_context
+def run_on_node(ctx: click.Context, chosen: Path | None, target: str, words: tuple[str, ...]) -> None:
+    """Run a Pathmesh command on one node of the demo.
+
+    The output and the exit status are those of COMMAND. It uses the socket, the settings and the simulated host of NODE, and never those
+    of this host. The commands that set up a node, such as `init` and `join`, are refused, and so are --socket and --config.
+
+    \b
+    Examples:
+      pathmesh demo on n3 lun set vm-01 no-path-retry=18
+      pathmesh demo on n2 audit --local
+    """
+    if option := target_option(ctx):
+        raise CliUsageError(f"`demo on` cannot be used with {option}", ctx)
+    directory = _running_demo(ctx, chosen)
+    require_nodes(directory, [target])
+    console = ctx.ensure_object(Console)
+    console.demo, console.demo_node = True, directory / target
+    root = ctx.find_root()
+    assert isinstance(root.command, RootGroup)
+    exit_with(root.command.run(words, prog_name=root.info_name, obj=console))
+
+
+@demo.command("stop")
+@_directory_option
+@click.argument("targets", nargs=-1, required=True, metavar="NODE...")
+@click.pass_context
+def stop(ctx: click.Context, chosen: Path | None, targets: tuple[str, ...]) -> None:
+    """Stop the agents of nodes.
+
+    Their simulated hosts keep running. The command returns when the other nodes show these nodes as offline.
+
+    \b
+    Example:
+      pathmesh demo stop n2 n3
+    """
+    from agent.demo.agents import stop_agents
+
+    _print_result(ctx, stop_agents(_running_demo(ctx, chosen), targets))
+
+
+@demo.command("start")
+@_directory_option
+@click.argument("targets", nargs=-1, required=True, metavar="NODE...")
+@click.pass_context
+def start(ctx: click.Context, chosen: Path | None, targets: tuple[str, ...]) -> None:
+    """Start stopped agents again.
+
+    The command returns when the running nodes have exchanged their changes.
+
+    \b
+    Example:
+      pathmesh demo start n2 n3
+    """
+    from agent.demo.agents import start_agents
+
+    _print_result(ctx, start_agents(_running_demo(ctx, chosen), targets))
+
+
+def _running_demo(ctx: click.Context, chosen: Path | None) -> Path:
+    """Return the directory of the demo that a subcommand acts on. --dir may stand before or after the subcommand."""
+    assert ctx.parent is not None
+    return find_demo(chosen or ctx.parent.params["chosen"])
+
+
+def _print_result(ctx: click.Context, lines: Sequence[str]) -> None:
+    console = ctx.ensure_object(Console)
+    if console.output == "json":
+        console.json({"messages": lines})
+    else:
+        console.lines(lines)
+
+
 def _add_action(action: str, summary: str, metavar: str, example: str) -> None:
     """Add a command that changes the SAN. `metavar` describes its arguments, which are optional if they are in brackets."""
 
     @demo.command(action, help=f"{summary}\n\n\b\nExample:\n  {shell_command('pathmesh', 'demo', action, *example.split())}")
-    @click.option("--dir", "chosen", type=_DIRECTORY, metavar="DIR", help="The demo's directory, if several are running.")
+    @_directory_option
     @click.pass_context
     def command(ctx: click.Context, chosen: Path | None, targets: tuple[str, ...] = ()) -> None:
         from agent.demo.changes import change_san
 
-        assert ctx.parent is not None
-        console = ctx.ensure_object(Console)
-        lines = change_san(find_demo(chosen or ctx.parent.params["chosen"]), action, targets)
-        if console.output == "json":
-            console.json({"messages": lines})
-        else:
-            console.lines(lines)
+        _print_result(ctx, change_san(_running_demo(ctx, chosen), action, targets))
 
     if metavar:
         command.params.append(click.Argument(["targets"], nargs=-1, required=not metavar.startswith("["), metavar=metavar))

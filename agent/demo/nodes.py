@@ -98,6 +98,11 @@ class Node:
     def program(self) -> Path:
         return self.directory / "multipathd"
 
+    @property
+    def is_running(self) -> bool:
+        """Whether the agent has been started and has not exited."""
+        return self.agent is not None and self.agent.poll() is None
+
     def prepare(self) -> None:
         """Write the settings file and create the directories."""
         (self.etc / "conf.d").mkdir(parents=True, exist_ok=True)

@@ -3,9 +3,7 @@
 import ctypes
 import os
 import signal
-import socket
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -13,7 +11,7 @@ from pathlib import Path
 
 from agent.base.demo_agent import DEMO_AGENT_VARIABLE
 from agent.base.settings.schema import STANDALONE_FILE
-from agent.cli.running_demo import MARKER
+from agent.demo.control import listening, serve_until_stopped
 from agent.demo.nodes import Cluster, Launcher, Node
 from agent.demo.ports import free_ports
 from agent.demo.sample import add_luns, label_ports
@@ -23,7 +21,6 @@ from agent.demo.stop_signals import is_stop_requested
 from store.shell import shell_command
 
 MAX_NODES = 32
-_SIGNAL_CHECK_SECONDS = 0.2
 _PR_SET_PDEATHSIG = 1
 _AGENT_VARIABLES = ("PATHMESH_", "NOTIFY_SOCKET")
 """The prefixes of the environment variables that are meant for a real agent."""
@@ -43,14 +40,15 @@ def run_demo(directory: Path, nodes: int, setup: str, program: tuple[str, ...]) 
     """Run the demo until a signal ends it. `program` is the command line that runs pathmesh. Raises NotReached or OSError."""
     san = SimulatedSan(directory, nodes, guests=True, iops=50, setup=setup)
     cluster = prepare_cluster(san, program)
-    with until_interrupted(cluster), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as marker:
+    with until_interrupted(cluster):
         cluster.start(progress=_show_step)
         _show_step(f"adding {san.luns} LUNs")
         add_luns(cluster, san)
         _show_step("labelling the ports")
         label_ports(cluster, san)
-        marker.bind(str(directory / MARKER))
-        announce_and_wait(cluster, _setup_hints(san) if setup else _SAMPLE_HINTS)
+        with listening(directory) as listener:
+            announce(cluster, _setup_hints(san) if setup else _SAMPLE_HINTS)
+            serve_until_stopped(listener, cluster)
 
 
 def _show_step(step: str) -> None:
@@ -90,20 +88,20 @@ def until_interrupted(cluster: Cluster) -> Iterator[None]:
         cluster.stop()
 
 
-def announce_and_wait(cluster: Cluster, hints: str) -> None:
-    """Print the address of the web page and the commands to try, and wait for a signal."""
+def announce(cluster: Cluster, hints: str) -> None:
+    """Print the address of the web page and the commands to try."""
     link = cluster.nodes[0].run("web-login", "--quiet").stdout.strip()
     print(f"\nOpen the web page with this one-time link:\n  {link}\n\nTry these commands in another terminal:\n{hints}")
     print("\nThe demo is running. Ctrl-C ends it.", flush=True)
-    while not is_stop_requested():
-        time.sleep(_SIGNAL_CHECK_SECONDS)
 
 
 _SAMPLE_HINTS = """\
+  pathmesh demo on n1 lun set vm-01 no-path-retry=18
+  pathmesh --demo config rollout --wait # which nodes have applied it
+  pathmesh --demo matrix                # every LUN on every node
   pathmesh demo fail CT0.FC0            # an array port; or CT0, A, n1-hba0
   pathmesh --demo status                # shows the cause
   pathmesh --demo san ok-to-stop CT1    # paths count after a minute
-  pathmesh demo slow CT1.FC1            # reported after a minute
   pathmesh demo restore
   pathmesh --demo web-login             # prints another link"""
 

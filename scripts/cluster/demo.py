@@ -1,17 +1,19 @@
 """The demo: a loopback cluster with simulated hosts, for exploring or for running the acceptance scenario."""
 
 import argparse
+import math
 import sys
 import time
 from pathlib import Path
 
 from agent.demo.directory import demo_directory
-from agent.demo.run import announce_and_wait, invalid_option, run_demo, until_interrupted
+from agent.demo.run import announce, invalid_option, run_demo, until_interrupted
 from agent.demo.setups.catalogue import SETUPS
-from agent.demo.stop_signals import record_stop_signals
-from scripts.cluster.nodes import PATHMESH, Cluster, running
+from agent.demo.stop_signals import is_stop_requested, record_stop_signals
+from scripts.cluster.nodes import PATHMESH, Cluster, running, wait_for
 from scripts.cluster.scenario import Scenario, load_sample, write_sample_luns
 from store.errors import PathmeshError
+from store.shell import shell_command
 
 
 def main() -> int:
@@ -42,7 +44,7 @@ def main() -> int:
     try:
         with demo_directory(args.dir, args.nodes, keep=args.keep) as directory:
             if args.san is not None:
-                print(f"In another terminal, first run: export PATH={PATHMESH.parent}:$PATH", flush=True)
+                print(f"In another terminal, first run: {shell_command('source', PATHMESH.with_name('activate'))}", flush=True)
                 run_demo(directory, args.nodes, args.san, (str(PATHMESH),))
             else:
                 cluster = Cluster(directory, args.nodes, relayed=args.check, web=not args.check)
@@ -81,7 +83,8 @@ def run_sample(cluster: Cluster) -> None:
         print("Sockets and web pages:")
         for node in cluster.nodes:
             print(f"  {node.name}  {node.socket}  http://127.0.0.1:{node.web_port}/")
-        announce_and_wait(cluster, "\n".join(hints))
+        announce(cluster, "\n".join(hints))
+        wait_for("Ctrl-C", is_stop_requested, math.inf, every=0.2)
 
 
 if __name__ == "__main__":

@@ -51,6 +51,8 @@ on every node, and non-ASCII characters in its comments are percent-encoded.
 Add `?dry_run=true` to validate a change and get the difference without saving anything. If the operation supports `preview`, also add
 `preview=true` to see the resulting files for each release of multipath-tools that the nodes run.
 
+A node saves a change even if it reaches none of its peers. The response then has the header `Pathmesh-Unreplicated: true`.
+
 The response to a change contains these fields:
 
 - `aliases` maps the WWID of each added, changed or removed LUN to its alias, if it has one.

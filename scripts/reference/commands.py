@@ -43,6 +43,8 @@ Results are written to standard output, and messages to standard error. Tables a
 Without [`--digest`](#shared-options), a command uses the configuration version that it read when it started. If another change is saved
 first, your change is rejected, and the command does not retry.
 
+A node that reaches none of its peers still saves a change. The command succeeds, and warns that no other node has the change yet.
+
 You can safely repeat a command that sets the same values again. It succeeds with "nothing to change". Note these special cases:
 
 - `add` fails if the section already exists with different options.

@@ -15,6 +15,8 @@ from agent.cli.terminal.problems import group_problems, problem_text
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from agent.base.settings.schema import Settings
 
 DEFAULT_CONFIG = "/etc/pathmesh/pathmesh.toml"
@@ -39,15 +41,22 @@ class Console:
         self.quiet = False
         self.verbose = False
         self.demo = False
+        self.demo_node: Path | None = None
+        """The directory of the node that `demo on` has chosen. The option --demo alone asks the first node."""
         self._socket: str | None = None
         self._config: str | None = None
+        self._has_warned_unreplicated = False
 
     # -- the agent -----------------------------------------------------------------------------------------------
 
     @property
     def socket(self) -> str | None:
         """The chosen socket. With --demo, it is always the demo's, and `AgentUnreachable` is raised if no demo is running."""
-        return f"{self._demo_node}/run/pathmesh.sock" if self.demo else self._socket
+        if not self.demo:
+            return self._socket
+        from agent.cli.running_demo import socket_of
+
+        return socket_of(self._demo_directory)
 
     @socket.setter
     def socket(self, path: str | None) -> None:
@@ -56,25 +65,35 @@ class Console:
     @property
     def config(self) -> str | None:
         """The chosen settings file. --demo affects it like `socket`, so that local commands use the demo's files too."""
-        return f"{self._demo_node}/pathmesh.toml" if self.demo else self._config
+        return f"{self._demo_directory}/pathmesh.toml" if self.demo else self._config
 
     @config.setter
     def config(self, path: str | None) -> None:
         self._config = path
 
     @cached_property
-    def _demo_node(self) -> str:
+    def _demo_directory(self) -> "Path":
         from agent.cli.running_demo import find_demo
 
-        return str(find_demo() / "n1")
+        return self.demo_node or find_demo() / "n1"
 
     def pastable(self, text: str) -> str:
-        """With --demo, add that option to the commands in a text, so that a pasted hint does not reach a real agent."""
-        return re.sub(r"(?<![^\s`'>])pathmesh(?= (?!demo\b)[a-z]|$)", "pathmesh --demo", text) if self.demo else text
+        """In the demo, direct the commands in a text to the same node, so that a pasted hint does not reach a real agent."""
+        if not self.demo:
+            return text
+        from store.shell import shell_command
+
+        program = shell_command("pathmesh", "demo", "on", self.demo_node.name) if self.demo_node else "pathmesh --demo"
+        return re.sub(r"(?<![^\s`'>])pathmesh(?= (?!demo\b)[a-z]|$)", program, text)
 
     def client(self, timeout: float = DEFAULT_TIMEOUT_SECONDS) -> AgentClient:
         """Return a client for the agent. `timeout` (seconds) applies unless --timeout was given."""
-        return AgentClient(self._socket_path(), self.timeout or timeout)
+        client_class = AgentClient
+        if self.demo:
+            from agent.cli.running_demo import DemoClient
+
+            client_class = DemoClient
+        return client_class(self._socket_path(), self.timeout or timeout, self._warn_unreplicated)
 
     def get(self, path: str, query: Mapping[str, str | None] | None = None) -> Any:
         """Send a GET request and return the parsed JSON body."""
@@ -200,6 +219,11 @@ class Console:
     def warn(self, message: str) -> None:
         """Print a warning, even if --quiet was given."""
         self.problem({"severity": "warning", "message": message})
+
+    def _warn_unreplicated(self) -> None:
+        if not self._has_warned_unreplicated:  # one command can send several writes
+            self.warn("no other node has this change yet, because none is reachable. They receive it when they reconnect.")
+        self._has_warned_unreplicated = True
 
     def print_warnings(self, problems: Iterable[Mapping[str, Any]]) -> None:
         """Print the problems of an accepted write: warnings before notes, and one line per kind."""

@@ -1,4 +1,4 @@
-"""The option --demo, and how the running demo is found. The fake agent plays the host's real agent."""
+"""The option --demo, the command `demo on`, and how the running demo is found. The fake agent plays the host's real agent."""
 
 import os
 import re
@@ -26,8 +26,12 @@ def new_demo(monkeypatch):
 
         def create():
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="a ä")))
-            marker = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+            marker = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET))
             marker.bind(str(directory / running_demo.MARKER))
+            marker.listen()
+            for name in ("n1", "n2"):
+                (directory / name / "run").mkdir(parents=True)
+                (directory / name / "pathmesh.toml").touch()
             return directory, marker
 
         yield create
@@ -56,7 +60,7 @@ def test_the_demo_of_another_user_is_ignored(new_demo, monkeypatch):
 @pytest.mark.parametrize("command", ["status", "check", "doctor", "audit --local", "settings check", "lun rm vm-01", "backup b"])
 def test_without_a_demo_nothing_falls_back_to_the_real_node(new_demo, run, fake_agent, tmp_path, monkeypatch, command):
     monkeypatch.chdir(tmp_path)
-    for words in (f"--demo {command}", f"{command} --demo"):
+    for words in (f"--demo {command}", f"{command} --demo", f"demo on n1 {command}"):
         result = run(*words.split(), env={"PATHMESH_CONFIG": str(tmp_path / "real.toml")})
         assert result.exit_code == 3 and "no demo is running" in result.stdout + result.stderr
     assert not fake_agent.requests
@@ -74,10 +78,75 @@ def test_setup_commands_and_other_targets_are_refused(new_demo, run, tmp_path, m
 
 def test_only_the_option_selects_the_demo(new_demo, run, fake_agent):
     directory, _ = new_demo()
-    assert f"{directory}/n1/run/pathmesh.sock" in run("--demo", "status").stderr
+    assert "node n1 of the demo is stopped" in run("--demo", "status").stderr
     assert not fake_agent.requests
     run("status", env={DIRECTORY_VARIABLE: str(directory)})
     assert fake_agent.requests
+
+
+def test_the_error_of_a_stopped_node_names_the_commands_of_the_demo(new_demo, run):
+    new_demo()
+    for words, node in (("--demo status", "n1"), ("demo on n2 lun ls", "n2")):
+        result = run(*words.split())
+        assert result.exit_code == 3 and f"node {node} of the demo is stopped" in result.stderr
+        assert f"`pathmesh demo start {node}`" in result.stderr and "`pathmesh demo on NODE COMMAND`" in result.stderr
+        assert "systemctl" not in result.stderr
+
+
+def test_demo_on_has_the_output_and_the_exit_status_of_its_command(new_demo, run, fake_agent):
+    new_demo()
+    directory, _ = new_demo()
+    (directory / "n2/run/pathmesh.sock").symlink_to(fake_agent.socket)
+    for command, status in (("lun ls --json", 0), ("lun rm nothing", 1), ("lun frob", 2)):
+        direct = run(*command.split())
+        on_n2 = run("demo", "on", "--dir", str(directory), "n2", *command.split(), env={"PATHMESH_SOCKET": None})
+        assert (on_n2.exit_code, on_n2.stdout) == (status, direct.stdout)
+        assert on_n2.stderr.replace("pathmesh demo on n2", "pathmesh") == direct.stderr
+
+
+def test_demo_on_ignores_the_environment_of_the_real_node(new_demo, run, fake_agent, tmp_path):
+    directory, _ = new_demo()
+    real = {"PATHMESH_CONFIG": str(tmp_path / "real.toml")}
+    assert f"{directory}/n2/pathmesh.toml is valid" in run("demo", "on", "n2", "settings", "check", env=real).stderr
+    assert run("demo", "on", "n2", "leave", "--purge", env=real).exit_code == 3
+    assert not fake_agent.requests
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        *(f"demo on n2 {words}" for words in ("init", "join x", "agent", "restore b", "demo stop n1")),
+        *(f"demo on n2 {words}" for words in ("--socket s status", "check --socket s", "audit --local --config c", "lun --config c ls")),
+        "--socket s demo on n2 status",
+        "demo on --config c n2 status",
+    ],
+)
+def test_demo_on_refuses_setup_commands_and_other_targets(new_demo, run, fake_agent, tmp_path, monkeypatch, command):
+    directory, _ = new_demo()
+    (directory / "n2/pathmesh.toml").write_text("invalid, so that no setup command could get far")
+    monkeypatch.chdir(tmp_path)
+    result = run(*command.split())
+    assert result.exit_code and "`demo on` cannot be used with" in result.stdout + result.stderr
+    assert not fake_agent.requests
+
+
+@pytest.mark.parametrize("command", ["on n3 status", "on n1/../n2 status", "on / status", "stop n1 n3", "start n3"])
+def test_an_unknown_node_is_refused(new_demo, run, command):
+    new_demo()
+    result = run("demo", *command.split())
+    assert result.exit_code == 1 and "the demo has no node" in result.stderr and "Use one of n1, n2" in result.stderr
+
+
+@pytest.mark.parametrize("action", ["stop", "start"])
+def test_stop_and_start_need_a_running_demo(new_demo, run, action):
+    result = run("demo", action, "n1")
+    assert result.exit_code == 3 and "no demo is running" in result.stderr
+
+
+def test_hints_stay_on_the_node_of_demo_on():
+    console = Console()
+    console.demo, console.demo_node = True, Path("/demo/n3")
+    assert console.pastable("Run `pathmesh apply --now`") == "Run `pathmesh demo on n3 apply --now`"
 
 
 def test_hints_stay_in_the_demo(capsys):

@@ -1,0 +1,49 @@
+"""The warning about a write on a node that reaches none of its peers."""
+
+import contextlib
+import json
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from tests.agent.cluster.san.setups.cluster import VirtualCluster
+
+pytestmark = pytest.mark.slow
+
+WARNING = "no other node has this change yet"
+
+
+@contextlib.contextmanager
+def running(nodes):
+    with tempfile.TemporaryDirectory(prefix="san-") as directory:
+        cluster = VirtualCluster(Path(directory), nodes)
+        for number in range(nodes):
+            (cluster.directory / f"n{number + 1}/luns.toml").touch()
+        with cluster.running():
+            cluster.wait(5)
+            yield cluster
+
+
+def test_only_a_saved_write_without_any_peer_warns():
+    with running(3) as cluster:
+        cluster.stop("n3", "agent")
+        cluster.wait(10)
+        assert WARNING not in cluster.run("defaults", "set", "no-path-retry=5").stderr
+        cluster.isolate("n1")
+        cluster.wait(10)
+        write = ("defaults", "set", "no-path-retry=6")
+        assert WARNING not in cluster.run(*write, "--dry-run").stderr
+        saved = cluster.run(*write, "--json")
+        assert json.loads(saved.stdout)["edit"] and saved.stderr.count(WARNING) == 1
+        assert WARNING not in cluster.run(*write).stderr
+        assert WARNING in cluster.run("node", "retire", "n3").stderr
+
+
+def test_a_cluster_of_one_does_not_warn():
+    with running(2) as cluster:
+        cluster.stop("n2", "agent")
+        cluster.wait(10)
+        cluster.run("node", "retire", "n2")
+        result = cluster.run("defaults", "set", "no-path-retry=5")
+        assert "changed defaults" in result.stderr and WARNING not in result.stderr
