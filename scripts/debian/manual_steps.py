@@ -64,6 +64,7 @@ def follow_tour(root: DebianRoot) -> None:
         output, _, status = root.sh(f"cd /srv/tour; set +e; {as_user}; printf '\\n%s' $?").rpartition("\n")
         return int(status), output
 
+    root.apt("install curl")
     root.sh("install -d -o nobody /srv/tour")
     try:
         with toured_demo(run_command):

@@ -26,6 +26,7 @@ kill -INT $pid
 until [ -s demo.status ]; do sleep 0.2; done
 cat demo.screen
 for child in $children; do if [ -e $child ]; then echo "still running: $child"; exit 1; fi; done
+if [ -e demo ]; then echo "left behind:"; find demo; exit 1; fi
 exit $(cat demo.status)
 """
 

@@ -10,19 +10,18 @@ from pathlib import Path
 import pytest
 
 from scripts.cluster.namespaces import why_not
-from scripts.manual.pages import GUEST_PAGES, ROOT, commands_in_sentences, pages_with_commands
+from scripts.manual.pages import GUEST_PAGES, LOCAL, ROOT, commands_in_sentences, pages_with_commands, parse
 from scripts.manual.runner import run_page
 from scripts.manual.site import Site
-from scripts.manual.terminal import Terminals
+from scripts.manual.terminal import DEMO_COMMAND_IN_A_CLONE, Terminals
 from scripts.manual.tour import TOUR, toured_demo
 
 ON_THE_SAN_DEMO = (
-    "README.md",
     "docs/how-to/san-maintenance.md",
     "docs/how-to/find-out-what-happened.md",
     "docs/troubleshooting/README.md",
 )
-"""The first page starts the demo. Each leaves it healthy."""
+"""Each page leaves the demo healthy."""
 SPOILING_THE_DEMO = (
     "docs/how-to/accept.md",
     "docs/troubleshooting/node-offline.md",
@@ -110,7 +109,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedCluster]
 
 
 def test_every_page_with_commands_is_run() -> None:
-    simulated = [TOUR, *ON_THE_SAN_DEMO, *SPOILING_THE_DEMO, *FIRST_DAY, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
+    simulated = ["README.md", TOUR, *ON_THE_SAN_DEMO, *SPOILING_THE_DEMO, *FIRST_DAY, *SHARING_A_CLUSTER, *SPOILING_THE_CLUSTER]
     assert sorted([*simulated, *GUEST_PAGES]) == pages_with_commands()
 
 
@@ -156,6 +155,11 @@ def test_the_tour_does_not_reach_the_agent_of_its_host(tmp_path: Path) -> None:
         before = output(files)
         with toured_demo(site.run):
             assert "vm-01" in output("PATHMESH_CONFIG=/etc/pathmesh/pathmesh.toml pathmesh --demo audit --local")
+            on_n2 = "PATHMESH_CONFIG=/etc/pathmesh/pathmesh.toml PATHMESH_SOCKET=/run/pathmesh/pathmesh.sock pathmesh demo on n2"
+            assert "Reboot: yes on n2" in output(f"{on_n2} audit --local")
+            assert "n2 has left the cluster" in output(f"{on_n2} leave --purge")
+            assert output("pathmesh demo stop n2") == "stopped: n2"
+            assert "node n2 of the demo is stopped" in output(f"! {on_n2} doctor")
             assert (output(connections), output(files)) == ("0", before)
             assert site.run("n1", "pathmesh status --timeout 0.1")[0] == 3
             assert output(connections) == "1"
@@ -183,6 +187,8 @@ def run_commands_in_sentences(terminals: Terminals) -> None:
 def test_the_pages_on_the_demo_work() -> None:
     # pytest's own directories are too long for the demo's socket paths.
     with tempfile.TemporaryDirectory() as directory, contextlib.closing(Terminals(Path(directory))) as terminals:
+        assert terminals.run(LOCAL, DEMO_COMMAND_IN_A_CLONE)[0] == 0
+        terminals.play_hosts()
         for page in ON_THE_SAN_DEMO:
             run_page(ROOT / page, terminals.run)
         run_commands_in_sentences(terminals)
@@ -191,9 +197,29 @@ def test_the_pages_on_the_demo_work() -> None:
         assert terminals.interrupt_demo() == 0
 
 
+def first_commands_of_the_readme() -> list[str]:
+    """Return the commands in the block within the README's first 20 lines, without their comments."""
+    top = "\n".join((ROOT / "README.md").read_text().splitlines()[:20])
+    return [line.partition("#")[0].strip() for line in top.split("```")[1].strip().splitlines()]
+
+
+def test_the_readme_begins_with_the_demo_and_the_tests() -> None:
+    assert first_commands_of_the_readme() == [DEMO_COMMAND_IN_A_CLONE, "./scripts/test"]
+
+
+@pytest.mark.parametrize("page", ["README.md", TOUR])
+def test_a_newcomer_sees_every_step_and_can_type_it(page: str) -> None:
+    steps = parse((ROOT / page).read_text())
+    assert steps and [step.command for step in steps if step.hidden or step.skip or step.node != LOCAL] == []
+
+
 @pytest.mark.slow
-def test_the_tour_works_after_the_examples_of_the_readme() -> None:
+def test_the_readme_and_then_the_tour_work_as_printed() -> None:
+    """No command is repeated, because the examples must work when they are pasted."""
     with tempfile.TemporaryDirectory() as directory, contextlib.closing(Terminals(Path(directory))) as terminals:
-        run_page(ROOT / "README.md", terminals.run)
-        run_page(ROOT / TOUR, terminals.run, retry_seconds=0)
+        status, screen = terminals.run(LOCAL, first_commands_of_the_readme()[0])
+        assert status == 0, screen
+        for page in ("README.md", TOUR):
+            run_page(ROOT / page, terminals.run, retry_seconds=0)
         assert terminals.interrupt_demo() == 0
+        assert not Path(directory, "demo").exists()
