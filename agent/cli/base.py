@@ -1,5 +1,6 @@
 """Base classes for all click commands: global options in any position, lazy loading of commands, and usage errors."""
 
+import inspect
 import os
 import sys
 from collections.abc import Collection, Mapping, Sequence
@@ -11,6 +12,7 @@ import click
 from agent.cli.errors import EXIT_FAILED, EXIT_USAGE
 from agent.cli.param_types import Seconds
 from agent.cli.process import EXIT_INTERRUPTED, run_command
+from agent.cli.repeated_commands import REPEATED_COMMANDS
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import printable_line
 from store.text_decoding import clean_argument, decode_comment, escape_undecoded_bytes, has_undecoded_bytes
@@ -196,6 +198,17 @@ class CommandGroup(Command, click.Group):
         super().format_options(ctx, formatter)
         self.format_commands(ctx, formatter)
 
+    def help_sections(self, ctx: click.Context) -> Mapping[str, Sequence[str]]:
+        """Return the names of the commands that the help lists, by the title of their section."""
+        return {"Commands": [name for name in self.list_commands(ctx) if f"{self.name} {name}" not in REPEATED_COMMANDS]}
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        for title, names in self.help_sections(ctx).items():
+            loaded = ((name, self.get_command(ctx, name)) for name in names)
+            if rows := [(name, command.get_short_help_str(100)) for name, command in loaded if command]:
+                with formatter.section(title):
+                    formatter.write_dl(rows)
+
 
 class RootGroup(CommandGroup):
     """The top-level group. It imports a command's module on first use and maps every error to an exit status.
@@ -226,16 +239,18 @@ class RootGroup(CommandGroup):
             return
         formatter.write_paragraph()
         with formatter.indentation():
-            formatter.write_text(self.get_short_help_str(100))
+            formatter.write_text(inspect.cleandoc(self.help or "").partition("\n\n")[0])
+
+    def help_sections(self, ctx: click.Context) -> Mapping[str, Sequence[str]]:
+        listed = self.import_paths.keys() - REPEATED_COMMANDS.keys() if ctx.meta.get(_HELP_ALL) else self.everyday
+        return {title: [name for name in names if name in listed] for title, names in self.sections.items()}
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        show_all = ctx.meta.get(_HELP_ALL, False)
-        for title, names in self.sections.items():
-            loaded = ((name, self.get_command(ctx, name)) for name in names if show_all or name in self.everyday)
-            if rows := [(name, command.get_short_help_str(100)) for name, command in loaded if command]:
-                with formatter.section(title):
-                    formatter.write_dl(rows)
-        if not show_all:
+        super().format_commands(ctx, formatter)
+        if ctx.meta.get(_HELP_ALL):
+            with formatter.section("Commands that repeat another one"):
+                formatter.write_dl([(name, f"See `{usual}`.") for name, usual in REPEATED_COMMANDS.items()])
+        else:
             formatter.write_paragraph()
             formatter.write_text(f"Run `{ctx.command_path} --help-all` for all commands, options and exit statuses.")
 

@@ -59,8 +59,8 @@ COMMAND_SECTIONS = {
 }
 
 EVERYDAY_COMMANDS = frozenset(
-    {"status", "check", "audit", "accept", "explain", "guest", "matrix", "node", "san", "incidents"}
-    | {"lun", "defaults", "storage", "config"}
+    {"status", "check", "audit", "accept", "explain", "guest", "matrix", "node", "san", "incidents", "dump"}
+    | {"lun", "defaults", "storage", "config", "conflicts", "resolve"}
     | {"doctor", "backup", "web-login"}
     | {"init", "join", "token", "demo"}
 )
@@ -130,7 +130,8 @@ root = _Program(
         "max_content_width": 120,
     },
     no_args_is_help=True,
-    help="""Audit, monitor and configure the multipath storage of Linux hosts.
+    help="""Pathmesh keeps one multipath configuration and one view of storage health on all Linux hosts of a cluster.
+    Its agents gossip both over ZeroMQ, without a leader or a central store.
 
     \b
     pathmesh audit --local             Check failover and reboot, without an agent.

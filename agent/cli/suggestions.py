@@ -5,6 +5,7 @@ from difflib import get_close_matches
 
 import click
 
+from agent.cli.repeated_commands import REPEATED_COMMANDS
 from store.shell import shell_command
 
 _SYNONYMS = (
@@ -69,11 +70,12 @@ def _search_all_groups(ctx: click.Context, verb: str) -> Iterator[str]:
     root = ctx.find_root().command
     assert isinstance(root, click.Group)
     for name in root.list_commands(ctx):
+        is_repeated = name in REPEATED_COMMANDS or f"{name} {verb}" in REPEATED_COMMANDS
         if name == verb:
             yield shell_command("pathmesh", name)
         elif name == "demo":  # its commands do not act on the cluster
             continue
-        elif name != "member" and verb in _subcommand_names(ctx, root.get_command(ctx, name)):  # `node` has the same names
+        elif not is_repeated and verb in _subcommand_names(ctx, root.get_command(ctx, name)):
             yield shell_command("pathmesh", name, verb)
 
 

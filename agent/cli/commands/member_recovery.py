@@ -114,7 +114,7 @@ def list_revoked(console: Console, confirm: bool, write: WriteOptions) -> None:
     Each host keeps its current settings for the affected sections until an admin runs this command with --confirm, or changes those
     sections again.
 
-    The former name of this command, `pathmesh member fallen`, still works.
+    The former name of this command, `pathmesh node fallen`, still works.
     """
     body: RevokedJson = console.get(REVOKED_EDITS_ROUTE)
     if console.output != "json":

@@ -1,6 +1,6 @@
 """The `pathmesh node` commands, which list the nodes and show their maps."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import click
@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from agent.responses.cells import MapListJson
     from agent.responses.status import NodesJson
 
+_DAILY_COMMANDS = ("ls", "maps", "maintenance", "members", "reach", "retire")
+
 
 class _NodeGroup(CommandGroup):
     """The `node` group, which also offers the `member` commands. Its own commands take precedence and do not import the others.
@@ -29,6 +31,9 @@ class _NodeGroup(CommandGroup):
         from agent.cli.commands.membership import member
 
         return sorted({*super().list_commands(ctx), *member.list_commands(ctx), "members"})
+
+    def help_sections(self, ctx: click.Context) -> Mapping[str, Sequence[str]]:
+        return {"Commands": _DAILY_COMMANDS, "Recovery": [name for name in self.list_commands(ctx) if name not in _DAILY_COMMANDS]}
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if (command := super().get_command(ctx, cmd_name)) is not None:

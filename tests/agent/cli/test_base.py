@@ -86,10 +86,30 @@ def listed_commands(text: str) -> set[str]:
 def test_help_lists_the_everyday_commands_and_help_all_lists_all(run: Run) -> None:
     short, full = run("--help"), run("--help-all")
     assert (short.exit_code, full.exit_code) == (0, 0)
-    assert listed_commands(short.stdout) == set(root.everyday) and len(short.stdout.splitlines()) <= 40
-    assert {"check", "audit", "incidents"} <= root.everyday
+    assert listed_commands(short.stdout) == set(root.everyday) and len(short.stdout.splitlines()) <= 45
+    assert {"check", "audit", "incidents", "conflicts", "resolve", "dump"} <= root.everyday
     assert short.stdout.endswith("Run `pathmesh --help-all` for all commands, options and exit statuses.\n")
     assert listed_commands(full.stdout) == set(root.import_paths)
+
+
+def test_the_help_begins_as_the_readme_does(run: Run) -> None:
+    description = " ".join(run("--help").stdout.split("\n\n")[1].split())
+    readme = " ".join((Path(__file__).parents[3] / "README.md").read_text().split())
+    assert "ZeroMQ" in description and readme.startswith(f"# Pathmesh {description}")
+
+
+@pytest.mark.parametrize("repeated", ["member", "audit accept", "san accept", "san audit"])
+def test_only_help_all_lists_a_command_that_repeats_another(run: Run, repeated: str) -> None:
+    *group, name = repeated.split()
+    assert name not in listed_commands(run(*group, "--help").stdout)
+    assert f"\n  {repeated}  " in run("--help-all").stdout
+    assert run(*group, name, "--help").stdout.startswith(f"Usage: pathmesh {repeated} ")
+
+
+def test_the_help_of_node_lists_the_daily_commands_first(run: Run) -> None:
+    daily, recovery = map(listed_commands, run("node", "--help").stdout.split("\nRecovery:\n"))
+    assert {"ls", "maps", "maintenance"} <= daily and {"evict", "vote", "take-over"} <= recovery
+    assert daily | recovery == {path.split()[2] for path, _ in all_commands() if path.startswith("pathmesh node ")}
 
 
 def test_member_commands_are_also_under_node_except_for_ls() -> None:

@@ -79,9 +79,7 @@ def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOpt
 
     ID is shown by `pathmesh audit`. The option --reason is required. The same fault on another node is a new warning.
 
-    \b
-    Example:
-      pathmesh audit accept 5f0c2a91 --reason "test node with one cable"
+    `pathmesh accept` is the usual command. It takes the same IDs, but refuses errors. Use this command only if that refusal names it.
     """
     if not revoke and not (write.reason or "").strip():
         raise CliUsageError("specify why the warning is acceptable, with --reason TEXT")

@@ -23,6 +23,8 @@ def audit(console: Console) -> None:
 
     These are the ports, adapters, controllers and fabrics that carry all expected paths of a LUN on a node. A weakness that all nodes
     share is information only. The command also lists the other warnings about the setup, and what it could not check.
+
+    `pathmesh audit` is the usual command. It includes these checks.
     """
     body: AuditJson = console.get(AUDIT_ROUTE)
     if console.output == "json":
@@ -66,13 +68,11 @@ def audit(console: Console) -> None:
 def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOptions) -> None:
     """Accept a warning of the audit.
 
-    ID is shown by `pathmesh san audit`. The option --reason is required. The warning is removed from the status, but
+    ID is shown by `pathmesh audit`. The option --reason is required. The warning is removed from the status, but
     `pathmesh san ok-to-stop` gives the same answers as before. A warning about the number of paths is accepted as with
     `pathmesh lun accept`, and --revoke does not undo that.
 
-    \b
-    Example:
-      pathmesh san accept 5f0c2a91 --reason "test node with one cable"
+    `pathmesh accept` is the usual command. It takes the same IDs, and first shows what it will silence.
     """
     if not revoke and not (write.reason or "").strip():
         raise CliUsageError("specify why the single point of failure is acceptable, with --reason TEXT")
