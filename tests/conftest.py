@@ -4,6 +4,7 @@ The files that a test renders are checked with the real parser of multipath-tool
 `apply.files.render.render_drop_ins` is wrapped here, before any of its users is imported.
 """
 
+import contextlib
 import functools
 import gc
 import hashlib
@@ -21,6 +22,8 @@ from hypothesis import HealthCheck, settings
 
 import apply.files.header
 import apply.files.render
+from scripts.cluster import nodes
+from scripts.cluster.forked import ForkingLauncher
 from scripts.hostlab.checks import dropin
 from scripts.hostlab.checks.rendered_files import unexpected_warnings
 from scripts.hostlab.errors import LabError
@@ -221,6 +224,14 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def pytest_collection_finish() -> None:
     """Freeze the objects of the collected tests, so that the garbage collector does not scan them repeatedly."""
     gc.freeze()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def agents_are_forked() -> Iterator[None]:
+    """Start the agents of `scripts.cluster.nodes` from a process that has imported them already."""
+    with pytest.MonkeyPatch.context() as patch, contextlib.closing(ForkingLauncher.server):
+        patch.setattr(nodes, "LAUNCHER_CLASS", ForkingLauncher)
+        yield
 
 
 @pytest.fixture(scope="session")

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import IO, Any, NamedTuple, TypeVar
 
 from agent.cli.client import AgentClient
 from agent.demo.stop_signals import raise_if_stop_requested
@@ -52,6 +52,16 @@ class Launcher(NamedTuple):
     program: tuple[str, ...]
     environment: Mapping[str, str] = os.environ
     before_exec: Callable[[], object] | None = None
+
+    def run(self, arguments: Sequence[str], stdin: str | None, seconds: float) -> "subprocess.CompletedProcess[str]":
+        """Run a command to its end."""
+        command = [*self.program, *arguments]
+        return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=seconds, env=self.environment)
+
+    def start(self, arguments: Sequence[str], log: IO[bytes], env: Mapping[str, str], prefix: Sequence[str]) -> "subprocess.Popen[bytes]":
+        """Start a long-running command, with the further variables `env` and the wrapper command `prefix`."""
+        command, environment = [*prefix, *self.program, *arguments], {**self.environment, **env}
+        return subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, env=environment, preexec_fn=self.before_exec)
 
 
 @dataclass
@@ -144,8 +154,8 @@ class Node:
     ) -> "subprocess.CompletedProcess[str]":
         """Run a pathmesh command against this node."""
         raise_if_stop_requested()
-        command = [*self.launcher.program, "--config", str(self.directory / "pathmesh.toml"), "--socket", str(self.socket), *arguments]
-        result = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=seconds, env=self.launcher.environment)
+        options = ["--config", str(self.directory / "pathmesh.toml"), "--socket", str(self.socket)]
+        result = self.launcher.run([*options, *arguments], stdin, seconds)
         if check and result.returncode:
             typed = shell_command("pathmesh", *arguments)
             raise NotReached(f"{self.name}: {typed}: exit {result.returncode}: {result.stderr.strip()[-600:]}")
@@ -203,12 +213,8 @@ class Node:
     def _start(
         self, process_name: str, arguments: "list[Any]", env: Mapping[str, str] | None = None, prefix: tuple[str, ...] = ()
     ) -> "subprocess.Popen[bytes]":
-        command = [*prefix, *self.launcher.program, *map(str, arguments)]
-        environment = {**self.launcher.environment, **(env or {})}
         with (self.directory / f"{process_name}.log").open("ab") as log:
-            return subprocess.Popen(
-                command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, env=environment, preexec_fn=self.launcher.before_exec
-            )
+            return self.launcher.start([str(argument) for argument in arguments], log, env or {}, prefix)
 
 
 class Cluster:

@@ -18,13 +18,15 @@ from scripts.cluster.relay import Relays, process_of_port
 __all__ = ["PATHMESH", "START_SECONDS", "Cluster", "Node", "NotReached", "running", "together", "wait_for"]
 
 PATHMESH = Path(sys.executable).with_name("pathmesh")
+LAUNCHER_CLASS = demo.Launcher
+"""The tests replace this with `ForkingLauncher`. Benchmarks and drills measure an agent's start and memory, so they must not."""
 
 
 @dataclass
 class Node(demo.Node):
     """A node with a persistent connection to its API."""
 
-    launcher: demo.Launcher = field(default_factory=lambda: demo.Launcher((str(PATHMESH),)), kw_only=True)
+    launcher: demo.Launcher = field(default_factory=lambda: LAUNCHER_CLASS((str(PATHMESH),)), kw_only=True)
     _client: Client | None = None
 
     @property

@@ -1,0 +1,47 @@
+"""Forked `pathmesh` processes behave like new ones, and never stand in for other code."""
+
+import os
+import signal
+import subprocess
+
+import pytest
+
+from agent.demo.nodes import Launcher
+from scripts.cluster.forked import ForkedProcess
+from scripts.cluster.nodes import PATHMESH, Cluster
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def node(tmp_path):
+    cluster = Cluster(tmp_path, 1)
+    yield cluster.nodes[0]
+    cluster.stop()
+
+
+def test_a_command_has_the_same_input_output_and_status(node):
+    forked = node.run("join", "-", stdin="no token", check=False)
+    node.launcher = Launcher((str(PATHMESH),))
+    new = node.run("join", "-", stdin="no token", check=False)
+    assert forked.returncode != 0 and "token" in forked.stderr
+    assert (forked.returncode, forked.stdout, forked.stderr) == (new.returncode, new.stdout, new.stderr)
+
+
+@pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 0), (signal.SIGKILL, -signal.SIGKILL)])
+def test_an_agent_receives_signals_and_reports_its_status(node, number, status):
+    node.run("init")
+    node.start_agent()
+    assert isinstance(node.agent, ForkedProcess)
+    with pytest.raises(subprocess.TimeoutExpired):
+        node.agent.wait(0.01)
+    assert node.stop("agent", number) == status
+
+
+def test_other_code_on_the_python_path_is_really_run(node, tmp_path, monkeypatch):
+    (tmp_path / "other/agent").mkdir(parents=True)
+    (tmp_path / "other/agent/__init__.py").write_text("raise SystemExit(42)")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path / "other"), prepend=os.pathsep)
+    assert node.run("init", check=False).returncode == 42
+    node.start_agent(wait=False)
+    assert node.agent.wait(60) == 42
