@@ -36,6 +36,7 @@ from store.replica.edits import CHANGE, Edit, SignedEdit, encode_body, seal, ses
 from store.replica.feature_level import LEVEL_KEY, level_value
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import make_snapshot, read_snapshot
+from tests.quick_run import mark_quick_tests
 
 # A shell starts background jobs with SIGINT ignored. Processes that tests start would inherit this and never exit.
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -216,7 +217,8 @@ def story() -> type[Story]:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Run files with slow tests first. At the end they would run alone while the other cores are idle."""
+    """Mark the quick run, and run files with slow tests first. At the end they would run alone while the other cores are idle."""
+    mark_quick_tests(items)
     long = {item.path for item in items if item.get_closest_marker("slow")}
     items.sort(key=lambda item: item.path not in long)
 
@@ -344,5 +346,9 @@ def pytest_testnodedown(node: Any) -> None:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Report the skipped tests with one line for each reason. `-rs` lists their places."""
+    reasons = Counter(report.longrepr[2].removeprefix("Skipped: ") for report in terminalreporter.stats.get("skipped", ()))
+    for reason, count in reasons.most_common():
+        terminalreporter.write_line(f"{count} skipped: {reason}")
     if RENDERS.unparsed:
         terminalreporter.write_line(f"rendered files were not checked with the real parser: {RENDERS.unparsed}")

@@ -1,5 +1,6 @@
 """The steps that `.ci/run` selects, as `--dry-run` prints them."""
 
+import os
 import shlex
 import subprocess
 import sys
@@ -38,6 +39,20 @@ def selects(step, test):
     included = tuple(word for word in step if word.startswith("tests"))
     excluded = tuple(word.partition("=")[2] for word in step if word.startswith(("--ignore=", "--deselect=")))
     return test.startswith(included) and not test.startswith(excluded)
+
+
+def test_the_ordinary_run_has_the_linters_the_quick_run_and_every_other_file_once():
+    ordinary = steps()
+    assert ordinary.count(["./scripts/lint"]) == ordinary.count(["./scripts/test"]) == 1
+    rest = [step for step in ordinary if "--rest" in step]
+    rest = [step if any(word.startswith("tests") for word in step) else [*step, "tests"] for step in rest]
+    files = [str(path.relative_to(ROOT)) for path in ROOT.glob("tests/**/test_*.py")]
+    assert [file for file in files if sum(selects(step, file) for step in rest) != 1] == []
+
+
+def test_work_in_idle_time_has_a_low_priority_and_keeps_its_status():
+    done = subprocess.run([ROOT / ".ci/in-idle-time", "sh", "-c", "nice; exit 3"], capture_output=True, text=True, check=False)
+    assert done.returncode == 3 and int(done.stdout) > os.nice(0)
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""`./scripts/test`: it runs lint and tests concurrently and fails if either fails."""
+"""`./scripts/test`: the tests that each of its runs selects, and its exit status."""
 
 import os
 import shutil
@@ -12,10 +12,10 @@ SCRIPT = Path(__file__).parents[2] / "scripts" / "test"
 
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
-    """A project whose lint and test programs are stubs that only print output."""
+    """A project whose Python is a stub that only prints its arguments."""
     programs = {
         "scripts/setup": "",
-        "scripts/lint": 'echo "lint said this"; exit "$LINT"',
+        "tests/quick-run.txt": "# A comment\n\ntests/store\ntests/gossip/test_engine.py",
         ".venv/bin/python": 'echo "python $*"; echo "== 5 passed =="; exit "$TESTS"',
     }
     for name, text in programs.items():
@@ -27,39 +27,44 @@ def project(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def run(project: Path, *arguments: str, lint: int = 0, tests: int = 0) -> tuple[int, list[str]]:
-    environment = {**os.environ, "LINT": str(lint), "TESTS": str(tests)}
+def run(project: Path, *arguments: str, tests: int = 0) -> tuple[int, list[str]]:
+    environment = {**os.environ, "TESTS": str(tests)}
     command = [str(project / "scripts" / "test"), *arguments]
     done = subprocess.run(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     return done.returncode, done.stdout.splitlines()
 
 
-def test_on_success_the_test_summary_is_printed_last(project: Path) -> None:
-    status, lines = run(project)
-    assert status == 0 and lines[-1] == "== 5 passed ==" and "lint said this" not in lines
+@pytest.mark.parametrize("status", [0, 1])
+def test_the_quick_run_takes_its_list_and_ends_with_what_it_leaves_out(project: Path, status: int) -> None:
+    returned, (command, summary, last) = run(project, tests=status)
+    assert returned == status and summary == "== 5 passed =="
+    assert command.endswith(" -m quick tests/store tests/gossip/test_engine.py")
+    assert all(way in last for way in ("./scripts/lint", "./scripts/test --rest", ".ci/run"))
 
 
-@pytest.mark.parametrize(("lint", "tests"), [(1, 0), (0, 1), (1, 1)])
-def test_a_failure_of_lint_or_tests_sets_the_exit_status(project: Path, lint: int, tests: int) -> None:
-    status, lines = run(project, lint=lint, tests=tests)
-    assert status != 0 and "== 5 passed ==" in lines
-    assert ("lint said this" in lines) == bool(lint), "its words are shown if it failed"
-
-
-def test_all_excludes_only_nightly_tests_and_those_with_special_requirements(project: Path) -> None:
-    (few, *_), (many, *_) = run(project)[1], run(project, "--all")[1]
-    assert "-m not (nightly or lab or browser or slow)" in few and "--hypothesis-profile" not in few
-    assert "-m not (nightly or lab or browser)" in many and "--hypothesis-profile=thorough" in many
-
-
-def test_slow_adds_the_slow_tests_but_no_examples(project: Path) -> None:
-    command = run(project, "--slow")[1][0]
-    assert command.endswith("-m not (nightly or lab or browser)") and "--hypothesis-profile" not in command
-    assert run(project, "--slow", lint=1)[0] != 0
-    assert run(project, "--slow", "tests/store")[1][0] == "python -m pytest tests/store"
+@pytest.mark.parametrize(
+    ("option", "marks", "has_more_examples"),
+    [
+        ("--rest", "not (nightly or lab or browser or quick)", False),
+        ("--slow", "not (nightly or lab or browser)", False),
+        ("--all", "not (nightly or lab or browser)", True),
+    ],
+)
+def test_the_longer_runs_select_by_marks(project: Path, option: str, marks: str, has_more_examples: bool) -> None:
+    status, (command, _) = run(project, option)
+    assert status == 0 and command.endswith(f"-m {marks}")
+    assert ("--hypothesis-profile=thorough" in command) == has_more_examples
+    assert run(project, option, tests=1)[0] == 1
 
 
 def test_arguments_go_to_pytest(project: Path) -> None:
-    assert run(project, "tests/store", "-k", "a b", lint=1) == (0, ["python -m pytest tests/store -k a b", "== 5 passed =="])
+    assert run(project, "tests/store", "-k", "a b") == (0, ["python -m pytest tests/store -k a b", "== 5 passed =="])
+    assert run(project, "--slow", "tests/store")[1][0] == "python -m pytest tests/store"
     assert run(project, "--all", "tests/store")[1][0] == "python -m pytest --hypothesis-profile=thorough tests/store"
+    assert run(project, "--rest", "tests/store")[1][0].endswith("or quick) tests/store")
     assert run(project, "tests/store", tests=4)[0] == 4
+
+
+def test_the_help_lists_the_runs_and_starts_none(project: Path) -> None:
+    status, lines = run(project, "--help")
+    assert status == 0 and any("--rest" in line for line in lines) and "== 5 passed ==" not in lines
