@@ -4,12 +4,13 @@ import contextlib
 import json
 import tempfile
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from agent.api.unreplicated import is_isolated
+from gossip.peers.failure_detector import PeerStatus
 from tests.agent.cluster.san.setups.cluster import VirtualCluster
-
-pytestmark = pytest.mark.slow
 
 WARNING = "no other node has this change yet"
 
@@ -25,6 +26,26 @@ def running(nodes):
             yield cluster
 
 
+@pytest.mark.parametrize(
+    ("connected", "status", "isolated"),
+    [
+        pytest.param(True, PeerStatus.ONLINE, False, id="reachable"),
+        pytest.param(False, PeerStatus.ONLINE, True, id="the peer has just stopped"),
+        pytest.param(True, PeerStatus.OFFLINE, True, id="the network drops packets"),
+    ],
+)
+def test_a_peer_counts_only_if_it_is_connected_and_answers(connected, status, isolated):
+    me, peer = SimpleNamespace(name="n1"), SimpleNamespace(name="n2")
+    engine = SimpleNamespace(
+        identity=me,
+        replica=SimpleNamespace(registry=SimpleNamespace(active=[me, peer])),
+        connected=lambda _: connected,
+        failure_detector=SimpleNamespace(status=lambda _: status),
+    )
+    assert is_isolated(engine) is isolated
+
+
+@pytest.mark.slow
 def test_only_a_saved_write_without_any_peer_warns():
     with running(3) as cluster:
         cluster.stop("n3", "agent")
@@ -40,6 +61,7 @@ def test_only_a_saved_write_without_any_peer_warns():
         assert WARNING in cluster.run("node", "retire", "n3").stderr
 
 
+@pytest.mark.slow
 def test_a_cluster_of_one_does_not_warn():
     with running(2) as cluster:
         cluster.stop("n2", "agent")

@@ -115,7 +115,7 @@ def test_demo_on_ignores_the_environment_of_the_real_node(new_demo, run, fake_ag
 @pytest.mark.parametrize(
     "command",
     [
-        *(f"demo on n2 {words}" for words in ("init", "join x", "agent", "restore b", "demo stop n1")),
+        *(f"demo on n2 {words}" for words in ("init", "join x", "agent", "restore b", "demo stop n9")),
         *(f"demo on n2 {words}" for words in ("--socket s status", "check --socket s", "audit --local --config c", "lun --config c ls")),
         "--socket s demo on n2 status",
         "demo on --config c n2 status",
