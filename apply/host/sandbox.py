@@ -11,18 +11,20 @@ from pathlib import Path
 KEYS_DIRECTORY = "/etc/pathmesh/keys"
 LVM_DIRECTORIES = ("/etc/lvm", "/run/lvm", "/run/lock")
 ISCSI_DIRECTORIES = ("/etc/iscsi", "/var/lib/iscsi", "/run/lock")
+READ_ONLY_UNDER_UNIT = ("/", "/etc", "/var/log")
+"""A host with a read-only root can still write to one of the others. /run is no sign, because systemd 257 leaves it writable."""
 RESTART_HINT = "Run `systemctl restart pathmesh`. Restarting the agent does not interrupt I/O"
 _HOST_VIEW = "proc/1/root"
 """The file system as systemd sees it, without the unit's restrictions. Access requires CAP_SYS_PTRACE, which the unit grants."""
 
 
-def is_under_unit(root: Path = Path("/")) -> bool:
+def is_under_unit() -> bool:
     """Return whether the mounts of this process are read-only, as under `ProtectSystem=strict`.
 
-    Some hosts have a read-only root, but none has a read-only /run. Neither directory can be an automount.
+    An ordinary host fails at the first directory, so no other file system is touched.
     """
     try:
-        return _is_read_only(root / "run") and _is_read_only(root)
+        return all(_is_read_only(Path(name)) for name in READ_ONLY_UNDER_UNIT)
     except OSError:
         return False
 
