@@ -3,7 +3,7 @@
     the host offers               the program can write to
     Landlock                      DIRECTORY and its exceptions
     a mount namespace             DIRECTORY, /sys and device nodes; not used for programs that open block devices
-    neither                       everything; a program that is known to write is not started
+    neither                       everything; ifupdown2 is not started, and LVM gets a copy of its devices file
 
 This is a process of its own, because neither means can be undone, and Python code is unsafe between fork and exec beside threads.
 It starts before every program, so it imports as little as possible, and nothing of Pathmesh.
@@ -31,6 +31,7 @@ DEVICE_PROGRAMS: dict[str, tuple[str, ...]] = {
 }
 """The programs that open block devices, each with the further places that it must write to. They can hang where no signal reaches
 them, so they get no mount namespace."""
+_LVM_SETTINGS = "/etc/lvm"
 _IFUPDOWN2_STATE = "/var/tmp/network"
 """ifupdown2 fails if it can neither find nor create this directory, which systemd-tmpfiles removes after some weeks."""
 
@@ -63,6 +64,8 @@ def main(directory: str, program: str, *arguments: str) -> None:
             reason = "it deletes files in /var/log/ifupdown2, and neither Landlock nor a mount namespace is available to prevent that"
             os.write(2, f"{FAILED}{reason}".encode())
             return
+        if name == "lvm" and not is_confined and os.path.isdir(f"{_LVM_SETTINGS}/devices"):
+            os.environ["LVM_SYSTEM_DIR"] = _copy_devices_files(directory)
         for number in (_SIGPIPE, _SIGXFSZ):  # Python ignores these signals, which the program would inherit
             _libc.signal(number, None)
         os.write(2, STARTED.encode())
@@ -88,6 +91,19 @@ def confine(name: str, directory: str, missing: str | None) -> bool:
     if version:
         _restrict_writes(version, (directory, os.devnull, *DEVICE_PROGRAMS.get(name, ())))
     return has_namespace or bool(version)
+
+
+def _copy_devices_files(directory: str) -> str:
+    """Return a replacement for /etc/lvm with copies of the devices files. Even `vgs --readonly` updates the device names in them."""
+    replacement = f"{directory}/lvm"
+    os.makedirs(f"{replacement}/devices")
+    for name in set(os.listdir(_LVM_SETTINGS)) - {"devices"}:
+        os.symlink(f"{_LVM_SETTINGS}/{name}", f"{replacement}/{name}")
+    for entry in os.scandir(f"{_LVM_SETTINGS}/devices"):
+        if entry.is_file():
+            with open(entry, "rb") as original, open(f"{replacement}/devices/{entry.name}", "wb") as copy:
+                copy.write(original.read())
+    return replacement
 
 
 def landlock_version() -> int:

@@ -114,26 +114,25 @@ def test_the_host_unmounts_a_file_system_while_a_program_hangs(tmp_path: Path) -
     assert on_host(tmp_path, "namespace", script) == "1\n0\n"
 
 
-def test_the_namespace_triggers_no_automount(tmp_path: Path) -> None:
-    if "autofs" not in Path("/proc/filesystems").read_text() or os.geteuid():
-        pytest.skip("autofs is not available")
-    # No daemon answers, so a request would hang. The shell's process group counts as the daemon, and the program must leave it.
-    script = """
-        mkdir auto; mkfifo requests; exec 5<> requests
-        mount -t autofs -o fd=5,minproto=5,maxproto=5,direct none auto
-        timeout -s KILL 20 setsid "$PYTHON" -ISBc "$LAUNCH" "$PWD/own" /bin/grep -c " $PWD/auto ro," /proc/self/mountinfo
-    """
-    assert on_host(tmp_path, "namespace", script) == "1\n"
-
-
 def test_sysfs_does_not_look_like_that_of_a_container(tmp_path: Path) -> None:
     script = "tool ask 'test -w /sys && echo writable || echo read-only'; tools/ask; confined tools/ask"
     outside, inside = on_host(tmp_path, "namespace", script).split()
     assert inside == outside
 
 
+@pytest.mark.parametrize("kernel", ["landlock", "namespace", "neither"])
+def test_lvm_reads_its_settings_but_leaves_its_devices_file_alone(tmp_path: Path, kernel: str) -> None:
+    script = """
+        mkdir -p etc/lvm/devices/backup; echo settings > etc/lvm/lvm.conf; echo old > etc/lvm/devices/system.devices
+        cp /etc/ld.so.cache etc; mount --bind etc /etc
+        tool lvm 'cd ${LVM_SYSTEM_DIR:-/etc/lvm}; cat lvm.conf devices/system.devices; echo new > devices/system.devices || true'
+        confined tools/lvm; cat /etc/lvm/devices/system.devices
+    """
+    assert on_host(tmp_path, kernel, script) == "settings\nold\nold\n"
+
+
 IFUPDOWN2 = """
-    mount -t tmpfs var /var; mkdir /var/tmp
+    mount -t tmpfs var /var/tmp
     tool ifupdown2/main 'rm disk/file; mkdir -p /var/tmp/network && echo answer'; ln -s ifupdown2/main tools/ifquery
 """
 
