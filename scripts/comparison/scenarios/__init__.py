@@ -1,0 +1,1 @@
+"""The scenarios that both trees play. `catalogue` lists them."""
