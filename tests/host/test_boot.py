@@ -13,6 +13,7 @@ from scripts.hostlab.san import lun
 from scripts.manual import pages
 from scripts.manual.runner import run_page
 from tests.host.releases import on_both_releases
+from tests.host.writing_tool import audit_with_writing_tool
 
 ROOT, DATA = lun(255), lun(1)
 BINDINGS = f"""\
@@ -36,6 +37,21 @@ def boot(node: Node, release: str, root: str) -> None:
     node.guest.boot_from_lun(image(release), root)
     node.guest.wait()
     assert node.guest.run("findmnt -n -o SOURCE,OPTIONS /").out.startswith(f"{root} rw")
+
+
+def check_confinement(node: Node) -> None:
+    """Check that the audit's mount namespace leaves the root writable, triggers no automount, and keeps no file system mounted."""
+    run = node.guest.run
+    run("mount --make-rshared /")  # as systemd does
+    # No daemon answers this automount, so a program that triggered it would never start.
+    run("modprobe autofs4; mkdir /run/auto; mkfifo /run/requests; mount -t autofs -o fd=5,direct none /run/auto 5<> /run/requests")
+    device = run(
+        "modprobe loop; truncate -s 8M /run/disk && mkfs.ext4 -q /run/disk && mount -o loop /run/disk /mnt && findmnt -no SOURCE /mnt"
+    ).out
+    superblock = f"/sys/fs/ext4/{device.strip().removeprefix('/dev/')}"
+    unmount = f"test -e {superblock} && umount /mnt && test ! -e {superblock} && touch /written && sync /written"
+    audit_with_writing_tool(node, "--local", lambda: run(unmount))
+    run("rm /run/disk /written && umount --no-canonicalize /run/auto")
 
 
 def follow_the_manual(node: Node) -> None:
@@ -79,6 +95,7 @@ def test_an_alias_is_available_at_boot_while_the_local_file_defines_it(guests: A
         n1.guest.write("/etc/multipath.conf", ALIAS)
         n1.guest.write(WWIDS, f"/{ROOT}/\n")
         boot(n1, release, "/dev/mapper/system")
+        check_confinement(n1)
         begin([n1], ("lun", "add", ROOT, "--alias", "system"))
         assert n1.maps() == {ROOT: "system"}
 

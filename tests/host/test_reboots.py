@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from agent.features.audit.readers.needed import BOOT_SECONDS, BUSY_BOOT_SECONDS
+from apply.host.sandbox import READ_ONLY_UNDER_UNIT
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.booting.array import PORTALS
 from scripts.hostlab.booting.host import Boot
@@ -16,6 +17,7 @@ from store.codes.storages import COPIED_LUN
 from tests.host.reboots.bench import STEPS, Bench, codes_of
 from tests.host.reboots.setup import Kind
 from tests.host.reboots.table import BOOTS, EVERYDAY
+from tests.host.writing_tool import audit_with_writing_tool
 
 SECONDS = 180
 
@@ -36,6 +38,8 @@ def test_the_audit_agrees_with_the_real_event(booting, boot):
         warnings = bench.audit(expected_codes)
         assert codes_of(warnings) == expected_codes
         assert all(setup.blind_spot in bench.cannot_see() for setup in boot.setups if setup.blind_spot)
+        if boot is EVERYDAY:
+            check_confinement(bench.host)
 
         works = bench.probe_cut_links()
         assert bench.host.reboot() is boot.ends_in
@@ -51,6 +55,22 @@ def test_the_audit_agrees_with_the_real_event(booting, boot):
             works = bench.probe_after_boot()
             assert bench.audit({}) == {}
             assert works | bench.probe_cut_links() == {setup.name: True for setup in boot.setups}
+
+
+def check_confinement(host):
+    """Check that neither the unit nor the launcher lets a tool write, and that the tools answer the same in both."""
+    agent = host.guest.run("systemctl show --property=MainPID --value pathmesh").out.strip()
+    for directory in READ_ONLY_UNDER_UNIT:  # by these, the agent knows that it needs no launcher
+        host.guest.run(f"nsenter --target {agent} --mount test ! -w {directory}")
+    results = []
+    for option in ("--refresh", "--local"):
+        report = audit_with_writing_tool(host, option)
+        layers = [layer for stack in report["layers"] for layer in stack["layers"]]
+        # Only the agent knows which sessions it manages.
+        results.append({(layer["kind"], layer["result"], layer["evidence"]) for layer in layers if layer["kind"] != "iscsi-session"})
+    assert results[0] == results[1]
+    assert {"interface", "logical-volume", "mount"} <= {kind for kind, _, _ in results[0]}
+    assert {result for _, result, _ in results[0]} == {"returns"}
 
 
 def run(host, target, commands, lun=1):
