@@ -22,16 +22,20 @@ MARKER = "pathmesh-demo.sock"
 DIRECTORY_VARIABLE = "PATHMESH_DEMO_DIR"
 SETUP_COMMANDS = frozenset({"agent", "init", "join", "restore", "simulate-host"})
 """These could connect a node of the demo to a real cluster, or leave a process that the demo does not stop."""
+_PROGRAM = re.compile(r"(?<![^\s`'>])pathmesh(?= (?!demo\b)[a-z]|$)")
+_PLACE = re.compile(r"[^`\n]*` (?:on (?P<node>n[0-9]+)|there)\b")
+"""The rest of a quoted command, if the text then says on which node to run it."""
 
 
 def find_demo(directory: Path | None = None) -> Path:
     """Return the directory of this user's running demo. Raises `AgentUnreachable` unless there is exactly one."""
     chosen = directory or os.environ.get(DIRECTORY_VARIABLE)
     candidates = {Path(os.path.realpath(path)) for path in ([chosen] if chosen else _marked_directories())}
-    running = sorted(filter(_is_own_demo, candidates))
+    running = sorted(filter(is_own_demo, candidates))
     if not running:
         where = f" in {chosen}" if chosen else ""
-        raise AgentUnreachable(f"no demo is running{where}", hint="Run `pathmesh demo` in another terminal, as the same user")
+        hint = "Run `pathmesh demo` in another terminal, as the same user, and wait until it reports that it is running"
+        raise AgentUnreachable(f"no demo is running{where}", hint=hint)
     if len(running) > 1:
         hint = f"Set {DIRECTORY_VARIABLE} to one of these directories"
         raise AgentUnreachable(f"several demos are running: {', '.join(map(str, running))}", hint=hint)
@@ -46,7 +50,7 @@ def _marked_directories() -> list[str]:
     return re.findall(rf"(?m)^(?:\S+ +){{7}}(/.*)/{re.escape(MARKER)}$", table)
 
 
-def _is_own_demo(directory: Path) -> bool:
+def is_own_demo(directory: Path) -> bool:
     """Return whether this user runs a demo there. Another user's directory could contain a link to the real agent's socket."""
     try:
         marker = directory / MARKER
@@ -70,6 +74,17 @@ def require_nodes(directory: Path, names: Iterable[str]) -> None:
 def socket_of(node_directory: Path) -> str:
     """Return the path of the socket of a demo's node."""
     return f"{node_directory}/run/pathmesh.sock"
+
+
+def with_demo_commands(text: str, asked_node: str | None) -> str:
+    """Rewrite each command in a text for the node that the text names, or else for the node that was asked (None for --demo)."""
+
+    def program(match: re.Match[str]) -> str:
+        place = _PLACE.match(text, match.end())
+        node = (place["node"] or "NODE") if place else asked_node
+        return shell_command("pathmesh", "demo", "on", node) if node else "pathmesh --demo"
+
+    return _PROGRAM.sub(program, text)
 
 
 class DemoClient(AgentClient):

@@ -16,7 +16,20 @@ _DIRECTORY = click.Path(path_type=Path)
 _directory_option = click.option("--dir", "chosen", type=_DIRECTORY, metavar="DIR", help="The demo's directory, if several are running.")
 
 
-@click.group(cls=CommandGroup, invoke_without_command=True)
+class _DemoGroup(CommandGroup):
+    """The group `demo`. The usual suggestions for an unknown command, such as `pathmesh status`, would ask the real agent."""
+
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
+        word = args[0]
+        is_known = word in (*self.commands, "help") or word.startswith("-")
+        if not is_known and not ctx.resilient_parsing:
+            commands = ", ".join(self.list_commands(ctx))
+            other = "To run another command on one of its nodes, use `pathmesh demo on NODE COMMAND`"
+            raise CliUsageError(f"no such command {word!r}; the demo has {commands}. {other}", ctx)
+        return super().resolve_command(ctx, args)
+
+
+@click.group(cls=_DemoGroup, invoke_without_command=True)
 @click.option("--san", "setup", default="", metavar="NAME", help="Simulate a specific array, such as me5-iscsi or ibm-fc.")
 @click.option("--nodes", default=3, show_default=True, metavar="N", help="The number of nodes.")
 @click.option(
@@ -82,7 +95,8 @@ def run_on_node(ctx: click.Context, chosen: Path | None, target: str, words: tup
     console.demo, console.demo_node = True, directory / target
     root = ctx.find_root()
     assert isinstance(root.command, RootGroup)
-    exit_with(root.command.run(words, prog_name=root.info_name, obj=console))
+    arguments = words[1:] if words[0] == "pathmesh" else words  # a command that was pasted from the manual
+    exit_with(root.command.run(arguments, prog_name=root.info_name, obj=console))
 
 
 @demo.command("stop")

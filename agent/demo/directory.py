@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from agent.base.settings.value_types import UNIX_PATH_BYTES
-from agent.cli.running_demo import MARKER
+from agent.cli.running_demo import MARKER, is_own_demo
 from agent.demo.san import STATE_FILE
 from store.errors import UsageError
 
@@ -31,7 +31,7 @@ def demo_directory(chosen: Path | None, nodes: int, *, keep: bool) -> Iterator[P
         directory.mkdir(0o700, parents=True, exist_ok=True)
         _check_access(directory)
         if any(directory.iterdir()):
-            raise UsageError(f"{directory} is not empty", hint=_HINT)
+            raise _not_empty_error(directory)
         node_directories = [directory / f"n{number + 1}" for number in range(nodes)]
         for path in node_directories:
             path.mkdir(0o700)  # fails for the second of two demos that start together
@@ -57,6 +57,15 @@ def locked(directory: Path) -> Iterator[None]:
         yield
     finally:
         os.close(descriptor)
+
+
+def _not_empty_error(directory: Path) -> UsageError:
+    if is_own_demo(directory):
+        return UsageError(f"a demo is already running in {directory}", hint="Use that demo, or end it with Ctrl-C in its terminal")
+    if (directory / STATE_FILE).exists():
+        hint = "Unless that demo is still starting, remove the directory, and start the demo again"
+        return UsageError(f"{directory} contains the files of another demo", hint=hint)
+    return UsageError(f"{directory} is not empty", hint=_HINT)
 
 
 def _check_path(directory: Path) -> None:

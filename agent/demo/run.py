@@ -78,7 +78,7 @@ def prepare_cluster(san: SimulatedSan, program: tuple[str, ...]) -> Cluster:
 def until_interrupted(cluster: Cluster) -> Iterator[None]:
     """Leave the block after a stop signal, and always stop the cluster. The caller must have called `record_stop_signals`."""
     try:
-        print(f"starting {len(cluster.nodes)} nodes in {cluster.nodes[0].directory.parent} …", file=sys.stderr, flush=True)
+        print(f"starting the demo in {cluster.nodes[0].directory.parent} …", file=sys.stderr, flush=True)
         yield
     except (KeyboardInterrupt, Exception):
         # A terminal signals the children too, so a step can fail before the demo checks for the signal.

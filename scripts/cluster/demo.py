@@ -52,6 +52,8 @@ def main() -> int:
                 (run_acceptance if args.check else run_sample)(cluster)
     except (AssertionError, OSError, PathmeshError) as error:
         print(f"demo: {error}", file=sys.stderr)
+        if isinstance(error, PathmeshError) and error.hint:
+            print(f"  hint: {error.hint}", file=sys.stderr)
         return 1
     return 0
 

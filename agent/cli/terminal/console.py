@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
@@ -78,13 +77,12 @@ class Console:
         return self.demo_node or find_demo() / "n1"
 
     def pastable(self, text: str) -> str:
-        """In the demo, direct the commands in a text to the same node, so that a pasted hint does not reach a real agent."""
+        """In the demo, direct the commands in a text to its nodes, so that a pasted hint does not reach a real agent."""
         if not self.demo:
             return text
-        from store.shell import shell_command
+        from agent.cli.running_demo import with_demo_commands
 
-        program = shell_command("pathmesh", "demo", "on", self.demo_node.name) if self.demo_node else "pathmesh --demo"
-        return re.sub(r"(?<![^\s`'>])pathmesh(?= (?!demo\b)[a-z]|$)", program, text)
+        return with_demo_commands(text, self.demo_node.name if self.demo_node else None)
 
     def client(self, timeout: float = DEFAULT_TIMEOUT_SECONDS) -> AgentClient:
         """Return a client for the agent. `timeout` (seconds) applies unless --timeout was given."""

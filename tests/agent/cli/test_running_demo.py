@@ -13,7 +13,10 @@ from agent.cli import running_demo
 from agent.cli.errors import AgentUnreachable
 from agent.cli.running_demo import DIRECTORY_VARIABLE, find_demo
 from agent.cli.terminal.console import Console
+from agent.demo.directory import demo_directory
+from agent.demo.san import STATE_FILE
 from store.codes.table import CONDITIONS
+from store.errors import UsageError
 from tests.agent.features.incidents.night import running_night
 
 
@@ -149,6 +152,35 @@ def test_hints_stay_on_the_node_of_demo_on():
     assert console.pastable("Run `pathmesh apply --now`") == "Run `pathmesh demo on n3 apply --now`"
 
 
+@pytest.mark.parametrize("asked", [None, Path("/demo/n3")])
+@pytest.mark.parametrize(("place", "node"), [("on n2", "n2"), ("on n12.", "n12"), ("there", "NODE")])
+def test_a_hint_for_another_node_does_not_ask_the_same_node_again(asked, place, node):
+    console = Console()
+    console.demo, console.demo_node = True, asked
+    assert console.pastable(f"Run `pathmesh incidents` {place}") == f"Run `pathmesh demo on {node} incidents` {place}"
+
+
+@pytest.mark.parametrize("words", [("status",), ("n2", "status")])
+def test_an_unknown_command_of_the_demo_suggests_none_for_the_real_host(run, words):
+    result = run("demo", *words)
+    assert result.exit_code == 2 and "`pathmesh demo on NODE COMMAND`" in result.stderr and "pathmesh status" not in result.stderr
+
+
+def test_demo_on_takes_a_command_with_the_name_of_the_program(new_demo, run):
+    new_demo()
+    assert "node n2 of the demo is stopped" in run("demo", "on", "n2", "pathmesh", "status").stderr
+
+
+def test_a_used_directory_is_refused_with_its_cause(new_demo):
+    directory, marker = new_demo()
+    (directory / STATE_FILE).touch()
+    with pytest.raises(UsageError, match="already running"), demo_directory(directory, 1, keep=False):
+        pass
+    marker.close()
+    with pytest.raises(UsageError, match="files of another demo"), demo_directory(directory, 1, keep=False):
+        pass
+
+
 def test_hints_stay_in_the_demo(capsys):
     console = Console()
     console.demo = True
@@ -163,7 +195,7 @@ def test_the_hint_of_every_code_stays_in_the_demo():
     console = Console()
     console.demo = True
     hints = " ".join(console.pastable(entry.hint) for entry in CONDITIONS.values())
-    assert "`pathmesh --demo " in hints and not re.findall(r"(?:`|&& |\| )pathmesh (?!--demo)[^`]*", hints)
+    assert "`pathmesh --demo " in hints and not re.findall(r"(?:`|&& |\| )pathmesh (?!--demo|demo on )[^`]*", hints)
 
 
 def test_hints_in_documents_stay_in_the_demo(run, tmp_path, monkeypatch):
