@@ -351,4 +351,4 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     for reason, count in reasons.most_common():
         terminalreporter.write_line(f"{count} skipped: {reason}")
     if RENDERS.unparsed:
-        terminalreporter.write_line(f"rendered files were not checked with the real parser: {RENDERS.unparsed}")
+        terminalreporter.write_line(f"the generated multipath files were not checked with multipathd's parser: {RENDERS.unparsed}")

@@ -52,6 +52,8 @@ Add `?dry_run=true` to validate a change and get the difference without saving a
 `preview=true` to see the resulting files for each release of multipath-tools that the nodes run.
 
 A node saves a change even if it reaches none of its peers. The response then has the header `Pathmesh-Unreplicated: true`.
+A peer that hangs or is cut off counts as reachable for a few seconds, until it is shown as `offline`. To be sure that other nodes have a
+change, run `pathmesh config rollout --wait`.
 
 The response to a change contains these fields:
 
