@@ -101,7 +101,7 @@ class DemoClient(AgentClient):
 
 def demo_refusal(ctx: click.Context, *, is_demo_on: bool) -> str:
     """Return why this command line cannot be used with --demo or `demo on`, or an empty string."""
-    selector = "`demo on`" if is_demo_on else "--demo"
+    selector = "`pathmesh demo on`" if is_demo_on else "--demo"
     command = ctx.find_root().invoked_subcommand
     if command in SETUP_COMMANDS:
         return f"{selector} cannot be used with {command}, because the demo sets up its own nodes"

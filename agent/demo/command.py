@@ -88,7 +88,7 @@ def run_on_node(ctx: click.Context, chosen: Path | None, target: str, words: tup
       pathmesh demo on n2 audit --local
     """
     if option := target_option(ctx):
-        raise CliUsageError(f"`demo on` cannot be used with {option}", ctx)
+        raise CliUsageError(f"`pathmesh demo on` cannot be used with {option}", ctx)
     directory = _running_demo(ctx, chosen)
     require_nodes(directory, [target])
     console = ctx.ensure_object(Console)

@@ -129,7 +129,7 @@ def test_demo_on_refuses_setup_commands_and_other_targets(new_demo, run, fake_ag
     (directory / "n2/pathmesh.toml").write_text("invalid, so that no setup command could get far")
     monkeypatch.chdir(tmp_path)
     result = run(*command.split())
-    assert result.exit_code and "`demo on` cannot be used with" in result.stdout + result.stderr
+    assert result.exit_code and "`pathmesh demo on` cannot be used with" in result.stdout + result.stderr
     assert not fake_agent.requests
 
 
