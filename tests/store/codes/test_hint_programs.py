@@ -78,14 +78,16 @@ NO_PROGRAMS = {
 
 def texts_of(tree):
     """Yield the strings of a module, without its docstrings, and the commands that it builds."""
-    skipped = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
-    skipped |= {id(part) for node in ast.walk(tree) if isinstance(node, ast.JoinedStr) for part in node.values}
-    skipped |= {id(part) for node in ast.walk(tree) if ast.unparse(getattr(node, "func", ast.Pass())) == "re.compile" for part in node.args}
+    nodes = list(ast.walk(tree))
+    skipped = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
+    skipped |= {id(part) for node in nodes if isinstance(node, ast.JoinedStr) for part in node.values}
+    calls = [node for node in nodes if isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "compile"]
+    skipped |= {id(part) for call in calls if ast.unparse(call.func) == "re.compile" for part in call.args}
 
     def words(parts):
         return [str(part.value) if isinstance(part, ast.Constant) else "X" for part in parts]
 
-    for node in (node for node in ast.walk(tree) if id(node) not in skipped):
+    for node in (node for node in nodes if id(node) not in skipped):
         if isinstance(node, ast.Constant) and isinstance(node.value, str):
             yield node.value
         elif isinstance(node, ast.JoinedStr):
