@@ -15,6 +15,13 @@ from scripts.mkdocs_hooks import GitHubAnchors
 
 ROOT = Path(__file__).parents[1]
 DOCUMENTS = sorted(path for pattern in ("*.md", "docs/**/*.md", "packaging/**/*.md") for path in ROOT.glob(pattern))
+PACKAGE_GUIDES = sorted(
+    path
+    for package in ("agent", "apply", "gossip", "store")
+    for path in ROOT.glob(f"{package}/**/__init__.py")
+    if ".py`" in path.read_text()
+)
+"""The packages whose docstrings name files, such as those to edit for a change."""
 _LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
 
 
@@ -158,7 +165,7 @@ def test_formats_are_the_newest() -> None:
     assert newest == {kind: table.get(kind) for kind in newest}
 
 
-@pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
+@pytest.mark.parametrize("path", DOCUMENTS + PACKAGE_GUIDES, ids=lambda path: str(path.relative_to(ROOT)))
 def test_documented_files_exist(path: Path) -> None:
     named = re.findall(r"`(?:\./)?((?:agent|apply|docs|gossip|packaging|scripts|store|tests)/[\w./-]*)[^`]*`", path.read_text())
     assert [name for name in named if not (ROOT / name).exists()] == []

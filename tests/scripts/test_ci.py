@@ -1,6 +1,7 @@
 """The steps that `.ci/run` selects, as `--dry-run` prints them."""
 
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -23,7 +24,7 @@ def steps(*arguments):
 
 def parts():
     """Return the parts that the usage message lists."""
-    return dry_run("--help").stderr.split("parts:")[1].split()
+    return dry_run("--unknown").stderr.split("parts:")[1].split()
 
 
 def nightly_tests():
@@ -82,6 +83,8 @@ def test_wrong_arguments_run_nothing(arguments):
     assert (done.returncode, done.stdout) == (2, "")
 
 
-def test_every_part_is_documented():
-    guide = (ROOT / "CONTRIBUTING.md").read_text()
-    assert [part for part in parts() if f"| `{part}` |" not in guide] == []
+def test_the_help_describes_every_part():
+    done = subprocess.run([ROOT / ".ci/run", "--help"], capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
+    described = re.findall(r"^  ([a-z][a-z-]*) +\S", done.stdout, re.MULTILINE)
+    assert sorted(described) == sorted(parts())
