@@ -7,6 +7,10 @@ An edit is *stable* once the clocks of all active members cover it (Baquero & Sh
 this node's clock dominates all of them. That guarantees that any edit which has not arrived here yet causally follows the stable
 edits. A member that left or was retired still counts until all others know of its removal, because until then some node could
 accept its edits.
+
+Tags are needed because a node in a large cluster communicates directly with only a few members. A *clock tag* is eight bytes of the hash
+of its owner's committed clock. Each node remembers its own last 16 clocks, so a matching tag reveals a member's clock however many hops
+away the member is. The clocks differ while many nodes write concurrently, so the stable clock advances when the writes pause.
 """
 
 import hashlib

@@ -1,6 +1,11 @@
 """The engine's handling of transport events: connections that open or close, refused sends, and incoming messages.
 
 A message reaches its handler only if it decodes, and if its sender is a peer that has sent a hello in its current session.
+
+A message that a full socket refuses is dropped. The node records that it *owes* the peer a digest, or a hello if the refused message was
+one, and sends it at the next tick at which the peer is connected. The peer then requests the missing data through anti-entropy, which
+also repairs message loss, partitions and restarts, and is therefore exercised constantly. A coalescing queue per peer would save one
+round trip after congestion, but would need much more error-prone state than these flags.
 """
 
 from gossip.events import SendRefused

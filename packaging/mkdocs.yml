@@ -20,10 +20,6 @@ validation:
   unrecognized_links: warn
   anchors: warn
 
-# The decision records are listed in internals/README.md.
-not_in_nav: |
-  /internals/decisions/
-
 nav:
   - README.md
   - Getting started:
@@ -108,6 +104,7 @@ nav:
       - internals/README.md
       - internals/architecture.md
       - internals/protocol.md
+      - internals/decisions.md
       - internals/health.md
       - internals/hosts.md
       - internals/san.md

@@ -1,7 +1,13 @@
 """A minimal HTTP/1.1 client for the agent's Unix socket, with one connection and one deadline per request.
 
 It needs only `socket` and `json`. The standard library's client would work, but it imports the whole email parser, which takes
-longer than a status request.
+longer than a status request. Larger HTTP libraries are slower still.
+
+Admins and scripts run `pathmesh status` often, and most of its time is spent on Python's startup and imports. For the same reason, a
+command's modules are imported only when it runs, and client commands do not import the daemon's code.
+
+This module implements only the subset that the agent uses, with `Content-Length` or chunked bodies. It is not a general HTTP client, and
+must not become one: the project has to test its limits on headers and bodies, chunks, early responses and deadlines itself.
 """
 
 import json

@@ -6,6 +6,13 @@ after the database or the whole machine was restored. Local evidence proves noth
 A node therefore writes as its identity actor only while all other members *vouch* for this incarnation: they accept this process's
 session, and know of no edit by that actor which is missing here. Otherwise it switches to a *session actor* and does not switch
 back. A session actor is created by this process, so no other process can have used it (see `store.replica.edits.session_actor`).
+
+The watermark file cannot replace this rule: it detects a database that is older than the file, but not a restore that included the file.
+Every node can verify the owner of a session actor from the edit, so it needs no registration. Rotating the registered actor instead would
+require an edit that every role may write. It would also reset the health stream, and let a clone take over a node's name.
+
+Each session actor adds an entry to the vector clock, which takes about 20 bytes in full digests and in every later edit. Entries are
+never removed, and the limit `actors` bounds their number.
 """
 
 from collections import Counter

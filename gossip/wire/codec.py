@@ -4,6 +4,16 @@ The header has 19 bytes: the magic `PMSH`, the major and minor protocol version,
 big-endian) and the sender's session ID. The session ID is a prefix of the boot nonce and distinguishes incarnations.
 
 The body is msgpack. Its size is checked against the limit of its class before decoding. The decoder then enforces types, lengths and depth.
+
+Messages, edits, health and request bodies are `msgspec.Struct` types with their limits in the annotations. Decoding and validation are
+therefore one step, whereas validating dictionaries by hand is slow, and checks are easily forgotten. msgspec also encodes the stored
+blobs and the API's JSON. It ignores unknown fields, which lets different versions work together. Free-form data, such as the detail of a
+health cell, needs a separate check that it is plain data of bounded depth.
+
+An edit is stored and relayed as its original bytes (`[body, signature]`), and is decoded only for reading. Its signature covers those
+bytes, and a newer version may have added fields.
+
+The separate `msgpack` package is used only for backups, and by tests that build input which this encoder would never produce.
 """
 
 import struct

@@ -1,8 +1,13 @@
 """The checkpoint: a summary of a replica's applied edits that allows the edit log to be compacted.
 
-A replica consists of a checkpoint and a log. The log keeps every edit above the checkpoint's stable clock, and those below it that
-are still needed. A sibling's value is always read from its edit in the log, never from the checkpoint. Each value therefore has
-exactly one copy, which carries its author's signature.
+A replica consists of a checkpoint and a log. The log keeps every edit above the checkpoint's stable clock, and those below it that are
+still needed. A sibling's value is always read from its edit in the log, never from the checkpoint. Each value therefore has exactly one
+copy, which carries its author's signature. A snapshot can thus prove every value, and the log and the checkpoint cannot disagree about
+one. In return, an edit is kept whole even if only one of its many values is live, and its context cannot be shortened, because it is
+signed.
+
+A shorter log without a checkpoint would not be enough, because replaying a log with gaps does not reproduce the state. A `resolve` edit
+lists the values that it replaces, so without the intermediate edits an old value would reappear.
 """
 
 from typing import Annotated

@@ -1,4 +1,9 @@
-"""Fixtures for lab guests with a real kernel and multipathd. Tests are skipped with a reason if the lab is unavailable."""
+"""Fixtures for lab guests with a real kernel and multipathd. Tests are skipped with a reason if the lab is unavailable.
+
+pytest-xdist runs two of these tests at a time. A test spends much of its time waiting for a boot, for multipathd or for kernel timers, so
+a sequential run takes twice as long. Each test has its own guests, networks and directory. It must not use a fixed port, name or
+directory on the machine, or depend on the tests of another file.
+"""
 
 import contextlib
 import os
