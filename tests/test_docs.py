@@ -14,7 +14,7 @@ from scripts.manual.pages import pages_with_commands, parse
 from scripts.mkdocs_hooks import GitHubAnchors
 
 ROOT = Path(__file__).parents[1]
-DOCUMENTS = sorted(path for pattern in ("*.md", "docs/**/*.md", "packaging/**/*.md") for path in ROOT.glob(pattern))
+DOCUMENTS = sorted(path for pattern in ("*.md", "docs/**/*.md", "packaging/**/*.md", "scripts/**/*.md") for path in ROOT.glob(pattern))
 PACKAGE_GUIDES = sorted(
     path
     for package in ("agent", "apply", "gossip", "store")

@@ -25,7 +25,7 @@ from scripts.hostlab.nvme.lab import NvmeLab
 
 def main() -> int:
     """Run the subcommand and return the exit status."""
-    parser = argparse.ArgumentParser(prog="scripts/lab", description="The real host in guests. See docs/internals/testing.md.")
+    parser = argparse.ArgumentParser(prog="scripts/lab", description="The real host in guests. See scripts/hostlab/README.md.")
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
     build = commands.add_parser("build", help="build the images, if they are not there")
     only = build.add_mutually_exclusive_group()
