@@ -1,6 +1,29 @@
 """Memoization helpers that recompute results only for the inputs that changed since the previous call.
 
-Each cache belongs to an object, such as a loop or the reconciler. Never create one at module level.
+Each cache belongs to an object, such as a loop or the reconciler. Never create one at module level. A bounded `lru_cache` on a pure
+function is the exception. `tests/test_pure_modules.py` checks the pure modules for mutable caches.
+
+Caches limit the work of a poll or an edit to the few LUNs that have changed. A cache of computed values must give the same result as a
+fresh computation. Unchanged LUNs, maps and cells remain the same Python objects, so later steps can skip them by identity
+(`changed_by_identity` in `store/health/cells.py`). WWIDs and names are interned on input, which makes comparing them cheap. Readers of
+cells decode only the fields that they need into a hashable `Detail`, and cache their result under it, so that LUNs share results.
+
+These helpers serve the smaller caches, such as those of the reconciler. The main caches are classes of their own:
+
+| cache | content | owner |
+|--|--|--|
+| `ModelCache` | typed models of the configuration | `ClusterView` |
+| `ConfigTextCache` | the canonical text of each section | `ClusterView` |
+| `RowJsonCache` | the encoded JSON of each matrix row | `ClusterView` |
+| `SanIndex` | the pattern of each LUN on each node, the snapshot of the SAN, and its causes | `ClusterView` |
+| `AuditProblems` | the audit's part of the list of problems | `Problems` |
+| `RenderCache` | the rendered multipath.conf section of each LUN | `ApplyLoop` |
+| `ReplyCache` | multipathd's parsed replies, map by map | `Host` |
+| `CachedRecords` | database records that have no other writer | `Host` |
+| `CachedCell`, `MapObservations` | the last cell and the identified paths of each map | `PollState`, in `HealthCollector` |
+| `LvmCache` | LVM's report on volume groups | `StorageLoop` |
+| `DeviceCache` | the sysfs facts of block devices, until their next kernel event | `UserScanner` |
+| `OpenFileScanner` | the last scan of all processes' open files | `UserScanner` |
 """
 
 from collections.abc import Callable, Mapping

@@ -1,4 +1,8 @@
-"""The construction of the commands that Pathmesh prints for an admin to paste."""
+"""The construction of the commands that Pathmesh prints for an admin to paste.
+
+Use `shell_command` for every printed command that has a variable part. The values of placeholders in hints are quoted too. Put the
+command in backticks, so that it is not wrapped. `tests/store/test_shell.py` scans the source for unquoted values.
+"""
 
 import shlex
 from itertools import groupby

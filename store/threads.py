@@ -1,4 +1,4 @@
-"""Running blocking or CPU-heavy work in threads. No other module starts a thread.
+"""Running blocking or CPU-heavy work in threads. No other module of the agent starts a thread, but `pathmesh demo` has its own pool.
 
 - `run_in_thread` is the usual case. It uses the event loop's shared pool.
 - `run_uninterrupted` is for writes that must not continue after their caller was cancelled.

@@ -1,4 +1,8 @@
-"""Helpers for background loops: waiting for an event with a timeout, and debouncing wake-ups."""
+"""Helpers for background loops: waiting for an event with a timeout, and debouncing wake-ups.
+
+An edit wakes the host's loops only after `EDIT_DEBOUNCE_SECONDS`. `ApplyLoop` has its own delay, because it reports `pending` partway
+through the wait, and `pathmesh apply --now` skips the wait.
+"""
 
 import asyncio
 from collections.abc import Callable

@@ -2,6 +2,11 @@
 
 `Code` is a distinct type, so mypy rejects any code that is not a constant defined by a group. At run time it is a plain string. A
 code from another node or an older version is also a `Code`, but may be missing from the table.
+
+A *trait* is a fact about the meaning of a code, such as `stops_io`, `risks_data` or `follows_restart`. It is a field of the code's entry,
+as in `MAP_CODES.error("no-paths", ..., stops_io=True)`, and a group can give a default. A rule lists codes itself only for a detail that
+concerns no other rule. A code that is missing from the table has no traits, so no maintenance of a part silences it, and it counts
+against a trial.
 """
 
 from collections.abc import Mapping

@@ -1,7 +1,7 @@
 """Findings: the one internal type for "something is wrong", with the cause, the affected resources and nodes, and a hint.
 
 Diagnoses, validation results, apply errors and alarms are all findings. They become something else only where they are stored, sent
-or returned as JSON.
+or returned as JSON. Startup notices are findings too. Exceptions are separate, and derive from `PathmeshError`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set

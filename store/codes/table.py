@@ -2,6 +2,10 @@
 
 The table has two parts. Conditions are the states and problems that nodes report in cells, notes and alarms. They have a default hint
 and a translation. The other codes belong to rejected requests and to validation, which bring their own message and hint.
+
+A condition has a constant, and `finding(CODE, ...)` fills in its severity, message and hint. The other codes have only a description and
+a usual severity. They are written as string literals, so that a successful command does not import this table. A test checks that
+`CODE_TABLE` has exactly the codes in use.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,1 +1,15 @@
-"""What is wrong now: the one list of problems, which every interface reads."""
+"""What is wrong now: the one list of problems, which every interface reads.
+
+`Problems` (`agent/cluster/problems/collector.py`) collects the findings of the matrix rows, of the nodes' notes, of the configuration and
+of the SAN, and those of each `ProblemSource`. A feature adds problems only through a source, which `agent/main.py` registers. A source
+can also end warnings that an admin has accepted, and replace the hints of a LUN. The resulting `Evidence` keeps the rows beside their
+findings, because the cluster's state and the affected guests follow from the rows.
+
+The grouping into problems always runs on the whole evidence, and only when it is needed. A filter, such as `check --node` or the grace
+period of alerts, selects from the result, because grouping a part would give other IDs. `ProblemStarts` records when each finding
+appeared, and `ProblemHistory` what became of each ID. Neither is stored.
+
+Only the input is shared: alerts keep their grace periods, incidents their episodes and trials their comparison. Incidents also read the
+SAN, for the links of a fault. Events compare cells instead, because they report changes. `doctor` adds the checks of its own node. The
+audit links its warnings to the problems by fields (`agent/features/audit/report/linked_problems.py`).
+"""

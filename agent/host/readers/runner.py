@@ -4,6 +4,15 @@ Each job has its own task, so a job that hangs delays no other. A job has at mos
 for that reading: cancelling it would leave its thread running, and each retry would occupy another thread of the shared pool.
 
 Exceptions are logged with their type and place, but without their text, which may quote a password from storage.cfg.
+
+The jobs read the audit's facts, the periodic checks, the disks that are used without a map, the reasons of down paths, and the files of
+Proxmox VE. Each has its own interval. The job's owner keeps the result, and the next health poll publishes it.
+
+A requested poll, such as that of `ok-to-stop`, waits for a new reading of each job with `on_request`. If that reading fails, the request
+gets no answer. The audit's jobs instead report a failure or a timeout in their cells.
+
+`StorageLoop` is not a job, because it also logs in to targets, and its users must be scanned on request while it waits for LVM (see
+`agent.host.storage.users`).
 """
 
 import asyncio

@@ -10,6 +10,8 @@ A mount, a swap area and a guest that starts on an active volume cause no event,
 Tools probe a device after its events, so a scan after events reads no counts.
 
 The kernel has no open count for an NVMe namespace, so it is derived from the shared scan of the processes.
+
+Periodic scans use the caches of `UserScanner`. A check before a write or a deletion must not use them.
 """
 
 import asyncio

@@ -3,6 +3,10 @@
 The cell of an existing map is a function of its `MapInputs`, its remembered state and the clock. To use a new fact about a map, add a
 field to `MapInputs` (or to `HostRules`) and fill it in below. Every check for changes compares the whole struct, so it needs no update.
 Then pass the fact on to `PathInputs` if a rule needs it, or use it in `apply.health.maps.lun_fields` if it differs from LUN to LUN.
+
+The disk's part of a changed cell is derived for each LUN, and the paths' part once for all maps with equal `PathInputs`. Neither part can
+read a fact that is not compared, so a new fact cannot leave a stale cell green. Missing and unknown maps are never cached. Tests compare
+cached and shared cells with fresh ones.
 """
 
 import dataclasses

@@ -1,6 +1,9 @@
 """The traits of each transport. Rules read these traits, and never compare a path or a port with a transport's name.
 
 The command line uses this module too, so it must stay cheap to import.
+
+`transport_of` returns `None` for a transport from a later version, and a rule must then give its cautious answer.
+`tests/apply/host/identity/test_transports.py` scans the source for comparisons with names.
 """
 
 from enum import StrEnum

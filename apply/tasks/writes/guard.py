@@ -2,6 +2,12 @@
 
 A write has two steps. `WriteGuard` first makes the slow checks, which ask all nodes, and returns a `CheckedWrite`. The caller can then
 repeat its own fast checks. `CheckedWrite.run` finally asks the paths which disk they lead to, and writes without a further wait.
+
+The checks use the same inspections as a retirement. If another command holds a lock of LVM, the paths are asked again before each new
+attempt, and the write ends with `lvm-failed` after `LOCK_RETRIES` retries, which take about 10 seconds.
+
+`tests/apply/tasks/writes/test_guard.py` enforces that no other module runs these programs. Activation does not use this guard, because a
+failover must work while a node is dead.
 """
 
 import asyncio
