@@ -5,6 +5,13 @@
 - The *devices* are the kernel's names of the map and of its paths.
 
 Equal inventories are one object, and so are equal situations. Readers compare them by identity, and compute a result once per situation.
+
+The inventory has the alias, vendor, product, sizes, serial numbers, LUN numbers, confirmations, users and guests. The situation also has
+the flags, the baseline, the priorities, and whether the map is in use. If all paths of a LUN lead to one iSCSI target, its IQN belongs to
+the inventory, and the situation has `iqn.*` in its place. An array with one target per LUN thus has as few situations as any other.
+
+`view.maps(node)` returns a node's cells, and its LUNs grouped by situation. To visit many LUNs, read `cell.situation.detail` and
+`cell.inventory`. To show one LUN, call `cell.read(MapDetail)`, which joins the parts.
 """
 
 import re

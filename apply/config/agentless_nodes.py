@@ -1,4 +1,8 @@
-"""The nodes of Proxmox VE that have no agent, found by comparing its list of nodes with the names that the agents report."""
+"""The nodes of Proxmox VE that have no agent, found by comparing its list of nodes with the names that the agents report.
+
+Each agent reads its own name in Proxmox VE and the list of nodes from `/etc/pve/.members`. A listed node has no agent if no member of the
+Pathmesh cluster has reported its name. An agent that is offline or has another name in Pathmesh still counts.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -2,6 +2,8 @@
 
 The tools may append at any time. They take an fcntl write lock and wait up to 30 s for it. Renaming a new file over the old one
 would lose the lines that a waiting process appends, so this module never renames. Format and lock: libmultipath/wwids.c and file.c.
+
+If a LUN already has a disabled line, that line is enabled instead of appending another.
 """
 
 import asyncio

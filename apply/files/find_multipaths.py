@@ -9,6 +9,13 @@ get no map under `strict`. The choice is made per host, by the first rule that a
 3. The host's own files: `no` and `greedy` are left alone, and any other value is replaced by `strict`.
 
 An empty configuration removes the pinned defaults. The host's own value is then in effect, and the next write chooses again.
+
+The drop-in of rule 2 is `90-pathmesh.conf`, so the choice also survives a new join. The note `find-multipaths-pinned` considers the
+host's values `no`, `greedy`, `yes` and `smart`. Where the host's value applies:
+
+- The allow-list line of a removed LUN is removed once. If multipathd adds the line again, the line belongs to the host.
+- Lines that multipathd adds for other volumes do not cause `initramfs-stale`, unless the drop-in has changed too.
+- `pathmesh render --node` and the preview of a change leave the keyword out for that node.
 """
 
 from collections.abc import Mapping

@@ -4,6 +4,8 @@ A baseline belongs to one WWID on one node and survives reboots. It grows automa
 been continuously usable for the learning window. It shrinks only by an admin's decision. Either an acceptance lists the paths that
 are correct from now on, or a path stays absent for longer than the configured time. If an acceptance expires, all paths that were
 known before it are expected again. A path that an acceptance gave up has been learned before, so its window is shorter.
+
+A restart can start the learning window again if the LUN's paths changed in the minute before it.
 """
 
 from collections.abc import Collection, Mapping, Sequence

@@ -4,6 +4,18 @@ The kernel forgets a port together with its last path, which is when its facts m
 for as long as a path through the port is present or expected.
 
 A poll in which no path came or went reads only the link state of each host port.
+
+The other facts are read when a path appears or disappears, before a confirmed answer, and every `RESCAN_SECONDS`. They come from
+multipathd and from sysfs, and are remembered across a reboot:
+
+- An array port has a vendor, a product, an ALUA port group, and a Fibre Channel node name, an iSCSI target name or an NQN.
+- A Fibre Channel host port has an adapter (the PCI address without the function), a link state and a fabric name.
+- An iSCSI or NVMe/TCP host port has a network interface, its link state, and the physical interfaces below it. If these are on one card,
+  that card is the adapter.
+- A virtual host port (NPIV, SR-IOV) also has its physical port. That port is unknown with ibmvfc, storvsc and zfcp, and for a virtual
+  function in a guest.
+- A SAS host port has an adapter. As in multipathd, the port is named after the PCIe port above the card, so cards behind one PCIe port
+  are one host port.
 """
 
 import contextlib

@@ -11,6 +11,9 @@ The kernel's cached WWID can be out of date in both directions, so the answer of
 | `OTHER_DISK` | it answers with the WWID of another disk | yes, until it answers with the map's WWID or leaves the map |
 
 `agent.host.health.path_questions` asks the devices.
+
+A map's working paths are also asked if multipathd has dropped a path, and that device now has another WWID (`path-reassigned`). Each path
+is asked once, and has 8 seconds to answer. A path that is silent or leads to another disk is asked again after `ASK_AGAIN_SECONDS`.
 """
 
 from collections import defaultdict

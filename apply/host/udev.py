@@ -3,6 +3,8 @@
 udev classifies a path (`DM_MULTIPATH_DEVICE_PATH`) when the path appears, and keeps the result until a change event. Without the
 event, LVM and other tools would keep treating the paths of a new LUN as plain disks, and those of a removed LUN as reserved for
 multipath.
+
+If the event fails, the apply reports `udev-not-told`, and the next apply tries again.
 """
 
 import contextlib

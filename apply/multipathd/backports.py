@@ -2,6 +2,10 @@
 
 `show config` lists some keywords in `defaults` even if no file sets them. Only those are used as evidence, so the result depends on
 the daemon's program alone, and never on a configuration file. The result only adds to the keywords of the daemon's release.
+
+The release number decides for all other options, and for newer values of an option. The agent queries each multipathd process once, and
+keeps the result while multipathd is stopped. It also reports the result, so that every node validates and previews changes in the same
+way.
 """
 
 from collections.abc import Callable

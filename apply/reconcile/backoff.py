@@ -1,4 +1,8 @@
-"""Exponential backoff for retrying a failed reconcile."""
+"""Exponential backoff for retrying a failed reconcile.
+
+The delay doubles with each attempt. An agent that is too slow to read multipathd's replies reports `agent-overloaded`, keeps the apply
+pending, and retries in the same way.
+"""
 
 from dataclasses import dataclass
 

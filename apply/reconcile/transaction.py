@@ -1,6 +1,9 @@
 """The execution of an attempt that passed its checks, from opening the journal to the commit or rollback.
 
 `apply.reconcile.reconciler` describes the order of the steps, and `apply.reconcile.steps` implements them.
+
+All new files are written under temporary names and synced before they are renamed into place. If the disk is full, the host therefore
+stays unchanged, and the node reports `write-failed`.
 """
 
 from collections.abc import Callable, Collection, Mapping

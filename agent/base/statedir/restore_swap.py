@@ -4,6 +4,11 @@ The backup's database is first built in `RESTORE_PREPARING_DIR`, without any key
 and a single write adds the keys. That write commits the restore, so an uncommitted restore never leaves keys on the disk. The next
 process that opens the state directory discards an uncommitted restore and finishes a committed one. Every step is idempotent, and
 the database is replaced last.
+
+An interruption before the commit leaves the node unchanged. After the commit, an error rolls the restore back, and Ctrl-C lets it run to
+completion. If the command is killed, the next `restore`, `init`, `join` or start of the agent completes it.
+
+The restored node writes as a new actor.
 """
 
 import os

@@ -2,6 +2,9 @@
 
 Data stays at risk until a node sees that the risk is over. The last report of a node therefore still counts while its agent or its
 multipathd is down.
+
+For a WWID that is known not to be unique, a resize is advised only if the nodes reach the disk through the same target. Otherwise,
+different sizes cause `sizes-differ` only for a configured LUN, with the advice to change the WWIDs.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -2,6 +2,10 @@
 
 A finding is explained only if it follows from the loss of some paths, all of the LUN's down paths on that node belong to a cause, and
 the LUN still works there. Errors are never explained. A storage of Proxmox VE is explained by its LUNs.
+
+The warnings that follow from a loss are those about failed or lost paths, and about a missing iSCSI session. The warning of a storage is
+explained if all of its degraded LUNs are. `path-slow` and `path-errors` are folded under a cause of the kind `sick`, unless the LUN also
+has a failed or lost path on that node.
 """
 
 from collections import defaultdict

@@ -2,6 +2,10 @@
 
 The times of this run of the agent move with the step. Those of earlier runs stay. An incident that has both keeps its start, and the
 unobserved period in its middle gets longer or shorter.
+
+The agent assumes that the new time is right. It moves the incidents and unobserved periods that are ongoing or ended in the last 20
+minutes, and the start times of problems. A boot with a wrong clock changes no earlier incident. Events, and all times that other nodes
+have received, keep the time at which they were written. An alert whose time lies in the future does not delay the next alert.
 """
 
 from msgspec.structs import replace

@@ -1,4 +1,7 @@
-"""The reason of an incident's down paths, and the next step while it lasts. Only the reason is stored, because commands go out of date."""
+"""The reason of an incident's down paths, and the next step while it lasts. Only the reason is stored, because commands go out of date.
+
+An incident has a reason only if all its failures had the same one. Its course shows each reason at its time.
+"""
 
 from collections.abc import Iterable, Sequence, Set
 from typing import NamedTuple

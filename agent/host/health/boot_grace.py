@@ -1,4 +1,7 @@
-"""The grace period after boot, in which paths, sessions and volume groups that have not come up yet are not problems."""
+"""The grace period after boot, in which paths, sessions and volume groups that have not come up yet are not problems.
+
+During this period, a disk that multipathd has not added yet is `pending`, so a blacklisted disk is reported only afterwards.
+"""
 
 from collections.abc import Collection, Iterable, Set
 

@@ -1,4 +1,7 @@
-"""Storage operations that an admin requests on this node: activate, deactivate, and create a volume group. They run one at a time."""
+"""Storage operations that an admin requests on this node: activate, deactivate, and create a volume group. They run one at a time.
+
+For activation, a node that may be out of date treats every volume group as shared.
+"""
 
 import asyncio
 import os

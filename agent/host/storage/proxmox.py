@@ -1,4 +1,8 @@
-"""Read-only monitoring of the Proxmox VE storages that are backed by LUNs on this node."""
+"""Read-only monitoring of the Proxmox VE storages that are backed by LUNs on this node.
+
+The LUNs of a shared volume group are found in the storage's `base` and in the other nodes' reports. A new storage is `pending` for up to
+a minute, and an iSCSI storage for up to 15 seconds while its first login runs.
+"""
 
 import time
 from collections.abc import Collection, Mapping

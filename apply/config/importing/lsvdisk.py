@@ -5,6 +5,9 @@ Empty cells vanish between spaces, so the UID is found by its form. No other cel
 digit. The detailed view has one attribute per line. Without its titles (`-nohdr`), it is not recognized.
 
 A volume's SCSI WWID is its UID with the type digit 3. Over NVMe, the same volume has another identifier.
+
+The concise view is also read with `-delim`, `-nohdr` and `-bytes`. Wrapped lines, and volumes with the protocol `nvme`, are skipped and
+reported.
 """
 
 import re

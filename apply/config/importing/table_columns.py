@@ -1,4 +1,17 @@
-"""Selection of a table's WWID column and name column, by the header if there is one, and otherwise by the content."""
+"""Selection of a table's WWID column and name column, by the header if there is one, and otherwise by the content.
+
+- The WWID column is the column that contains WWIDs. If there are several, a title such as `WWN`, `WWID`, `NAA` or `UID` decides.
+  A column with a title such as `WWPN`, `Port` or `Host` is never used.
+- The name column has the title `Alias`, or else one such as `Name` or `Volume name`, or else one such as `Volume` or `LUN`.
+  Without such a title, it is the only column that contains text and repeats no value. Columns such as `Host`, `Pool` and `Comment`
+  are ignored. A number, a size or a date never becomes an alias.
+
+A table is ambiguous in these cases:
+
+- More than one column could contain the WWIDs or the names.
+- One LUN has two names, or two LUNs have the same name.
+- The rows have different numbers of columns, so that a value may be in the wrong column.
+"""
 
 import re
 from collections.abc import Sequence

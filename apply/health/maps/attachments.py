@@ -8,6 +8,11 @@ A detach is clean if the map was unused, no path had failed first, and no storag
 multipathd, and a storage plugin unmounts and detaches a volume between two scans. The decision therefore waits for a scan that began
 after the removal. The kernel does not remove a device that is open, so a map whose device is gone was unused when it was removed.
 
+A path that has recovered does not make a detach unclean, and neither does one that was lost while the map was unused. While the working
+paths of an unused map are removed one by one, the map is `unexpected` with the code `detaching`, for up to `DETACH_SECONDS` after the
+last removal. When a map that was in use loses a working path, its users are checked again before the path is reported, for at most
+`USAGE_WAIT_SECONDS`. For a week after a LUN is removed from the configuration, its map may disappear without an error.
+
 This module reads no clock, and all state is passed in and returned.
 """
 

@@ -4,6 +4,8 @@ They are diagnosed from the current poll, the node's records and these acceptanc
 
 In an acceptance, an admin confirms that a LUN is one disk, or accepts its smaller size. These replicated keys apply to all nodes. No node
 name begins with an underscore, so they never collide with `ack/<node>/<wwid>`.
+
+`merged-luns` is reported at the first poll. When sizes are compared, a size of 0 is ignored.
 """
 
 from collections.abc import Mapping

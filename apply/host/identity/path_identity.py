@@ -9,6 +9,9 @@
 
 The identities of one map form a multiset. Equal identities (several sessions to one portal, or a transport that reports no
 endpoints) are distinguished by a count: `#2`, `#3`. Only their number is meaningful, not which path has which count.
+
+The form `other` is used if the kernel reports no port names, as with virtio and test targets. For a SAS path without a SAS address, the
+position contains the SCSI host's number, which the kernel can change (see `apply.health.renumbering`).
 """
 
 import re

@@ -1,4 +1,8 @@
-"""The proof that a disk is attached locally."""
+"""The proof that a disk is attached locally.
+
+A map is a local disk if every path uses SATA, USB, PCIe or SAS, or one of the drivers of local controllers that this module lists. A
+virtio disk is not local, because the hypervisor may store it on the SAN.
+"""
 
 from pathlib import Path
 from typing import NamedTuple

@@ -1,6 +1,7 @@
 """Detection of drift between the live maps and their configuration. multipathd may have read a value without applying it to the map.
 
-Changes that multipathd makes automatically are not drift: exhausted retries, countdowns, and the grouping of failed paths.
+Changes that multipathd makes automatically are not drift: exhausted retries, countdowns, and the grouping of failed paths. Neither is the
+queueing of a map without a usable path. New drift is not reported for a node while it is applying a change.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

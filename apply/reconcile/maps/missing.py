@@ -1,4 +1,7 @@
-"""Creation of the missing maps of configured LUNs."""
+"""Creation of the missing maps of configured LUNs.
+
+`multipathd add map` is run only for a configured LUN without a map.
+"""
 
 from collections.abc import Awaitable, Callable, Collection
 

@@ -5,6 +5,9 @@ There are three repairs. Each is made once, and never on a map that is suspended
 - A map that Pathmesh's `reconfigure` rebuilt without some paths is reloaded when they are back. This includes unmanaged maps.
 - A map that Pathmesh renamed is reloaded, on multipath-tools up to 0.9.4.
 - A configured LUN stops queueing if nothing configures queueing any more.
+
+The first repair is skipped if an admin or another program has changed the map in the meantime. The last one is made with the next apply
+that writes a change. `apply.reconcile.maps.repair_rules` explains why multipathd needs them.
 """
 
 from collections.abc import Collection, Iterable, Mapping

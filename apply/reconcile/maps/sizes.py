@@ -1,7 +1,8 @@
 """The maps that a `reconfigure` would damage irreversibly because of their sizes.
 
 multipathd rejects a map whose paths differ in size: it removes an unused one, and one in use loses its queueing. If all paths are smaller
-than the map, multipathd shrinks the map. A path of size 0 belongs to an unmapped LUN, and multipathd ignores its size.
+than the map, multipathd shrinks the map. A path of size 0 belongs to an unmapped LUN, and multipathd ignores its size. Such a path
+therefore does not delay an apply. The removal of an unused map does not wait for the sizes of that map.
 """
 
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,8 @@
-"""The probe of a LUN's contents. It only reads, and only from a path device, because a read from a map can wait for ever."""
+"""The probe of a LUN's contents. It only reads, and only from a path device, because a read from a map can wait for ever.
+
+The probe uses a working path, and takes at most 40 seconds. Only for a physical volume in a partition does LVM read the partition's map.
+A LUN that the array no longer presents on any path is not probed.
+"""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -11,6 +11,9 @@ The findings about the paths of one LUN on one node stay together. They belong t
 A storage that only repeats the state of its LUNs joins their problem. One that LVM cannot report joins that of the map that hangs.
 Every other finding is a problem of its own, so a risk to data or a warning against a step is never a symptom. Equal problems of several
 LUNs or nodes are then merged, as far as `group_findings` does (`merging.py`).
+
+Rule 2 also covers `path-reassigned` and a `lun retire --dead` that waits. Under rule 4, each of the failed parts is an error. A failed
+port does not list a LUN that is dead for another reason, or that LUN's guests.
 """
 
 from collections import defaultdict

@@ -2,6 +2,8 @@
 
 Rows with the same *layout* have the same nodes, and on each node the same state, reasons and situation. They differ in their
 inventories, devices and times. Layouts are compared by identity, so rows that were built separately never share one.
+
+To visit many rows, group them by `layout_of(row)`, and read the cells of one row in each group.
 """
 
 from collections.abc import Mapping

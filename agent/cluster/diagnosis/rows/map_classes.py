@@ -3,6 +3,8 @@
 The *kind* of a cell is the shape of its situation and the standing of its node. The *class* of a row is the set of its kinds, and its
 expectation. `diagnosed_rows` runs for one LUN of each class, and the other LUNs get its verdict for each kind.
 
+The shape is the situation without its port names, and the standing is the node's freshness and maintenance.
+
 A class does not record which node has which kind. Each multipathd finds dead paths in its own order, so during a failure nearly every
 row would be a class of its own. There are two exceptions:
 

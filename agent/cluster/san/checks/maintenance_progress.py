@@ -10,6 +10,8 @@
 
 Unknown links cause no transition, so the restart of an agent does not look like the restart of a part. RETURNED describes only the
 paths. For a controller whose ports move to its partner, it does not prove that the controller is back.
+
+An agent that restarts reads the state from its database, or learns of the return from the other nodes.
 """
 
 from collections.abc import Collection, Mapping

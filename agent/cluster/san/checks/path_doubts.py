@@ -1,4 +1,8 @@
-"""The reasons why a path that may survive a stop does not count."""
+"""The reasons why a path that may survive a stop does not count.
+
+After a link has gone down, the other links of its two ports do not count for the node's `max_polling_interval` plus 10 seconds. A settle
+time below 60 seconds limits that time.
+"""
 
 from collections import defaultdict
 from math import inf

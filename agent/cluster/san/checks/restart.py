@@ -2,6 +2,9 @@
 
 The caller watches the outage, because an agent may restart meanwhile. The agent accepts the caller's statement only as far as the ages
 of the links support it.
+
+`ok-to-stop --after` waits until the part has gone down on all its links, returned and settled. A link that was already down while the
+rest of the part was up does not have to return.
 """
 
 from typing import NamedTuple

@@ -1,1 +1,35 @@
-"""The causes of failed and sick paths."""
+"""The causes of failed and sick paths.
+
+A link is up if any path over it works, including a standby path. It is down if none works and at least one has failed or is lost. A part
+is a *suspect* if it has a link that is down and none that is up. The causes are the fewest suspects that cover all down links. A cause
+that leaves a LUN without a path is an error.
+
+Each of these special cases begins with the situation, and continues with the result:
+
+- Several parts have the same down links, as is usual with two paths per LUN. The cause names all of them. If every host port reports that
+  its link to the switch is down, the parts of the array are omitted.
+- Both ends of one link are suspects, and the host port does not report that it has no link. The message names both ends of the link. The
+  ID remains that of the host port.
+- Several combinations of parts explain the down links equally well. The cause names the other combinations too.
+- Some LUNs have lost their path over a link, and others have not. The cause reports that paths are failing, because the others usually
+  follow within `max_polling_interval`. If all of these paths are lost, as after a boot, it reports them as missing.
+- One node has just lost its paths to an array port, a controller or a fabric, and the others still report theirs as up. The message names
+  that shared part too, until the others have had time to notice: their `max_polling_interval` plus 10 s, usually 30 s. Alerts do not wait
+  for that. A host port that has lost its link to the switch is named alone.
+- A LUN has no path left, and other LUNs work over the same links. The cause is the LUN, which was probably unmapped. More than three such
+  LUNs share one cause.
+- The paths through a part are flapping. The cause has `flapping`. While the part is up, it keeps its ID and has the kind `flapping`.
+- Only one LUN uses the down links. The cause names the part and the mapping of that LUN, because they look alike. If the LUN has no path
+  left and it takes several parts to explain that, there is no cause.
+- One path is down, or one LUN has lost some of its paths on links that are up. There is no cause. The problem of the LUN describes it.
+- A path is lost, but its device is running and only not in the map. There is no cause. The LUN has the problem `path-left-out`.
+- A disk is in use without or beside a map, over a link that is down. The cause counts the disk and its guests, has no path left, and is
+  never planned. The disk gets the error `direct-path-down`.
+- No map uses the link of such a disk. The link counts as down if its host port reports that, or if it leads through every part that a
+  cause names.
+- A LUN has more paths than its node reports (32). The cause has `truncated`, and does not say how many paths are left. `paths_left`
+  counts the listed paths that are up, and is at least 1. The LUN's own state counts all paths.
+- A node is unreachable, or cannot reach its multipathd. Its paths count neither for nor against a part.
+- A node is in maintenance. Its down paths are ignored, but its working paths show that a part is up.
+- An iSCSI session is broken and its host address is unknown. Its paths count for the array port, and for no host port.
+"""

@@ -2,6 +2,8 @@
 
 Only a busy path can be found sick, so the other paths of a link prove nothing: a link is sick if any of its paths is. A link without
 a sick path clears its parts. If it is merely idle, a narrower part is named, about which the statement is still true.
+
+Two or more slow or erring paths give a cause of the kind `sick`, with the ID `sick:PART`. It has no event of its own.
 """
 
 from collections import Counter, defaultdict

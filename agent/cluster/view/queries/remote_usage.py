@@ -1,6 +1,9 @@
 """Checks of whether other nodes use a LUN or volume group. They run before writing to a LUN, which all nodes share.
 
 A node that is unreachable, or that does not report the LUN's users, might be using the LUN. Unknown usage is never treated as free.
+
+A node's report that it sees no disk of a LUN is trusted only for WWIDs that begin with 3 or 2. These are the NAA and EUI identifiers of
+SCSI disks. Other LUNs have a different name in the kernel.
 """
 
 from collections.abc import Collection, Mapping

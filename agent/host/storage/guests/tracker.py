@@ -2,6 +2,9 @@
 
 A guest is recognized by the process that has a device open or, without such a process, by the name of the logical volume. A file
 system or a ZFS pool hides its users, so on a host that can run guests, the list of such a map is marked as incomplete.
+
+A container of Proxmox VE on LVM or thin LVM is detected if its volume `vm-ID-…` is mounted, and a guest with that ID exists. A libvirt
+guest has the name that `virsh` uses.
 """
 
 from collections.abc import Mapping
