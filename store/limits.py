@@ -359,7 +359,10 @@ LIMITS: dict[str, Limit] = {
     ),
     "nvme_subsystems": Limit(256, "subsystems", "native NVMe subsystems that a node reports", "the rest are omitted"),
     "nvme_namespaces": Limit(
-        64, "namespaces", "namespaces listed for one subsystem on one node", "the list is truncated, but all are diagnosed"
+        64,
+        "namespaces",
+        "namespaces listed for one subsystem on one node",
+        "the list is truncated; the status covers all, but `san ok-to-stop` and the audit cannot tell",
     ),
     "inferred_groups": Limit(512, "LUNs", "volume groups without a `base` option that a node reports", "the rest are omitted"),
     "absent_origins": Limit(1024, "volumes", "absent volumes whose original LUN a node remembers", "the oldest are forgotten"),
