@@ -104,7 +104,6 @@ nav:
       - internals/architecture.md
       - internals/protocol.md
       - internals/decisions.md
-      - internals/health.md
       - internals/san.md
       - internals/audit.md
       - internals/security.md
