@@ -10,8 +10,10 @@ get no map under `strict`. The choice is made per host, by the first rule that a
 
 An empty configuration removes the pinned defaults. The host's own value is then in effect, and the next write chooses again.
 
-The drop-in of rule 2 is `90-pathmesh.conf`, so the choice also survives a new join. The note `find-multipaths-pinned` considers the
-host's values `no`, `greedy`, `yes` and `smart`. Where the host's value applies:
+The drop-in of rule 2 is `90-pathmesh.conf`, so the choice also survives a new join. The warning `find-multipaths-pinned` can appear if
+`strict` replaces `no`, `greedy`, `yes` or `smart` (`apply.reconcile.maps.unlisted_luns`).
+
+Where the host's value applies:
 
 - The allow-list line of a removed LUN is removed once. If multipathd adds the line again, the line belongs to the host.
 - Lines that multipathd adds for other volumes do not cause `initramfs-stale`, unless the drop-in has changed too.

@@ -1,7 +1,7 @@
 """Exponential backoff for retrying a failed reconcile.
 
-The delay doubles with each attempt. An agent that is too slow to read multipathd's replies reports `agent-overloaded`, keeps the apply
-pending, and retries in the same way.
+An agent that is too slow to read multipathd's replies reports `agent-overloaded`, keeps the apply pending, and retries with this
+backoff too.
 """
 
 from dataclasses import dataclass

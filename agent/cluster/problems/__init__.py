@@ -9,7 +9,7 @@ The grouping into problems always runs on the whole evidence, and only when it i
 period of alerts, selects from the result, because grouping a part would give other IDs. `ProblemStarts` records when each finding
 appeared, and `ProblemHistory` what became of each ID. Neither is stored.
 
-Only the input is shared: alerts keep their grace periods, incidents their episodes and trials their comparison. Incidents also read the
-SAN, for the links of a fault. Events compare cells instead, because they report changes. `doctor` adds the checks of its own node. The
-audit links its warnings to the problems by fields (`agent/features/audit/report/linked_problems.py`).
+Alerts, incidents and trials share only this input. Alerts add their grace periods, incidents their episodes, and trials their comparison.
+Incidents also read the SAN, for the links of a fault. Events compare cells instead, because they report changes. `doctor` adds the checks
+of its own node. The audit links its warnings to the problems by fields (`agent/features/audit/report/linked_problems.py`).
 """

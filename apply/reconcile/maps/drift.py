@@ -1,7 +1,6 @@
 """Detection of drift between the live maps and their configuration. multipathd may have read a value without applying it to the map.
 
-Changes that multipathd makes automatically are not drift: exhausted retries, countdowns, and the grouping of failed paths. Neither is the
-queueing of a map without a usable path. New drift is not reported for a node while it is applying a change.
+Changes that multipathd makes automatically are not drift: exhausted retries, countdowns, and the grouping of failed paths.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

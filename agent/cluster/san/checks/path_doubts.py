@@ -1,7 +1,7 @@
 """The reasons why a path that may survive a stop does not count.
 
-After a link has gone down, the other links of its two ports do not count for the node's `max_polling_interval` plus 10 seconds. A settle
-time below 60 seconds limits that time.
+After a link has gone down, the other links of its two ports do not count for the node's `max_polling_interval` plus 10 seconds. If the
+settle time is below its default of 60 seconds, this wait is no longer than the settle time.
 """
 
 from collections import defaultdict

@@ -4,7 +4,7 @@ A link is up if any path over it works, including a standby path. It is down if 
 is a *suspect* if it has a link that is down and none that is up. The causes are the fewest suspects that cover all down links. A cause
 that leaves a LUN without a path is an error.
 
-Each of these special cases begins with the situation, and continues with the result:
+These cases have special rules:
 
 - Several parts have the same down links, as is usual with two paths per LUN. The cause names all of them. If every host port reports that
   its link to the switch is down, the parts of the array are omitted.
