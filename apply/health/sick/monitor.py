@@ -4,8 +4,7 @@
 take turns: often for their latency, and rarely for their SCSI error counters, which take two files per path. All counters are
 cumulative, so a lasting fault is noticed later but never missed.
 
-With more than 16 path groups, `path-slow` can take up to three samples longer. With more than two, `path-errors` can take up to 60
-samples longer, or twice that after the agent starts. A group in which a path failed briefly is read in every sample too.
+A group in which a path failed briefly is read in every window too. docs/reference/luns.md#slow-and-erring-paths lists the delays.
 """
 
 from collections.abc import Iterator, Mapping
