@@ -1,7 +1,7 @@
 """The probe of a LUN's contents. It only reads, and only from a path device, because a read from a map can wait for ever.
 
-The probe uses a working path. LVM reads a partition's map only for a physical volume in that partition. The caller limits the probe to 40
-seconds (`READ_SECONDS` in `apply.tasks.inspect`), and skips a LUN that the array no longer presents on any path.
+The probe uses a working path. LVM reads a partition's map only for a physical volume in that partition. `apply.tasks.inspect` limits the
+probe and its LVM queries to 40 seconds, and skips a LUN that the array no longer presents on any path.
 """
 
 import re
