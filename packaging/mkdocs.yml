@@ -20,10 +20,6 @@ validation:
   unrecognized_links: warn
   anchors: warn
 
-# The decision records are listed in internals/README.md.
-not_in_nav: |
-  /internals/decisions/
-
 nav:
   - README.md
   - Getting started:
@@ -105,14 +101,11 @@ nav:
       - reference/distributions.md
       - reference/compatibility.md
   - Internals:
-      - internals/README.md
       - internals/architecture.md
       - internals/protocol.md
-      - internals/health.md
-      - internals/hosts.md
+      - internals/decisions.md
       - internals/san.md
       - internals/audit.md
-      - internals/incidents.md
       - internals/security.md
       - internals/formats.md
       - internals/glossary.md

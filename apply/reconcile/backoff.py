@@ -1,4 +1,8 @@
-"""Exponential backoff for retrying a failed reconcile."""
+"""Exponential backoff for retrying a failed reconcile.
+
+An agent that is too slow to read multipathd's replies reports `agent-overloaded`, keeps the apply pending, and retries with this
+backoff too.
+"""
 
 from dataclasses import dataclass
 

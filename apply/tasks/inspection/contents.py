@@ -1,4 +1,8 @@
-"""The probe of a LUN's contents. It only reads, and only from a path device, because a read from a map can wait for ever."""
+"""The probe of a LUN's contents. It only reads, and only from a path device, because a read from a map can wait for ever.
+
+The probe uses a working path. LVM reads a partition's map only for a physical volume in that partition. `apply.tasks.inspect` limits the
+probe and its LVM queries to 40 seconds, and skips a LUN that the array no longer presents on any path.
+"""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,8 @@
-"""The reasons why a path that may survive a stop does not count."""
+"""The reasons why a path that may survive a stop does not count.
+
+After a link has gone down, the other links of its two ports do not count for the node's `max_polling_interval` plus 10 seconds. If the
+settle time is below its default of 60 seconds, this wait is no longer than the settle time.
+"""
 
 from collections import defaultdict
 from math import inf
