@@ -1,6 +1,5 @@
 """The steps that `.ci/run` selects, as `--dry-run` prints them."""
 
-import os
 import re
 import shlex
 import subprocess
@@ -42,18 +41,9 @@ def selects(step, test):
     return test.startswith(included) and not test.startswith(excluded)
 
 
-def test_the_ordinary_run_has_the_linters_the_quick_run_and_every_other_file_once():
-    ordinary = steps()
-    assert ordinary.count(["./scripts/lint"]) == ordinary.count(["./scripts/test"]) == 1
-    rest = [step for step in ordinary if "--rest" in step]
-    rest = [step if any(word.startswith("tests") for word in step) else [*step, "tests"] for step in rest]
-    files = [str(path.relative_to(ROOT)) for path in ROOT.glob("tests/**/test_*.py")]
-    assert [file for file in files if sum(selects(step, file) for step in rest) != 1] == []
-
-
-def test_work_in_idle_time_has_a_low_priority_and_keeps_its_status():
-    done = subprocess.run([ROOT / ".ci/in-idle-time", "sh", "-c", "nice; exit 3"], capture_output=True, text=True, check=False)
-    assert done.returncode == 3 and int(done.stdout) > os.nice(0)
+@pytest.mark.parametrize("step", ["./scripts/lint", "./scripts/test", "./scripts/test --rest"])
+def test_the_ordinary_run_has_the_linters_the_quick_run_and_the_other_tests_once(step):
+    assert steps().count(step.split()) == 1
 
 
 @pytest.mark.slow

@@ -102,7 +102,7 @@ def test_many_seeds_take_the_rare_paths(five_nodes: list[RunResult], two_hundred
 def simulated(hash_seed: str, *words: str) -> list[str]:
     done = subprocess.run(
         [sys.executable, "-m", "scripts.simulation", *words],
-        cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": hash_seed}, capture_output=True, text=True, timeout=900, check=False,
+        cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": hash_seed}, capture_output=True, text=True, timeout=120, check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout.splitlines()

@@ -21,7 +21,7 @@ from scripts.hostlab.errors import LabError
 from scripts.hostlab.packages import Archive, release, sources
 
 REQUIRE = "PATHMESH_REQUIRE_LAB"
-_SECONDS, _SECONDS_EACH = 120.0, 0.5
+_SECONDS, _SECONDS_EACH = 20.0, 0.5
 _TIMESTAMP = re.compile(r"^[0-9]+\.[0-9]+ \| ", re.MULTILINE)
 _ACCOUNTS = (Path("/etc/passwd"), Path("/etc/group"), Path("/etc/nsswitch.conf"))  # The parser looks up owner names.
 _PARSE_SCRIPT = """
