@@ -47,9 +47,9 @@ from agent.cluster.view.clock_skew import ClockSkew
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.history.log import EditHistory
 from agent.edits.writer import EditWriter
-from agent.features.audit.problems import AuditProblems, san_problems
-from agent.features.audit.readers.table import SOURCES
-from agent.features.audit.repair_reader import READ_SECONDS, RepairReader
+from agent.features.audit.facts.table import SOURCES
+from agent.features.audit.repairs.reader import READ_SECONDS, RepairReader
+from agent.features.audit.report.status_problems import AuditProblems, san_problems
 from agent.features.incidents.archive import Archive
 from agent.features.incidents.recorder import IncidentRecorder
 from agent.features.membership.address import AddressUpdater

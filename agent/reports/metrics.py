@@ -14,9 +14,9 @@ from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, lun_s
 from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node
 from agent.cluster.problems.causes import PortCounts, port_counts
 from agent.cluster.problems.collector import stale_view_reason
-from agent.features.audit.acceptances import Place
+from agent.features.audit.acceptances.covers import Place
+from agent.features.audit.checks.core.results import Outcome
 from agent.features.audit.report.cluster import run_audit
-from agent.features.audit.results import Outcome
 from agent.node import Node
 from agent.reports.check import scope_to_storage
 from agent.reports.problem_metrics import PROBLEM_METRICS, problem_samples

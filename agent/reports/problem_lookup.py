@@ -10,7 +10,7 @@ from agent.cluster.problems.documents import problem_details_json, problems_incl
 from agent.cluster.problems.history import Fate
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.accept.stored import acceptance_json, stored_acceptances
-from agent.features.audit.acceptances import CHECK_OPTION
+from agent.features.audit.acceptances.covers import CHECK_OPTION
 from agent.features.audit.report.cluster import ClusterAudit, run_audit
 from agent.features.audit.report.document import warning_json
 from agent.node import Node

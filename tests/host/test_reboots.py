@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from agent.features.audit.readers.needed import BOOT_SECONDS, BUSY_BOOT_SECONDS
+from agent.features.audit.facts.needed import BOOT_SECONDS, BUSY_BOOT_SECONDS
 from apply.host.sandbox import READ_ONLY_UNDER_UNIT
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.booting.array import PORTALS

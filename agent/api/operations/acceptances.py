@@ -9,7 +9,7 @@ from starlette.requests import Request
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.features.accept.stored import acceptance_json, find_revocable, stored_acceptances
-from agent.features.audit.san_report import all_weaknesses
+from agent.features.audit.checks.san_report import all_weaknesses
 from agent.node import Node
 from agent.responses.acceptances import AcceptancePlanJson, RevokedAcceptancesJson, StoredAcceptancesJson
 

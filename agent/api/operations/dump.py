@@ -22,7 +22,7 @@ from agent.cluster.diagnosis.cluster import diagnose_cluster
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.problems.documents import problem_details_json
 from agent.edits.history.rollout import newest_config_edit, rollout_json
-from agent.features.audit.san_report import audit_json
+from agent.features.audit.checks.san_report import audit_json
 from agent.features.tasks.report import task_reports
 from agent.node import Node
 from agent.reports.own_node.doctor import doctor_findings

@@ -17,8 +17,8 @@ from agent.edits.writer import EditWriter
 from agent.features.accept.paths import PathChange, plan_namespace_paths, plan_path_changes
 from agent.features.accept.remaining import remaining_warnings
 from agent.features.accept.targets import Targets, find_targets, refusal
-from agent.features.audit.acceptances import acceptance_value
-from agent.features.audit.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.covers import acceptance_value
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.repairs.faults import ends_with_repair
 from agent.features.audit.repairs.uncovered import may_be_uncovered
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX

@@ -19,15 +19,15 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.paths import cell_with_paths
 from agent.features.accept.paths import PathChange
 from agent.features.accept.targets import Targets
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
+from agent.features.audit.checks.core.results import FoldedWarning, run_check
+from agent.features.audit.checks.san_report import current_audit
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.repairs.uncovered import SHARED_LINK_CODES
-from agent.features.audit.results import FoldedWarning, run_check
 from agent.features.audit.san.setups import cabling_weaknesses
 from agent.features.audit.san.weaknesses import Weakness, audit
-from agent.features.audit.san_report import current_audit
-from agent.features.audit.table import CHECKS
 from agent.responses.acceptances import RemainingJson
 from apply.cells.multipath_map import MapDetail
 from apply.health.baseline import PeerComparison, compare_path_counts

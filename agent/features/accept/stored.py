@@ -9,8 +9,8 @@ from agent.cluster.san.labels import CONFIRMED_PREFIX
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.time_format import format_timestamp
-from agent.features.audit.acceptances import CHECK_OPTION, covered_luns
-from agent.features.audit.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.covers import CHECK_OPTION, covered_luns
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness, identify
 from agent.responses.acceptances import StoredAcceptanceJson
 from apply.health.collect import parse_acceptance

@@ -21,15 +21,15 @@ from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.outages import Link
 from agent.cluster.diagnosis.removed_paths import LOSS_CODES
 from agent.cluster.view.cluster_view import ClusterView
-from agent.features.audit.check import Check
+from agent.features.audit.checks.core.results import FoldedWarning
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
+from agent.features.audit.checks.san_report import all_weaknesses
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model.check import Check
 from agent.features.audit.report.cluster import run_audit
 from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, is_unintended_error, needs_own_acceptance
-from agent.features.audit.results import FoldedWarning
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from agent.features.audit.san.weaknesses import Weakness
-from agent.features.audit.san_report import all_weaknesses
-from agent.features.audit.table import CHECKS
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.maps import (

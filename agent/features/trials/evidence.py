@@ -7,7 +7,7 @@ from agent.cluster.diagnosis.cluster import all_findings
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
-from agent.features.audit.path_groups import path_group_findings
+from agent.features.audit.report.path_groups import path_group_findings
 from agent.features.trials.coverage import Coverage, unsuitable_reason
 from agent.features.trials.verdict import Observation, ProblemKey
 from apply.cells.apply_outcome import APPLY_ID, ApplyDetail, ApplyState, ReportedError

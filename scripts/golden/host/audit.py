@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.features.audit.acceptances import Place, acceptance_value, warning_id
-from agent.features.audit.check import Warn
+from agent.features.audit.acceptances.covers import Place, acceptance_value, warning_id
+from agent.features.audit.model.check import Warn
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.files import FileFacts, FileFault

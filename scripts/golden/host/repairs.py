@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.features.audit.repair_reader import Memory
+from agent.features.audit.repairs.reader import Memory
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.repairs import Repair, RepairFacts
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance, encode_baseline

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from agent.cluster.problems.sources import Contribution
 from agent.cluster.view.cluster_view import ClusterView
 from agent.demo.setups.host_files import local_disk_lines, raid_wwid
-from agent.features.audit.problems import AuditProblems
+from agent.features.audit.report.status_problems import AuditProblems
 from agent.reports.guests import migration
 from apply.cells.storage import VolumeGroupDetail
 from scripts.cluster.san import SimulatedSan

@@ -5,7 +5,7 @@ import json
 import re
 import time
 
-from agent.features.audit.readers.needed import BOOT_SECONDS
+from agent.features.audit.facts.needed import BOOT_SECONDS
 from scripts.cluster.nodes import NotReached, wait_for
 from scripts.hostlab.booting.array import PORTALS
 from scripts.hostlab.booting.host import STEPS

@@ -10,8 +10,8 @@ from agent.api.requests import JsonResponse, ReasonText, body_as, json_response,
 from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
 from agent.cluster.san.checks.question import DEFAULT_SETTLE_SECONDS
 from agent.cluster.san.checks.restart import RestartClaim
-from agent.features.audit.san_accept import accept_weaknesses
-from agent.features.audit.san_report import all_weaknesses, audit_json
+from agent.features.audit.acceptances.san_accept import accept_weaknesses
+from agent.features.audit.checks.san_report import all_weaknesses, audit_json
 from agent.node import Node
 from agent.reports.san.ok_to_stop import StopRequest, ok_to_stop_json
 from agent.responses.ok_to_stop import OkToStopJson

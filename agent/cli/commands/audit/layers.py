@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from agent.features.audit.layer_nouns import layer_noun
+from agent.features.audit.layers.nouns import layer_noun
 from agent.responses.audit import AuditLayerJson, AuditReportJson
 from store.errors import list_nodes
 

@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import PurePosixPath
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks import boot_logins
 from agent.features.audit.checks.examined import examined, examined_luns
 from agent.features.audit.checks.failover.physical_links import single_interfaces
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
 from apply.volumes.vg_commands import change_advice, stop_autoactivation
 from store.codes.audit import boot as codes

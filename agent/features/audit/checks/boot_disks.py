@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit.check import Check, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.examined import examined_luns
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from store.codes.audit.boot import DISK_CLAIMED_AT_BOOT, INITRAMFS_NOT_READY
 from store.codes.distributions import with_initramfs_command

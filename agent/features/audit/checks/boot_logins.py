@@ -5,12 +5,12 @@ No cure ends a session or restarts a daemon, so each is safe while I/O is runnin
 
 from collections.abc import Iterator, Sequence
 
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked, Note, Result, Warn
 from agent.features.audit.checks.examined import examined
-from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.layers.next_boot import OTHER_INIT, describe_stop
 from agent.features.audit.layers.wires import RESTORE_CHAP
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import FIRMWARE, LIBVIRT, OTHER_LOGINS, PROXMOX, BootFacts, Login, Logins, RecordFault, Service, Start
 from apply.cells.audit.layers import session_name
 from apply.cells.audit.mounts import MountFacts

@@ -5,12 +5,12 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.boot_logins import service_warning
+from agent.features.audit.checks.core.layer_results import NodeLayers
 from agent.features.audit.checks.examined import examined
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.layer_results import NodeLayers
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot_network import BootNetworkFacts
 from apply.cells.audit.layers import Kind, LayerFacts
 from apply.volumes.boot.network.interfaces_files import auto_cure

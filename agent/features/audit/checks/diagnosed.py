@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit.check import Check, Examined, Result, Warn
 from agent.features.audit.checks.boot_disks import is_initramfs_warning
+from agent.features.audit.checks.core.objects import attached_luns
 from agent.features.audit.checks.examined import examined_luns
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import attached_luns
+from agent.features.audit.model.check import Check, Examined, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Severity
 from store.codes.finding import Subject

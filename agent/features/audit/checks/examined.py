@@ -2,10 +2,10 @@
 
 from collections.abc import Collection, Iterable, Iterator
 
-from agent.features.audit.check import Examined, NotChecked, Result
+from agent.features.audit.checks.core.objects import unusable_luns
 from agent.features.audit.checks.peers.compare import is_working
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import unusable_luns
+from agent.features.audit.model.check import Examined, NotChecked, Result
+from agent.features.audit.model.evidence import AuditEvidence
 from store.codes.maps import DETACHING
 
 

@@ -3,10 +3,10 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, NotChecked, Result, Warn
 from agent.features.audit.checks.examined import totals
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import ExclusiveMount, MountFacts
 from store.codes.audit.mounts import MOUNT_ON_SEVERAL_NODES
 from store.errors import abbreviate_list

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.checks.examined import examined_maps
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.reported_reasons import step_for_reported
+from agent.features.audit.model.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.files import FileFacts, FileFault
 from apply.cells.audit.names import NameFacts
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED, NAME_WITHOUT_MAP, SETTING_MISSES_LUN

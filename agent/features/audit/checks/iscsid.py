@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.iscsid import IscsidFacts
 from store.codes.audit.boot import SESSIONS_WITHOUT_ISCSID
 

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit.check import Check, NotChecked, Result
 from agent.features.audit.checks.removed_disks import removed_disk_gaps
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.check import Check, NotChecked, Result
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.layers import LayerFacts
 from store.codes.audit.boot import LAYER_NOT_PERSISTENT
 

@@ -3,14 +3,14 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, NotChecked, Note, Result, Warn
 from agent.features.audit.checks import exclusive_mounts, returned, volumes
+from agent.features.audit.checks.core.objects import NO_WORKING_PATH
+from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import NO_WORKING_PATH
-from agent.features.audit.reported_reasons import step_for_reported
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import (
     ABSENT_SOURCE,
     EARLY_SWAP,

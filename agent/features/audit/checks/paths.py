@@ -8,10 +8,10 @@ from agent.cluster.san.arrays.identity import Arrays
 from agent.cluster.san.patterns import direct_pattern
 from agent.cluster.san.ports import path_ends
 from agent.cluster.san.probes import NVME_NOT_PROBED, Probes, covers
-from agent.features.audit import steps
-from agent.features.audit.check import Check, Examined, NotChecked, Note, Result, Warn
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.readers.paths import READ_ONCE
+from agent.features.audit.facts.paths import READ_ONCE
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.paths import (
     CARRIER_CHANGES,
     CONGESTION,

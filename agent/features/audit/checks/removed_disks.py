@@ -5,8 +5,8 @@ It is no warning, because the disk may have been local. Only an agent that has s
 
 from collections.abc import Iterator
 
-from agent.features.audit.check import NotChecked
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.check import NotChecked
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.failover import FailoverFacts
 
 _RESTART_VOLUMES = "Restore the disk, stop the users of these volumes, and deactivate and activate them"

@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Iterator
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, Examined, NotChecked, Result, Warn
-from agent.features.audit.copy_warning import copy_warning
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.model.copy_warning import copy_warning
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, STARTING, MissingMount, NeededLunFacts, ReturnFacts
 from store.codes.audit import mounts as codes
 from store.codes.entry import Code

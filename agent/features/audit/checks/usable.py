@@ -3,11 +3,11 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, NotChecked, Result, Warn
+from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.checks.examined import examined_maps
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.reported_reasons import step_for_reported
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.usable import OTHER_DISK, UNMAPPED, FailedFileSystem, UsableFacts
 from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
 from store.errors import abbreviate_list

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit import steps
-from agent.features.audit.check import Check, NotChecked, Result, Warn
+from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.checks.examined import totals
-from agent.features.audit.evidence import AuditEvidence
 from agent.features.audit.layers.volumes import describe_obstacles
-from agent.features.audit.reported_reasons import step_for_reported
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
 from apply.volumes.lvm import EARLY_FILTER, SKIP_FLAG, VOLUME_FLAG
 from apply.volumes.vg_commands import allow_autoactivation, change_advice, stop_skipping

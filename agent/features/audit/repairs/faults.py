@@ -11,11 +11,11 @@ An acceptance ends as soon as its object is in the state `repaired`, even if thi
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
-from agent.features.audit.acceptances import CHECK_OPTION, Acceptances, digest
-from agent.features.audit.check import Check
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.readers.usable import NATIVE_NVME
-from agent.features.audit.results import run_check
+from agent.features.audit.acceptances.covers import CHECK_OPTION, Acceptances, digest
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.facts.usable import NATIVE_NVME
+from agent.features.audit.model.check import Check
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PASSED, STANDARD, PathFacts
 from apply.cells.audit.usable import UNKNOWN_CAUSE, UsableFacts

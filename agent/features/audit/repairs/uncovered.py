@@ -13,12 +13,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from agent.cluster.view.cluster_view import ClusterView
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.results import run_check
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.checks.san_report import all_weaknesses
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
-from agent.features.audit.san_report import all_weaknesses
-from agent.features.audit.table import CHECKS
 from apply.cells.multipath_map import MapDetail
 from store.codes.audit.boot import SINGLE_INTERFACE
 from store.codes.audit.failover import SINGLE_PHYSICAL_PORT

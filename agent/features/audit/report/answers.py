@@ -16,12 +16,12 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from agent.cluster.san.paths import DOWN_STATES, Group, InUse, PathState, SanNode, SanPath
-from agent.features.audit.check import Check, Warn
+from agent.features.audit.checks.core.objects import objects_of
+from agent.features.audit.checks.core.results import Outcome
 from agent.features.audit.checks.failover.one_path import Exemptions
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import objects_of
+from agent.features.audit.model.check import Check, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.inventory import has_storage, may_hide_storage
-from agent.features.audit.results import Outcome
 from agent.responses.audit import AuditAnswer, AuditAnswerJson
 from store.codes import host, maps, storages
 from store.codes.audit import boot, failover, files, mounts, paths, peers, usable

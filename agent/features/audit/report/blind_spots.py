@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from typing import NamedTuple
 
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditBlindSpotJson
 from apply.cells.audit.boot import BootFacts
 from apply.cells.audit.boot_disks import InitramfsFacts

@@ -14,20 +14,20 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import CellsSnapshot
 from agent.cluster.view.san.path_labels import port_labeller
 from agent.edits.writer import EditWriter
-from agent.features.audit import steps
-from agent.features.audit.acceptances import Acceptance, Acceptances, Place, acceptance_value
-from agent.features.audit.check import Warn
+from agent.features.audit.acceptances.covers import Acceptance, Acceptances, Place, acceptance_value
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.san_accept import accept_weaknesses
+from agent.features.audit.checks.core.results import FoldedWarning, Outcome, run_check
 from agent.features.audit.checks.diagnosed import SAN_CHECK
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.in_effect import accepted_in_effect
+from agent.features.audit.checks.san_report import all_weaknesses, audit_json, audit_of
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json
 from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, add_problems
 from agent.features.audit.report.refresh import await_facts
-from agent.features.audit.results import FoldedWarning, Outcome, run_check
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
-from agent.features.audit.san_accept import accept_weaknesses
-from agent.features.audit.san_report import all_weaknesses, audit_json, audit_of
-from agent.features.audit.table import CHECKS
 from agent.host.loops import Host
 from agent.responses.audit import AuditReportJson
 from agent.responses.san import AuditJson

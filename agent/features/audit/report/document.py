@@ -8,16 +8,16 @@ from collections.abc import Iterator, Sequence
 from agent import __version__
 from agent.cluster.san.graph import San
 from agent.cluster.san.listing import san_json
-from agent.features.audit.acceptances import Place
-from agent.features.audit.check import Check
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import objects_of
+from agent.features.audit.acceptances.covers import Place
+from agent.features.audit.checks.core.objects import objects_of
+from agent.features.audit.checks.core.results import NEEDS_CLUSTER, FoldedWarning, Outcome
+from agent.features.audit.model.check import Check
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.answers import blocks_reboot, failover_answer, reboot_answer
 from agent.features.audit.report.blind_spots import blind_spots_json
 from agent.features.audit.report.inventory import examined_json, has_storage, luns_json, may_hide_storage, node_json
 from agent.features.audit.report.layers import layers_json
 from agent.features.audit.report.outage import outage_json
-from agent.features.audit.results import NEEDS_CLUSTER, FoldedWarning, Outcome
 from agent.responses.audit import AuditCheckJson, AuditGapJson, AuditPlaceJson, AuditReportJson, AuditVerdict, AuditWarningJson, CheckStatus
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Severity

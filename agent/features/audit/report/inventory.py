@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Part, PartKind
 from agent.cluster.san.paths import Attachment, PathState
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditExaminedJson, AuditLunJson, AuditNodeJson
 from apply.cells.audit.boot import BootFacts, Start
 from apply.cells.audit.names import NameFacts

@@ -5,12 +5,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked, Warn
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.layer_results import NodeLayers, code_of, is_about
-from agent.features.audit.objects import objects_of
-from agent.features.audit.results import Objection, Outcome
+from agent.features.audit.checks.core.layer_results import NodeLayers, code_of, is_about
+from agent.features.audit.checks.core.objects import objects_of
+from agent.features.audit.checks.core.results import Objection, Outcome
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditLayerJson, AuditStackJson
 from apply.cells.audit.layers import DOES_NOT_RETURN, NOT_CHECKED, RETURNS, USERS, Kind, LayerFacts, LayerGroup
 from store.codes.audit import boot, mounts

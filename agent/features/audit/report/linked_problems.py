@@ -15,9 +15,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.grouped.text import impact_lines
-from agent.features.audit.check import Check
+from agent.features.audit.checks.core.results import FoldedWarning, Outcome
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK, SAN_CHECK
-from agent.features.audit.results import FoldedWarning, Outcome
+from agent.features.audit.model.check import Check
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from agent.responses.audit import AuditReportJson, AuditWarningJson
 from agent.responses.problems import ListedProblemJson

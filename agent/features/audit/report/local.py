@@ -12,15 +12,15 @@ from agent.cluster.diagnosis.direct_use import direct_use_findings, single_path_
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.rows import ROW_KINDS
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit import steps
-from agent.features.audit.acceptances import Acceptances, Place
+from agent.features.audit.acceptances.covers import Acceptances, Place
+from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.readers.table import SOURCES
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.facts.table import SOURCES
+from agent.features.audit.model import steps
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json, status_of
 from agent.features.audit.report.local_problems import add_local_problems, explain_hint, read_reasons
-from agent.features.audit.results import run_check
-from agent.features.audit.table import CHECKS
 from agent.host.access import HostAccess
 from agent.host.hba_ports import port_sysfs
 from agent.host.readers.access import AuditAccess

@@ -14,10 +14,10 @@ from agent.cluster.san.patterns import may_have_down_paths
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.matrix.state_since import StateSince
 from agent.cluster.view.san.outages import build_outages
+from agent.features.audit.checks.core.results import Outcome
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.linked_problems import ProblemLinks, add_problems
-from agent.features.audit.results import Outcome
 from agent.host.health.path_reasons import examined_host
 from agent.host.readers.runner import READ_TIMEOUT_SECONDS
 from agent.host.readers.source import AuditHost

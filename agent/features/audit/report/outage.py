@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from agent.cluster.san.paths import InUse
-from agent.features.audit.acceptances import Place
+from agent.features.audit.acceptances.covers import Place
+from agent.features.audit.checks.core.results import fold
 from agent.features.audit.checks.failover.one_path import Exemptions
 from agent.features.audit.checks.failover.times import OutageTime, outage_times
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.results import fold
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.responses.audit import AuditOutageJson, AuditPlaceJson
 from apply.cells.audit.boot import UNLIMITED
 

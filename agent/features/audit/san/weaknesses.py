@@ -10,7 +10,7 @@ from agent.cluster.san.checks.dependence import Doubt
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import KIND_ORDER, Link, Part, PartKind
 from agent.cluster.san.paths import UP_STATES, Attachment, Group, SanNode
-from agent.features.audit import steps
+from agent.features.audit.model import steps
 from apply.host.identity.transports import Medium
 from store.codes.entry import MaybeCode
 from store.document import SAN_PREFIX, Options

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 from agent.features.alerts import loop
 from agent.features.alerts.destinations import Destination
-from agent.features.audit.readers.usable import UsableReader
+from agent.features.audit.facts.usable import UsableReader
 from apply.cells.audit.usable import UsableFacts
 from scripts.cluster.san_sample import configure
 from tests.agent.cluster.san.setups.cluster import VirtualCluster

@@ -4,7 +4,7 @@ from unittest.mock import patch
 
 import pytest
 
-from agent.features.audit.readers.usable import UsableReader
+from agent.features.audit.facts.usable import UsableReader
 from apply.cells.audit.usable import WRITES, UsableFacts
 from tests.agent.cluster.problems.test_grouped import problems
 from tests.agent.cluster.problems.test_one_list import running

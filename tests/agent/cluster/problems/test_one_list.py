@@ -7,7 +7,7 @@ import pytest
 
 from agent import main
 from agent.cluster.problems.sources import Contribution
-from agent.features.audit.readers.usable import UsableReader
+from agent.features.audit.facts.usable import UsableReader
 from agent.features.trials.evidence import health_snapshot
 from apply.cells.audit.usable import WRITES, UsableFacts
 from scripts.cluster.san_sample import configure

@@ -3,9 +3,9 @@
 from pathlib import Path
 from types import SimpleNamespace
 
-from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.checks.boot import CHECKS
-from agent.features.audit.readers.boot import SOURCES
+from agent.features.audit.facts.boot import SOURCES
+from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.files.host_paths import HostPaths
 from apply.host.run_command import HostProgramRunner
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology

@@ -1,7 +1,7 @@
 """Evidence for the tests of the audit's checks."""
 
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.facts import Facts, facts_cell
 
 

@@ -5,8 +5,8 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit.check import Examined
 from agent.features.audit.checks.mounts import CHECKS
+from agent.features.audit.model.check import Examined
 from apply.cells.multipath_map import no_paths
 from apply.host.run_command import HostProgramRunner, ProgramOutput
 from store.codes.maps import NO_PATHS

@@ -8,11 +8,11 @@ import pytest
 from agent.cli.commands.audit import outline
 from agent.cli.commands.audit.page import report_page
 from agent.cluster.san.checks.dependence import Doubt
-from agent.features.audit.acceptances import Acceptances, acceptance_value
-from agent.features.audit.check import NotChecked, Warn
+from agent.features.audit.acceptances.covers import Acceptances, acceptance_value
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.report.answers import blocks_reboot
 from agent.features.audit.report.document import report_json
-from agent.features.audit.results import run_check
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts, LunGroup
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.failover import FailoverFacts, FailoverGroup, PathTimeouts

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from agent.features.audit.check import Examined, NotChecked
 from agent.features.audit.checks.boot import CHECKS
+from agent.features.audit.model.check import Examined, NotChecked
 from apply.cells.audit.facts import read_facts
 from apply.cells.multipath_map import no_paths
 from apply.config.model import Storage

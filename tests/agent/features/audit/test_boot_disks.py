@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from agent.features.audit.check import Examined, NotChecked, Note, Warn
 from agent.features.audit.checks.boot_disks import CHECKS
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
-from agent.features.audit.readers.boot_disks import SOURCES
+from agent.features.audit.facts.boot_disks import SOURCES
+from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
 from apply.cells.audit.boot_disks import InitramfsFacts
 from apply.multipathd.topology import LunPaths
 from store.codes.finding import finding

@@ -2,9 +2,9 @@
 
 import pytest
 
-from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.checks.boot_network import CHECKS
-from agent.features.audit.results import own_results
+from agent.features.audit.checks.core.results import own_results
+from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.boot_network import BootNetworkFacts, SourceAddress
 from apply.cells.audit.facts import facts_cell

@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.checks.failover.controllers import single_controllers
+from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.cells.ports import ArrayPort, PortFacts
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, SAN_PORTS, Cell
 from tests.agent.features.audit.evidence import evidence_of

@@ -2,9 +2,9 @@
 
 import pytest
 
-from agent.features.audit.acceptances import Acceptances, Place
-from agent.features.audit.check import Check
-from agent.features.audit.results import run_check
+from agent.features.audit.acceptances.covers import Acceptances, Place
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.model.check import Check
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED
 from store.health.cells import MULTIPATH_LUNS, NODE_FACTS, Cell
 from tests.agent.features.audit.evidence import evidence_of

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from agent.features.audit.check import Warn
 from agent.features.audit.checks.exclusive_mounts import CHECK
-from agent.features.audit.readers.mounts import MountReader
+from agent.features.audit.facts.mounts import MountReader
+from agent.features.audit.model.check import Warn
 from apply.cells.audit.mounts import CopiedContent, MountFacts, NeededLunFacts, ReturnFacts
 from store.codes.audit.mounts import MOUNT_SOURCE_WRONG
 from tests.agent.features.audit.boot_host import WWID

@@ -6,12 +6,12 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import DetailNote, Examined, NotChecked, Note, Warn
-from agent.features.audit.readers.failover import failover_facts
-from agent.features.audit.readers.peers import peer_facts
-from agent.features.audit.results import run_check
-from agent.features.audit.table import CHECKS
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.facts.failover import failover_facts
+from agent.features.audit.facts.peers import peer_facts
+from agent.features.audit.model.check import DetailNote, Examined, NotChecked, Note, Warn
 from apply.cells.audit.boot import BootLunFacts, LunGroup
 from apply.cells.audit.facts import read_facts
 from apply.files.host_paths import HostPaths

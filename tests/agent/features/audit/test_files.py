@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.features.audit.readers.files import MAX_FAULTS, check_files
+from agent.features.audit.facts.files import MAX_FAULTS, check_files
 from apply.files.audit.claimed_disks import claimed_disks
 from apply.files.audit.ignored_lines import Dialect, ignored_lines
 from apply.files.host_paths import HostPaths

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from agent.features.audit.readers.hidden_groups import NeededGroupReader
+from agent.features.audit.facts.hidden_groups import NeededGroupReader
 from store.codes.audit.mounts import VG_HIDDEN, VOLUME_NOT_ACTIVATED
 from store.codes.maps import IO_HANGS
 from store.errors import UnavailableError

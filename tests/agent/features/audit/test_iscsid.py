@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from agent.cluster.san.labels import PortLabel
-from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.checks.iscsid import CHECKS
-from agent.features.audit.readers import iscsid
+from agent.features.audit.facts import iscsid
+from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.cells.audit.facts import Reading
 from apply.cells.audit.iscsid import IscsidFacts
 from tests.agent.cluster.san.checks.test_ok_to_stop import ask, one_node, working

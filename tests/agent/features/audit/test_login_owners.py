@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from agent.features.audit.check import Examined, NotChecked, Note, Warn
 from agent.features.audit.checks.boot_logins import sessions
-from agent.features.audit.readers.boot import SOURCES
+from agent.features.audit.facts.boot import SOURCES
+from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
 from apply.cells.audit.boot import BootFacts, Login, Logins, Service, Start
 from apply.config.model import Storage
 from store.health.cells import NODE_FACTS, Cell

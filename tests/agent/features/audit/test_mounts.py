@@ -7,10 +7,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.features.audit.check import Examined, Warn
 from agent.features.audit.checks.boot_logins import services
-from agent.features.audit.readers.boot import BootLunReader
-from agent.features.audit.readers.mounts import MountReader
+from agent.features.audit.facts.boot import BootLunReader
+from agent.features.audit.facts.mounts import MountReader
+from agent.features.audit.model.check import Examined, Warn
 from agent.features.audit.report.blind_spots import blind_spots_json
 from agent.host.readers.source import Source
 from apply.cells.audit.boot import NO_PARTITIONS, BootLunFacts

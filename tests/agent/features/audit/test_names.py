@@ -7,11 +7,11 @@ import msgspec
 import pytest
 
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import Examined, NotChecked, Warn
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.files import CHECKS
-from agent.features.audit.readers.names import TOO_MANY, NameReader
-from agent.features.audit.results import run_check
+from agent.features.audit.facts.names import TOO_MANY, NameReader
+from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.names import NameFacts
 from scripts.golden.host.audit_names import NAME_FACTS

@@ -7,19 +7,19 @@ from types import SimpleNamespace
 import pytest
 
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit import steps
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import NotChecked, Note, Warn
+from agent.features.audit.acceptances.covers import Acceptances
 from agent.features.audit.checks import boot_disks
+from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.failover.one_path import one_path_luns
 from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns
+from agent.features.audit.facts.unmapped import UnmappedReader
 from agent.features.audit.layers.folding import layer_facts
 from agent.features.audit.layers.model import Layer, returns
-from agent.features.audit.namespaces import NodeNamespaces
-from agent.features.audit.readers.unmapped import UnmappedReader
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Note, Warn
+from agent.features.audit.model.namespaces import NodeNamespaces
 from agent.features.audit.report import local
 from agent.features.audit.report.layers import layers_json
-from agent.features.audit.results import run_check
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.layers import Kind
 from apply.cells.audit.mounts import MountEntry, MountFacts, NeededLunFacts, ReturnFacts

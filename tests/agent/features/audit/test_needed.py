@@ -9,8 +9,8 @@ import pytest
 from agent.cluster.view.expiry.timers import ClockReading
 from agent.features.accept.plan import accept
 from agent.features.alerts.problem_tracker import ProblemTracker
-from agent.features.audit.check import Warn
-from agent.features.audit.readers import needed
+from agent.features.audit.facts import needed
+from agent.features.audit.model.check import Warn
 from agent.host.tasks.journal import RETIRED_PREFIX, TASKS_KIND
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.mounts import AbsentLun, NeededLunFacts

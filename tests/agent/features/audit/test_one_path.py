@@ -8,8 +8,8 @@ import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
 from agent.cluster.san.ports import path_ends
-from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.checks.failover.one_path import one_path_luns
+from agent.features.audit.model.check import Examined, NotChecked, Warn
 from agent.features.audit.report import local
 from agent.features.audit.san.weaknesses import audit
 from apply.cells.audit.boot import BootLunFacts

@@ -8,9 +8,9 @@ import pytest
 
 from agent.base.settings.schema import MultipathSettings
 from agent.cluster.san.labels import PortLabel
-from agent.features.audit.check import Examined, NotChecked, Note, Warn
 from agent.features.audit.checks.paths import CHECKS
-from agent.features.audit.readers.paths import PathReader
+from agent.features.audit.facts.paths import PathReader
+from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
 from apply.cells.audit.facts import Reading, read_facts
 from apply.cells.audit.paths import CounterGrowth, PathFacts, ProbedLink
 from scripts.golden.host.audit_paths import PATH_FACTS

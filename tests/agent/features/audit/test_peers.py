@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import Examined, NotChecked, Note, Warn
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.peers.table import CHECKS
-from agent.features.audit.readers.peers import peer_facts
-from agent.features.audit.results import run_check
+from agent.features.audit.facts.peers import peer_facts
+from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.audit.peers import MapSettings, PeerFacts
 from apply.cells.audit.proxmox import ProxmoxFacts

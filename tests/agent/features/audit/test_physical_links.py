@@ -9,9 +9,9 @@ import pytest
 from agent.cluster.san.graph import San
 from agent.cluster.san.labels import independence_id
 from agent.cluster.san.ports import path_ends
-from agent.features.audit.acceptances import Acceptances, Place, acceptance_value
-from agent.features.audit.check import Examined, NotChecked, Warn
+from agent.features.audit.acceptances.covers import Acceptances, Place, acceptance_value
 from agent.features.audit.checks.failover.physical_links import single_interfaces, single_physical_ports
+from agent.features.audit.model.check import Examined, NotChecked, Warn
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.boot import BootLunFacts, LunGroup, Uplink
 from apply.cells.ports import AMBIGUOUS, Cabling, HostPort, PortFacts

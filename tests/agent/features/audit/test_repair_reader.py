@@ -9,8 +9,8 @@ import pytest
 import agent.main
 from agent.base.statedir.backup import create_backup
 from agent.base.statedir.restore import restore_node
-from agent.features.audit.readers import iscsid
-from agent.features.audit.readers.usable import UsableReader
+from agent.features.audit.facts import iscsid
+from agent.features.audit.facts.usable import UsableReader
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.host.loops import Host
 from apply.cells.audit.iscsid import IscsidFacts

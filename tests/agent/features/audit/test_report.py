@@ -14,14 +14,14 @@ from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records, report_lines
 from agent.cli.terminal.console import Console
 from agent.cluster.san.checks.dependence import Doubt
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import Check, DetailNote, Examined, NotChecked, Note, Warn
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.checks.core.objects import NO_WORKING_PATH, OBJECTS
+from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
-from agent.features.audit.objects import NO_WORKING_PATH, OBJECTS
-from agent.features.audit.readers.files import FileReader
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.facts.files import FileReader
+from agent.features.audit.model.check import Check, DetailNote, Examined, NotChecked, Note, Warn
 from agent.features.audit.report.document import report_json
-from agent.features.audit.results import run_check
-from agent.features.audit.table import CHECKS
 from apply.cells.audit.boot import BootFacts, BootLunFacts, Login, Logins, LunGroup
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from apply.cells.audit.failover import FailoverFacts

@@ -8,12 +8,12 @@ import msgspec
 import pytest
 
 from agent.cluster.san.checks.dependence import Doubt
-from agent.features.audit.acceptances import Acceptances, Place, acceptance_value
-from agent.features.audit.check import Check, Warn
+from agent.features.audit.acceptances.covers import Acceptances, Place, acceptance_value
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model.check import Check, Warn
 from agent.features.audit.report.cluster import _add_san_findings
 from agent.features.audit.report.document import report_json, status_of
-from agent.features.audit.results import run_check
-from agent.features.audit.table import CHECKS
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.files import FileFacts
 from scripts.golden.host.audit import FILE_FACTS, WARNING

@@ -10,11 +10,11 @@ import pytest
 from agent.cluster.view.expiry.timers import ClockReading
 from agent.cluster.view.reported_cells import GivenCells
 from agent.features.accept.plan import accept
-from agent.features.audit.acceptances import Place, acceptance_value
-from agent.features.audit.check import NotChecked, Warn
+from agent.features.audit.acceptances.covers import Place, acceptance_value
 from agent.features.audit.checks.mounts import CHECKS
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.readers import needed
+from agent.features.audit.facts import needed
+from agent.features.audit.model.check import NotChecked, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.features.incidents.observation import Observation
 from agent.host.storage.proxmox_targets import Targets

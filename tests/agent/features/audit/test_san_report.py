@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from agent.features.audit.san_accept import accept_weaknesses
-from agent.features.audit.san_report import all_weaknesses, audit_json
+from agent.features.audit.acceptances.san_accept import accept_weaknesses
+from agent.features.audit.checks.san_report import all_weaknesses, audit_json
 from agent.reports.check import check_document
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.repairs import Repair, RepairFacts

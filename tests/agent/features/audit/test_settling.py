@@ -8,9 +8,9 @@ import pytest
 from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records
 from agent.cluster.san.gaps import Gap
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked
-from agent.features.audit.reported_reasons import step_for_reported
+from agent.features.audit.checks.core.reported_reasons import step_for_reported
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked
 from apply.cells.audit.mounts import STARTING
 from tests.agent.features.audit.test_answers import BY_CODE, DOUBT, giving, report_of
 from tests.agent.features.audit.test_report import host, screen

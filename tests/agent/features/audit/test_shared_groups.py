@@ -8,11 +8,11 @@ import msgspec
 import pytest
 
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import Examined, NotChecked, Warn
-from agent.features.audit.readers.shared_groups import SharedGroupReader
-from agent.features.audit.results import run_check
-from agent.features.audit.table import CHECKS
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.facts.shared_groups import SharedGroupReader
+from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.cells.audit.boot import SharedGroupFacts
 from apply.cells.audit.facts import read_facts
 from apply.cells.storage import VolumeGroupDetail

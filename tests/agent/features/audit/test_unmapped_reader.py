@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit.readers.unmapped import UnmappedReader
+from agent.features.audit.facts.unmapped import UnmappedReader
 from agent.host.readers.source import AuditHost
 from apply.cells.node_facts import NodeFacts
 from apply.files.host_paths import HostPaths

@@ -8,10 +8,10 @@ import msgspec
 import pytest
 
 from agent.cluster.view.reported_cells import GivenCells
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked, Warn
 from agent.features.audit.checks.usable import CHECKS
-from agent.features.audit.readers import io_causes, usable
+from agent.features.audit.facts import io_causes, usable
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Warn
 from agent.host.readers.source import AuditHost
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.usable import UsableFacts

@@ -4,7 +4,7 @@ from unittest.mock import patch
 
 import pytest
 
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.usable import WRITES, UsableFacts
 from tests.agent.features.incidents.night import running_night
 from tests.agent.features.incidents.test_recorder import about

@@ -21,8 +21,8 @@ EXCEPTIONS = {
     "agent/cluster/san/arrays/families.py": "the vendors' patterns of port names",
     "agent/cluster/san/arrays/controllers.py": "the vendors' patterns of port names",
     "agent/features/alerts/message.py": "a sample path in the test alert",
-    "agent/features/audit/readers/mounts.py": "udev's names in /dev/disk/by-path",
-    "agent/features/audit/readers/path_timeouts.py": "the kernel's name of an NVMe transport",
+    "agent/features/audit/facts/mounts.py": "udev's names in /dev/disk/by-path",
+    "agent/features/audit/facts/path_timeouts.py": "the kernel's name of an NVMe transport",
     "apply/syntax/keywords.py": "the protocols of multipath.conf",
 }
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import pytest
 
-from agent.features.audit.readers.path_timeouts import TimeoutReader
+from agent.features.audit.facts.path_timeouts import TimeoutReader
 from apply.health.identify_paths import identify_path
 from apply.health.unconfigured_luns import is_local
 from apply.host.kernel.attachment import attachment_of

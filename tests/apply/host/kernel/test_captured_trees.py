@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.features.audit.readers.path_timeouts import TimeoutReader
+from agent.features.audit.facts.path_timeouts import TimeoutReader
 from apply.cells.audit.failover import PathTimeouts
 from apply.health.identify_paths import identify_path
 from apply.host.kernel import fc, iscsi, nvme

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from agent.features.audit import steps
-from agent.features.audit.check import DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.failover.groups import checkable_groups
 from agent.features.audit.checks.peers.compare import up_priorities
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import DetailNote, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 
 _PURE = ("PURE", "FlashArray")
 """The one exception. multipath-tools has turned `detect_prio` off for this model since 0.9.8 (commit ca62dfa2, January 2024)."""

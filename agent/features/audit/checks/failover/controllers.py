@@ -10,12 +10,12 @@ from agent.cluster.san.arrays.controllers import Controller, assign
 from agent.cluster.san.arrays.identity import Array, Arrays
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.retired_luns import retired_luns_on
-from agent.features.audit import steps
-from agent.features.audit.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.paths import identify_arrays
 from agent.features.audit.checks.peers.compare import is_working, unchecked_maps, up_priorities
 from agent.features.audit.checks.peers.presence import without_volumes
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.situations import Situation
 from apply.health.maps.priorities import NON_OPTIMIZED, OPTIMIZED
 

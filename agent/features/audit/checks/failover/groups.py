@@ -2,10 +2,10 @@
 
 from typing import NamedTuple
 
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked
 from agent.features.audit.checks.peers.compare import unchecked_maps, working_luns
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.failover import FailoverFacts, FailoverGroup
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 

@@ -14,14 +14,14 @@ from agent.cluster.san.gaps import Gap
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Attachment, Group, InUse, SanNode, SanPath
 from agent.cluster.san.ports import is_pcie_port, port_name
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked, Result, Warn
+from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.checks.peers.presence import is_orchestrated
 from agent.features.audit.checks.removed_disks import removed_disk_gaps
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.objects import NO_WORKING_PATH
-from agent.features.audit.san_report import audit_of
+from agent.features.audit.checks.san_report import audit_of
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import BootLunFacts
 from apply.cells.guests import Guests
 from apply.cells.multipath_map import MapDetail, MapMeasures

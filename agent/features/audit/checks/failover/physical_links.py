@@ -12,11 +12,11 @@ from agent.cluster.san.gaps import Gap
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Attachment, Group, SanNode
 from agent.cluster.san.ports import normalize_port
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked, Result, Warn
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.checks.failover.one_path import Exemptions, is_own_target
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import BootLunFacts, Uplink
 from apply.host.identity.transports import is_in_session
 

@@ -1,11 +1,11 @@
 """The checks that failover will work, and in time."""
 
-from agent.features.audit.check import Check
 from agent.features.audit.checks.failover.arrays import array_settings, request_sizes
 from agent.features.audit.checks.failover.controllers import single_controllers
 from agent.features.audit.checks.failover.one_path import one_path_luns
 from agent.features.audit.checks.failover.physical_links import single_physical_ports
 from agent.features.audit.checks.failover.times import outage_tolerance, slow_failovers
+from agent.features.audit.model.check import Check
 from apply.cells.audit.boot import BootLunFacts
 from apply.cells.audit.failover import MAX_STALL_SECONDS, FailoverFacts
 from store.codes.audit.boot import OUTAGE_TOLERANCE

@@ -3,10 +3,10 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from agent.features.audit import steps
-from agent.features.audit.check import DetailNote, Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.failover.groups import CheckableGroup, checkable_groups
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import DetailNote, Examined, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts
 from apply.cells.audit.failover import FC, MAX_STALL_SECONDS, NVME, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
 from store.shell import shell_command

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from agent.cluster.view.queries.agentless_nodes import agentless_nodes
-from agent.features.audit.check import Examined, NotChecked, Result, Warn
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.proxmox import ProxmoxFacts
 from apply.config.agentless_nodes import restriction_hint
 

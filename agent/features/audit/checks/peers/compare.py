@@ -7,9 +7,9 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
-from agent.features.audit import steps
-from agent.features.audit.check import Examined, NotChecked
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Examined, NotChecked
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.situations import Situation, split_cell
 from apply.health.classify import USABLE, PathClass
 from apply.health.unconfigured_luns import is_local

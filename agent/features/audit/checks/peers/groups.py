@@ -3,8 +3,6 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
-from agent.features.audit import steps
-from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import (
     UP,
     count_examined,
@@ -18,7 +16,9 @@ from agent.features.audit.checks.peers.compare import (
     values_by_node,
 )
 from agent.features.audit.checks.peers.settings import settings_positions
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.situations import Situation

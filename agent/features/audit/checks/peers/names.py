@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from msgspec import UNSET
 
-from agent.features.audit import steps
-from agent.features.audit.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.checks.peers.compare import has_map, unchecked_maps, values_by_node, working_luns
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.names import NameFacts
 from apply.cells.audit.peers import PeerFacts
 from apply.options.wwid import FRIENDLY_NAME

@@ -4,10 +4,10 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked, Note, Result, Warn
 from agent.features.audit.checks.peers.compare import working_luns
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import MountFacts
 from apply.cells.audit.names import NameFacts
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail

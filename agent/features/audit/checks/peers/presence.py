@@ -7,12 +7,12 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.no_map import explain_no_map
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
-from agent.features.audit import steps
-from agent.features.audit.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.checks.core.results import NEEDS_CLUSTER
 from agent.features.audit.checks.peers.compare import count_examined, has_map, shared_luns, situations, unchecked_maps, values_by_node
 from agent.features.audit.checks.peers.namespaces import MAP_IT, absent_paths, missing_namespaces, subsystems_of
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.results import NEEDS_CLUSTER
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.guests import Guests
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import Situation, split_cell

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import UNSET
 
-from agent.features.audit import steps
-from agent.features.audit.check import NotChecked, Result, Warn
 from agent.features.audit.checks.peers.compare import count_examined, has_map, outliers, shared_by_config, unchecked_maps, values_by_node
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.peers import QUEUEING_DISABLED, MapSettings, PeerFacts
 from apply.cells.node_maps import NodeMaps
 

@@ -1,11 +1,11 @@
 """The checks that the nodes agree."""
 
-from agent.features.audit.check import Check
 from agent.features.audit.checks.peers.agentless import nodes_without_agent
 from agent.features.audit.checks.peers.groups import different_groups, ignored_alua, mixed_groups
 from agent.features.audit.checks.peers.names import ambiguous_names
 from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns, paths_without_map
 from agent.features.audit.checks.peers.settings import different_settings
+from agent.features.audit.model.check import Check
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
 from store.codes.audit.peers import (

@@ -2,8 +2,8 @@
 
 import pytest
 
+from agent.features.audit.facts import layers as layer_readers
 from agent.features.audit.layers.model import Layer, returns
-from agent.features.audit.readers import layers as layer_readers
 from apply.cells.audit.layers import Kind
 from tests.agent.features.audit.layers.layer_host import LayerHost
 

@@ -6,14 +6,14 @@ Its generators are this machine's.
 import os
 from pathlib import Path
 
-from agent.features.audit.acceptances import Acceptances
+from agent.features.audit.acceptances.covers import Acceptances
 from agent.features.audit.checks import boot, layers, mounts
-from agent.features.audit.readers import boot as boot_readers
-from agent.features.audit.readers import hidden_groups
-from agent.features.audit.readers import layers as layer_readers
-from agent.features.audit.readers import mounts as mount_readers
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.facts import boot as boot_readers
+from agent.features.audit.facts import hidden_groups
+from agent.features.audit.facts import layers as layer_readers
+from agent.features.audit.facts import mounts as mount_readers
 from agent.features.audit.report.document import report_json
-from agent.features.audit.results import run_check
 from agent.host.readers.subjects import SubjectReader
 from apply.files.host_paths import HostPaths
 from apply.host.run_command import ProgramOutput

@@ -4,7 +4,7 @@ import json
 import time
 from pathlib import Path
 
-from agent.features.audit.readers import layers as layer_readers
+from agent.features.audit.facts import layers as layer_readers
 from apply.cells.multipath_map import no_paths
 from apply.host.run_command import ProgramOutput
 from apply.volumes.boot.last_boot import LastBoot

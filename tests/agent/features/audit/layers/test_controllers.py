@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.features.audit.readers import layers as layer_readers
+from agent.features.audit.facts import layers as layer_readers
 from tests.agent.features.audit.boot_host import UNITS, WANTS
 from tests.agent.features.audit.layers.layer_host import RULES
 from tests.agent.features.audit.layers.nvme_host import (

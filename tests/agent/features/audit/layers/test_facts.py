@@ -6,14 +6,14 @@ import msgspec
 import pytest
 
 from agent.features.accept.plan import accept
-from agent.features.audit.acceptances import Acceptances, acceptance_value
+from agent.features.audit.acceptances.covers import Acceptances, acceptance_value
+from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.layers import CHECKS
+from agent.features.audit.facts.layers import LayerReader
 from agent.features.audit.layers.folding import TOO_MANY, layer_facts
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
-from agent.features.audit.readers.layers import LayerReader
 from agent.features.audit.report.cluster import run_audit
 from agent.features.audit.report.document import report_json, status_of
-from agent.features.audit.results import run_check
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.layers import Kind, LayerFacts, LayerGroup, Verdict

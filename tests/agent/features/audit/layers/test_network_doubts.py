@@ -8,10 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from agent.features.audit.check import Examined, NotChecked, Warn
 from agent.features.audit.checks.boot_network import CHECKS
 from agent.features.audit.layers.network import _Questions
 from agent.features.audit.layers.older_network import boot_network_facts
+from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.host.network.interfaces import InterfaceDetails, LocalAddress
 from apply.host.network.routes import Route
 from apply.volumes.boot.network.plan import PlannedLink

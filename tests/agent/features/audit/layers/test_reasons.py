@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.features.audit.readers import layers as layer_readers
+from agent.features.audit.facts import layers as layer_readers
 from apply.volumes.boot.last_boot import LastBoot
 from store.errors import UnavailableError
 from tests.agent.features.audit.boot_host import UNITS, WANTS, WWID

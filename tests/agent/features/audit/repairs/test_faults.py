@@ -5,12 +5,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.features.audit.acceptances import Place, acceptance_value, digest
-from agent.features.audit.check import Warn
-from agent.features.audit.readers.usable import NATIVE_NVME, TOO_MANY
-from agent.features.audit.repair_reader import Memory, decode_memory
+from agent.features.audit.acceptances.covers import Place, acceptance_value, digest
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.facts.usable import NATIVE_NVME, TOO_MANY
+from agent.features.audit.model.check import Warn
 from agent.features.audit.repairs.faults import WHOLE_NODE, Fault, Observation, RecentRepairs, ends_with_repair, observe
-from agent.features.audit.table import CHECKS
+from agent.features.audit.repairs.reader import Memory, decode_memory
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.mounts import NeededLunFacts, ReturnFacts

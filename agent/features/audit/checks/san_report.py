@@ -11,8 +11,8 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.graph import San
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.retired_luns import is_retired
-from agent.features.audit.acceptances import CHECK_OPTION
-from agent.features.audit.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.covers import CHECK_OPTION
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.san.setups import PATH_COUNT_CODES, cabling_weaknesses, direct_use_weakness
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Audit, Weakness, audit
 from agent.responses.san import AuditFindingJson, AuditJson

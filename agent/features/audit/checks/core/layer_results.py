@@ -7,9 +7,9 @@ and which judge the facts of older agents. If such a rule already reports the la
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
-from agent.features.audit.check import Examined, NotChecked, Result, Warn
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.layer_nouns import words_before_name
+from agent.features.audit.layers.nouns import words_before_name
+from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Kind, LayerFacts, LayerGroup, Verdict
 from apply.cells.audit.mounts import ELSEWHERE, KERNEL_NAME, MISSING, PATH_DEVICE
 from store.codes.audit import boot, mounts

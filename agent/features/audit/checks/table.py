@@ -1,10 +1,10 @@
 """The table of all checks, in the order of the report."""
 
-from agent.features.audit.check import Check
 from agent.features.audit.checks import boot, boot_disks, boot_network, files, iscsid, layers, mounts, paths, usable
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK, SAN_CHECK
 from agent.features.audit.checks.failover import table as failover
 from agent.features.audit.checks.peers import table as peers
+from agent.features.audit.model.check import Check
 
 CHECKS: tuple[Check, ...] = (
     *peers.CHECKS,

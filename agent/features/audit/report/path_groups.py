@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from agent.cluster.view.cluster_view import ClusterView
-from agent.features.audit.check import Warn
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.results import own_results
-from agent.features.audit.table import CHECKS
+from agent.features.audit.checks.core.results import own_results
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model.check import Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from store.codes.audit.peers import ALUA_IGNORED, MIXED_PATH_GROUP
 from store.codes.finding import Finding, Subject, finding
 

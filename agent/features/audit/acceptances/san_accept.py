@@ -10,7 +10,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.adapter import acceptance_batches
 from agent.edits.accept.paths import cell_with_paths, path_acceptance, paths_to_accept
 from agent.edits.writer import EditWriter
-from agent.features.audit.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.san.setups import PATH_COUNT_CODES
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness
 from store.errors import UsageError, quote_for_message

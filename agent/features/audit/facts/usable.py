@@ -11,7 +11,7 @@ import structlog
 from msgspec import UNSET, UnsetType
 
 from agent.cluster.view.expiry.timers import boot_id
-from agent.features.audit.readers.io_causes import IoCauses
+from agent.features.audit.facts.io_causes import IoCauses
 from agent.host.readers.source import AuditHost, Source
 from apply.cells.audit.usable import MAX_IDLE_LUNS, UsableFacts
 from apply.cells.node_maps import NO_MAPS, NodeMaps

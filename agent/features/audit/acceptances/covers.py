@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from agent.features.audit.check import Warn
+from agent.features.audit.model.check import Warn
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, identify
 from store.codes.entry import Code
 from store.document import Options

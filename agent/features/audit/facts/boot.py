@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from agent.features.audit.readers.boot_sessions import sessions_to_restore
-from agent.features.audit.readers.shared_groups import SharedGroupReader
+from agent.features.audit.facts.boot_sessions import sessions_to_restore
+from agent.features.audit.facts.shared_groups import SharedGroupReader
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import (
     BY_DISCOVERY,

@@ -1,7 +1,7 @@
 """The steps for the reasons that nodes report in their facts. The readers' constants are the values of those fields on the wire."""
 
-from agent.features.audit import steps
-from agent.features.audit.readers import hidden_groups, mounts, names, needed, usable
+from agent.features.audit.facts import hidden_groups, mounts, names, needed, usable
+from agent.features.audit.model import steps
 from agent.host.readers.subjects import STILL_READING
 from apply.cells.audit import facts
 from apply.cells.audit.mounts import STARTING

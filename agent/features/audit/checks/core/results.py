@@ -6,13 +6,13 @@ from typing import NamedTuple, TypeVar
 
 import structlog
 
-from agent.features.audit import steps
-from agent.features.audit.acceptances import Acceptance, Acceptances, Place, warning_id
-from agent.features.audit.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.layer_results import layer_results
-from agent.features.audit.objects import unchecked_luns
-from agent.features.audit.reported_reasons import step_for_reported
+from agent.features.audit.acceptances.covers import Acceptance, Acceptances, Place, warning_id
+from agent.features.audit.checks.core.layer_results import layer_results
+from agent.features.audit.checks.core.objects import unchecked_luns
+from agent.features.audit.checks.core.reported_reasons import step_for_reported
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 
 NEEDS_CLUSTER = "this check needs the agents of a cluster"
 _Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])

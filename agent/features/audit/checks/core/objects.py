@@ -7,9 +7,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from agent.cluster.san.checks.dependence import Doubt
-from agent.features.audit import steps
-from agent.features.audit.check import Check, NotChecked, Result, Warn
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model import steps
+from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.situations import split_cell
 from apply.host.identity.transports import is_in_session
 from store.codes.audit import boot, failover, files, mounts, paths, peers, usable

@@ -12,8 +12,8 @@ from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san.index import san_of_cells
-from agent.features.audit import steps
-from agent.features.audit.namespaces import NodeNamespaces
+from agent.features.audit.model import steps
+from agent.features.audit.model.namespaces import NodeNamespaces
 from apply.cells.audit.facts import FactsT, Reading, read_facts
 from store.codes.finding import Finding
 from store.codes.maps import DETACHING

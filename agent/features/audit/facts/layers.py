@@ -11,6 +11,9 @@ from operator import attrgetter
 from pathlib import Path
 from typing import NamedTuple
 
+from agent.features.audit.facts.mounts import shows_mounts
+from agent.features.audit.facts.shared_groups import require_usable_lvm
+from agent.features.audit.facts.signatures import read_signatures
 from agent.features.audit.layers.controllers import Controllers, Owners
 from agent.features.audit.layers.devices import Devices
 from agent.features.audit.layers.folding import layer_facts
@@ -24,10 +27,7 @@ from agent.features.audit.layers.next_boot import NextBoot
 from agent.features.audit.layers.older_network import boot_network_facts
 from agent.features.audit.layers.volumes import LvmAnswer, Members, Volumes, groups_on_luns
 from agent.features.audit.layers.wires import Wires
-from agent.features.audit.namespaces import NodeNamespaces
-from agent.features.audit.readers.mounts import shows_mounts
-from agent.features.audit.readers.shared_groups import require_usable_lvm
-from agent.features.audit.readers.signatures import read_signatures
+from agent.features.audit.model.namespaces import NodeNamespaces
 from agent.host.readers.source import AuditHost, Source, root_of
 from agent.host.storage.lvm_cache import may_block_io
 from apply.cells.audit.boot import BootFacts

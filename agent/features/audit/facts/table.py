@@ -1,6 +1,6 @@
 """The table of all sources of the audit's facts."""
 
-from agent.features.audit.readers import (
+from agent.features.audit.facts import (
     boot,
     boot_disks,
     failover,

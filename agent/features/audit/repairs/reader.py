@@ -15,12 +15,13 @@ import structlog
 
 from agent.cluster.problems.collector import Problems, stale_view_reason
 from agent.edits.writer import EditWriter
-from agent.features.audit.acceptances import CHECK_OPTION, covered_luns
+from agent.features.audit.acceptances.covers import CHECK_OPTION, covered_luns
+from agent.features.audit.acceptances.in_effect import accepted_in_effect, is_stored, repair_facts, reported_repairs
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.in_effect import accepted_in_effect, is_stored, repair_facts, reported_repairs
-from agent.features.audit.readers.mounts import fit_into_cell
-from agent.features.audit.readers.needed import BOOT_SECONDS
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.facts.mounts import fit_into_cell
+from agent.features.audit.facts.needed import BOOT_SECONDS
+from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.repairs.faults import (
     BOUND_TO_BOOT,
     SURVIVE_RESTART,
@@ -33,7 +34,6 @@ from agent.features.audit.repairs.faults import (
 )
 from agent.features.audit.repairs.uncovered import PathCounts, watch_uncovered
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
-from agent.features.audit.table import CHECKS
 from agent.host.health.baseline_recovery import choose_responders
 from apply.cells.audit.repairs import Repair, RepairFacts
 from gossip.engine import Engine
@@ -56,7 +56,7 @@ log = structlog.get_logger("host")
 
 
 class Memory(msgspec.Struct, frozen=True):
-    """The reader's record. `watched` has the acceptances of `agent.features.audit.repairs.uncovered`, by ID, each with its edit."""
+    """The reader's record. `watched` has the acceptances of the module `uncovered`, by ID, each with its edit."""
 
     repairs: tuple[Repair, ...] = ()
     watched: dict[str, tuple[str, PathCounts]] = {}

@@ -10,9 +10,9 @@ from typing import TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from agent.features.audit.readers.boot_guests import read_boot_guests
-from agent.features.audit.readers.exclusive_mounts import exclusive_mounts, file_system_uuid
-from agent.features.audit.readers.mount_order import SWAP, dependents, order_verdict, waits_for_network
+from agent.features.audit.facts.boot_guests import read_boot_guests
+from agent.features.audit.facts.exclusive_mounts import exclusive_mounts, file_system_uuid
+from agent.features.audit.facts.mount_order import SWAP, dependents, order_verdict, waits_for_network
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Service
 from apply.cells.audit.mounts import (

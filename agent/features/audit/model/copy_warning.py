@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from agent.features.audit.check import Warn
+from agent.features.audit.model.check import Warn
 from apply.cells.audit.mounts import CopiedContent
 from store.codes.audit import mounts as codes
 from store.codes.entry import Code

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from agent.features.audit.readers.path_timeouts import TimeoutReader
-from agent.features.audit.readers.setting_origins import SettingOrigins
+from agent.features.audit.facts.path_timeouts import TimeoutReader
+from agent.features.audit.facts.setting_origins import SettingOrigins
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.failover import ASYMMETRIC, UNIFORM, FailoverFacts, FailoverGroup
 from apply.files.host_paths import HostPaths

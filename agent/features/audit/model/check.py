@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple
 
-from agent.features.audit.evidence import AuditEvidence
+from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.facts import Facts
 from apply.cells.audit.layers import Verdict
 from store.codes.entry import Code, MaybeCode

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
-from agent.features.audit.acceptances import CHECK_OPTION, covered_luns, with_covered_luns
+from agent.features.audit.acceptances.covers import CHECK_OPTION, covered_luns, with_covered_luns
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.repairs import Repair, RepairFacts

@@ -8,10 +8,10 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
+from agent.features.audit.facts.mounts import fit_into_cell, read_boot_entries, shows_mounts
+from agent.features.audit.facts.shared_groups import require_usable_lvm, storage_cfg_text
 from agent.features.audit.layers.volumes import GROUP_UUID
-from agent.features.audit.namespaces import NodeNamespaces
-from agent.features.audit.readers.mounts import fit_into_cell, read_boot_entries, shows_mounts
-from agent.features.audit.readers.shared_groups import require_usable_lvm, storage_cfg_text
+from agent.features.audit.model.namespaces import NodeNamespaces
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
 from apply.cells.multipath_map import MapDetail

@@ -9,13 +9,13 @@ from agent.cluster.diagnosis.grouping import group_findings
 from agent.cluster.problems.sources import Contribution, Scope
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
-from agent.features.audit.acceptances import Acceptances
-from agent.features.audit.check import NotChecked, Warn
-from agent.features.audit.evidence import AuditEvidence
-from agent.features.audit.in_effect import accepted_in_effect
-from agent.features.audit.results import own_results
-from agent.features.audit.san_report import audit_findings, current_setups
-from agent.features.audit.table import CHECKS
+from agent.features.audit.acceptances.covers import Acceptances
+from agent.features.audit.acceptances.in_effect import accepted_in_effect
+from agent.features.audit.checks.core.results import own_results
+from agent.features.audit.checks.san_report import audit_findings, current_setups
+from agent.features.audit.checks.table import CHECKS
+from agent.features.audit.model.check import NotChecked, Warn
+from agent.features.audit.model.evidence import AuditEvidence
 from store.codes.entry import Code
 from store.codes.finding import Finding, Source, Subject, finding
 from store.errors import abbreviate_list

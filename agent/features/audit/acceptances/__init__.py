@@ -1,0 +1,1 @@
+"""The acceptances of the audit's warnings: what each covers, and which of them are in effect."""
