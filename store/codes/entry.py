@@ -6,7 +6,7 @@ code from another node or an older version is also a `Code`, but may be missing 
 
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import Literal, NamedTuple, NewType
+from typing import Any, Literal, NamedTuple, NewType
 
 Code = NewType("Code", str)
 MaybeCode = Code | Literal[""]
@@ -25,6 +25,15 @@ SEVERITY_RANK = {severity: rank for rank, severity in enumerate(Severity)}
 """For sorting: the worst severity has the lowest number."""
 
 
+class Effect(StrEnum):
+    """The meaning of a check or a problem for one of the audit's two answers."""
+
+    NONE = "none"  # a warning leaves the answer as it is
+    DOUBTS = "doubts"  # a warning turns a yes into "cannot tell"
+    REFUTES = "refutes"  # a warning gives a no
+    NEEDED = "needed"  # the same, and there is no yes unless the check was made
+
+
 class CodeEntry(NamedTuple):
     """The table entry for one code.
 
@@ -32,7 +41,7 @@ class CodeEntry(NamedTuple):
     what to do, and is empty if no action is needed. Words in capitals are placeholders, as in `pathmesh storage create-vg ID`.
     Only conditions (see `store.codes.table`) have a hint and a translation.
 
-    The boolean fields are the code's *traits*: facts about its meaning, which rules read through the sets in `store.codes.table`.
+    The other fields are the code's *traits*: facts about its meaning, which rules read through the sets in `store.codes.table`.
     Word a new trait so that its absence is safe, because a code from another version has no traits.
     """
 
@@ -81,28 +90,32 @@ class CodeEntry(NamedTuple):
     harmless_in_trial: bool = False
     """The problem is no evidence against a change: it is a wait, follows from any change or from none, or is due to another node."""
 
+    # The effects on the audit's answers, if `host-problem` reports the problem. The traits of harm and of paths imply further ones.
+    failover: Effect = Effect.NONE
+    reboot: Effect = Effect.NONE
+
 
 class CodeGroup:
     """A group of related codes, which is also one section of the reference page. `about` is that section's introduction.
 
-    `traits` are boolean fields of `CodeEntry`. Those of the group are the defaults for its codes, and each code can override them.
+    `traits` are fields of `CodeEntry`. Those of the group are the defaults for its codes, and each code can override them.
     """
 
-    def __init__(self, title: str, about: str = "", **traits: bool) -> None:
+    def __init__(self, title: str, about: str = "", **traits: Any) -> None:
         self.title = title
         self.about = about
         self._default_traits = traits
         self.entries: dict[Code, CodeEntry] = {}
 
-    def error(self, name: str, description: str, german: str, hint: str, **traits: bool) -> Code:
+    def error(self, name: str, description: str, german: str, hint: str, **traits: Any) -> Code:
         """Add a code with the severity `error`, and return its constant."""
         return self._add(name, CodeEntry(Severity.ERROR, description, hint, german, **self._default_traits | traits))
 
-    def warning(self, name: str, description: str, german: str, hint: str, **traits: bool) -> Code:
+    def warning(self, name: str, description: str, german: str, hint: str, **traits: Any) -> Code:
         """Add a code with the severity `warning`, and return its constant."""
         return self._add(name, CodeEntry(Severity.WARNING, description, hint, german, **self._default_traits | traits))
 
-    def info(self, name: str, description: str, german: str, hint: str = "", **traits: bool) -> Code:
+    def info(self, name: str, description: str, german: str, hint: str = "", **traits: Any) -> Code:
         """Add a code with the severity `info`, and return its constant."""
         return self._add(name, CodeEntry(Severity.INFO, description, hint, german, **self._default_traits | traits))
 

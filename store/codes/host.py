@@ -1,7 +1,7 @@
 """Problem codes for applying the configuration to a host: multipathd, the programs that the agent runs, and apply results."""
 
 from store.codes.distributions import RUN_UPDATE_INITRAMFS, START_DAEMON, THEN_UPDATE_INITRAMFS, run_install
-from store.codes.entry import CodeGroup
+from store.codes.entry import CodeGroup, Effect
 
 DAEMON_CODES = CodeGroup(
     "multipathd and other programs",
@@ -290,6 +290,7 @@ DISABLED_CMDLINE = NODE_NOTE_CODES.error(
     "Multipath ist in der Kernel-Kommandozeile deaktiviert",
     "Remove `nompath` or `multipath=off` from the boot loader configuration and reboot. Until then, multipathd does not start",
     hides_state=True,
+    reboot=Effect.DOUBTS,
 )
 MODULE_MISSING = NODE_NOTE_CODES.error(
     "module-missing",
@@ -304,12 +305,14 @@ INITRAMFS_STALE = NODE_NOTE_CODES.warning(
     "die Multipath-Dateien im initramfs sind veraltet",
     f"{RUN_UPDATE_INITRAMFS} before the next reboot. The host uses these files until the root file system is mounted",
     harmless_in_trial=True,
+    reboot=Effect.DOUBTS,
 )
 BOOT_NAME = NODE_NOTE_CODES.error(
     "boot-name",
     "the next boot will fail because the initramfs lacks the root device's alias",
     "der nächste Start wird fehlschlagen, weil dem initramfs der Alias des Root-Geräts fehlt",
     f"Define the alias from `root=` in `/etc/multipath.conf`, {THEN_UPDATE_INITRAMFS}. See docs/how-to/boot-from-san.md",
+    reboot=Effect.REFUTES,
 )
 DUPLICATE_MULTIPATH_OWNER = NODE_NOTE_CODES.warning(
     "duplicate-multipath-owner",
@@ -331,6 +334,7 @@ SAME_INITIATOR = NODE_NOTE_CODES.warning(
     "and replace a shared host NQN in /etc/nvme/hostnqn by nqn.2014-08.org.nvmexpress:uuid: with that UUID. Allow the new name on the "
     "array, and reboot the host when it is empty. Until then, the array treats the hosts as one, and a login by one can end the session "
     "of the other",
+    failover=Effect.DOUBTS,
 )
 ALERT_FAILED = NODE_NOTE_CODES.warning(
     "alert-failed",

@@ -1,6 +1,6 @@
 """Problem codes that explain a LUN's state on a node, and flags for LUNs that work but need attention."""
 
-from store.codes.entry import CodeGroup
+from store.codes.entry import CodeGroup, Effect
 
 CHECK_WWID_COMMAND = "/lib/udev/scsi_id -g -u -d /dev/PATH | grep -x WWID"
 """multipathd trusts the WWID that udev has cached. The array may have given the LUN's number to another disk, so ask the device."""
@@ -254,6 +254,8 @@ NAMESPACE_REPLACED = MAP_CODES.error(
     "I/O fails on the old device of an NVMe namespace that has returned as a new one",
     "I/O schlägt auf dem alten Gerät eines NVMe-Namespace fehl, der als neues zurückgekehrt ist",
     "Stop the guests, unmount the file systems and deactivate the logical volumes that use the old device. Then start them again",
+    failover=Effect.DOUBTS,
+    reboot=Effect.DOUBTS,
 )
 ANA_INACCESSIBLE = MAP_CODES.warning(
     "ana-inaccessible",
@@ -318,6 +320,7 @@ PATH_USED_DIRECTLY = NO_MAP_CODES.warning(
     "die LUN hat mehrere Pfade, wird aber über einen einzelnen Pfad statt über eine Map genutzt",
     "Stop using the path device on NODE before you create a map. Then see `pathmesh lun add LUN --dry-run` or, in monitor mode, allow "
     "the LUN in the host's own multipath configuration. Use the map from then on. For a boot disk, see docs/how-to/boot-from-san.md",
+    failover=Effect.REFUTES,
 )
 APPLY_IN_PROGRESS = NO_MAP_CODES.info(
     "apply-in-progress",

@@ -1,6 +1,6 @@
 """Problem codes for storages (LVM, iSCSI and Proxmox VE) and for refused storage commands."""
 
-from store.codes.entry import CodeGroup
+from store.codes.entry import CodeGroup, Effect
 
 STORAGE_CODES = CodeGroup(
     "Storages", "`pathmesh storage status ID` shows these problems for each node. While LVM cannot be queried, its last result is shown."
@@ -37,6 +37,7 @@ COPIED_LUN = STORAGE_CODES.error(
     "eine LUN enthält eine Kopie der Volume-Gruppe einer anderen LUN",
     "Unmap the copy from NODE. If no guest has `DEVICE` as its disk, you can instead turn it into a separate group with vgimportclone, "
     "under the storage's lock if Proxmox VE uses the group. Until then, LVM activates no volume of the group",
+    reboot=Effect.DOUBTS,
 )
 VG_ON_TWO_LUNS = STORAGE_CODES.error(
     "vg-on-two-luns",
@@ -44,6 +45,7 @@ VG_ON_TWO_LUNS = STORAGE_CODES.error(
     "zwei LUNs enthalten dieselbe Volume-Gruppe, und jede kann die aktuellen Daten haben",
     "Keep both LUNs as they are until you know which has the current data. The array shows which is the snapshot, and `lsblk` on each "
     "node shows which is in use. Until then, LVM activates no further volume of the group",
+    reboot=Effect.DOUBTS,
 )
 SHARED_AUTOACTIVATION = STORAGE_CODES.warning(
     "shared-autoactivation",
@@ -57,12 +59,14 @@ PV_MISSING = STORAGE_CODES.error(
     "some devices of the volume group are missing",
     "der Volume-Gruppe fehlen Geräte",
     "Restore the LUNs of the volume group. Run `pathmesh matrix` to see their state",
+    reboot=Effect.DOUBTS,
 )
 PV_ON_PATH = STORAGE_CODES.error(
     "pv-on-path",
     "LVM uses a single path instead of the map",
     "LVM nutzt einen einzelnen Pfad statt der Map",
     "Set `multipath_component_detection = 1` in lvm.conf, and check that the LUN is configured in Pathmesh",
+    failover=Effect.REFUTES,
 )
 DUPLICATE_PV = STORAGE_CODES.warning(
     "duplicate-pv",
@@ -75,6 +79,7 @@ LV_ON_PATH = STORAGE_CODES.error(
     "active volumes use a single path instead of the map",
     "aktive Volumes nutzen einen einzelnen Pfad statt der Map",
     "Stop the processes that use the volumes, run `pathmesh storage deactivate ID`, then activate the volumes again",
+    failover=Effect.REFUTES,
 )
 VG_NOT_ON_BASE = STORAGE_CODES.warning(
     "vg-not-on-base",
@@ -88,6 +93,7 @@ DUPLICATE_VG = STORAGE_CODES.error(
     "mehrere Volume-Gruppen haben diesen Namen",
     "List them with `vgs -o vg_name,vg_uuid,pv_name`, then give one of them a new name with vgrename. "
     "If Proxmox VE uses that group, take the storage's lock",
+    reboot=Effect.DOUBTS,
 )
 LVM_FAILED = STORAGE_CODES.error(
     "lvm-failed",

@@ -7,6 +7,7 @@ from scripts.hostlab.booting import disk
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.node import WWIDS
 from scripts.hostlab.san import lun
+from store.codes.entry import Effect
 from tests.agent.features.audit.test_report import BY_CODE
 from tests.host.conftest import skip_or_fail
 
@@ -31,7 +32,7 @@ def audit(node):
     The best answer is `cannot-tell`, because the audit cannot know that the image sets up the lab's adapter. Nothing else may be open.
     """
     report = node.run("audit", "--local", "-o", "json", check=False, seconds=180).json()
-    checks = {check["code"]: check for check in report["checks"] if BY_CODE[check["code"]].about_boot}
+    checks = {check["code"]: check for check in report["checks"] if BY_CODE[check["code"]].reboot is Effect.NEEDED}
     own = checks.pop("initramfs-not-ready")
     others = [item for check in checks.values() for item in (*check["warnings"], *check["not_checked"])]
     assert len(others) == 1 and "adapter tcm_loopback" in others[0]["reason"], others

@@ -4,14 +4,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import PurePosixPath
 
 from agent.features.audit.checks import boot_logins
+from agent.features.audit.checks.core.objects import ISCSI_MAPS, MAPS, SESSIONS
 from agent.features.audit.checks.examined import examined, examined_luns
 from agent.features.audit.checks.failover.physical_links import single_interfaces
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED, BootFacts, BootLunFacts, LunGroup, SharedGroup, SharedGroupFacts
 from apply.volumes.vg_commands import change_advice, stop_autoactivation
 from store.codes.audit import boot as codes
+from store.codes.entry import Effect
 from store.shell import shell_command
 
 _MAX_COMMANDS = 8
@@ -120,8 +122,10 @@ CHECKS: tuple[Check, ...] = (
         "Die Speicherdienste starten beim Booten",
         "After a reboot, the LUNs are missing or have no failover",
         boot_logins.services,
+        objects=Objects("service"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(BootFacts,),
-        about_boot=True,
     ),
     Check(
         codes.SESSION_NOT_PERSISTENT,
@@ -129,8 +133,10 @@ CHECKS: tuple[Check, ...] = (
         "Jede iSCSI-Sitzung kehrt nach einem Neustart zurück",
         "After a reboot, the session's paths are missing",
         boot_logins.sessions,
+        objects=SESSIONS,
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(BootFacts,),
-        about_boot=True,
     ),
     Check(
         codes.RECORD_WITHOUT_SESSION,
@@ -138,8 +144,10 @@ CHECKS: tuple[Check, ...] = (
         "Jeder benötigte iSCSI-Eintrag hat eine Sitzung",
         "The host lacks a path, or waits at boot for a portal that it does not need",
         boot_logins.records,
+        objects=Objects("record"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(BootFacts,),
-        about_boot=True,
     ),
     Check(
         codes.INITIATOR_NAME_CHANGED,
@@ -147,8 +155,10 @@ CHECKS: tuple[Check, ...] = (
         "Der iSCSI-Initiatorname und die NVMe-Host-NQN bleiben nach einem Neustart gleich",
         "After a reboot, the array may refuse the login or present other LUNs",
         boot_logins.initiator_names,
+        objects=SESSIONS,
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(BootFacts,),
-        about_boot=True,
     ),
     Check(
         codes.MAP_NOT_PERSISTENT,
@@ -156,8 +166,10 @@ CHECKS: tuple[Check, ...] = (
         "Jede verwendete Map kehrt nach einem Neustart zurück",
         "After a reboot, the map's users do not start, or use one path without failover",
         _maps,
+        objects=MAPS,
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(BootLunFacts,),
-        about_boot=True,
     ),
     Check(
         codes.GUEST_VG_ACTIVE,
@@ -165,6 +177,9 @@ CHECKS: tuple[Check, ...] = (
         "Keine Volume Group eines Gastes ist auf einem Host aktiv",
         "The host keeps the disk busy, and a write by the host can corrupt the guest's data",
         _guest_groups,
+        objects=MAPS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs=(BootLunFacts,),
     ),
     Check(
@@ -173,8 +188,10 @@ CHECKS: tuple[Check, ...] = (
         "Kein Volume eines gemeinsamen Proxmox-VE-Storage wird beim Booten aktiviert",
         "A node activates volumes that are in use elsewhere, and keeps their old layout after another node has changed or removed them",
         _shared_groups,
+        objects=Objects("volume group"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(SharedGroupFacts,),
-        about_boot=True,
     ),
     Check(
         codes.SINGLE_INTERFACE,
@@ -182,6 +199,9 @@ CHECKS: tuple[Check, ...] = (
         "Jede iSCSI-LUN nutzt mehr als eine physische Schnittstelle",
         "If that interface, its cable or its switch fails, the LUN loses all paths",
         single_interfaces,
+        objects=ISCSI_MAPS,
+        failover=Effect.NEEDED,
+        reboot=Effect.NONE,
         needs=(BootLunFacts,),
     ),
 )

@@ -2,13 +2,14 @@
 
 from collections.abc import Iterator
 
+from agent.features.audit.checks.core.objects import DISKS, HOSTS
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
 from store.codes.audit.boot import DISK_CLAIMED_AT_BOOT, INITRAMFS_NOT_READY
 from store.codes.distributions import with_initramfs_command
-from store.codes.entry import Code
+from store.codes.entry import Code, Effect
 from store.codes.finding import decode_note
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 from store.shell import shell_command
@@ -67,7 +68,9 @@ def _initramfs(evidence: AuditEvidence) -> Iterator[Result]:
         for note in map(decode_note, facts.notes):
             consequence = "The next boot stops in the initramfs" if note.code == BOOT_NAME else ""
             cure = with_initramfs_command(note.hint, note.message)
-            yield Warn(node, note.message, cure, key=note.code, consequence=consequence)
+            # For a stale image only the time stamps were compared, and most changes do not affect the boot.
+            effect = Effect.DOUBTS if note.code == INITRAMFS_STALE else None
+            yield Warn(node, note.message, cure, key=note.code, consequence=consequence, reboot=effect)
 
 
 CHECKS = (
@@ -77,8 +80,10 @@ CHECKS = (
         "Weder multipathd noch LVM nimmt beim Booten einem Nutzer seine Disk",
         "After a reboot, multipathd holds the disk, and its users cannot open it",
         _claims,
+        objects=DISKS,
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(DiskClaimFacts,),
-        about_boot=True,
     ),
     Check(
         INITRAMFS_NOT_READY,
@@ -86,7 +91,9 @@ CHECKS = (
         "Das initramfs eines Hosts, der von einer LUN bootet, passt zu seinen Multipath-Dateien",
         "The host boots with an old allow-list or configuration, and may miss or misname a map",
         _initramfs,
+        objects=HOSTS,
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(InitramfsFacts,),
-        about_boot=True,
     ),
 )

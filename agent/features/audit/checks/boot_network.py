@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from agent.features.audit.checks.boot_logins import service_warning
 from agent.features.audit.checks.core.layer_results import NodeLayers
+from agent.features.audit.checks.core.objects import SESSIONS
 from agent.features.audit.checks.examined import examined
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, NotChecked, Result, Warn
@@ -15,6 +16,7 @@ from apply.cells.audit.boot_network import BootNetworkFacts
 from apply.cells.audit.layers import Kind, LayerFacts
 from apply.volumes.boot.network.interfaces_files import auto_cure
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
+from store.codes.entry import Effect
 from store.health.cells import AUDIT_FACTS
 
 _NETWORK = frozenset({Kind.ROUTE, Kind.ADDRESS, Kind.INTERFACE})
@@ -59,6 +61,8 @@ CHECKS = (
         "Die Netzwerkschnittstelle jeder iSCSI-Sitzung und jedes NVMe-Controllers wird beim Booten gestartet",
         "After a reboot, the sessions' paths are missing, and their logins delay all network mounts by minutes",
         _interfaces,
-        about_boot=True,
+        objects=SESSIONS,
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
     ),
 )

@@ -3,16 +3,16 @@
 from collections.abc import Iterator
 
 from agent.features.audit.checks.boot_disks import is_initramfs_warning
-from agent.features.audit.checks.core.objects import attached_luns
+from agent.features.audit.checks.core.objects import ATTACHMENTS, HOSTS, attached_luns
 from agent.features.audit.checks.examined import examined_luns
 from agent.features.audit.model.check import Check, Examined, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from store.codes.audit.files import HOST_PROBLEM
-from store.codes.entry import Code, Severity
+from store.codes.entry import Code, Effect, Severity
 from store.codes.finding import Subject
 from store.codes.host import ALERT_FAILED
 from store.codes.maps import SINGLE_POINT_OF_FAILURE
-from store.codes.table import HANGS_IO, LACKS_DEVICE, RISKS_DATA, STOPS_IO
+from store.codes.table import HANGS_IO, LACKS_DEVICE, RISKS_DATA, STOPS_IO, lookup_condition
 
 
 def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
@@ -23,12 +23,30 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
         luns, key = problem.ids, str(problem.code)
         if problem.about is Subject.STORAGE:
             luns, key, text = (), " ".join([key, *problem.ids]), f"storage {', '.join(problem.ids)}: {text}"
-        consequence = _consequence(problem.code)
+        warning = Warn("", text, cure, luns, key, broken=True, consequence=_consequence(problem.code), cause=problem.code)
+        failover, reboot = problem_effects(problem.code)
         for node in problem.nodes:
             if not is_initramfs_warning(evidence, node, problem.code):
-                yield Warn(node, text, cure, luns, key, broken=True, consequence=consequence, cause=problem.code)
+                yield warning._replace(node=node, failover=failover, reboot=reboot)
     for node in evidence.nodes:
         yield Examined(node, 1)
+
+
+def problem_effects(code: Code) -> tuple[Effect, Effect]:
+    """Return a problem's effects on the answers for failover and a reboot: those that its code declares, or that its traits imply."""
+    entry = lookup_condition(code)
+    if entry is None:
+        return Effect.NONE, Effect.NONE
+    failover, reboot = entry.failover, entry.reboot
+    lacks_access = entry.stops_io or entry.lacks_device
+    has_path_fault = entry.follows_path_loss or entry.names_path_fault or entry.too_few_paths
+    if entry.risks_data:
+        failover = Effect.REFUTES
+    elif failover is Effect.NONE and (lacks_access or has_path_fault):
+        failover = Effect.DOUBTS
+    if reboot is Effect.NONE and (lacks_access or entry.risks_data):
+        reboot = Effect.DOUBTS
+    return failover, reboot
 
 
 def _consequence(code: Code) -> str:
@@ -53,6 +71,9 @@ DOCTOR_CHECK = Check(
     "Die Hosts und ihre Pfade haben derzeit kein weiteres Problem",
     "The host may lose access to its storage at the next failure or reboot",
     _host_problems,
+    objects=HOSTS,
+    failover=Effect.NONE,
+    reboot=Effect.NONE,
     needs_maps=True,
 )
 SAN_CHECK = Check(
@@ -61,7 +82,11 @@ SAN_CHECK = Check(
     "Kein Single Point of Failure erfordert Aufmerksamkeit",
     "One failure can cut these nodes off from the LUNs",
     _attachments,  # its findings have their own IDs and acceptances, so `agent.features.audit.report.cluster` adds them
+    objects=ATTACHMENTS,
+    failover=Effect.REFUTES,
+    reboot=Effect.NONE,
     needs_maps=True,
     compares_nodes=True,
     fault=("LUNs depend on a single point of failure", "LUNs hängen von einem Single Point of Failure ab"),
+    is_beyond_host=True,
 )

@@ -5,10 +5,11 @@ from collections.abc import Iterator
 
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import ExclusiveMount, MountFacts
 from store.codes.audit.mounts import MOUNT_ON_SEVERAL_NODES
+from store.codes.entry import Effect
 from store.errors import abbreviate_list
 
 
@@ -47,6 +48,9 @@ CHECK = Check(
     "Kein Bootvorgang hängt ein Dateisystem ein, das auch ein anderer Knoten einhängt",
     "Two nodes write to the file system without knowing of each other, which destroys it",
     _shared_mounts,
+    objects=Objects("mount"),
+    failover=Effect.NONE,
+    reboot=Effect.REFUTES,
     needs=(MountFacts,),
     compares_nodes=True,
 )

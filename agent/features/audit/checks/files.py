@@ -3,13 +3,15 @@
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
+from agent.features.audit.checks.core.objects import HOSTS, MAPS
 from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.checks.examined import examined_maps
-from agent.features.audit.model.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.files import FileFacts, FileFault
 from apply.cells.audit.names import NameFacts
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED, NAME_WITHOUT_MAP, SETTING_MISSES_LUN
+from store.codes.entry import Effect
 from store.codes.host import LOCAL_FILE_BROKEN
 
 
@@ -52,6 +54,9 @@ CHECKS: tuple[Check, ...] = (
         "multipathd versteht jede Zeile der eigenen Dateien des Hosts",
         "multipathd uses other settings than the file intends, and reports that only in its log",
         partial(_results, lambda facts: facts.errors),
+        objects=HOSTS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs=(FileFacts,),
         fault=("a multipath configuration file has errors", "eine Multipath-Konfigurationsdatei enthält Fehler"),
     ),
@@ -61,6 +66,9 @@ CHECKS: tuple[Check, ...] = (
         "Einstellungen erreichen die LUNs, für die sie gedacht sind",
         "The LUN may fail over or queue differently than you expect",
         partial(_results, lambda facts: facts.missed_settings),
+        objects=HOSTS,
+        failover=Effect.DOUBTS,
+        reboot=Effect.NONE,
         needs=(FileFacts,),
     ),
     Check(
@@ -69,6 +77,9 @@ CHECKS: tuple[Check, ...] = (
         "multipathd belegt keinen Datenträger anderer Speichersoftware",
         "The other software cannot mount or detach its disk, because the disk is busy",
         partial(_results, lambda facts: facts.claimed_disks, reads_files=False),
+        objects=MAPS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs=(FileFacts,),
     ),
     Check(
@@ -77,6 +88,9 @@ CHECKS: tuple[Check, ...] = (
         "Die Map-Namen, die Gäste und Startdateien verwenden, sind vorhanden",
         "The guest does not start or the file system is not mounted. If another LUN gets the name, they use the wrong disk",
         _names_without_map,
+        objects=Objects("name"),
+        failover=Effect.NONE,
+        reboot=Effect.REFUTES,
         needs=(NameFacts,),
     ),
 )

@@ -2,11 +2,13 @@
 
 from collections.abc import Iterator
 
+from agent.features.audit.checks.core.objects import SESSIONS
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, Examined, NotChecked, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.iscsid import IscsidFacts
 from store.codes.audit.boot import SESSIONS_WITHOUT_ISCSID
+from store.codes.entry import Effect
 
 
 def _iscsid(evidence: AuditEvidence) -> Iterator[Result]:
@@ -26,6 +28,9 @@ CHECKS = (
         "iscsid läuft auf jedem Host mit iSCSI-Sitzungen",
         "A path that fails stays down, even after its portal has returned",
         _iscsid,
+        objects=SESSIONS,
+        failover=Effect.NEEDED,
+        reboot=Effect.NONE,
         needs=(IscsidFacts,),
         in_status=True,
     ),

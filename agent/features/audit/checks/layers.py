@@ -3,10 +3,11 @@
 from collections.abc import Iterator
 
 from agent.features.audit.checks.removed_disks import removed_disk_gaps
-from agent.features.audit.model.check import Check, NotChecked, Result
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.layers import LayerFacts
 from store.codes.audit.boot import LAYER_NOT_PERSISTENT
+from store.codes.entry import Effect
 
 
 def _omitted_layers(evidence: AuditEvidence) -> Iterator[Result]:
@@ -23,7 +24,9 @@ CHECKS = (
         "Das Booten stellt jede weitere Schicht zwischen den Nutzern der LUNs und der Leitung wieder her",
         "After a reboot, this layer is missing or works differently, and so does everything that needs it",
         _omitted_layers,
+        objects=Objects("layer"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(LayerFacts,),
-        about_boot=True,
     ),
 )

@@ -9,7 +9,7 @@ from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.checks.fstab_edits import add_netdev, use_stable_source
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, NotChecked, Note, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Note, Objects, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import (
     ABSENT_SOURCE,
@@ -35,6 +35,7 @@ from apply.cells.audit.mounts import (
 from apply.cells.audit.names import NameFacts
 from apply.options.wwid import is_namespace_wwid
 from store.codes.audit import mounts as codes
+from store.codes.entry import Effect
 from store.codes.table import STOPS_IO
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP
@@ -215,8 +216,10 @@ CHECKS: tuple[Check, ...] = (
         "Dateisysteme auf iSCSI oder NVMe über IP werden nach dem Start des Netzwerks eingehängt",
         "The boot waits for the device before it starts the network. The mount fails, and the host can end in emergency mode",
         _netdev,
+        objects=Objects("mount"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(MountFacts,),
-        about_boot=True,
     ),
     Check(
         codes.MOUNT_SOURCE_WRONG,
@@ -224,8 +227,10 @@ CHECKS: tuple[Check, ...] = (
         "Die Quellen der Mounts auf LUNs bleiben nach einem Neustart gleich",
         "After a reboot, the file system is not mounted, or another one is mounted in its place",
         _sources,
+        objects=Objects("mount"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(MountFacts,),
-        about_boot=True,
     ),
     Check(
         codes.GUEST_DISK_UNSTABLE,
@@ -233,8 +238,10 @@ CHECKS: tuple[Check, ...] = (
         "Die Gäste, die beim Booten starten, verwenden dauerhafte Namen für ihre LUNs",
         "After a reboot, the guest does not start, has no failover, or writes to another LUN",
         _guest_disks,
+        objects=Objects("guest disk"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(MountFacts,),
-        about_boot=True,
     ),
     exclusive_mounts.CHECK,
     *volumes.CHECKS,
@@ -244,6 +251,9 @@ CHECKS: tuple[Check, ...] = (
         "Die LUNs, die der Host benötigt, sind nach dem letzten Booten zurückgekehrt",
         "The guest cannot start or the file system is not mounted, so programs may write into the empty mount point",
         _missing_luns,
+        objects=Objects("needed LUN"),
+        failover=Effect.NONE,
+        reboot=Effect.REFUTES,
         needs=(NeededLunFacts,),
         compares_nodes=True,
         in_status=True,

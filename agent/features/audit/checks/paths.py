@@ -8,6 +8,7 @@ from agent.cluster.san.arrays.identity import Arrays
 from agent.cluster.san.patterns import direct_pattern
 from agent.cluster.san.ports import path_ends
 from agent.cluster.san.probes import NVME_NOT_PROBED, Probes, covers
+from agent.features.audit.checks.core.objects import LINKS
 from agent.features.audit.facts.paths import READ_ONCE
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, Examined, NotChecked, Note, Result, Warn
@@ -25,6 +26,7 @@ from apply.cells.audit.paths import (
 )
 from apply.host.identity.transports import Medium, is_nvme, medium_of
 from store.codes.audit.paths import LARGE_FRAMES_LOST, LINK_ERRORS_GROWING, MTU_DIFFERS
+from store.codes.entry import Effect
 from store.shell import shell_command
 
 _ALLOW_PROBES = (
@@ -79,7 +81,8 @@ def _failure(evidence: AuditEvidence, node: str, link: ProbedLink, *, is_broken:
     cure = f"Allow an MTU of {link.packet_bytes} on every switch port of this path. Test it with `{ping}`, "
     cure += "then run `pathmesh audit --refresh`"
     if is_broken:
-        return Warn(node, f"{text}, unlike another path to the array", cure, sorted(luns), link.key, broken=bool(luns))
+        effect = Effect.REFUTES if luns else None
+        return Warn(node, f"{text}, unlike another path to the array", cure, sorted(luns), link.key, broken=bool(luns), failover=effect)
     # The key differs, so that accepting an array that ignores large pings never hides a path that is proven to be broken.
     consequence = "Either the array ignores large pings, or large reads and writes hang on this path"
     return Warn(node, f"{text}, and no path to the array passes", cure, key=f"{link.key} unconfirmed", consequence=consequence)
@@ -149,8 +152,12 @@ CHECKS = (
         "Jeder iSCSI-Pfad überträgt Frames voller Größe",
         "The path passes multipathd's checks, but large reads and writes hang on it, so it cannot take over",
         _check_probes,
+        objects=LINKS,
+        failover=Effect.DOUBTS,
+        reboot=Effect.NONE,
         needs=(PathFacts,),
         in_status=True,
+        is_beyond_host=True,
     ),
     Check(
         MTU_DIFFERS,
@@ -158,6 +165,9 @@ CHECKS = (
         "Die Knoten verwenden für jedes iSCSI-Portal dieselbe MTU",
         "A node with a smaller MTU may be slower, and one with a larger MTU may send frames that the network drops",
         _compare_mtus,
+        objects=LINKS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs=(PathFacts,),
         compares_nodes=True,
     ),
@@ -167,6 +177,9 @@ CHECKS = (
         "Die Fehlerzähler der Speicherverbindungen steigen nicht",
         "I/O over this link is delayed, and the link may fail under the load of a failover",
         _check_counters,
+        objects=LINKS,
+        failover=Effect.DOUBTS,
+        reboot=Effect.NONE,
         needs=(PathFacts,),
     ),
 )

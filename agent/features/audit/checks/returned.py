@@ -1,14 +1,15 @@
 """The checks that the mounts have returned after a boot, and that the host runs on its LUNs and not on their copies."""
 
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, Examined, NotChecked, Result, Warn
+from agent.features.audit.model.check import Check, Examined, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.copy_warning import copy_warning
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import HAS_COPY, NO_SOURCE, STARTING, MissingMount, NeededLunFacts, ReturnFacts
 from store.codes.audit import mounts as codes
-from store.codes.entry import Code
+from store.codes.entry import Code, Effect
 from store.shell import shell_command
 
 OLDER_VERSION = "the node runs an older version of Pathmesh"
@@ -108,8 +109,7 @@ def _copies(code: Code) -> Callable[[AuditEvidence], Iterator[Result]]:
     return run
 
 
-def _check(code: Code, title: str, german: str, consequence: str, run: Callable[[AuditEvidence], Iterator[Result]]) -> Check:
-    return Check(code, title, german, consequence, run, needs=(NeededLunFacts,), compares_nodes=True, in_status=True)
+_check = partial(Check, needs=(NeededLunFacts,), compares_nodes=True, in_status=True)
 
 
 CHECKS: tuple[Check, ...] = (
@@ -119,6 +119,9 @@ CHECKS: tuple[Check, ...] = (
         "Die Dateisysteme auf LUNs wurden nach dem letzten Booten eingehängt",
         "systemd does not try again, so programs miss their data and may write into the empty mount point",
         _missing_mounts,
+        objects=Objects("mount"),
+        failover=Effect.NONE,
+        reboot=Effect.REFUTES,
     ),
     _check(
         codes.RUNNING_ON_COPY,
@@ -126,6 +129,9 @@ CHECKS: tuple[Check, ...] = (
         "Keine Volume Group und kein Dateisystem läuft auf einer Kopie der eigenen LUN",
         "Programs work with old data, and their changes are missing on the original",
         _copies(codes.RUNNING_ON_COPY),
+        objects=Objects("volume"),
+        failover=Effect.NONE,
+        reboot=Effect.DOUBTS,
     ),
     _check(
         codes.DATA_ON_OTHER_LUN,
@@ -133,6 +139,9 @@ CHECKS: tuple[Check, ...] = (
         "Die Volume Groups und Dateisysteme liegen auf denselben LUNs wie zuvor",
         "If the new LUN is a snapshot, programs work with old data",
         _copies(codes.DATA_ON_OTHER_LUN),
+        objects=Objects("volume"),
+        failover=Effect.NONE,
+        reboot=Effect.DOUBTS,
     ),
     _check(
         codes.FILE_SYSTEM_COPIED,
@@ -140,5 +149,8 @@ CHECKS: tuple[Check, ...] = (
         "Kein Dateisystem des Hosts existiert auf zwei LUNs",
         "A mount by UUID or label can get either LUN",
         _copies(codes.FILE_SYSTEM_COPIED),
+        objects=Objects("volume"),
+        failover=Effect.NONE,
+        reboot=Effect.DOUBTS,
     ),
 )

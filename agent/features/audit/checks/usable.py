@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from agent.features.audit.checks.core.objects import MAPS
 from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.checks.examined import examined_maps
 from agent.features.audit.model import steps
@@ -10,6 +11,7 @@ from agent.features.audit.model.check import Check, NotChecked, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.usable import OTHER_DISK, UNMAPPED, FailedFileSystem, UsableFacts
 from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
+from store.codes.entry import Effect
 from store.errors import abbreviate_list
 from store.shell import shell_command
 
@@ -93,6 +95,9 @@ CHECKS = (
         "Bei keiner LUN schlägt die Ein-/Ausgabe auf allen Pfaden fehl",
         "Applications and guests get I/O errors, and a failover to another path does not help",
         _failing_io,
+        objects=MAPS,
+        failover=Effect.DOUBTS,
+        reboot=Effect.DOUBTS,
         needs=(UsableFacts,),
         needs_maps=True,
         in_status=True,
@@ -103,6 +108,9 @@ CHECKS = (
         "Kein Dateisystem auf einer LUN hatte seit dem Einhängen Fehler",
         "A file system that has stopped refuses all writes, even after the paths have returned",
         _file_system_errors,
+        objects=MAPS,
+        failover=Effect.NONE,
+        reboot=Effect.DOUBTS,
         needs=(UsableFacts,),
         in_status=True,
     ),

@@ -6,12 +6,13 @@ from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.checks.examined import totals
 from agent.features.audit.layers.volumes import describe_obstacles
 from agent.features.audit.model import steps
-from agent.features.audit.model.check import Check, NotChecked, Result, Warn
+from agent.features.audit.model.check import Check, NotChecked, Objects, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
 from apply.volumes.lvm import EARLY_FILTER, SKIP_FLAG, VOLUME_FLAG
 from apply.volumes.vg_commands import allow_autoactivation, change_advice, stop_skipping
 from store.codes.audit import mounts as codes
+from store.codes.entry import Effect
 from store.shell import shell_command
 
 _REJECT_INSTEAD = (
@@ -84,8 +85,10 @@ CHECKS: tuple[Check, ...] = (
         "LVM findet die Volume Groups, die der Host benötigt",
         "After a reboot, the group's volumes are not activated",
         _hidden_groups,
+        objects=Objects("volume group"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(NeededGroupFacts,),
-        about_boot=True,
     ),
     Check(
         codes.VOLUME_NOT_ACTIVATED,
@@ -93,7 +96,9 @@ CHECKS: tuple[Check, ...] = (
         "LVM aktiviert die Logical Volumes, die beim Booten eingehängt werden",
         "After a reboot, the file system is not mounted, and the boot waits for it",
         _inactive_volumes,
+        objects=Objects("logical volume"),
+        failover=Effect.NONE,
+        reboot=Effect.NEEDED,
         needs=(NeededGroupFacts,),
-        about_boot=True,
     ),
 )

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.facts import Facts
 from apply.cells.audit.layers import Verdict
-from store.codes.entry import Code, MaybeCode
+from store.codes.entry import Code, Effect, MaybeCode
 
 
 class Warn(NamedTuple):
@@ -27,6 +27,9 @@ class Warn(NamedTuple):
     """The code that gives the warning its title and severity. The default is that of the check."""
     verdict: Verdict | None = None
     """The verdict of a layer, if the warning only reports it."""
+    failover: Effect | None = None
+    reboot: Effect | None = None
+    """The effects on the two answers, if they differ from those of the check."""
 
 
 class NotChecked(NamedTuple):
@@ -69,6 +72,16 @@ class Examined(NamedTuple):
 Result = Warn | NotChecked | Note | Examined
 
 
+class Objects(NamedTuple):
+    """A kind of object. An object that several nodes have counts once for each node."""
+
+    noun: str
+    luns: Callable[[AuditEvidence, str], Collection[str]] | None = None
+    """Returns the LUNs of a node that the check is about. Those without a working path are reported as not checked."""
+    are_maps: bool = False
+    """Whether a host without multipath-tools cannot have any."""
+
+
 class Check(NamedTuple):
     """One entry of the audit's table."""
 
@@ -79,6 +92,11 @@ class Check(NamedTuple):
     """The title for the German web page."""
     consequence: str
     run: Callable[[AuditEvidence], Iterable[Result]]
+    objects: Objects
+    failover: Effect
+    """The effect on the answer whether failover works. The effects have no default, so that no check gives a yes by omission."""
+    reboot: Effect
+    """The effect on the answer whether the storage returns. `pathmesh audit --strict` fails if a `NEEDED` check was not made."""
     needs: tuple[type[Facts], ...] = ()
     """The facts without which a node counts as not checked."""
     needs_maps: bool = False
@@ -87,7 +105,7 @@ class Check(NamedTuple):
     """Whether the check needs a cluster, so that `pathmesh audit --local` cannot run it."""
     in_status: bool = False
     """Whether a warning can be `broken`. Such a check also runs for the status, so it must be cheap."""
-    about_boot: bool = False
-    """Whether the check predicts what the next boot brings back. `pathmesh audit --strict` fails if it could not be run."""
+    is_beyond_host: bool = False
+    """Whether many sound hosts cannot make the check, such as those without labels. A yes for failover then says that it is missing."""
     fault: tuple[str, str] | None = None
     """The English and German title of its warnings. The default is the description of its code."""

@@ -1,5 +1,7 @@
 """The answers to the audit's two questions, for each node. The first row that applies to a node decides.
 
+Each `Check` declares its `Effect` on both questions.
+
 | the node has | failover | reboot |
 |--|--|--|
 | an open warning that refutes the question | no | no |
@@ -16,48 +18,22 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from agent.cluster.san.paths import DOWN_STATES, Group, InUse, PathState, SanNode, SanPath
-from agent.features.audit.checks.core.objects import objects_of
 from agent.features.audit.checks.core.results import Outcome
 from agent.features.audit.checks.failover.one_path import Exemptions
 from agent.features.audit.model.check import Check, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.inventory import has_storage, may_hide_storage
 from agent.responses.audit import AuditAnswer, AuditAnswerJson
-from store.codes import host, maps, storages
-from store.codes.audit import boot, failover, files, mounts, paths, peers, usable
-from store.codes.entry import Code
-from store.codes.table import FOLLOWS_PATH_LOSS, LACKS_DEVICE, NAMES_PATH_FAULT, RISKS_DATA, STOPS_IO, TOO_FEW_PATHS
+from store.codes.audit import peers
+from store.codes.entry import Code, Effect
 
 YES: AuditAnswer = "yes"
 NO: AuditAnswer = "no"
 CANNOT_TELL: AuditAnswer = "cannot-tell"
 MAX_REASONS = 8
 
-_NEEDED_FOR_FAILOVER = frozenset(
-    {failover.LUN_WITH_ONE_PATH, boot.SINGLE_INTERFACE, failover.SINGLE_PHYSICAL_PORT, failover.LUN_ON_ONE_CONTROLLER}
-    | {failover.SLOW_FAILOVER, failover.REQUESTS_TOO_LARGE, boot.SESSIONS_WITHOUT_ISCSID}
-)
-_BEYOND_THE_HOST = (maps.SINGLE_POINT_OF_FAILURE, paths.LARGE_FRAMES_LOST)
-"""The checks that many sound hosts cannot make, such as those without labels. A yes names them instead of waiting for them."""
-_REFUTES_FAILOVER = frozenset(
-    {*_NEEDED_FOR_FAILOVER, maps.SINGLE_POINT_OF_FAILURE, peers.PATHS_WITHOUT_MAP}
-    | {maps.PATH_USED_DIRECTLY, storages.PV_ON_PATH, storages.LV_ON_PATH, *RISKS_DATA}
-)
-_DOUBTS_FAILOVER = frozenset(
-    {paths.LARGE_FRAMES_LOST, paths.LINK_ERRORS_GROWING, usable.IO_FAILING, files.SETTING_MISSES_LUN, host.SAME_INITIATOR}
-    | {peers.PATH_COUNTS_DIFFER, peers.ALUA_IGNORED, peers.NODE_WITHOUT_AGENT, maps.NAMESPACE_REPLACED}
-    | {*FOLLOWS_PATH_LOSS, *NAMES_PATH_FAULT, *TOO_FEW_PATHS, *STOPS_IO, *LACKS_DEVICE}
-)
-_REFUTES_REBOOT = frozenset(
-    {files.NAME_WITHOUT_MAP, mounts.LUN_MISSING_AFTER_BOOT, mounts.MOUNT_MISSING_AFTER_BOOT, mounts.MOUNT_ON_SEVERAL_NODES, host.BOOT_NAME}
-)
-"""The checks that are `about_boot` refute it too."""
-_DOUBTS_REBOOT = frozenset(
-    {mounts.RUNNING_ON_COPY, mounts.DATA_ON_OTHER_LUN, mounts.FILE_SYSTEM_COPIED, usable.IO_FAILING, usable.FILE_SYSTEM_ERRORS}
-    | {peers.NEEDED_LUN_MISSING, peers.NODE_WITHOUT_AGENT, host.INITRAMFS_STALE, host.DISABLED_CMDLINE}
-    | {storages.COPIED_LUN, storages.VG_ON_TWO_LUNS, storages.DUPLICATE_VG, storages.PV_MISSING, maps.NAMESPACE_REPLACED}
-    | {*RISKS_DATA, *STOPS_IO, *LACKS_DEVICE}
-)
+_AFTER_WARNING: Mapping[Effect, AuditAnswer] = {Effect.NONE: YES, Effect.DOUBTS: CANNOT_TELL, Effect.REFUTES: NO, Effect.NEEDED: NO}
+"""The best answer that a warning with each effect allows."""
 _SOUND_STATES = frozenset({PathState.WORKING, PathState.STANDBY})
 
 
@@ -114,26 +90,24 @@ def reboot_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> Audit
 
 def blocks_reboot(outcome: Outcome, evidence: AuditEvidence, node: str) -> bool:
     """Return whether a check for a reboot applies to the node, and was not checked there."""
-    if not outcome.check.about_boot:
+    if outcome.check.reboot is not Effect.NEEDED:
         return False
     if node not in evidence.nodes or node in evidence.skipped:
         return True
-    if objects_of(outcome.check).are_maps and evidence.lacks_tools(node):
+    if outcome.check.objects.are_maps and evidence.lacks_tools(node):
         return False
     return any(_gaps(outcome, node))
 
 
 def _effect_on_reboot(check: Check, warning: Warn) -> AuditAnswer:
-    if check.code == boot.INITRAMFS_NOT_READY and warning.key == host.INITRAMFS_STALE:
-        return CANNOT_TELL  # only the time stamps were compared, and most changes do not affect the boot
-    return NO if check.about_boot else _effect(_code_of(check, warning), _REFUTES_REBOOT, _DOUBTS_REBOOT)
+    return _AFTER_WARNING[warning.reboot or check.reboot]
 
 
 def failover_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> AuditAnswerJson:
     """Return whether the LUNs in use of each node survive the failure of a path."""
     tally = _Tally(doubted={*evidence.skipped, *_possibly_without_agent(outcomes, evidence)})
     tally.add_warnings(outcomes, _effect_on_failover)
-    needed = [outcome for outcome in outcomes if outcome.check.code in _NEEDED_FOR_FAILOVER]
+    needed = [outcome for outcome in outcomes if outcome.check.failover is Effect.NEEDED]
     for node in evidence.nodes:
         may_have_luns = has_storage(evidence, node) or may_hide_storage(evidence, node)
         if may_have_luns and any(_hides_failover(outcome, evidence, node) for outcome in needed):
@@ -156,7 +130,7 @@ def failover_answer(outcomes: Sequence[Outcome], evidence: AuditEvidence) -> Aud
 def _failover_doubts(outcomes: Sequence[Outcome], nodes: set[str]) -> Iterator[str]:
     """Yield the gaps and the open warnings that keep these nodes from a yes."""
     for outcome in outcomes:
-        if outcome.check.code in _NEEDED_FOR_FAILOVER or outcome.check.code == peers.NODE_WITHOUT_AGENT:
+        if outcome.check.failover is Effect.NEEDED or outcome.check.code == peers.NODE_WITHOUT_AGENT:
             yield from (reason for node in sorted(nodes) for reason in _gaps(outcome, node))
         for item in outcome.warnings:
             casts_doubt = item.acceptance is None and _effect_on_failover(outcome.check, item.warning) == CANNOT_TELL
@@ -165,9 +139,7 @@ def _failover_doubts(outcomes: Sequence[Outcome], nodes: set[str]) -> Iterator[s
 
 
 def _effect_on_failover(check: Check, warning: Warn) -> AuditAnswer:
-    if check.code == paths.LARGE_FRAMES_LOST and warning.broken:  # otherwise the array may only ignore large pings
-        return NO
-    return _effect(_code_of(check, warning), _REFUTES_FAILOVER, _DOUBTS_FAILOVER)
+    return _AFTER_WARNING[warning.failover or check.failover]
 
 
 def _add_paths(tally: _Tally, exemptions: Exemptions, node: SanNode, group: Group) -> None:
@@ -212,13 +184,13 @@ def _hides_failover(outcome: Outcome, evidence: AuditEvidence, node: str) -> boo
         return any(_gaps(outcome, node))
     lacks_facts = any(evidence.reading(node, facts).error for facts in outcome.check.needs)
     has_gap = lacks_facts or any(reason != evidence.map_gaps[node].why for reason in _gaps(outcome, node))
-    return has_gap and not objects_of(outcome.check).are_maps
+    return has_gap and not outcome.check.objects.are_maps
 
 
 def _unchecked_beyond_hosts(outcomes: Sequence[Outcome], by_node: Mapping[str, AuditAnswer]) -> Iterator[Code]:
     nodes = [node for node, answer in by_node.items() if answer == YES]
     for outcome in outcomes:
-        if outcome.check.code in _BEYOND_THE_HOST and any(any(_gaps(outcome, node)) for node in nodes):
+        if outcome.check.is_beyond_host and any(any(_gaps(outcome, node)) for node in nodes):
             yield outcome.check.code
 
 
@@ -232,13 +204,3 @@ def _gaps(outcome: Outcome, node: str) -> Iterator[str]:
     for reason, places in outcome.not_checked.items():
         if not places or any(node in place.nodes for place in places):
             yield reason
-
-
-def _code_of(check: Check, warning: Warn) -> str:
-    return warning.cause if check.code == files.HOST_PROBLEM else check.code
-
-
-def _effect(code: str, refuting: Collection[str], doubting: Collection[str]) -> AuditAnswer:
-    if code in refuting:
-        return NO
-    return CANNOT_TELL if code in doubting else YES

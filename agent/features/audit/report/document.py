@@ -9,7 +9,6 @@ from agent import __version__
 from agent.cluster.san.graph import San
 from agent.cluster.san.listing import san_json
 from agent.features.audit.acceptances.covers import Place
-from agent.features.audit.checks.core.objects import objects_of
 from agent.features.audit.checks.core.results import NEEDS_CLUSTER, FoldedWarning, Outcome
 from agent.features.audit.model.check import Check
 from agent.features.audit.model.evidence import AuditEvidence
@@ -122,7 +121,7 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence) -> AuditCheckJson:
             for text, places in outcome.notes.items()
         ],
         "examined": outcome.examined,
-        "unit": objects_of(check).noun,
+        "unit": check.objects.noun,
     }
 
 

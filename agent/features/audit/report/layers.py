@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from agent.features.audit.checks.core.layer_results import NodeLayers, code_of, is_about
-from agent.features.audit.checks.core.objects import objects_of
 from agent.features.audit.checks.core.results import Objection, Outcome
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked, Warn
@@ -71,7 +70,7 @@ def layers_json(outcomes: Iterable[Outcome], evidence: AuditEvidence) -> list[Au
         for objection in outcome.objections:
             node = objection.result.node
             # A multipathd that is not installed claims no disk, so such a gap does not block `--strict` either.
-            if isinstance(objection.result, Warn) or not (objects_of(outcome.check).are_maps and evidence.lacks_tools(node)):
+            if isinstance(objection.result, Warn) or not (outcome.check.objects.are_maps and evidence.lacks_tools(node)):
                 objections[node, outcome.check.code].append(objection)
     stacks: dict[tuple[_Judged, ...], list[_Members]] = {}
     luns: dict[tuple[_Judged, ...], set[str]] = defaultdict(set)

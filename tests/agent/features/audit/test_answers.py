@@ -16,6 +16,7 @@ from agent.features.audit.report.document import report_json
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts, LunGroup
 from apply.cells.audit.facts import facts_cell
 from apply.cells.audit.failover import FailoverFacts, FailoverGroup, PathTimeouts
+from store.codes.entry import Effect
 from store.health.cells import NODE_FACTS, Cell
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.cluster.problems.site import running_site
@@ -56,23 +57,19 @@ DOUBT = NotChecked("n1", "x", layer="a", settle="Look", can_accept=True)
 @pytest.mark.parametrize(
     ("code", "result", "before", "accepted"),
     [
-        ("initramfs-not-ready", WARNING._replace(key="initramfs-stale"), "yes cannot-tell", "yes yes"),
-        ("initramfs-not-ready", WARNING._replace(key="boot-name"), "yes no", "yes yes"),
+        ("initramfs-not-ready", WARNING._replace(reboot=Effect.DOUBTS), "yes cannot-tell", "yes yes"),
+        ("initramfs-not-ready", WARNING, "yes no", "yes yes"),
         ("slow-failover", WARNING, "no yes", "no yes"),
         ("slow-failover", GAP, "cannot-tell yes", "cannot-tell yes"),
         ("single-point-of-failure", WARNING, "no yes", "no yes"),
         ("large-frames-lost", WARNING, "cannot-tell yes", "yes yes"),
-        ("large-frames-lost", WARNING._replace(broken=True), "no yes", "no yes"),
+        ("large-frames-lost", WARNING._replace(failover=Effect.REFUTES), "no yes", "no yes"),
         ("session-not-persistent", WARNING, "yes no", "yes yes"),
         ("session-not-persistent", GAP, "yes cannot-tell", "yes cannot-tell"),
         ("layer-not-persistent", DOUBT, "yes cannot-tell", "yes yes"),
         ("mount-missing-after-boot", WARNING, "yes no", "yes yes"),
         ("running-on-copy", WARNING, "yes cannot-tell", "yes yes"),
-        ("host-problem", WARNING._replace(cause="path-used-directly"), "no yes", "no yes"),
-        ("host-problem", WARNING._replace(cause="boot-name"), "yes no", "yes yes"),
-        ("host-problem", WARNING._replace(cause="not-visible"), "cannot-tell cannot-tell", "yes yes"),
-        ("host-problem", WARNING._replace(cause="namespace-replaced"), "cannot-tell cannot-tell", "yes yes"),
-        ("host-problem", WARNING._replace(cause="alert-failed"), "yes yes", "yes yes"),
+        ("host-problem", WARNING._replace(failover=Effect.NONE, reboot=Effect.NONE), "yes yes", "yes yes"),
         ("node-without-agent", Warn("pve9", "x"), "cannot-tell cannot-tell", "yes yes"),
         ("node-without-agent", NotChecked("pve9", "x"), "cannot-tell cannot-tell", "cannot-tell cannot-tell"),
     ],
@@ -93,7 +90,7 @@ def test_the_answer_for_a_reboot_agrees_with_strict(code, result, accept):
     report = report_of(giving(code, result), accept=accept, strict_node="n1")
     passes = not report["summary"]["warning"] and not outline.blocking_checks(report)
     is_yes = report["answers"]["reboot"]["answer"] == "yes"
-    assert is_yes == passes if BY_CODE[code].about_boot else is_yes >= passes
+    assert is_yes == passes if BY_CODE[code].reboot is Effect.NEEDED else is_yes >= passes
 
 
 def test_each_node_has_its_own_answer_and_the_worst_is_first():
@@ -239,7 +236,7 @@ def test_a_cluster_answers_through_a_maintenance_and_an_outage():
     with running_site() as site:
         report = site.json("audit")
         assert answers(report) == "yes yes" and SchemaCheck().response("GET", "/v1/audit", report) == []
-        assert not [check["code"] for check in report["checks"] if check["not_checked"] and BY_CODE[check["code"]].about_boot]
+        assert not [check["code"] for check in report["checks"] if check["not_checked"] and BY_CODE[check["code"]].reboot is Effect.NEEDED]
         assert "What a reboot must restore" in site.text("audit", "-v") and "returns " not in site.text("audit")
 
         site.run("node", "maintenance", "n1", "on", "--reason", "reboot")

@@ -13,6 +13,7 @@ from agent.features.audit.facts.boot_disks import SOURCES
 from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
 from apply.cells.audit.boot_disks import InitramfsFacts
 from apply.multipathd.topology import LunPaths
+from store.codes.entry import Effect
 from store.codes.finding import finding
 from store.codes.host import INITRAMFS_STALE
 from tests.agent.features.audit.boot_host import WWID, BootHost
@@ -130,6 +131,9 @@ async def test_the_initramfs_of_a_host_that_boots_from_a_lun(host, files, age, k
     found = await host.found(files, CHECKS[1:])
     assert list(map(type, found)) == kinds
     assert [result.key for result in found if isinstance(result, Warn) and "`update-initramfs -u`" in result.cure] == keys
+    # A stale image only casts doubt, and the other warning has the effect of the check.
+    effects = [result.reboot for result in found if isinstance(result, Warn)]
+    assert effects == [Effect.DOUBTS if key == INITRAMFS_STALE else None for key in keys]
 
 
 def test_a_stale_initramfs_is_reported_once():

@@ -8,12 +8,14 @@ import pytest
 from agent.base.statedir.bootstrap import init_cluster
 from agent.cli.root import root
 from agent.cluster.problems.collector import OwnFindings
+from agent.features.audit.checks.core.objects import MAPS
 from agent.features.audit.checks.table import CHECKS
 from agent.features.audit.model.check import Check, Warn
 from agent.features.audit.report import local
 from agent.features.audit.report.cluster import audit_report_json
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED
 from store.codes.cluster import CATCHING_UP
+from store.codes.entry import Effect
 from store.codes.finding import finding
 from tests.agent.cli.conftest import runner
 from tests.agent.conftest import LiveNode, make_settings
@@ -81,7 +83,8 @@ def test_a_weakness_warns_only_in_the_audit_until_it_is_accepted_or_cured(node, 
 
 @pytest.mark.parametrize("luns", [[WWID], []])
 def test_something_broken_is_a_problem_everywhere_until_it_is_accepted(node, monkeypatch, luns):
-    broken = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: [Warn("n1", "it is broken", luns=luns, broken=True)], in_status=True)
+    results = [Warn("n1", "it is broken", luns=luns, broken=True)]
+    broken = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: results, MAPS, Effect.NONE, Effect.NONE, in_status=True)
     for module in ("report.status_problems", "report.cluster"):
         monkeypatch.setattr(f"agent.features.audit.{module}.CHECKS", [broken if check.code == broken.code else check for check in CHECKS])
 

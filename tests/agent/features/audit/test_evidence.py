@@ -3,13 +3,15 @@
 import pytest
 
 from agent.features.audit.acceptances.covers import Acceptances, Place
+from agent.features.audit.checks.core.objects import MAPS
 from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.model.check import Check
 from store.codes.audit.files import FOREIGN_DISK_CLAIMED
+from store.codes.entry import Effect
 from store.health.cells import MULTIPATH_LUNS, NODE_FACTS, Cell
 from tests.agent.features.audit.evidence import evidence_of
 
-SILENT_CHECK = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: [], needs_maps=True)
+SILENT_CHECK = Check(FOREIGN_DISK_CLAIMED, "", "", "", lambda _: [], MAPS, Effect.NONE, Effect.NONE, needs_maps=True)
 
 
 def node_facts(**facts):

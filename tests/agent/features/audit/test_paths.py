@@ -14,6 +14,7 @@ from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
 from apply.cells.audit.facts import Reading, read_facts
 from apply.cells.audit.paths import CounterGrowth, PathFacts, ProbedLink
 from scripts.golden.host.audit_paths import PATH_FACTS
+from store.codes.entry import Effect
 from store.health.cells import MULTIPATH_MAP, Cell
 from tests.agent.cluster.san.checks.test_ok_to_stop import ask, one_node, working
 from tests.agent.features.audit.evidence import evidence_of
@@ -51,10 +52,10 @@ def test_a_failure_is_a_problem_only_if_the_same_array_passes_elsewhere():
     luns = [lun("a", 1, 2), lun("b", 3)]
     assert results(n1=[facts("passed", "passed", "standard"), *luns]) == []
     (broken,) = results(n1=[facts("passed", "failed"), *luns])
-    assert (broken.broken, broken.luns) == (True, ["a"])
+    assert (broken.broken, broken.luns, broken.failover) == (True, ["a"], Effect.REFUTES)
     assert "`ping -c 3 -M do -s 8972 -I 10.0.2.11 10.0.2.10`" in broken.cure
     all_fail = [facts("failed", "failed", "passed"), *luns]
-    assert [(result.broken, result.key == broken.key) for result in results(n1=all_fail)] == [(False, False)] * 2
+    assert [(result.broken, result.key == broken.key, result.failover) for result in results(n1=all_fail)] == [(False, False, None)] * 2
     assert [result.broken for result in results(n1=all_fail, n2=[facts("passed"), *luns])] == [True, True]
 
 

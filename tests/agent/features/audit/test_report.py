@@ -15,7 +15,7 @@ from agent.cli.commands.audit.text import records, report_lines
 from agent.cli.terminal.console import Console
 from agent.cluster.san.checks.dependence import Doubt
 from agent.features.audit.acceptances.covers import Acceptances
-from agent.features.audit.checks.core.objects import NO_WORKING_PATH, OBJECTS
+from agent.features.audit.checks.core.objects import NO_WORKING_PATH
 from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.checks.table import CHECKS
@@ -36,6 +36,7 @@ from store.codes.audit.boot import MAP_NOT_PERSISTENT, OUTAGE_TOLERANCE, RECORD_
 from store.codes.audit.failover import ARRAY_SETTINGS
 from store.codes.audit.files import NAME_WITHOUT_MAP
 from store.codes.audit.usable import FILE_SYSTEM_ERRORS, IO_FAILING
+from store.codes.entry import Effect
 from store.codes.maps import PATH_FAILED
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from tests.agent.api.schema_check import SchemaCheck
@@ -57,7 +58,7 @@ def lun(wwid, state="healthy", usable=1):
 
 
 def check(code, *results, **fields):
-    return Check(code, "it is sound", "", "", lambda _: results, **fields)
+    return Check(code, "it is sound", "", "", lambda _: results, BY_CODE[code].objects, Effect.NONE, Effect.NONE)._replace(**fields)
 
 
 def report_of(evidence, *checks, **options):
@@ -76,8 +77,8 @@ def screen(report, *, verbose=False):
     return "\n".join(report_lines(report, console))
 
 
-def test_each_check_declares_its_objects():
-    assert {item.code for item in CHECKS} == OBJECTS.keys()
+def test_a_check_has_no_default_for_its_objects_and_its_effects():
+    assert {"objects", "failover", "reboot"} <= set(Check._fields) - set(Check._field_defaults)
 
 
 def test_a_check_without_an_object_is_not_applicable():
@@ -116,7 +117,7 @@ def test_a_doubtful_name_is_not_counted():
 
 
 @pytest.mark.parametrize(("state", "reason"), [("failed", NO_WORKING_PATH), ("unknown", "the state of the map is unknown")])
-@pytest.mark.parametrize("code", [code for code, objects in OBJECTS.items() if objects.noun in ("map", "LUN attachment", "disk")])
+@pytest.mark.parametrize("code", [item.code for item in CHECKS if item.objects.noun in ("map", "LUN attachment", "disk")])
 def test_no_check_passes_for_a_lun_without_a_working_path(code, state, reason):
     facts = (BootLunFacts([LunGroup(60, luns=["b"])]), DiskClaimFacts(examined=["b"]), ProxmoxFacts())
     cells = host(lun("b", state, 0), *facts, FailoverFacts(), FileFacts(), PeerFacts(), UsableFacts())
@@ -182,18 +183,18 @@ def test_other_kernels_are_a_blind_spot_of_a_host_that_boots_from_a_lun(boots_fr
 @pytest.mark.parametrize(
     ("item", "daemon", "blocks"),
     [
-        (check(MAP_NOT_PERSISTENT, NotChecked("n1", "x"), about_boot=True), "running", True),
-        (check(MAP_NOT_PERSISTENT, NotChecked("n2", "x"), about_boot=True), "running", False),
+        (check(MAP_NOT_PERSISTENT, NotChecked("n1", "x"), reboot=Effect.NEEDED), "running", True),
+        (check(MAP_NOT_PERSISTENT, NotChecked("n2", "x"), reboot=Effect.NEEDED), "running", False),
         (check(MAP_NOT_PERSISTENT, NotChecked("n1", "x")), "running", False),
-        (check(MAP_NOT_PERSISTENT, NotChecked("n1", "x"), about_boot=True), "not-installed", False),
-        (check(SESSION_NOT_PERSISTENT, NotChecked("n1", "x"), about_boot=True), "not-installed", True),
+        (check(MAP_NOT_PERSISTENT, NotChecked("n1", "x"), reboot=Effect.NEEDED), "not-installed", False),
+        (check(SESSION_NOT_PERSISTENT, NotChecked("n1", "x"), reboot=Effect.NEEDED), "not-installed", True),
     ],
 )
 def test_strict_needs_the_checks_for_a_reboot_that_apply_to_this_host(item, daemon, blocks):
     evidence = evidence_of(n1=host(boot=SESSION, daemon=daemon), n2=host())
     assert bool(outline.blocking_checks(report_of(evidence, item, strict_node="n1"))) == blocks
     late = replace(evidence, skipped={"n1": LATE})
-    assert bool(outline.blocking_checks(report_of(late, item, strict_node="n1"))) == item.about_boot
+    assert bool(outline.blocking_checks(report_of(late, item, strict_node="n1"))) == (item.reboot is Effect.NEEDED)
 
 
 def test_strict_fails_if_the_logins_cannot_be_read():
@@ -261,7 +262,7 @@ def test_strict_examines_this_host_in_maintenance(cluster, monkeypatch):
     file.write_text("defaults {\n no_path_retrys 18\n}\n")
     assert [cluster.run("audit", *words, check=False).returncode for words in ((), ("--strict",))] == [0, 1]
     file.unlink()
-    unchecked = check(MAP_NOT_PERSISTENT, NotChecked("n1", "unreadable"), about_boot=True)
+    unchecked = check(MAP_NOT_PERSISTENT, NotChecked("n1", "unreadable"), reboot=Effect.NEEDED)
     monkeypatch.setattr("agent.features.audit.report.cluster.CHECKS", (*CHECKS, unchecked))
     result = cluster.run("audit", "--strict", "--json", check=False)
     assert (result.returncode, json.loads(result.stdout)["strict"]) == (1, {"node": "n1", "not_checked": [MAP_NOT_PERSISTENT]})

@@ -9,6 +9,7 @@ import pytest
 
 from agent.cluster.san.checks.dependence import Doubt
 from agent.features.audit.acceptances.covers import Acceptances, Place, acceptance_value
+from agent.features.audit.checks.core.objects import HOSTS
 from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.table import CHECKS
 from agent.features.audit.model.check import Check, Warn
@@ -18,11 +19,12 @@ from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.files import FileFacts
 from scripts.golden.host.audit import FILE_FACTS, WARNING
 from store.codes.audit.files import HOST_PROBLEM, SETTING_MISSES_LUN
+from store.codes.entry import Effect
 from store.codes.table import CONDITIONS
 from store.health.cells import AUDIT_FACTS, Cell
 from tests.agent.features.audit.evidence import evidence_of
 
-CHECK = Check(HOST_PROBLEM, "", "", "", lambda _: (), needs=(FileFacts,))
+CHECK = Check(HOST_PROBLEM, "", "", "", lambda _: (), HOSTS, Effect.NONE, Effect.NONE, needs=(FileFacts,))
 
 
 def outcome(*results, stored=None):

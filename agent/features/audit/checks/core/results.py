@@ -13,6 +13,7 @@ from agent.features.audit.checks.core.reported_reasons import step_for_reported
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
+from store.codes.entry import Effect
 
 NEEDS_CLUSTER = "this check needs the agents of a cluster"
 _Text = TypeVar("_Text", str, tuple[Warn, Acceptance | None])
@@ -98,7 +99,7 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
         sum(result.objects for result in results if isinstance(result, Examined) and result.node not in unchecked_nodes),
         frozenset(result.text for result in results if isinstance(result, DetailNote)),
         doubts,
-        objections if check.about_boot else (),
+        objections if check.reboot is Effect.NEEDED else (),
         {gap.reason: gap.settle for gap in gaps},
     )
 

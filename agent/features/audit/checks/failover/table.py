@@ -1,5 +1,6 @@
 """The checks that failover will work, and in time."""
 
+from agent.features.audit.checks.core.objects import ATTACHMENTS, MAPS
 from agent.features.audit.checks.failover.arrays import array_settings, request_sizes
 from agent.features.audit.checks.failover.controllers import single_controllers
 from agent.features.audit.checks.failover.one_path import one_path_luns
@@ -17,6 +18,7 @@ from store.codes.audit.failover import (
     SINGLE_PHYSICAL_PORT,
     SLOW_FAILOVER,
 )
+from store.codes.entry import Effect
 
 CHECKS: tuple[Check, ...] = (
     Check(
@@ -25,6 +27,9 @@ CHECKS: tuple[Check, ...] = (
         "Jede verwendete SAN-LUN hat mehr als einen Pfad",
         "No failover is possible, so the LUN's users lose it when any part of that path fails",
         one_path_luns,
+        objects=ATTACHMENTS,
+        failover=Effect.NEEDED,
+        reboot=Effect.NONE,
         needs_maps=True,
     ),
     Check(
@@ -33,6 +38,9 @@ CHECKS: tuple[Check, ...] = (
         "Die Fibre-Channel-, SAS- und NVMe-Host-Ports einer LUN nutzen mehr als eine physische Verbindung",
         "If that port, its cable or its switch fails, the LUN may lose all paths",
         single_physical_ports,
+        objects=ATTACHMENTS,
+        failover=Effect.NEEDED,
+        reboot=Effect.NONE,
         needs_maps=True,
     ),
     Check(
@@ -41,6 +49,9 @@ CHECKS: tuple[Check, ...] = (
         f"Der Transport gibt einen ausgefallenen Pfad innerhalb von {MAX_STALL_SECONDS} Sekunden auf",
         "Guests and applications may time out, although another path works",
         slow_failovers,
+        objects=ATTACHMENTS,
+        failover=Effect.NEEDED,
+        reboot=Effect.NONE,
         needs=(FailoverFacts,),
         needs_maps=True,
     ),
@@ -50,6 +61,9 @@ CHECKS: tuple[Check, ...] = (
         "Es ist bekannt, wie lange I/O bei einem Failover stockt und wie lange es einen Totalausfall übersteht",
         "A longer outage causes I/O errors",
         outage_tolerance,
+        objects=ATTACHMENTS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs=(BootLunFacts, FailoverFacts),
     ),
     Check(
@@ -58,6 +72,9 @@ CHECKS: tuple[Check, ...] = (
         "Keine LUN hängt von einem Controller ab, während andere LUNs ihres Arrays zwei haben",
         "The LUN may lose all paths when that controller fails or restarts for an upgrade",
         single_controllers,
+        objects=MAPS,
+        failover=Effect.NEEDED,
+        reboot=Effect.NONE,
         needs_maps=True,
     ),
     Check(
@@ -66,6 +83,9 @@ CHECKS: tuple[Check, ...] = (
         "Jeder Pfad nimmt die größten Anfragen seiner Map an",
         "The path passes multipathd's checks, but fails at each large request, so it cannot take over",
         request_sizes,
+        objects=MAPS,
+        failover=Effect.NEEDED,
+        reboot=Effect.NONE,
         needs=(FailoverFacts,),
         needs_maps=True,
     ),
@@ -75,6 +95,9 @@ CHECKS: tuple[Check, ...] = (
         "Die Einstellungen, die für jedes Array gelten, sind bekannt",
         "The LUN may fail over or queue differently than you expect",
         array_settings,
+        objects=MAPS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs=(FailoverFacts,),
         needs_maps=True,
     ),

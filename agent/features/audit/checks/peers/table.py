@@ -1,11 +1,12 @@
 """The checks that the nodes agree."""
 
+from agent.features.audit.checks.core.objects import ATTACHMENTS, MAPPED_LUNS, MAPS
 from agent.features.audit.checks.peers.agentless import nodes_without_agent
 from agent.features.audit.checks.peers.groups import different_groups, ignored_alua, mixed_groups
 from agent.features.audit.checks.peers.names import ambiguous_names
 from agent.features.audit.checks.peers.presence import fewer_paths, missing_luns, paths_without_map
 from agent.features.audit.checks.peers.settings import different_settings
-from agent.features.audit.model.check import Check
+from agent.features.audit.model.check import Check, Objects
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
 from store.codes.audit.peers import (
@@ -19,6 +20,7 @@ from store.codes.audit.peers import (
     PATH_GROUPS_DIFFER,
     PATHS_WITHOUT_MAP,
 )
+from store.codes.entry import Effect
 
 CHECKS: tuple[Check, ...] = (
     Check(
@@ -27,6 +29,9 @@ CHECKS: tuple[Check, ...] = (
         "Jeder Knoten hat die LUNs seiner Storages",
         "Guests and services that use the LUN cannot start on this node or move to it",
         missing_luns,
+        objects=MAPPED_LUNS,
+        failover=Effect.NONE,
+        reboot=Effect.DOUBTS,
         needs=(PeerFacts,),  # older versions do not notice an unconfigured LUN that they never had
         needs_maps=True,
         compares_nodes=True,
@@ -37,6 +42,9 @@ CHECKS: tuple[Check, ...] = (
         "Jeder Knoten von Proxmox VE, der eine LUN verwenden kann, hat einen Agenten",
         "The paths and guests of this node are not checked, and tasks do not run on it",
         nodes_without_agent,
+        objects=Objects("node"),
+        failover=Effect.DOUBTS,
+        reboot=Effect.DOUBTS,
         needs=(ProxmoxFacts,),
         needs_maps=True,
         compares_nodes=True,
@@ -47,6 +55,9 @@ CHECKS: tuple[Check, ...] = (
         "Eine gemeinsame LUN hat auf jedem Knoten, der sie sieht, eine Map",
         "This node can use the LUN only through a single path, without failover",
         paths_without_map,
+        objects=MAPPED_LUNS,
+        failover=Effect.REFUTES,
+        reboot=Effect.NONE,
         needs_maps=True,
     ),
     Check(
@@ -55,6 +66,9 @@ CHECKS: tuple[Check, ...] = (
         "Die Knoten haben gleich viele Pfade zu einer gemeinsamen LUN",
         "This node may lose the LUN in a failure that the other nodes survive",
         fewer_paths,
+        objects=ATTACHMENTS,
+        failover=Effect.DOUBTS,
+        reboot=Effect.NONE,
         needs_maps=True,
         compares_nodes=True,
     ),
@@ -64,6 +78,9 @@ CHECKS: tuple[Check, ...] = (
         "Die Maps folgen den ALUA-Prioritäten des Arrays",
         "I/O can go to a controller that does not own the LUN, which is slower and can make the LUN move between controllers",
         ignored_alua,
+        objects=MAPS,
+        failover=Effect.DOUBTS,
+        reboot=Effect.NONE,
         needs=(PeerFacts,),
         needs_maps=True,
     ),
@@ -73,6 +90,9 @@ CHECKS: tuple[Check, ...] = (
         "Optimierte Pfade haben eine eigene Pfadgruppe",
         "Part of the I/O goes to a controller that does not own the LUN",
         mixed_groups,
+        objects=MAPS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs_maps=True,
     ),
     Check(
@@ -81,6 +101,9 @@ CHECKS: tuple[Check, ...] = (
         "Die Knoten gruppieren die Pfade einer gemeinsamen LUN gleich",
         "Throughput and failover depend on the node that uses the LUN",
         different_groups,
+        objects=MAPS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs_maps=True,
         compares_nodes=True,
     ),
@@ -90,6 +113,9 @@ CHECKS: tuple[Check, ...] = (
         "Für eine gemeinsame LUN gelten auf den Knoten dieselben Einstellungen",
         "The nodes react differently to the same load or failure",
         different_settings,
+        objects=MAPS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs=(PeerFacts,),
         needs_maps=True,
         compares_nodes=True,
@@ -100,6 +126,9 @@ CHECKS: tuple[Check, ...] = (
         "Der Name einer Map bezeichnet auf jedem Knoten dieselbe LUN",
         "A guest, a file or a command that moves to the other node uses the wrong disk",
         ambiguous_names,
+        objects=MAPS,
+        failover=Effect.NONE,
+        reboot=Effect.NONE,
         needs_maps=True,
         compares_nodes=True,
     ),

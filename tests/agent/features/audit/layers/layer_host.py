@@ -19,6 +19,7 @@ from apply.files.host_paths import HostPaths
 from apply.host.run_command import ProgramOutput
 from apply.volumes.boot.generators import GENERATORS
 from store.codes.audit.boot import PROXMOX_AUTOACTIVATION
+from store.codes.entry import Effect
 from tests.agent.features.audit.boot_host import UNITS, WANTS
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.mount_host import GROUP_UUID, MountHost
@@ -32,7 +33,11 @@ Before=remote-fs-pre.target
 [Service]
 ExecStart=/usr/sbin/iscsiadm -m node --loginall=automatic"""
 SOURCES = (*boot_readers.SOURCES[:2], *mount_readers.SOURCES, *hidden_groups.SOURCES, *layer_readers.SOURCES)
-CHECKS = [check for check in (*boot.CHECKS, *mounts.CHECKS, *layers.CHECKS) if check.about_boot and check.code != PROXMOX_AUTOACTIVATION]
+CHECKS = [
+    check
+    for check in (*boot.CHECKS, *mounts.CHECKS, *layers.CHECKS)
+    if check.reboot is Effect.NEEDED and check.code != PROXMOX_AUTOACTIVATION
+]
 _RULE_FILES = "55-dm 56-dm-mpath 56-lvm 60-multipath 60-persistent-storage 60-persistent-storage-dm 69-lvm 95-dm-notify 99-systemd"
 _PROGRAMS = "multipath multipathd dmsetup iscsiadm kpartx lvm mdadm thin_check"
 _MARKS = {"does-not-return": "!", "not-checked": "?"}
