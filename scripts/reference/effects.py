@@ -1,0 +1,37 @@
+"""Generator of the table of effects in `docs/reference/audit.md`."""
+
+from collections import defaultdict
+
+from agent.features.audit.checks.diagnosed import DOCTOR_CHECK, problem_effects
+from agent.features.audit.checks.table import CHECKS
+from store.codes.entry import Effect
+from store.codes.table import CONDITIONS
+
+_HEADER = "| effect on failover | effect on reboot | checks | problems under `host-problem` |\n|--|--|--|--|\n"
+_NO_EFFECTS = (Effect.NONE, Effect.NONE)
+_STRONGEST_FIRST = list(reversed(Effect))
+
+
+def effect_table() -> str:
+    """Return the table with one row for each pair of effects."""
+    checks, problems = defaultdict(list), defaultdict(list)
+    for check in CHECKS:
+        if check is not DOCTOR_CHECK:
+            checks[check.failover, check.reboot].append(f"`{check.code}`")
+    check_codes = {check.code for check in CHECKS}
+    for code in CONDITIONS:
+        if code not in check_codes:
+            problems[problem_effects(code)].append(f"`{code}`")
+    problems[_NO_EFFECTS] = ["all others"]
+    rows = []
+    for effects in sorted({*checks, *problems}, key=lambda pair: [_STRONGEST_FIRST.index(effect) for effect in pair]):
+        rows.append(f"| {' | '.join(effects)} | {', '.join(checks[effects])} | {', '.join(problems[effects])} |\n")
+    return _HEADER + "".join(rows)
+
+
+def replace_effect_table(text: str) -> str:
+    """Return the text of `docs/reference/audit.md` with its table of effects regenerated."""
+    before, start, rest = text.partition("| effect on failover |")
+    _, end, after = rest.partition("\n\n")
+    assert start and end, "docs/reference/audit.md has no table of effects"
+    return f"{before}{effect_table()}\n{after}"
