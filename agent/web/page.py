@@ -1,13 +1,14 @@
-"""The complete file set of the web page: static files, icons, and modules generated from the tables of codes and event kinds."""
+"""The complete file set of the web page: static files, icons, and modules generated from the tables of codes, events and layers."""
 
 import json
 
 from agent.base.demo_agent import is_demo_agent
 from agent.cluster.events.kinds import EVENT_KINDS
+from agent.features.audit.layers.nouns import NOUNS
 from agent.web.static_files import StaticFile, load_files, make_static_file
 from store.codes.table import CONDITIONS
 
-CODES, EVENTS = "strings/codes.js", "strings/events.js"
+CODES, EVENTS, LAYERS = "strings/codes.js", "strings/events.js", "strings/layers.js"
 _STYLES = {"failed": ("#b1231c", "#fff", 3), "degraded": ("#f1bb4e", "#000", 16)}
 """Background colour, text colour and corner radius per state. One is a square and one a disc, so they differ in more than colour."""
 _COUNTS = {**{str(count): str(count) for count in range(1, 10)}, "many": "9+"}
@@ -15,7 +16,7 @@ _COUNTS = {**{str(count): str(count) for count in range(1, 10)}, "many": "9+"}
 
 def page_files() -> dict[str, StaticFile]:
     """Return all files of the page, by path."""
-    generated = {CODES: _codes_module(), EVENTS: _events_module()}
+    generated = {CODES: _codes_module(), EVENTS: _events_module(), LAYERS: _layers_module()}
     icons = {name: make_static_file(".svg", text.encode()) for name, text in badge_icons().items()}
     files = {**load_files(), **icons, **{name: make_static_file(".js", text.encode()) for name, text in generated.items()}}
     if is_demo_agent():
@@ -41,6 +42,11 @@ def _events_module() -> str:
         words = {"en": {"name": kind.english, "says": english}, "de": {"name": kind.german, "says": german}}
         kinds[name] = {"subject": kind.subject, "number": kind.count_field, **words}
     return _js_module("The group and the translated description of each kind of event, generated from the agent's event table.", kinds)
+
+
+def _layers_module() -> str:
+    nouns = {kind: {"en": noun.english, "de": noun.german} for kind, noun in NOUNS.items()}
+    return _js_module("The translated noun of each kind of layer, generated from the audit's table.", nouns)
 
 
 def _js_module(comment: str, content: object) -> str:

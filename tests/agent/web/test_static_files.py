@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from agent.cluster.events.kinds import EVENT_KINDS
-from agent.web.page import CODES, EVENTS, badge_icons, page_files
+from agent.web.page import CODES, EVENTS, LAYERS, badge_icons, page_files
 from agent.web.static_files import MEDIA_TYPES, STATIC, load_files
+from apply.cells.audit.layers import Kind
 from store.codes.table import CONDITIONS
 
 FILES = page_files()
@@ -20,7 +21,7 @@ PAGES = [name for name in FILES if name.endswith(".html")]
 
 
 def test_every_file_is_served() -> None:
-    made = {CODES, EVENTS, *badge_icons()}
+    made = {CODES, EVENTS, LAYERS, *badge_icons()}
     assert {path.relative_to(STATIC).as_posix() for path in STATIC.rglob("*") if path.is_file()} == set(FILES) - made
     assert {"index.html", "login.html", "main.js", "style.css"} <= set(FILES)
     assert all(file.etag.startswith('"') and file.media_type in MEDIA_TYPES.values() for file in FILES.values())
@@ -105,6 +106,11 @@ def test_both_languages_have_matching_entries() -> None:
 def test_the_page_has_a_text_and_a_severity_for_every_code() -> None:
     found = json.loads(TEXT[CODES].partition("export default ")[2].rstrip(";\n"))
     assert found == {code: {"severity": entry.severity, "en": entry.description, "de": entry.german} for code, entry in CONDITIONS.items()}
+
+
+def test_the_page_has_a_noun_for_every_kind_of_layer() -> None:
+    nouns = json.loads(TEXT[LAYERS].partition("export default ")[2].rstrip(";\n"))
+    assert list(nouns) == list(Kind) and nouns["guest"] == {"en": "guest", "de": "Gast"}
 
 
 def test_the_page_has_a_text_for_every_event_kind() -> None:
