@@ -22,7 +22,7 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
         page.get_by_text("not applicable").first.click()
         expect(page.locator("[data-code=session-not-persistent]")).to_contain_text("not applicable")
         expect(page.locator(".audit > section")).to_contain_text("The array's own state")
-        expect(page.locator("[data-question=reboot]")).to_contain_text("Reboot: yes on n1.")
+        expect(page.locator("[data-question=reboot]")).to_contain_text("Reboot: cannot tell on n1.")
         page.get_by_text("What a reboot must restore").click()
         expect(page.get_by_text("claim the LUN under this name")).to_be_visible()
         axe(page, "audit")
@@ -32,5 +32,5 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
         check = german.locator("[data-code=local-file-broken]")
         for text in ("akzeptiert", "Eine Multipath-Konfigurationsdatei enthält Fehler", "<b>intended</b>"):
             expect(check).to_contain_text(text)
-        expect(german.locator("[data-question=reboot]")).to_contain_text("Neustart: ja auf n1.")
+        expect(german.locator("[data-question=reboot]")).to_contain_text("Neustart: ja auf n1 (bis auf akzeptierte Befunde).")
         accessible(german)

@@ -179,7 +179,7 @@ CHECKS: tuple[Check, ...] = (
         _guest_groups,
         objects=MAPS,
         failover=Effect.NONE,
-        reboot=Effect.NONE,
+        reboot=Effect.DOUBTS,
         needs=(BootLunFacts,),
     ),
     Check(

@@ -166,7 +166,7 @@ CHECKS = (
         "A node with a smaller MTU may be slower, and one with a larger MTU may send frames that the network drops",
         _compare_mtus,
         objects=LINKS,
-        failover=Effect.NONE,
+        failover=Effect.DOUBTS,
         reboot=Effect.NONE,
         needs=(PathFacts,),
         compares_nodes=True,

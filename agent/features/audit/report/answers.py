@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from agent.cluster.san.paths import DOWN_STATES, Group, InUse, PathState, SanNode, SanPath
-from agent.features.audit.checks.core.results import Outcome
+from agent.features.audit.checks.core.results import NEEDS_CLUSTER, Outcome
 from agent.features.audit.checks.failover.one_path import Exemptions
 from agent.features.audit.model.check import Check, Warn
 from agent.features.audit.model.evidence import AuditEvidence
@@ -131,7 +131,8 @@ def _failover_doubts(outcomes: Sequence[Outcome], nodes: set[str]) -> Iterator[s
     """Yield the gaps and the open warnings that keep these nodes from a yes."""
     for outcome in outcomes:
         if outcome.check.failover is Effect.NEEDED or outcome.check.code == peers.NODE_WITHOUT_AGENT:
-            yield from (reason for node in sorted(nodes) for reason in _gaps(outcome, node))
+            # A local audit cannot look for nodes without an agent, and its answer does not wait for that.
+            yield from (reason for node in sorted(nodes) for reason in _gaps(outcome, node) if reason != NEEDS_CLUSTER)
         for item in outcome.warnings:
             casts_doubt = item.acceptance is None and _effect_on_failover(outcome.check, item.warning) == CANNOT_TELL
             if casts_doubt and any(nodes.intersection(place.nodes) for place in item.places):

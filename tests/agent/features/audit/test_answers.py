@@ -161,6 +161,11 @@ def test_a_doubt_about_failover_has_its_reason(code, result):
     assert report_of(*harmless)["answers"]["failover"]["reasons"] == []
 
 
+def test_a_check_that_needs_a_cluster_is_no_reason_for_a_local_doubt():
+    report = report_of(BY_CODE["node-without-agent"], giving("local-file-broken", WARNING))
+    assert report["answers"]["failover"]["reasons"] == ["x"]
+
+
 def test_one_path_that_nothing_uses_is_no_evidence_for_a_yes():
     assert report_of(n1=with_disks(lun(FC[0], used_by=())))["answers"]["failover"]["by_node"] == {}
 

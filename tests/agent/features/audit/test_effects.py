@@ -20,17 +20,19 @@ CHECKS = {
         single-interface sessions-without-iscsid lun-with-one-path single-physical-port slow-failover lun-on-one-controller
         requests-too-large""",
     ("no yes", "yes yes"): "paths-without-map single-point-of-failure",
-    ("cannot-tell yes", "yes yes"): "path-counts-differ alua-ignored setting-misses-lun large-frames-lost link-errors-growing",
-    ("cannot-tell cannot-tell", "yes yes"): "node-without-agent io-failing",
+    ("cannot-tell yes", "yes yes"): """
+        path-counts-differ alua-ignored mixed-path-group map-settings-differ setting-misses-lun large-frames-lost mtu-differs
+        link-errors-growing""",
+    ("cannot-tell cannot-tell", "yes yes"): "node-without-agent local-file-broken io-failing",
     ("yes no", "yes cannot-tell"): """
         service-not-enabled session-not-persistent record-without-session initiator-name-changed map-not-persistent
         proxmox-autoactivation mount-without-netdev mount-source-wrong guest-disk-unstable vg-hidden volume-not-activated
         disk-claimed-at-boot initramfs-not-ready interface-not-started layer-not-persistent""",
     ("yes no", "yes yes"): "name-without-map mount-on-several-nodes lun-missing-after-boot mount-missing-after-boot",
-    ("yes cannot-tell", "yes yes"): "needed-lun-missing running-on-copy data-on-other-lun file-system-copied file-system-errors",
-    ("yes yes", "yes yes"): """
-        mixed-path-group path-groups-differ map-settings-differ map-name-ambiguous local-file-broken foreign-disk-claimed
-        guest-vg-active outage-tolerance array-settings mtu-differs""",
+    ("yes cannot-tell", "yes yes"): """
+        needed-lun-missing map-name-ambiguous foreign-disk-claimed guest-vg-active running-on-copy data-on-other-lun file-system-copied
+        file-system-errors""",
+    ("yes yes", "yes yes"): "path-groups-differ outage-tolerance array-settings",
 }
 PROBLEMS = {
     "no cannot-tell": "merged-luns wrong-disk lun-shrunk",
