@@ -35,8 +35,8 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
 def problem_effects(code: Code) -> tuple[Effect, Effect]:
     """Return a problem's effects on the answers for failover and a reboot: those that its code declares, or that its traits imply."""
     entry = lookup_condition(code)
-    if entry is None:
-        return Effect.NONE, Effect.NONE
+    if entry is None:  # only a later version knows what it means
+        return Effect.DOUBTS, Effect.DOUBTS
     failover, reboot = entry.failover, entry.reboot
     lacks_access = entry.stops_io or entry.lacks_device
     has_path_fault = entry.follows_path_loss or entry.names_path_fault or entry.too_few_paths
@@ -72,8 +72,8 @@ DOCTOR_CHECK = Check(
     "The host may lose access to its storage at the next failure or reboot",
     _host_problems,
     objects=HOSTS,
-    failover=Effect.NONE,
-    reboot=Effect.NONE,
+    failover=Effect.DOUBTS,  # each warning has the effects of its problem instead
+    reboot=Effect.DOUBTS,
     needs_maps=True,
 )
 SAN_CHECK = Check(

@@ -9,6 +9,7 @@ from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.report.answers import failover_answer, reboot_answer
 from store.codes.finding import finding
+from store.codes.maps import PATH_FAILED
 from store.codes.table import CONDITIONS
 from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.test_answers import GAP, SOUND, WARNING, giving
@@ -75,3 +76,8 @@ def test_the_effects_of_the_problems_of_hosts(evidence):
     for code in CONDITIONS.keys() - BY_CODE.keys():
         effects[code] = answers_of(DOCTOR_CHECK, replace(evidence, problems=[finding(code, nodes=["n1"])]))
     assert {code: effect for code, effect in effects.items() if effect != "yes yes"} == by_code(PROBLEMS)
+
+
+def test_a_problem_of_a_later_version_prevents_a_yes(evidence):
+    problem = finding(PATH_FAILED, nodes=["n1"])._replace(code="of-a-later-version")
+    assert answers_of(DOCTOR_CHECK, replace(evidence, problems=[problem])) == "cannot-tell cannot-tell"
