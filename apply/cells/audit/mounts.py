@@ -22,6 +22,8 @@ INITRAMFS = "the initramfs may log in to the target"
 OWN_ORDER = "the entry sets its own place in the order of the boot"
 UNKNOWN_SYSTEMD = "it is unknown whether this version of systemd supports _netdev for swap"
 """The doubts about an entry that an admin can settle, unlike a fact that could not be read."""
+OMITS_EXCLUSIVE = "the node has more file systems than it can report for the comparison between nodes"
+"""The reason in `MountFacts.unknown` that concerns only `exclusive`. Older agents let none of their checks of mounts pass with it."""
 STARTING = "the host is still starting"
 """The doubt about a LUN or a mount that may only be late."""
 HAS_COPY, NO_SOURCE, OTHER_SOURCE = "has-copy", "no-source", "other-source"
@@ -34,6 +36,7 @@ class MountEntry(Detail, frozen=True):
     file: str = ""
     source: str = ""
     target: str = ""
+    """It is empty in the one entry that stands for all sound entries of a node that cannot list them."""
     luns: Sequence[str] = ()
     source_fault: str = ""
     stable_source: str = ""
@@ -75,6 +78,11 @@ class MountFacts(Facts, frozen=True):
     guests_unknown: str = ""
     exclusive: Sequence[ExclusiveMount] | None = None
     """Older versions do not report them."""
+
+    @property
+    def entries_unknown(self) -> str:
+        """The reason why `entries` may lack a fault."""
+        return "" if self.unknown == OMITS_EXCLUSIVE else self.unknown
 
 
 class NeededVolume(Detail, frozen=True):

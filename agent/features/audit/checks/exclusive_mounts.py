@@ -21,6 +21,8 @@ def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
         for mount in (report.exclusive or ()) if report is not None else ():
             by_uuid[mount.uuid].append((node, mount))
     silent = [node for node, report in reports.items() if report is None or report.exclusive is None]
+    incomplete = [node for node, report in reports.items() if report is not None and report.unknown]
+    luns_of = {node: {*evidence.cells.maps(node).cells, *evidence.cells.namespaces(node)} for node in (*silent, *incomplete)}
     for node, facts in evidence.facts(MountFacts).items():
         if facts.exclusive is None:
             yield NotChecked(node, "the node runs an older version of Pathmesh", settle=steps.UPGRADE)
@@ -32,8 +34,11 @@ def _shared_mounts(evidence: AuditEvidence) -> Iterator[Result]:
                     f"the boot mounts {entry.target}, and the same file system is mounted now or at boot on {abbreviate_list(peers, 3)}"
                 )
                 yield Warn(node, problem, luns=entry.luns, key=f"{entry.target} {entry.uuid}")
-            elif peers := [peer for peer in silent if not evidence.cells.maps(peer).cells.keys().isdisjoint(entry.luns)]:
+            elif peers := [peer for peer in silent if not luns_of[peer].isdisjoint(entry.luns)]:
                 yield NotChecked(node, f"{peers[0]} has the LUN too, and does not report its mounts", entry.luns, settle=steps.UPGRADE)
+            elif peers := [peer for peer in incomplete if peer != node and not luns_of[peer].isdisjoint(entry.luns)]:
+                reason = f"{peers[0]} has the LUN too, and does not report all of its mounts"
+                yield NotChecked(node, reason, entry.luns, settle=f"Check that {peers[0]} mounts none of this node's file systems")
         yield from totals(node, len(entries), facts.unknown)
 
 

@@ -1,7 +1,7 @@
 """The checks that file systems and volume groups return after a reboot, and that the needed LUNs have returned."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from agent.features.audit.checks import exclusive_mounts, returned, volumes
 from agent.features.audit.checks.core.objects import NO_WORKING_PATH
@@ -74,11 +74,15 @@ def _doubt(node: str, entry: MountEntry, reason: str, step: str = "") -> NotChec
     )
 
 
-def _lacks_paths(evidence: AuditEvidence, node: str, luns: Sequence[str]) -> bool:
-    if not evidence.namespaces[node].dead.isdisjoint(luns):
-        return True
-    cells = (evidence.cells.cell(node, MULTIPATH_MAP, wwid) for wwid in luns)
-    return any(cell is not None and not STOPS_IO.isdisjoint(cell.reasons) for cell in cells)
+def _path_gap(evidence: AuditEvidence, node: str, entry: MountEntry) -> NotChecked | None:
+    """Return the gap of an entry with a LUN that has no working path. The LUNs of an entry without a target are unrelated."""
+    dead = [wwid for wwid in entry.luns if _lacks_paths(evidence, node, wwid)]
+    return NotChecked(node, NO_WORKING_PATH, entry.luns if entry.target else dead, settle=steps.RESTORE_PATHS) if dead else None
+
+
+def _lacks_paths(evidence: AuditEvidence, node: str, wwid: str) -> bool:
+    cell = evidence.cells.cell(node, MULTIPATH_MAP, wwid)
+    return wwid in evidence.namespaces[node].dead or (cell is not None and not STOPS_IO.isdisjoint(cell.reasons))
 
 
 def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
@@ -101,13 +105,13 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
                 continue
             elif not entry.needs_network and not entry.depends_on:
                 continue
-            elif _lacks_paths(evidence, node, entry.luns):
-                yield NotChecked(node, NO_WORKING_PATH, entry.luns, settle=steps.RESTORE_PATHS)
+            elif gap := _path_gap(evidence, node, entry):
+                yield gap
                 continue
             elif entry.order_fault:
                 yield Note(node, f"{problem}. The boot continues, but nothing orders the entry after the login", entry.luns)
             examined += 1
-        yield from totals(node, examined, facts.unknown)
+        yield from totals(node, examined, facts.entries_unknown)
 
 
 def _sources(evidence: AuditEvidence) -> Iterator[Result]:
@@ -127,11 +131,11 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
                 examined += 1
             elif entry.source_doubt:
                 yield _doubt(node, entry, entry.source_doubt)
-            elif _lacks_paths(evidence, node, entry.luns):
-                yield NotChecked(node, NO_WORKING_PATH, entry.luns, settle=steps.RESTORE_PATHS)
+            elif gap := _path_gap(evidence, node, entry):
+                yield gap
             else:
                 examined += 1
-        yield from totals(node, examined, facts.unknown)
+        yield from totals(node, examined, facts.entries_unknown)
 
 
 def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
@@ -141,8 +145,8 @@ def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
             if disk.source_fault:
                 problem = f"{disk.target} starts at boot, and its disk {disk.source} {_describe_fault(disk)}"
                 yield Warn(node, problem, luns=disk.luns, key=f"{disk.target} {disk.source}")
-            elif _lacks_paths(evidence, node, disk.luns):
-                yield NotChecked(node, NO_WORKING_PATH, disk.luns, settle=steps.RESTORE_PATHS)
+            elif gap := _path_gap(evidence, node, disk):
+                yield gap
                 continue
             examined += 1
         yield from totals(node, examined, facts.guests_unknown)

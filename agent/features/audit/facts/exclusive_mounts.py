@@ -13,7 +13,7 @@ _FOR_ONE_HOST = frozenset({"btrfs", "exfat", "ext2", "ext3", "ext4", "f2fs", "jf
 
 
 def exclusive_mounts(backings: Backings, entries: Iterable[BootEntry]) -> list[ExclusiveMount]:
-    """Return one item for each entry that starts at boot, and for each of the host's own mounts."""
+    """Return one item for each entry that starts at boot, and for each of the host's own mounts that no such entry stands for."""
     inventory, uses = backings.inventory, []
     for entry in entries:
         if entry.starts_at_boot and entry.target.startswith("/") and entry.device.startswith("/dev/"):
@@ -23,9 +23,14 @@ def exclusive_mounts(backings: Backings, entries: Iterable[BootEntry]) -> list[E
     for kernel, where in backings.own_mounts().items():
         uses.append((kernel, ExclusiveMount(target=sanitize(where), read_only=where in read_only)))
     mounts = []
+    of_entries = set()
     for kernel, use in uses:
         uuid, luns = file_system_uuid(backings, kernel), backings.of(kernel).luns
-        if uuid and luns:
+        if not uuid or not luns:
+            continue
+        if use.at_boot:
+            of_entries.add((kernel, use.read_only))
+        if use.at_boot or (kernel, use.read_only) not in of_entries:
             mounts.append(ExclusiveMount(uuid, sorted(luns), use.target, use.at_boot, use.read_only))
     return mounts
 

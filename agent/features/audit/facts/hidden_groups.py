@@ -8,9 +8,10 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
-from agent.features.audit.facts.mounts import fit_into_cell, read_boot_entries, shows_mounts
+from agent.features.audit.facts.mounts import read_boot_entries, shows_mounts
 from agent.features.audit.facts.shared_groups import require_usable_lvm, storage_cfg_text
 from agent.features.audit.layers.volumes import GROUP_UUID
+from agent.features.audit.model.cell_size import fit_into_cell
 from agent.features.audit.model.namespaces import NodeNamespaces
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.mounts import NeededGroup, NeededGroupFacts, NeededVolume
@@ -66,8 +67,8 @@ class NeededGroupReader:
                 storage_cfg = await storage_cfg_text(host, self._programs)
                 verdict = replace(verdict, lock=await run_in_thread(storage_lock_in, storage_cfg, group.name))
             checked.append(replace(verdict, volumes=volumes, devices=group.devices if verdict.hidden else ()))
-        listed = fit_into_cell(checked, lambda group: group.hidden or any(volume.obstacles for volume in group.volumes))
-        if len(listed) < len(checked):
+        listed = fit_into_cell(checked, _urgency, is_local=host.is_local)
+        if sum(map(_urgency, listed)) < sum(map(_urgency, checked)):  # the checks only count a sound group, so it may be omitted
             gaps.append(TOO_MANY)
         misses_links = any(group.hidden for group in listed) and await lvm.misses_links_at_boot()
         return NeededGroupFacts(listed, sanitize(gaps[0]) if gaps else "", misses_links)
@@ -114,6 +115,13 @@ class NeededGroupReader:
             raise UnavailableError("LVM shows its volume groups only to root", code=PROGRAM_FAILED)
         rows = await lvm.rows("vgs", ("vg_uuid", "vg_missing_pv_count"), "--readonly", "--foreign", "--shared", only=())
         return {row["vg_uuid"].replace("-", "") for row in rows if row["vg_missing_pv_count"] == "0"}
+
+
+def _urgency(group: NeededGroup) -> int:
+    """Return 2 for a group with a fault, 1 for one with a doubt, and 0 for a sound one."""
+    if group.hidden or any(volume.obstacles for volume in group.volumes):
+        return 2
+    return 1 if group.doubt or any(volume.doubt for volume in group.volumes) else 0
 
 
 def _carries(inventory: Inventory, device: BlockDevice, sources: Collection[str]) -> bool:

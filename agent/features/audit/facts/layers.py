@@ -125,7 +125,7 @@ class LayerReader:
         answers = await self._ask(scan, BootFacts() if scan.is_simulated else logins)
         self.for_older_agents = boot_network_facts(answers.network.get(session.number, ()) for session in scan.sessions)
         lvm = await self._ask_lvm(scan) if scan.groups and not scan.is_simulated else LvmAnswer()
-        return await run_in_thread(_walk, scan, answers, lvm)
+        return await run_in_thread(partial(_walk, scan, answers, lvm, is_local=self._host.is_local))
 
     def _scan(self) -> _Scan:
         root, backings = self._root, Backings(Inventory(self._root, self._host.devices), identify_path)
@@ -252,7 +252,7 @@ async def _next_system_id(root: Path, programs: ProgramRunner) -> str:
     return (await run_tool(programs, "lvm", "systemid")).stdout.partition("system ID:")[2].strip()
 
 
-def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer) -> LayerFacts:
+def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer, *, is_local: bool) -> LayerFacts:
     """Return the facts. This call blocks."""
     boot, inventory, hypervisor, platform = answers.boot, scan.backings.inventory, answers.hypervisor, answers.maps.platform
     owners = Owners(hypervisor.storages, hypervisor.disks, platform)
@@ -269,7 +269,7 @@ def _walk(scan: _Scan, answers: _Answers, lvm: LvmAnswer) -> LayerFacts:
     tops += [*(layer for _, layer in wires.sessions), *controllers.layers.values()]
     reasons = [hypervisor.unknown, *boot.unread_tables.values(), *describe_unread(inventory.unread)]
     unknown = sanitize(next(filter(None, reasons), ""))
-    return layer_facts(tops, unknown, _judge_simulated) if scan.is_simulated else layer_facts(tops, unknown)
+    return layer_facts(tops, unknown, _judge_simulated if scan.is_simulated else attrgetter("verdict"), is_local=is_local)
 
 
 def _judge_simulated(layer: Layer) -> Verdict | None:

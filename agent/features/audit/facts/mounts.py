@@ -2,17 +2,16 @@
 
 import os
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 from pathlib import Path
-from typing import TypeVar
 
-import msgspec
 from msgspec.structs import replace
 
 from agent.features.audit.facts.boot_guests import read_boot_guests
 from agent.features.audit.facts.exclusive_mounts import exclusive_mounts, file_system_uuid
 from agent.features.audit.facts.mount_order import SWAP, dependents, order_verdict, waits_for_network
+from agent.features.audit.model.cell_size import fit_into_cell
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.boot import Service
 from apply.cells.audit.mounts import (
@@ -22,9 +21,11 @@ from apply.cells.audit.mounts import (
     KERNEL_NAME,
     MISSING,
     NOT_OPENED,
+    OMITS_EXCLUSIVE,
     ON_ACCESS,
     OTHER_TYPE,
     PATH_DEVICE,
+    ExclusiveMount,
     MountEntry,
     MountFacts,
 )
@@ -45,7 +46,6 @@ from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, Need
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.model import whole_disk
 from apply.volumes.inventory.reader import Inventory, describe_unread
-from store.limits import limit
 from store.threads import run_in_thread
 
 TOO_MANY = "there are more entries than the node can report"
@@ -56,7 +56,6 @@ _BY_PATH = "/dev/disk/by-path/"
 _FABRIC_PATH = re.compile(r"/dev/disk/by-path/.*-(?:iscsi|fc)-")
 _MAP_LINK = re.compile(r"/dev/disk/by-id/dm-uuid-(?:part[0-9]+-)?mpath-(.+)")
 _DRIVERS = {"ext2": "ext4", "ext3": "ext4"} | {kind: kind for kind in ("ext4", "xfs", "btrfs", "gfs2", "ocfs2")}
-_Item = TypeVar("_Item")
 
 
 class MountReader:
@@ -85,12 +84,14 @@ class MountReader:
         entries = [entry for reference in references if (entry := scan.examine(reference)) is not None]
         entries += scan.dependents([item.entry for item in references if item.entry and item.entry.starts_at_boot])
         disks = [disk for reference in guests if (disk := scan.examine_guest_disk(reference)) is not None]
-        listed = fit_into_cell(entries, lambda entry: bool(entry.source_fault or entry.order_fault), share=0.5)
-        listed_disks = fit_into_cell(disks, lambda disk: bool(disk.source_fault), share=0.25)
+        is_local = self._host.is_local
+        listed, is_complete = _fit_entries(entries, is_local=is_local)
+        listed_disks = fit_into_cell(disks, lambda disk: bool(disk.source_fault), share=0.25, is_local=is_local)
         exclusive = exclusive_mounts(scan.backings, (item.entry for item in references if item.entry))
-        listed_exclusive = fit_into_cell(exclusive, lambda mount: mount.at_boot, share=0.2)
-        omits_entry = len(listed) < len(entries) or len(listed_exclusive) < len(exclusive)
-        gaps = [*describe_unread([*unread, *scan.unread]), *([TOO_MANY] if omits_entry else [])]
+        listed_exclusive = fit_into_cell(exclusive, _urgency_of_exclusive, share=0.2, is_local=is_local)
+        gaps = [*describe_unread([*unread, *scan.unread]), *([] if is_complete else [TOO_MANY])]
+        if len(listed_exclusive) < len(exclusive):
+            gaps.append(OMITS_EXCLUSIVE)  # last, because only the first reason is reported, and the checks of the boot ignore this one
         omits_fault = any(disk.source_fault and disk not in listed_disks for disk in disks)
         guest_gaps = [*describe_unread(scan.unread), *([TOO_MANY] if omits_fault else [])] if guests else []
         unknown, guests_unknown = (sanitize(next(iter(reasons), "")) for reasons in (gaps, guest_gaps))
@@ -114,15 +115,34 @@ def is_name_of_content(device: str) -> bool:
     return device.startswith((*_BY_CONTENT, "/dev/disk/by-partuuid/", "/dev/disk/by-partlabel/"))
 
 
-def fit_into_cell(items: Iterable[_Item], is_urgent: Callable[[_Item], bool], share: float = 0.75) -> list[_Item]:
-    """Return as many items as fit into this share of a cell, beginning with the urgent ones."""
-    listed, room = [], limit("cell_bytes") * share
-    for item in sorted(items, key=is_urgent, reverse=True):
-        size = len(msgspec.msgpack.encode(item))
-        if size <= room:
-            listed.append(item)
-            room -= size
-    return listed
+def _fit_entries(entries: Sequence[MountEntry], *, is_local: bool) -> tuple[list[MountEntry], bool]:
+    """Return the entries to report, and whether the checks of the boot learn from them all that they need.
+
+    A sound entry matters to those checks only while its LUN has no working path. If not all entries fit, one entry without a target
+    therefore has the LUNs of all sound ones.
+    """
+    listed = fit_into_cell(entries, _urgency_of_entry, share=0.5, is_local=is_local)
+    if len(listed) == len(entries):
+        return listed, True
+    needed = [entry for entry in entries if _urgency_of_entry(entry)]
+    sound = [entry for entry in entries if not _urgency_of_entry(entry)]
+    if sound:
+        luns = sorted({wwid for entry in sound for wwid in entry.luns})
+        needed.append(MountEntry(luns=luns, needs_network=any(entry.needs_network or entry.depends_on for entry in sound)))
+    listed = fit_into_cell([*needed, *sound], _urgency_of_entry, share=0.5)
+    return listed, set(map(id, needed)) <= set(map(id, listed))
+
+
+def _urgency_of_entry(entry: MountEntry) -> int:
+    """Return 2 for a fault, 1 for a doubt, and 0 for a sound entry."""
+    if entry.source_fault or entry.order_fault:
+        return 2
+    return 1 if entry.source_doubt or entry.order_doubt else 0
+
+
+def _urgency_of_exclusive(mount: ExclusiveMount) -> int:
+    """Return the highest number for a writable entry, because two read-only mounts do not harm each other."""
+    return 2 * (not mount.read_only) + mount.at_boot
 
 
 class _EntryScan:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from agent.features.audit.model.cell_size import fit_into_cell
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.storage import BaseVolumeGroupDetail
@@ -19,7 +20,6 @@ from apply.volumes.inventory.model import BlockDevice, lv_in_dm_name, vg_in_dm_n
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.usage import can_run_guests
 from store.health.cells import STORAGE
-from store.limits import limit
 from store.threads import run_in_thread
 
 TOO_MANY = "more names are in use than the node can report"
@@ -84,8 +84,13 @@ class NameReader:
             # The unread source may be the one that explains a name.
             names = [name if name.map else msgspec.structs.replace(name, doubt=name.doubt or sanitize(unread[0])) for name in names]
             unknown = unknown or unread[0]
-        listed, links = _bounded(names, 0.75), _bounded(_absent_links(references, self._root), 0.125)
+        listed = fit_into_cell(names, _is_warning, share=0.75, is_local=self._host.is_local)
+        links = fit_into_cell(_absent_links(references, self._root), _is_warning, share=0.125, is_local=self._host.is_local)
         return NameFacts(listed, sanitize(unknown) or (TOO_MANY if len(listed) < len(names) else ""), links or msgspec.UNSET)
+
+
+def _is_warning(name: UsedName) -> bool:
+    return not name.map and not name.doubt
 
 
 def _is_former_root(reference: Reference, root: Path) -> bool:
@@ -139,17 +144,6 @@ def _doubt(name: str, users: Sequence[Reference], files: KernelFiles, groups: Co
         if group in groups or any(group in files.names(directory) for directory in _GROUP_DIRECTORIES):
             return INACTIVE_VOLUME
     return ON_DEMAND if all(user.on_demand for user in users) else ""
-
-
-def _bounded(names: Iterable[UsedName], share: float) -> list[UsedName]:
-    """Return as many names as fit into this share of a cell, beginning with those that the audit warns of."""
-    listed, room = [], limit("cell_bytes") * share
-    for name in sorted(names, key=lambda name: bool(name.map or name.doubt)):
-        size = len(msgspec.msgpack.encode(name))
-        if size <= room:
-            listed.append(name)
-            room -= size
-    return listed
 
 
 SOURCES: tuple[Source, ...] = (Source(NameFacts, NameReader),)

@@ -17,7 +17,8 @@ from agent.cluster.view.expiry.timers import read_clocks
 from agent.features.audit.acceptances.covers import Acceptances
 from agent.features.audit.facts.boot_guests import read_boot_guests
 from agent.features.audit.facts.missing_mounts import BootMounts
-from agent.features.audit.facts.mounts import fit_into_cell, is_name_of_content, read_boot_entries, shows_mounts
+from agent.features.audit.facts.mounts import is_name_of_content, read_boot_entries, shows_mounts
+from agent.features.audit.model.cell_size import fit_into_cell
 from agent.features.audit.model.copy_warning import copy_warning
 from agent.features.audit.model.namespaces import NodeNamespaces
 from agent.host.readers.source import READ_INTERVAL_SECONDS, AuditHost, Source, root_of

@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from agent.cluster.san.ports import path_ends
+from agent.features.audit.model.cell_size import room_in_cell
 from agent.host.readers.source import AuditHost, Source, root_of
 from apply.cells.unmapped import Cause, Obstacle, UnmappedDisk, UnmappedFacts, UnmappedGroup
 from apply.files.allow_list_file import read_allow_list
@@ -122,7 +123,7 @@ class UnmappedReader:
                 native_is_off=len(paths) > 1 and paths[0].dev.startswith("nvme") and nvme.is_multipath_off(self._sysfs),
             )
             groups[group].append(UnmappedDisk(wwid, tuple(path.dev for path in paths), paths[0].size_bytes, targets))
-        return replace(_bounded(groups), has_managed_files=(host_paths.conf_dir / MAIN_DROP_IN).exists())
+        return replace(_bounded(groups, is_local=self._host.is_local), has_managed_files=(host_paths.conf_dir / MAIN_DROP_IN).exists())
 
     def _path_devices(self, wwids: Mapping[str, str]) -> dict[str, PathDevice]:
         """Return all disks that are in no map, including the local ones, which an exception may admit too."""
@@ -171,9 +172,9 @@ def _texts(texts: Iterable[str]) -> tuple[str, ...]:
     return (*distinct[:_MAX_TEXTS], *([f"and {len(distinct) - _MAX_TEXTS} more"] if len(distinct) > _MAX_TEXTS else ()))
 
 
-def _bounded(groups: Mapping[UnmappedGroup, Sequence[UnmappedDisk]]) -> UnmappedFacts:
+def _bounded(groups: Mapping[UnmappedGroup, Sequence[UnmappedDisk]], *, is_local: bool) -> UnmappedFacts:
     """Return as many LUNs as fit into a cell."""
-    listed, omitted, room = [], 0, limit("cell_bytes") * 3 // 4
+    listed, omitted, room = [], 0, room_in_cell(0.75, is_local=is_local)
     for group, luns in groups.items():
         room -= len(msgspec.msgpack.encode(group))
         fitting = []

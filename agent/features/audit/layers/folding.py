@@ -6,8 +6,8 @@ import msgspec
 from msgspec.structs import replace
 
 from agent.features.audit.layers.model import Layer
+from agent.features.audit.model.cell_size import room_in_cell
 from apply.cells.audit.layers import RETURNS, LayerFacts, LayerGroup, Verdict
-from store.limits import limit
 
 MAX_UNFOLDED = 150
 """The number of layers up to which each is listed by itself. A warning of another check can then be shown at exactly its layer."""
@@ -19,13 +19,15 @@ Judge = Callable[[Layer], Verdict | None]
 """Returns the verdict to publish on a layer, or None to leave the layer out."""
 
 
-def layer_facts(tops: Sequence[Layer], unknown: str = "", judge: Judge = lambda layer: layer.verdict) -> LayerFacts:
+def layer_facts(
+    tops: Sequence[Layer], unknown: str = "", judge: Judge = lambda layer: layer.verdict, *, is_local: bool = False
+) -> LayerFacts:
     """Return the facts of these layers and of all below them."""
     table = _Table(tops, judge, folds=False)
     if len(table.groups) > MAX_UNFOLDED:
         table = _Table(tops, judge, folds=True)
     facts = LayerFacts(table.groups, list(table.verdicts), unknown)
-    while len(msgspec.msgpack.encode(facts)) > limit("cell_bytes") * _SHARE_OF_CELL:
+    while len(msgspec.msgpack.encode(facts)) > room_in_cell(_SHARE_OF_CELL, is_local=is_local):
         # A layer follows those below it, so each beginning of the list is complete in itself.
         groups = facts.layers[: len(facts.layers) * 3 // 4]
         facts = LayerFacts(groups, facts.verdicts[: max((group.verdict + 1 for group in groups), default=0)], TOO_MANY)

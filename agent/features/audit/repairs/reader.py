@@ -19,8 +19,8 @@ from agent.features.audit.acceptances.covers import CHECK_OPTION, covered_luns
 from agent.features.audit.acceptances.in_effect import accepted_in_effect, is_stored, repair_facts, reported_repairs
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.checks.table import CHECKS
-from agent.features.audit.facts.mounts import fit_into_cell
 from agent.features.audit.facts.needed import BOOT_SECONDS
+from agent.features.audit.model.cell_size import fit_into_cell
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.repairs.faults import (
     BOUND_TO_BOOT,

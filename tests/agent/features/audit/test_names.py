@@ -12,6 +12,7 @@ from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.files import CHECKS
 from agent.features.audit.facts.names import TOO_MANY, NameReader
 from agent.features.audit.model.check import Examined, NotChecked, Warn
+from agent.host.readers.source import AuditHost
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.names import NameFacts
 from scripts.golden.host.audit_names import NAME_FACTS
@@ -41,7 +42,7 @@ def host(tmp_path):
 def reader_of(host, *cells, reads_proxmox=True):
     settings = SimpleNamespace(simulated_root=host.root, proxmox_dir=host.root / "etc/pve" if reads_proxmox else None)
     access = SimpleNamespace(is_real=False, programs=host.programs)
-    return NameReader(SimpleNamespace(node="n1", settings=settings, access=access, snapshot=host.snapshot, cells=GivenCells({"n1": cells})))
+    return NameReader(AuditHost("n1", settings, access, GivenCells({"n1": cells}), None, host.snapshot))
 
 
 async def results(reader):

@@ -4,7 +4,7 @@ from agent.features.audit.facts import hidden_groups, mounts, names, needed, usa
 from agent.features.audit.model import steps
 from agent.host.readers.subjects import STILL_READING
 from apply.cells.audit import facts
-from apply.cells.audit.mounts import STARTING
+from apply.cells.audit.mounts import OMITS_EXCLUSIVE, STARTING
 from apply.volumes.usable import failing_io, file_systems
 
 _JUST_STARTED, _TOO_SLOW = STILL_READING
@@ -17,6 +17,7 @@ _STEPS = {
     _JUST_STARTED: steps.WAIT,
     _TOO_SLOW: "Check whether a dead LUN or mount blocks programs on that node, and repeat the audit",
     STARTING: steps.WAIT,
+    OMITS_EXCLUSIVE: "Check that no other node mounts the file systems of this node",
     needed.IN_PROGRESS: steps.WAIT,
     needed.TOO_MANY: steps.FIX_WARNING,
     needed.TOO_MANY_FAULTS: steps.FIX_WARNING,

@@ -33,7 +33,7 @@ def outcome_of(stored=None, **nodes):
     return run_check(CHECK, evidence, Acceptances(stored or {})), evidence
 
 
-def large_host(verdict_of):
+def large_host(verdict_of, **options):
     """Return 3,000 guests on 500 LUNs, each of which has a target with two sessions."""
     guests = []
     for lun in range(500):
@@ -42,7 +42,7 @@ def large_host(verdict_of):
         for number in range(6 * lun, 6 * lun + 6):
             volume = Layer(Kind.VOLUME, f"vg{lun}/vm-{number}-disk-0", verdict_of(number), [mpath])
             guests.append(Layer(Kind.GUEST, f"VM {number}", SOUND, [volume]))
-    return layer_facts(guests)
+    return layer_facts(guests, **options)
 
 
 def test_equal_layers_are_folded_but_a_fault_keeps_its_name():
@@ -63,6 +63,7 @@ def test_faults_that_do_not_fit_are_not_checked_and_cannot_be_accepted():
     assert len(msgspec.msgpack.encode(facts)) < limit("cell_bytes")
     outcome, _ = outcome_of(n1=facts)
     assert TOO_MANY in outcome.not_checked and len(outcome.doubts) == len(outcome.not_checked) - 1
+    assert not large_host(lambda number: DOUBT, is_local=True).unknown
 
 
 @pytest.mark.parametrize(
