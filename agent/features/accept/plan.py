@@ -17,7 +17,7 @@ from agent.edits.writer import EditWriter
 from agent.features.accept.paths import PathChange, plan_namespace_paths, plan_path_changes
 from agent.features.accept.remaining import remaining_warnings
 from agent.features.accept.targets import Targets, find_targets, refusal
-from agent.features.audit.acceptances.covers import acceptance_value
+from agent.features.audit.acceptances.covers import acceptance_value, accepting_values
 from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.repairs.faults import ends_with_repair
 from agent.features.audit.repairs.uncovered import may_be_uncovered
@@ -111,8 +111,8 @@ def _changes(
         yield namespace_acceptance(node, nqn, entries, by=view.own_name, reason=reason, expires_seconds=expires_seconds)
     for name, weakness in targets.weaknesses.items():
         yield ACCEPTED_PREFIX + name, weakness.acceptance(reason)
-    for name, (code, item) in targets.warnings.items():
-        yield ACCEPTED_PREFIX + name, acceptance_value(code, item.warning, item.places, reason)
+    warnings = [(code, item.warning, item.places) for code, item in targets.warnings.values()]
+    yield from accepting_values(warnings, reason, accepted_in_effect(view)).items()
 
 
 async def _wait_until_applied(view: ClusterView, changes: Iterable[PathChange], edits: Collection[Dot]) -> None:

@@ -60,7 +60,8 @@ def remaining_warnings(view: ClusterView, evidence: Evidence, targets: Targets, 
         if weakness.is_warning and not is_accepted and not weakness.remedy:
             remaining.append({"id": weakness.id, "message": weakness.message, "hint": "", "uncovered": weakness.id not in known})
     if changes:
-        remaining += (item for item in _shared_links_after(view, evidence, changes, after) if item["id"] not in targets.warnings)
+        accepted = {name for name, _ in targets.warnings}
+        remaining += (item for item in _shared_links_after(view, evidence, changes, after) if item["id"] not in accepted)
     texts = dict.fromkeys([*_path_warnings(view, evidence, changes), *_other_problems(evidence, targets, changes)])
     return [*remaining, *(_without_id(message, hint) for message, hint in texts)]
 

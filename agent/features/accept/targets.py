@@ -63,7 +63,8 @@ class Targets:
     paths: list[PathTarget] = field(default_factory=list)
     namespaces: list[Finding] = field(default_factory=list)
     weaknesses: dict[str, Weakness] = field(default_factory=dict)
-    warnings: dict[str, tuple[Code, FoldedWarning]] = field(default_factory=dict)
+    warnings: dict[tuple[str, str | None], tuple[Code, FoldedWarning]] = field(default_factory=dict)
+    """By their ID and their kinds of fault."""
     problems: list[Problem] = field(default_factory=list)
 
 
@@ -151,7 +152,7 @@ class _Resolver:
             # The acceptance would also hide the warning's other problems.
             if check is DOCTOR_CHECK and any(map(needs_own_acceptance, links.problems_of(check, item))):
                 return False
-        self.targets.warnings |= {item.id: (check.code, item) for check, item in warnings if item.acceptance is None}
+        self.targets.warnings |= {(item.id, item.warning.faults): (check.code, item) for check, item in warnings if item.acceptance is None}
         if is_of_check and warnings:
             self.targets.problems.append(problem)
         return bool(warnings)
@@ -171,7 +172,7 @@ class _Resolver:
         problems = (await self._audit_links()).problems_of(check, item)
         needs_judgement = needs_own_acceptance if check is DOCTOR_CHECK else is_unintended_error
         if not any(map(needs_judgement, problems)):
-            self.targets.warnings[item.id] = (check.code, item)
+            self.targets.warnings[item.id, item.warning.faults] = (check.code, item)
             return
         for problem in problems:
             await self._add_problem(problem)

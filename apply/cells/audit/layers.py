@@ -57,6 +57,8 @@ class Verdict(Detail, frozen=True, omit_defaults=True):
     """The check that reports the layer, unless its own rules already do. The default is `layer-not-persistent`."""
     is_unreadable: bool = False
     """Whether the layer is not checked because a fact could not be read. An admin cannot accept that."""
+    faults: str = ""
+    """The tokens for the kinds of fault or doubt, separated by spaces. Acceptances store them. Older versions do not report them."""
 
 
 class LayerGroup(Detail, frozen=True, omit_defaults=True):

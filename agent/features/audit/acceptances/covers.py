@@ -3,18 +3,23 @@
 An acceptance covers the nodes and LUNs that the warning had, so the same fault elsewhere is a new warning. Only a weakness of
 another object, such as an interface, also covers later LUNs. An accepted weakness warns again if something breaks.
 `agent.features.audit.repairs` ends the acceptance of something broken when it is repaired.
+
+An acceptance also covers only the kinds of fault that the admin saw. They are no part of the ID, because older versions must find the
+same IDs. Several kinds on one object therefore share one stored value, and older versions apply it to every kind.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from agent.features.audit.acceptances.released_faults import released_faults
 from agent.features.audit.model.check import Warn
 from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, identify
 from store.codes.entry import Code
 from store.document import Options
 
 CHECK_OPTION = "check"
+_FAULTS_OPTION = "faults"
 _ALL_LUNS = "*"
 _MAX_MESSAGE_CHARS = 400
 
@@ -37,6 +42,8 @@ class _Cover(NamedTuple):
     acceptance: Acceptance
     lun_digests: frozenset[str]
     broken: bool
+    faults: frozenset[str] | None
+    """None stands for all kinds."""
 
 
 def digest(text: str) -> str:
@@ -74,9 +81,46 @@ def warning_id(code: Code, warning: Warn, places: Sequence[Place]) -> str:
     return identify("audit", _extent(code, warning, places).values())
 
 
-def acceptance_value(code: Code, warning: Warn, places: Sequence[Place], reason: str) -> dict[str, str]:
-    """Return the value that accepts a folded warning."""
-    return {**_extent(code, warning, places), "reason": reason, "message": warning.evidence[:_MAX_MESSAGE_CHARS]}
+def acceptance_value(code: Code, warning: Warn, places: Sequence[Place], reason: str, earlier: Options | None = None) -> dict[str, str]:
+    """Return the value that accepts a folded warning. It keeps the other kinds of fault of the `earlier` value with the same ID."""
+    faults, message = _faults_of(code, warning), warning.evidence[:_MAX_MESSAGE_CHARS]
+    kept = _accepted_faults(earlier) if earlier else None
+    if earlier and kept and not faults <= kept:
+        reason, message = _appended(earlier.get("reason", ""), reason), _appended(earlier.get("message", ""), message)
+    faults |= kept or frozenset()
+    value = {**_extent(code, warning, places), "reason": reason, "message": message}
+    return {**value, _FAULTS_OPTION: " ".join(sorted(faults))} if faults else value
+
+
+def accepting_values(
+    warnings: Iterable[tuple[Code, Warn, Sequence[Place]]], reason: str, in_effect: Mapping[str, Options]
+) -> dict[str, dict[str, str]]:
+    """Return the values that accept these warnings, by key. Several of them can have one ID."""
+    values: dict[str, dict[str, str]] = {}
+    for code, warning, places in warnings:
+        key = ACCEPTED_PREFIX + warning_id(code, warning, places)
+        values[key] = acceptance_value(code, warning, places, reason, values.get(key) or in_effect.get(key))
+    return values
+
+
+def _appended(earlier: str, text: str) -> str:
+    return earlier if f"; {earlier}".endswith(f"; {text}") else f"{earlier}; {text}"
+
+
+def _faults_of(code: Code, warning: Warn) -> frozenset[str]:
+    """Return the tokens of a warning. One of an unknown kind has none, so that every acceptance of its object covers it."""
+    return frozenset(() if warning.faults is None else warning.faults.split() or [code])
+
+
+def _accepted_faults(value: Options) -> frozenset[str] | None:
+    """Return the tokens that an acceptance covers, or None if an older version has stored it and its message does not show them."""
+    if _FAULTS_OPTION in value:
+        return frozenset(value[_FAULTS_OPTION].split())
+    message = value.get("message", "")
+    is_complete = len(message) < _MAX_MESSAGE_CHARS
+    faults = released_faults(message).split() if is_complete else []
+    # The code is the token of a check with one kind, whose sentence may resemble that of another check.
+    return frozenset([*faults, value.get(CHECK_OPTION, "")]) if faults else None
 
 
 class Acceptances:
@@ -91,15 +135,17 @@ class Acceptances:
         self.codes: Collection[str] = {value[CHECK_OPTION] for value in self.values.values()}
         self._covers: dict[tuple[str, str, str], list[_Cover]] = defaultdict(list)
         for name, value in self.values.items():
+            faults = _accepted_faults(value)
             for node, digests in covered_luns(value).items():
-                cover = _Cover(Acceptance(name, value.get("reason", "")), digests, value.get("broken") == "yes")
+                cover = _Cover(Acceptance(name, value.get("reason", "")), digests, value.get("broken") == "yes", faults)
                 self._covers[value[CHECK_OPTION], value.get("object", ""), node].append(cover)
 
     def split(self, code: Code, warning: Warn) -> Iterator[tuple[Warn, Acceptance | None]]:
         """Yield the parts of a warning, each with the acceptance that covers it, if any."""
         covers = self._covers.get((code, digest(warning.key), warning.node), ()) if code in self.codes else ()
         for cover in covers:
-            if warning.broken and not cover.broken:
+            is_other_kind = cover.faults is not None and not _faults_of(code, warning) <= cover.faults
+            if is_other_kind or (warning.broken and not cover.broken):
                 continue
             covered = {lun for lun in warning.luns if _ALL_LUNS in cover.lun_digests or digest(lun) in cover.lun_digests}
             rest = set(warning.luns) - covered

@@ -29,9 +29,11 @@ def _claims(evidence: AuditEvidence) -> Iterator[Result]:
         configured = evidence.config.for_node(node).model.enabled_wwids if evidence.config is not None and facts.claimed else frozenset()
         for wwid in facts.claimed:
             if wwid in facts.unlisted:
-                yield Warn(node, _GREEDY, f"If the disk needs no map, blacklist its WWID. Otherwise, {_USE_THE_MAP}", [wwid])
+                yield Warn(
+                    node, _GREEDY, f"If the disk needs no map, blacklist its WWID. Otherwise, {_USE_THE_MAP}", [wwid], faults="claimed"
+                )
             else:
-                yield Warn(node, _CLAIMED, _release(wwid, facts, is_configured=wwid in configured), [wwid])
+                yield Warn(node, _CLAIMED, _release(wwid, facts, is_configured=wwid in configured), [wwid], faults="claimed")
         for wwid in facts.moving:
             problem = _GREEDY if wwid in facts.unlisted else _CLAIMED
             yield Note(node, f"{problem}. After a reboot, its file systems and volume groups will use a map", [wwid])
@@ -42,6 +44,7 @@ def _claims(evidence: AuditEvidence) -> Iterator[Result]:
                 f"Run `{shell_command('multipath', '-a', '--', wwid)}`",
                 [wwid],
                 consequence="At boot, LVM may activate the group on one path before multipathd has created the map",
+                faults="raced",
             )
 
 

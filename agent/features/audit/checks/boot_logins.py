@@ -31,7 +31,14 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
         checked = 0
         for daemon in facts.daemons:
             if daemon.start is Start.UNKNOWN:
-                yield NotChecked(node, f"the host has no systemd unit {daemon.unit}", layer=daemon.unit, settle=OTHER_INIT, can_accept=True)
+                yield NotChecked(
+                    node,
+                    f"the host has no systemd unit {daemon.unit}",
+                    layer=daemon.unit,
+                    settle=OTHER_INIT,
+                    can_accept=True,
+                    faults="other-init",
+                )
                 continue
             if daemon.start is Start.DISABLED and daemon.unit == "iscsid.service" and facts.iscsi_unknown:
                 yield NotChecked(node, facts.iscsi_unknown, settle=_SHOW_ISCSI)
@@ -50,7 +57,7 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
 def service_warning(node: str, service: Service, role: str = "") -> Warn:
     """Return the warning of a service that stays stopped. `role` follows its name."""
     problem, cure = describe_stop(service)
-    return Warn(node, f"{service.unit}{role} {problem}", cure, key=service.unit)
+    return Warn(node, f"{service.unit}{role} {problem}", cure, key=service.unit, faults=service.start.value)
 
 
 def sessions(evidence: AuditEvidence) -> Iterator[Result]:
@@ -95,7 +102,7 @@ class _NodeLogins:
             elif logins.owner == LIBVIRT and not is_configured and target.lower() in self._configured_targets:
                 name = _describe(logins, target)
                 problem = f"libvirt does not log in to {name} if Pathmesh has logged in at another portal first"
-                yield Warn(node, problem, f"Run `{_make_automatic(logins, target)}`", key=name)
+                yield Warn(node, problem, f"Run `{_make_automatic(logins, target)}`", key=name, faults="second-portal")
         elif logins.state is Login.NO_DEVICE:
             show = shell_command("iscsiadm", "-m", "iface", "-I", logins.interface)
             problem = f"the interface record {logins.interface} is bound to a network interface that does not exist"
@@ -104,15 +111,18 @@ class _NodeLogins:
             yield self._agent_login(logins, target)
         elif self._unknown:
             reason = f"open-iscsi does not log in to all sessions at boot, and {self._unknown}"
-            yield self._doubt(reason, logins, target) if self._unknown in OTHER_LOGINS else NotChecked(node, reason, settle=self._step)
+            if self._unknown in OTHER_LOGINS:
+                yield self._doubt("other-login", reason, logins, target)
+            else:
+                yield NotChecked(node, reason, settle=self._step)
         else:
             yield from self._obstacles(logins, target)
             if facts.login_service.start is Start.UNKNOWN:
-                yield self._doubt("the host has no systemd unit that logs in to the automatic records", logins, target)
+                yield self._doubt("other-init", "the host has no systemd unit that logs in to the automatic records", logins, target)
 
-    def _doubt(self, reason: str, logins: Logins, target: str) -> NotChecked:
+    def _doubt(self, fault: str, reason: str, logins: Logins, target: str) -> NotChecked:
         settle = "Check that the session came up by itself at the last boot"
-        return NotChecked(self._node, reason, layer=_describe(logins, target), settle=settle, can_accept=True)
+        return NotChecked(self._node, reason, layer=_describe(logins, target), settle=settle, can_accept=True, faults=fault)
 
     def _agent_login(self, logins: Logins, target: str) -> Result:
         """Return the result of a session that only the agent logs in. No unit waits for that login."""
@@ -123,7 +133,9 @@ class _NodeLogins:
         cure = ". ".join(cures) or "Enable a service that logs in to open-iscsi's automatic records"
         if logins.guests:
             problem = f"only Pathmesh logs in to {name}, which can be too late for the start of {', '.join(logins.guests)}"
-            return Warn(node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests may not start")
+            return Warn(
+                node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests may not start", faults="agent-is-late"
+            )
         if facts.guests_unknown != "":
             return (
                 NotChecked(node, facts.guests_unknown) if facts.guests_unknown else NotChecked(node, _OLDER_VERSION, settle=steps.UPGRADE)
@@ -145,7 +157,9 @@ def _late_for_guests(node: str, logins: Logins, target: str, facts: BootFacts) -
     if facts.login_service.stays_stopped:
         cure += f". {describe_stop(facts.login_service)[1]}"
     cure += ". A guest also starts if its `lvm` storage has the LUN as its `base`"
-    return Warn(node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests do not start")
+    return Warn(
+        node, problem, cure, key=f"{name} guests", consequence="After a reboot, these guests do not start", faults="proxmox-is-late"
+    )
 
 
 def _with_owner(warning: Warn, logins: Logins, target: str, all_logins: Sequence[Logins]) -> Warn:
@@ -183,13 +197,19 @@ def _manual_session(node: str, logins: Logins, target: str) -> Warn:
     name = _describe(logins, target)
     if logins.state is Login.LEADING:
         cure = f"Run `{_iscsiadm(logins, target, '-o', 'update', '-n', 'node.leading_login', '-v', 'No')}`"
-        return Warn(node, f"the session to {name} has node.leading_login = Yes, so open-iscsi may skip it at boot", cure, key=name)
+        return Warn(
+            node,
+            f"the session to {name} has node.leading_login = Yes, so open-iscsi may skip it at boot",
+            cure,
+            key=name,
+            faults="leading-login",
+        )
     update = _make_automatic(logins, target)
     if logins.state is Login.NO_RECORD:
         cure = f"Run `{_iscsiadm(logins, target, '-o', 'new')}` and `{update}`. If the target requires CHAP, add the credentials too"
-        return Warn(node, f"the session to {name} has no record", cure, key=name)
+        return Warn(node, f"the session to {name} has no record", cure, key=name, faults="no-record")
     cure = f"{RESTORE_CHAP}. Then run `{update}`" if RecordFault.CHAP in logins.faults else f"Run `{update}`"
-    return Warn(node, f"the session to {name} has node.startup = {logins.state}", cure, key=name)
+    return Warn(node, f"the session to {name} has node.startup = {logins.state}", cure, key=name, faults="manual-record")
 
 
 def records(evidence: AuditEvidence) -> Iterator[Result]:
@@ -215,7 +235,7 @@ def records(evidence: AuditEvidence) -> Iterator[Result]:
                 continue
             name = _describe(logins, target)
             cure = f"If the host should use this portal, run `{_iscsiadm(logins, target, '--login')}`. Otherwise, {otherwise}"
-            yield Warn(node, f"the record of {name} has no session, although {although}", cure, key=name)
+            yield Warn(node, f"the record of {name} has no session, although {although}", cure, key=name, faults=logins.state.value)
 
 
 def initiator_names(evidence: AuditEvidence) -> Iterator[Result]:

@@ -51,7 +51,7 @@ def _of_older_agent(node: str, facts: BootNetworkFacts) -> Iterator[Result]:
     for source in checked:
         if not source.starts:
             problem = f"iSCSI sessions use {source.interface}, which {source.file} defines, but nothing brings it up at boot"
-            yield Warn(node, problem, auto_cure(source.interface, source.file), key=source.interface)
+            yield Warn(node, problem, auto_cure(source.interface, source.file), key=source.interface, faults="not-started")
 
 
 CHECKS = (

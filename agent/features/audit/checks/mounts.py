@@ -58,19 +58,21 @@ _SOURCE_FAULTS = {
     NOT_OPENED: "needs an encrypted volume that has no line in /etc/crypttab",
 }
 _SETTLED_BY_ADMIN = {
-    NATIVE_NVME: "Check that the entry has a lasting source, and `_netdev` if the namespace is on a network",
-    ABSENT_SOURCE: "Restore the source or correct the entry, unless the source is no LUN",
-    ON_ACCESS: "Check that the first access sets the source up",
-    INITRAMFS: "Add `_netdev` to the entry, unless the initramfs logs in to its target",
-    OWN_ORDER: "Add `_netdev` to the entry, or check that it starts after the login",
-    UNKNOWN_SYSTEMD: "Check that the swap area is enabled after the login",
+    NATIVE_NVME: ("native-nvme", "Check that the entry has a lasting source, and `_netdev` if the namespace is on a network"),
+    ABSENT_SOURCE: ("absent-source", "Restore the source or correct the entry, unless the source is no LUN"),
+    ON_ACCESS: ("on-access", "Check that the first access sets the source up"),
+    INITRAMFS: ("early-login", "Add `_netdev` to the entry, unless the initramfs logs in to its target"),
+    OWN_ORDER: ("own-order", "Add `_netdev` to the entry, or check that it starts after the login"),
+    UNKNOWN_SYSTEMD: ("unknown-systemd", "Check that the swap area is enabled after the login"),
 }
+"""The token and the step for each doubt that an admin can accept."""
 
 
 def _doubt(node: str, entry: MountEntry, reason: str, step: str = "") -> NotChecked:
-    settle = step or _SETTLED_BY_ADMIN.get(reason) or step_for_reported(reason)
+    fault, own_step = _SETTLED_BY_ADMIN.get(reason, ("", ""))
+    settle = step or own_step or step_for_reported(reason)
     return NotChecked(
-        node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=reason in _SETTLED_BY_ADMIN
+        node, f"{entry.target}: {reason}", entry.luns, layer=entry.target, settle=settle, can_accept=bool(fault), faults=fault
     )
 
 
@@ -97,9 +99,10 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
             if entry.order_fault == EARLY_SWAP:
                 problem = f"{subject}, but this version of systemd enables swap before the network, even with the option _netdev"
                 cure = _edit("Move the swap area to a local disk, or add `noauto` to the entry's options")
-                yield Warn(node, problem, cure, entry.luns, entry.target, consequence=_SWAP_CONSEQUENCE)
+                yield Warn(node, problem, cure, entry.luns, entry.target, consequence=_SWAP_CONSEQUENCE, faults=EARLY_SWAP)
             elif entry.order_fault == NO_NETDEV:
-                yield Warn(node, problem, _edit("Add `_netdev` to the entry's options", add_netdev(entry)), entry.luns, entry.target)
+                cure = _edit("Add `_netdev` to the entry's options", add_netdev(entry))
+                yield Warn(node, problem, cure, entry.luns, entry.target, faults=NO_NETDEV)
             elif entry.order_doubt:
                 yield _doubt(node, entry, entry.order_doubt)
                 continue
@@ -144,7 +147,7 @@ def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
         for disk in facts.guest_disks:
             if disk.source_fault:
                 problem = f"{disk.target} starts at boot, and its disk {disk.source} {_describe_fault(disk)}"
-                yield Warn(node, problem, luns=disk.luns, key=f"{disk.target} {disk.source}")
+                yield Warn(node, problem, luns=disk.luns, key=f"{disk.target} {disk.source}", faults=disk.source_fault)
             elif gap := _path_gap(evidence, node, disk):
                 yield gap
                 continue

@@ -64,7 +64,7 @@ def _inactive_volumes(evidence: AuditEvidence) -> Iterator[Result]:
             if volume.obstacles:
                 causes = describe_obstacles(volume.obstacles)
                 problem = f"the boot needs the logical volume {name}, but LVM would not activate it because of {causes}"
-                yield Warn(node, problem, _activation_cure(node, group, volume), group.luns, name)
+                yield Warn(node, problem, _activation_cure(node, group, volume), group.luns, name, faults=" ".join(volume.obstacles))
         yield from totals(node, examined, facts.unknown)
 
 

@@ -130,9 +130,11 @@ class Controllers:
         if self._came_up(controller, unit):
             return _Origin(returns(_BY_LAST_BOOT), unit, sets_names=True)
         if unit in DAEMONS:
-            return _Origin(not_checked(f"it is unknown whether {unit} connects it", _REBOOT_ONCE), unit)
+            return _Origin(not_checked("unknown-daemon", f"it is unknown whether {unit} connects it", _REBOOT_ONCE), unit)
         if self._boot.units.is_masked(_FC_UNITS[1]):
-            return _Origin(fails(f"{_FC_UNITS[1]} is masked", f"Run `{shell_command('systemctl', 'unmask', _FC_UNITS[1])}`"), unit)
+            return _Origin(
+                fails("masked", f"{_FC_UNITS[1]} is masked", f"Run `{shell_command('systemctl', 'unmask', _FC_UNITS[1])}`"), unit
+            )
         return _Origin(self._key_obstacle(controller, None) or returns("udev connects it when the adapter has logged in"), unit)
 
     def _by_units(self, controller: FabricController) -> _Origin:
@@ -149,27 +151,31 @@ class Controllers:
     def _without_entry(self, controller: FabricController) -> _Origin:
         if self._came_up(controller, ""):
             reason = "nvme-cli has no entry for it, but something else connected it during the last boot"
-            return _Origin(not_checked(reason, "Check that this script or the initramfs still does that"), sets_names=True)
+            return _Origin(
+                not_checked("unknown-connector", reason, "Check that this script or the initramfs still does that"), sets_names=True
+            )
         problem = "nothing connects it at boot, because nvme-cli has no entry for it"
         for entry in (entry for connector in self._connectors for entry in connector.entries):
             if entry.discovery_nqn == controller.nqn:
                 problem = f"nothing connects it at boot, because `--nqn` in {sanitize(entry.place)} must name a discovery controller"
-        return _Origin(fails(problem, self._add_entry(controller)))
+        return _Origin(fails("no-entry", problem, self._add_entry(controller)))
 
     def _entry_doubt(self, controller: FabricController, unit: str, entry: Entry) -> Verdict | None:
         """Return the verdict unless an entry is evidence enough without a boot."""
         if not self._leads_to(entry, controller):
             reason = f"it is unknown whether the entries of {sanitize(entry.place)} lead to it, and no boot has shown that"
-            return not_checked(reason, f"{_REBOOT_ONCE}, or check that `nvme discover` lists its address")
+            return not_checked("unproven-entry", reason, f"{_REBOOT_ONCE}, or check that `nvme discover` lists its address")
         if controller.has_tls:
-            return not_checked("it is unknown whether the boot loads its TLS key", _REBOOT_ONCE)
+            return not_checked("tls-key", "it is unknown whether the boot loads its TLS key", _REBOOT_ONCE)
         was_tried = self._boot.last.seconds and self._boot.units.starts(unit) and not self._boot.last.changed(self._files(unit))
         if was_tried and not self._boot_has_connected:
             reason = f"{unit} had the same entries at the last boot, but no controller is left from that boot"
-            return not_checked(reason, f"Look for a failure with `{shell_command('journalctl', '--boot', '--unit', unit)}`")
+            return not_checked(
+                "failed-at-last-boot", reason, f"Look for a failure with `{shell_command('journalctl', '--boot', '--unit', unit)}`"
+            )
         if not self._waits_for_network(unit):
             settle = f"Add Wants={_NETWORK_ONLINE} and After={_NETWORK_ONLINE} with `{shell_command('systemctl', 'edit', '--', unit)}`"
-            return not_checked(f"{unit} tries only once, and may run before the network is up", settle)
+            return not_checked("before-network", f"{unit} tries only once, and may run before the network is up", settle)
         return None
 
     def _leads_to(self, entry: Entry, controller: FabricController) -> bool:
@@ -198,7 +204,7 @@ class Controllers:
         )
         if own_host := self._own_host_cure(controller):
             cure = f"{own_host}. {cure}"
-        return fails(f"it authenticates with a key that {NVME_CONFIG} lacks", cure)
+        return fails("key-missing", f"it authenticates with a key that {NVME_CONFIG} lacks", cure)
 
     def _waits_for_network(self, unit: str) -> bool:
         """Return whether a unit starts after the network. Its order has no effect unless something also wants the target."""
@@ -271,13 +277,13 @@ class Controllers:
                 return own
             problem = f"only Proxmox VE connects it, which is too late for {abbreviate_list(users, 3)}"
             cure = f"A guest also starts if its `lvm` storage has the namespace as its `base`. {self._add_entry(controller)}"
-            return _Origin(fails(problem, cure))
+            return _Origin(fails("late-for-users", problem, cure))
         portal = _portal(controller.address.traddr, controller.address.trsvcid)
         if not any(portal in storage.portals for storage in storages):
             reason = "a storage of Proxmox VE has its subsystem, but not its address"
-            return own if own.unit else _Origin(not_checked(reason, "Add the address to the storage's `portals`"))
+            return own if own.unit else _Origin(not_checked("portal-missing", reason, "Add the address to the storage's `portals`"))
         if controller.has_key or controller.has_tls:
-            return _Origin(not_checked("it is unknown whether Proxmox VE has its key", _REBOOT_ONCE))
+            return _Origin(not_checked("unknown-key", "it is unknown whether Proxmox VE has its key", _REBOOT_ONCE))
         return _Origin(returns("a storage of Proxmox VE connects it"), owner=PROXMOX)
 
     def _storages(self, controller: FabricController) -> list[ProxmoxStorage]:

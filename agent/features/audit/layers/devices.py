@@ -86,9 +86,13 @@ class Devices:
             return Layer(Kind.VOLUME, sanitize(full_name), returns(f"{setup.of_all} activates it"), [group])
         verdict, software = self._volumes.verdict(group_name, name, setup.activates)
         if verdict.result == DOES_NOT_RETURN and setup.may_activate:
-            verdict = not_checked(f"{verdict.evidence}, but {setup.may_activate} may", "Check that it activates the volumes that it uses")
+            verdict = not_checked(
+                verdict.faults, f"{verdict.evidence}, but {setup.may_activate} may", "Check that it activates the volumes that it uses"
+            )
         if verdict.result == RETURNS and group_name in self._thin_groups and self.boot.program("thin_check") is None:
-            verdict = not_checked("some versions of LVM activate no thin pool without thin_check", "Install thin-provisioning-tools")
+            verdict = not_checked(
+                "thin-check", "some versions of LVM activate no thin pool without thin_check", "Install thin-provisioning-tools"
+            )
         return Layer(Kind.VOLUME, sanitize(full_name), self.unless_managed(verdict, group_name), [*software, group])
 
     def group(self, name: str, setup: Setup, uuid: str = "") -> Layer | None:
@@ -122,7 +126,7 @@ class Devices:
         if self.manager.manages(name):
             return returns(f"a resource of {self.manager.name} sets it up on the node that runs the service")
         settle = f"Check that {self.manager.name} manages it. If so, do not set it up at boot, because two nodes could then use it"
-        return not_checked(f"{verdict.evidence}, and {self.manager.name} is running", settle, verdict.code)
+        return not_checked(verdict.faults, f"{verdict.evidence}, and {self.manager.name} is running", settle, verdict.code)
 
     def _build(self, device: BlockDevice, setup: Setup) -> Layer | None:
         if device.is_map:
@@ -143,7 +147,9 @@ class Devices:
             return self._encrypted(device, lower[0], below, setup)
         if device.kernel.startswith("md"):
             return self._array(device, lower, below, setup)
-        verdict = not_checked("the audit does not know this kind of device", "Check that an enabled service sets it up at boot")
+        verdict = not_checked(
+            "unknown-kind", "the audit does not know this kind of device", "Check that an enabled service sets it up at boot"
+        )
         program = setup.of_all or setup.opens
         return Layer(Kind.UNKNOWN, sanitize(device.name or device.kernel), returns(f"{program} sets it up") if program else verdict, below)
 
@@ -168,7 +174,9 @@ class Devices:
         if source.startswith("/dev/") and not self._inventory.device(lower).uuid.startswith("CRYPT-SUBDEV"):
             below = [self.named(source, lower, setup, key=name, code=MOUNT_SOURCE_WRONG) or below[0]]
         elif source and not source.startswith("/dev/"):
-            verdict = not_checked(f"its line in /etc/crypttab has the source {sanitize(source)}, which is no device", "Correct the line")
+            verdict = not_checked(
+                "wrong-source", f"its line in /etc/crypttab has the source {sanitize(source)}, which is no device", "Correct the line"
+            )
         # `mount-source-wrong` warns of a volume without a line under the mount points that need it.
         users = (device, *self._inventory.above([device])) if verdict.code else ()
         keys = [sanitize(place) for user in users for place in self._inventory.mount_points(user)]

@@ -33,14 +33,14 @@ def opening_of(boot: NextBoot, device: BlockDevice) -> Opening:
     if not units.exists(unit):
         return Opening(_without_unit(boot, device))
     if units.is_masked(unit):
-        return Opening(fails(f"{unit} is masked", f"Run `{shell_command('systemctl', 'unmask', '--', unit)}`"))
+        return Opening(fails("masked", f"{unit} is masked", f"Run `{shell_command('systemctl', 'unmask', '--', unit)}`"))
     try:
         _, _, _, source, key, options = shlex.split(units.value(unit, "Service.ExecStart"))
     except ValueError:
-        return Opening(not_checked(f"{unit} has a command of its own", _CHECK_KEY))
+        return Opening(not_checked("own-command", f"{unit} has a command of its own", _CHECK_KEY))
     if not units.starts(unit):
         cure = f"Remove `noauto` from its line. With `_netdev`, run `{shell_command('systemctl', 'enable', 'remote-cryptsetup.target')}`"
-        return Opening(fails(f"nothing starts {unit} at boot", cure), source)
+        return Opening(fails("not-started", f"nothing starts {unit} at boot", cure), source)
     named = dict(option.partition("=")[::2] for option in options.split(","))
     verdict = boot.unit_obstacle(unit) or _key_obstacle(boot, device, key, named)
     return Opening(verdict or returns("the boot starts the unit of its line in crypttab, and its key file is unchanged"), source, unit)
@@ -52,35 +52,41 @@ def _without_unit(boot: NextBoot, device: BlockDevice) -> Verdict:
     lines = [line for line in read_or_empty(boot.root / CRYPTTAB.lstrip("/")).splitlines() if line.split()[:1] == [device.name]]
     if not lines:
         cure = "Add the volume to /etc/crypttab, with `_netdev` if it is on iSCSI. If you open it by hand, accept this warning"
-        return fails("it has no line in /etc/crypttab", cure, MOUNT_SOURCE_WRONG)
+        return fails("no-entry", "it has no line in /etc/crypttab", cure, MOUNT_SOURCE_WRONG)
     if generator_of(boot.root, CRYPTTAB) is None:
         cure = "Install or unmask it. On Debian 13, its package is systemd-cryptsetup"
-        return fails(f"the boot ignores /etc/crypttab, because {GENERATORS[CRYPTTAB]} is missing", cure)
+        return fails("generator-missing", f"the boot ignores /etc/crypttab, because {GENERATORS[CRYPTTAB]} is missing", cure)
     if mounts_key_device(lines[0]):
-        return not_checked("its key or its header is on another device", _CHECK_KEY)
-    return fails("systemd makes no unit of its line in /etc/crypttab", "Correct the line")
+        return not_checked("key-device", "its key or its header is on another device", _CHECK_KEY)
+    return fails("invalid-entry", "systemd makes no unit of its line in /etc/crypttab", "Correct the line")
 
 
 def _key_obstacle(boot: NextBoot, device: BlockDevice, key: str, options: dict[str, str]) -> Verdict | None:
     """Return the verdict on a volume whose key may not open it. The key is never read."""
     if device.uuid.startswith("CRYPT-LUKS") and (modes := _OTHER_MODES.intersection(options)):
-        return fails(f"it is a LUKS volume, but its line in /etc/crypttab has the option {min(modes)}", "Remove that option")
+        return fails("wrong-mode", f"it is a LUKS volume, but its line in /etc/crypttab has the option {min(modes)}", "Remove that option")
     if "keyscript" in options:
-        return not_checked("its line in /etc/crypttab has the option keyscript, which systemd ignores", _CHECK_KEY)
+        return not_checked("keyscript", "its line in /etc/crypttab has the option keyscript, which systemd ignores", _CHECK_KEY)
     if key in ("", "-", "none"):
         key = f"{_KEY_DIRECTORY}/{device.name}.key"
         if not (boot.root / key.lstrip("/")).exists():
             if boot.came_up(device.number, [CRYPTTAB]) and any(option.startswith("tpm2-") for option in options):
                 return None
-            return not_checked("it has no key file, so it needs a passphrase or a token", _CHECK_KEY)
+            return not_checked("passphrase", "it has no key file, so it needs a passphrase or a token", _CHECK_KEY)
     for path in filter(None, (key, options.get("header"))):
         file = boot.root / path.lstrip("/")
         if path.startswith(("/run/", "/tmp/", "/dev/shm/")) or not path.startswith("/"):
-            return not_checked(f"its file {path} does not survive a reboot", "Check that an enabled service creates it in time")
+            return not_checked(
+                "volatile-file", f"its file {path} does not survive a reboot", "Check that an enabled service creates it in time"
+            )
         if not file.exists():
-            return fails(f"its file {path} does not exist", "Restore the file before you reboot, while the volume is still open")
+            return fails(
+                "file-missing", f"its file {path} does not exist", "Restore the file before you reboot, while the volume is still open"
+            )
         opened = boot.appeared_at(device.number)
         if file.is_file() and opened and file.stat().st_mtime > boot.last.started + opened + 1:
             test = shell_command("cryptsetup", "open", "--test-passphrase", "--key-file", key, "DEVICE")
-            return not_checked(f"its file {path} was written after the volume had been opened", f"Run `{test}`. {TEST_BY_REBOOT}")
+            return not_checked(
+                "key-changed", f"its file {path} was written after the volume had been opened", f"Run `{test}`. {TEST_BY_REBOOT}"
+            )
     return None

@@ -60,7 +60,7 @@ class Guests:
                 continue
             if lost:
                 problem = f"it runs with the disk {sanitize(lost)}, which its stored configuration lacks"
-                yield Layer(Kind.GUEST, sanitize(guest), fails(problem, _SAVE_DISK), below)
+                yield Layer(Kind.GUEST, sanitize(guest), fails("unsaved-disk", problem, _SAVE_DISK), below)
             elif disks[0].on_demand:
                 yield Layer(Kind.GUEST, sanitize(guest), returns("it does not start at boot, but when it is asked to"), below)
             else:
@@ -128,7 +128,7 @@ class Guests:
         if group and (layer := devices.volume(group, volume, setup)) is not None:
             return layer
         if not disk.on_demand and path.startswith(("/dev/disk/", "/dev/mapper/")):
-            verdict = not_checked("it does not exist now", "Restore the device, or correct the guest's configuration")
+            verdict = not_checked("missing", "it does not exist now", "Restore the device, or correct the guest's configuration")
             return Layer(Kind.NAME, sanitize(path), verdict)
         return None
 

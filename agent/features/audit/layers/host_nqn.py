@@ -26,9 +26,9 @@ def host_nqn_layers(root: Path, controller: FabricController, entry: Entry | Non
     verdict = returns("the next boot uses the same host NQN and host ID", INITIATOR_NAME_CHANGED)
     is_configured = any(host.nqn == running.nqn for host in stored_hosts(root)) and (entry is None or entry.place != DISCOVERY_CONF)
     if expected.nqn != running.nqn and not is_configured:
-        verdict = _other_name("host NQN", running.nqn, expected.nqn, HOST_NQN_FILE, own_host_cure)
+        verdict = _other_name("other-host-nqn", "host NQN", running.nqn, expected.nqn, HOST_NQN_FILE, own_host_cure)
     elif expected.nqn == running.nqn and running.id and expected.id and expected.id.lower() != running.id.lower():
-        verdict = _other_name("host ID", running.id, expected.id, HOST_ID_FILE, own_host_cure)
+        verdict = _other_name("other-host-id", "host ID", running.id, expected.id, HOST_ID_FILE, own_host_cure)
     yield Layer(Kind.HOST_NQN, sanitize(running.nqn), verdict)
 
 
@@ -49,10 +49,10 @@ def cure_for_own_host(root: Path, controller: FabricController, controllers: Seq
     )
 
 
-def _other_name(noun: str, running: str, expected: str, file: str, own_host_cure: str) -> Verdict:
+def _other_name(fault: str, noun: str, running: str, expected: str, file: str, own_host_cure: str) -> Verdict:
     problem = f"controllers use the {noun} {sanitize(running)}, but the next boot uses {sanitize(expected)}"
     cure = (
         f"If the new {noun} is intended, allow it on the array before you reboot. Otherwise, put the present one into {file}, "
         f"and into {NVME_CONFIG} if that file has a host, because its first host takes precedence"
     )
-    return fails(problem, own_host_cure or cure, INITIATOR_NAME_CHANGED)
+    return fails(fault, problem, own_host_cure or cure, INITIATOR_NAME_CHANGED)

@@ -57,11 +57,11 @@ def start_verdict(boot: NextBoot, guest: str, starter: Layer, disks: Sequence[La
     edit = f"Run `{shell_command('systemctl', 'edit', '--', unit)}`, and add"
     if late := boot.unawaited(unit, disks):
         problem = f"{unit} does not wait for {sanitize(late)}, so it can start the guest before its disk exists"
-        return fails(problem, f"{edit} `After={sanitize(late)}` to the section [Unit]")
+        return fails("start-order", problem, f"{edit} `After={sanitize(late)}` to the section [Unit]")
     if path := _late_at_last_boot(boot, guest, unit, numbers):
         device = unit_name(path, "device")
         reason = f"at the last boot, its disk {sanitize(path)} appeared only after libvirt had begun to start the guests"
-        return not_checked(reason, f"{edit} `Wants={device}` and `After={device}` to the section [Unit]")
+        return not_checked("late-at-last-boot", reason, f"{edit} `Wants={device}` and `After={device}` to the section [Unit]")
     return returns("its hypervisor starts it after the units that set up its disks")
 
 

@@ -60,11 +60,15 @@ class Maps:
         if not device.uuid:
             return Layer(Kind.PARTITION, name, returns("the kernel reads the partition table"), [lower])
         if not device.wwid:
-            verdict = not_checked("udev creates partitions only on multipath maps", "Check that an enabled service runs kpartx")
+            verdict = not_checked(
+                "no-kpartx", "udev creates partitions only on multipath maps", "Check that an enabled service runs kpartx"
+            )
             return Layer(Kind.PARTITION, name, verdict, [lower])
         verdict = returns("udev runs kpartx for the map")
         if self._state.obstacles.get(device.wwid) == NO_PARTITIONS:
-            verdict = fails("the files on disk set skip_kpartx for its map", "Set skip_kpartx to no for the LUN", MAP_NOT_PERSISTENT)
+            verdict = fails(
+                "skip-kpartx", "the files on disk set skip_kpartx for its map", "Set skip_kpartx to no for the LUN", MAP_NOT_PERSISTENT
+            )
         software = self._boot.software("kpartx", programs=["kpartx"], rules=[_KPARTX_RULES])
         return Layer(Kind.PARTITION, name, verdict, [*software, lower], lun=sanitize(device.wwid))
 
@@ -88,12 +92,15 @@ class Maps:
         else:
             code = ""
         if obstacle == NOT_ALLOWED:
+            fault = "not-allowed"
             problem, cure = "its WWID is not in /etc/multipath/wwids", f"run `{shell_command('multipath', '-a', '--', device.wwid)}`"
         elif obstacle == RENAMED:
+            fault = "renamed"
             problem, cure = "the files on disk no longer assign its name", "set the current name as the LUN's alias"
         else:
+            fault = "blacklisted"
             problem, cure = f"the rule at {obstacle} blacklists its paths", "narrow the rule, or add an exception"
-        return fails(problem, f"If the host needs the map after a reboot, {cure}", code)
+        return fails(fault, problem, f"If the host needs the map after a reboot, {cure}", code)
 
     def _unread_obstacle(self, device: BlockDevice) -> Verdict | None:
         unread = self._state.unread
@@ -101,10 +108,12 @@ class Maps:
             cure = (
                 f"Undo the change of {keyword} in /etc/multipath.conf or /etc/multipath/conf.d. Do not reconfigure multipathd before that"
             )
-            return fails(f"the files on disk have another {keyword} than the running multipathd, so the LUN gets another WWID", cure)
+            return fails(
+                "other-wwid", f"the files on disk have another {keyword} than the running multipathd, so the LUN gets another WWID", cure
+            )
         if unread.rule:
             settle = "Remove the rule, or check with `multipath -d -v3` that it excludes no path, and then reconfigure multipathd"
-            return not_checked(f"multipathd has not read the rule at {unread.rule}, which may blacklist its paths", settle)
+            return not_checked("unread-rule", f"multipathd has not read the rule at {unread.rule}, which may blacklist its paths", settle)
         return None
 
     @cached_property

@@ -35,14 +35,17 @@ def returns(evidence: str, code: str = "") -> Verdict:
     return Verdict(RETURNS, evidence, code=code)
 
 
-def fails(evidence: str, cure: str, code: str = "") -> Verdict:
-    """Return the verdict on a layer that the boot does not restore. It becomes a warning."""
-    return Verdict(DOES_NOT_RETURN, evidence, cure, code)
+def fails(faults: str, evidence: str, cure: str, code: str = "") -> Verdict:
+    """Return the verdict on a layer that the boot does not restore. It becomes a warning.
+
+    `faults` has a fixed token for each kind of fault that the evidence names. Acceptances store the tokens, so never rename one.
+    """
+    return Verdict(DOES_NOT_RETURN, evidence, cure, code, faults=faults)
 
 
-def not_checked(reason: str, settle: str, code: str = "") -> Verdict:
-    """Return the verdict on a layer without evidence either way. An admin can accept it."""
-    return Verdict(NOT_CHECKED, reason, settle, code)
+def not_checked(faults: str, reason: str, settle: str, code: str = "") -> Verdict:
+    """Return the verdict on a layer without evidence either way. An admin can accept it. `faults` is as for `fails`."""
+    return Verdict(NOT_CHECKED, reason, settle, code, faults=faults)
 
 
 def unreadable(reason: str, settle: str = "Remove that cause, and repeat the audit as root", code: str = "") -> Verdict:

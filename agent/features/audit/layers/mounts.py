@@ -109,11 +109,15 @@ class Mounts:
             below, obstacle = self._other_source(unit, source, mount, kernel)
         if not below and (danger := self._danger_of_absence(unit, source, mount)):
             reason = f"its source {sanitize(source)} does not exist, and {danger}"
-            return Layer(Kind.MOUNT, name, not_checked(reason, "Restore the source, or correct or remove the entry", MOUNT_SOURCE_WRONG))
+            return Layer(
+                Kind.MOUNT,
+                name,
+                not_checked("absent-source", reason, "Restore the source, or correct or remove the entry", MOUNT_SOURCE_WRONG),
+            )
         if not below:
             return None
         if (where := self._units.value(unit, "Mount.Where")) and unit_name(where, "mount") != unit:
-            obstacle = fails(f"systemd refuses {unit}, because its name does not match Where=", "Correct the setting")
+            obstacle = fails("wrong-where", f"systemd refuses {unit}, because its name does not match Where=", "Correct the setting")
         automount = f"{unit.removesuffix('.mount')}.automount"  # the first access waits for the mount
         starter = automount if self._units.starts(automount) else unit
         return Layer(Kind.MOUNT, name, obstacle or self._started_verdict(unit), below, unit=starter)
@@ -136,7 +140,9 @@ class Mounts:
 
     def _loops(self, kernel: str) -> list[Layer]:
         """Return the layers of the loop devices at or below a device whose files are on a LUN."""
-        verdict = not_checked("the audit does not know what sets up this loop device", "Check that an enabled service does that at boot")
+        verdict = not_checked(
+            "loop-device", "the audit does not know what sets up this loop device", "Check that an enabled service does that at boot"
+        )
         files = {file: self.holding(file) for file in loop_files(self._devices.backings, kernel)}
         return [Layer(Kind.UNKNOWN, sanitize(file), verdict, [mount]) for file, mount in files.items() if mount is not None]
 
@@ -164,14 +170,21 @@ class Mounts:
         if not is_bind and (paths := self._paths_below(mount, kernel)):
             if paths in ([source], overlay_directories(options)):
                 return below, None
-            return below, not_checked(f"its entry does not name {sanitize(' and '.join(paths))}", "Name the mounted files without links")
+            return below, not_checked(
+                "unproven-source", f"its entry does not name {sanitize(' and '.join(paths))}", "Name the mounted files without links"
+            )
         if not is_bind or not source.startswith("/"):
             return below, fails(
-                f"its source {sanitize(source)!r} is not the device that is mounted", "Correct the entry", MOUNT_SOURCE_WRONG
+                "wrong-source",
+                f"its source {sanitize(source)!r} is not the device that is mounted",
+                "Correct the entry",
+                MOUNT_SOURCE_WRONG,
             )
         origin = self._mounted.get(self._mount_of(PurePosixPath(source)))
         if origin is None or not _shows(mount, origin, source):
-            return below, not_checked(f"its source {sanitize(source)} is not known to be what is mounted", "Name the source without links")
+            return below, not_checked(
+                "unproven-source", f"its source {sanitize(source)} is not known to be what is mounted", "Name the source without links"
+            )
         layer = self._mount(origin.where)
         return [layer] if layer else below, None
 
@@ -183,7 +196,7 @@ class Mounts:
         if not content or not accepted.isdisjoint(kinds) or (mount is not None and mount.kind.startswith("fuse")):
             return None
         problem = f"its entry has the type {sanitize(kinds[0])}, but the file system is {sanitize(content)}"
-        return fails(problem, "Correct the type, and run `systemctl daemon-reload`", MOUNT_SOURCE_WRONG)
+        return fails("other-type", problem, "Correct the type, and run `systemctl daemon-reload`", MOUNT_SOURCE_WRONG)
 
     def _started_verdict(self, unit: str) -> Verdict:
         origin = "the unit that systemd generates from /etc/fstab" if self._units.is_generated(unit) else "its unit"
@@ -201,7 +214,7 @@ class Mounts:
                 continue
             if is_lost:
                 problem = f"it requires {sanitize(path)}, which does not exist or cannot be mounted"
-                return fails(problem, "Remove that dependency or the other entry, and run `systemctl daemon-reload`")
+                return fails("requirement-missing", problem, "Remove that dependency or the other entry, and run `systemctl daemon-reload`")
         return None
 
     def _mounter_of(self, place: str, mount: Mount | None) -> Mounter | None:
@@ -219,7 +232,9 @@ class Mounts:
     def _by_mounter(self, mounter: Mounter) -> tuple[Verdict, Sequence[Layer]]:
         """Return the verdict on a mount that a program makes, and the service that this program needs."""
         if not mounter.is_certain:
-            return not_checked(f"it has no entry, but {mounter.name} may mount it", "Check that a program mounts it on demand"), ()
+            return not_checked(
+                "unknown-mounter", f"it has no entry, but {mounter.name} may mount it", "Check that a program mounts it on demand"
+            ), ()
         starters = storage_starters(self._boot, LIBVIRT) if mounter.needs_libvirt else ()
         return returns(f"{mounter.name} mounts it"), starters
 
@@ -230,20 +245,26 @@ class Mounts:
             return unreadable(reason), ()
         targets = [boot.service(target, code=SERVICE_NOT_ENABLED) for target in self._linked_targets(unit)]
         if units.is_masked(unit):
-            verdict = fails(f"{unit} is masked", f"{_ONLY_HERE}, run `{shell_command('systemctl', 'unmask', '--', unit)}`")
+            verdict = fails("masked", f"{unit} is masked", f"{_ONLY_HERE}, run `{shell_command('systemctl', 'unmask', '--', unit)}`")
         elif any(target.verdict.result != RETURNS for target in targets):
             return returns("systemd generates a unit from /etc/fstab, and links it to a target"), targets
         elif units.is_generated(unit):
-            verdict = fails("the boot does not start its entry in /etc/fstab", f"{_ONLY_HERE}, remove `noauto` from the entry")
+            verdict = fails(
+                "not-started", "the boot does not start its entry in /etc/fstab", f"{_ONLY_HERE}, remove `noauto` from the entry"
+            )
         elif units.exists(unit):
-            verdict = fails(f"{unit} is not enabled", f"{_ONLY_HERE}, run `{shell_command('systemctl', 'enable', '--', unit)}`")
+            verdict = fails("disabled", f"{unit} is not enabled", f"{_ONLY_HERE}, run `{shell_command('systemctl', 'enable', '--', unit)}`")
         elif generator_of(boot.root, FSTAB) is None and boot.last.has_systemd:
-            verdict = fails(f"the boot ignores /etc/fstab, because {GENERATORS[FSTAB]} is missing", "Install or unmask it")
+            verdict = fails(
+                "generator-missing", f"the boot ignores /etc/fstab, because {GENERATORS[FSTAB]} is missing", "Install or unmask it"
+            )
         elif generator_of(boot.root, FSTAB) is None:
-            verdict = not_checked("the host does not boot with systemd", "Check that its boot mounts the file system after the login")
+            verdict = not_checked(
+                "other-init", "the host does not boot with systemd", "Check that its boot mounts the file system after the login"
+            )
         else:
             cure = f"{_ONLY_HERE}, add a line to /etc/fstab, with the option _netdev if the LUN is on a network"
-            verdict = fails("neither /etc/fstab nor a unit has an entry for it", cure)
+            verdict = fails("no-entry", "neither /etc/fstab nor a unit has an entry for it", cure)
         return self._devices.unless_managed(verdict, place), ()
 
     def _linked_targets(self, unit: str) -> Iterator[str]:
@@ -265,7 +286,7 @@ class Mounts:
             name = sanitize(f"swap area {self._written(source)}")
             return Layer(Kind.SWAP, name, self._started_verdict(unit), [lower])
         name = f"swap area {lower.name if area.startswith('/dev/') else sanitize(area)}"
-        verdict = fails("the boot starts no entry for it", _MOVE_SWAP if lower.is_on_network else _ADD_SWAP)
+        verdict = fails("no-entry", "the boot starts no entry for it", _MOVE_SWAP if lower.is_on_network else _ADD_SWAP)
         reason = self._boot.unread_tables.get(FSTAB)
         return Layer(Kind.SWAP, name, unreadable(reason) if reason else verdict, [lower])
 

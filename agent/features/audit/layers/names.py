@@ -38,13 +38,13 @@ class Names:
     def verdict(self, path: str, kernel: str, expected: str, code: str) -> Verdict:
         """Return the verdict on a name that leads to the device `kernel`, and whose user has the device `expected`. Each can be empty."""
         if not kernel:
-            return fails("it does not exist", _USE_UUID, code)
+            return fails("missing", "it does not exist", _USE_UUID, code)
         if expected and not self._is_same(kernel, expected):
-            return fails("it leads to another device than the one that is in use", _USE_UUID, code)
+            return fails("elsewhere", "it leads to another device than the one that is in use", _USE_UUID, code)
         if is_unstable_name(path) or _BY_ORDER.match(path):
-            return fails("the kernel assigns it again at each boot", _USE_UUID, code)
+            return fails("kernel-name", "the kernel assigns it again at each boot", _USE_UUID, code)
         if path.startswith("/dev/disk/by-path/") and self._backings.map_of_path(kernel):
-            return fails("it is one path of a multipath map", _USE_UUID, code)
+            return fails("path-device", "it is one path of a multipath map", _USE_UUID, code)
         return self._of_device(path, self._inventory.device_or_partition(kernel))
 
     def _is_same(self, kernel: str, expected: str) -> bool:
@@ -56,7 +56,7 @@ class Names:
     def _of_device(self, path: str, device: BlockDevice) -> Verdict:
         if device.wwid and device.partition and path.endswith(device.name) and (name := self._maps.name_at_boot(device)) != device.name:
             cure = f"Use {stable_name(device)} instead. For a mount, then run `systemctl daemon-reload`"
-            return fails(f"at boot, udev calls this partition {sanitize(name)}", cure)
+            return fails("renamed", f"at boot, udev calls this partition {sanitize(name)}", cure)
         if path.startswith("/dev/md"):
             whole = self._inventory.device(whole_disk(device.kernel))
             return Array(self._boot, whole, ()).name_verdict(re.sub(r"p?[0-9]+$", "", path) if device.partition else path)
@@ -68,18 +68,18 @@ class Names:
     def _of_link(self, path: str, device: BlockDevice) -> Verdict:
         boot = self._boot
         if boot.has_udev and device_path(path) not in map(device_path, udev_links(device.number, boot.root)):
-            return fails("udev has not created this link, so it is lost at a reboot", _USE_UUID)
+            return fails("manual-link", "udev has not created this link, so it is lost at a reboot", _USE_UUID)
         if self._is_ambiguous(path, device):
-            return fails("another device has the same label, so the name can lead to either of them", _USE_UUID)
+            return fails("ambiguous-label", "another device has the same label, so the name can lead to either of them", _USE_UUID)
         if is_from_signature(path) and (signature := self._signatures.get(device.kernel)):
             return _of_signature(path, signature)
         if _STANDARD_LINK.match(path):
             return returns("udev derives this link from the device's identity or content")
         if not boot.has_udev:
-            return not_checked("it is unknown what creates this link", _USE_UUID)
+            return not_checked("unknown-link", "it is unknown what creates this link", _USE_UUID)
         if file := boot.last.changed(["/etc/udev/rules.d"], after=udev_record_time(device.number, boot.root) - boot.last.started):
             trigger = shell_command("udevadm", "trigger", "--settle", path)
-            return not_checked(f"{file} has changed since udev created this link", f"Run `{trigger}`, and repeat the audit")
+            return not_checked("edited", f"{file} has changed since udev created this link", f"Run `{trigger}`, and repeat the audit")
         return returns("udev has created this link, and its rules have not changed since")
 
     def _is_ambiguous(self, path: str, device: BlockDevice) -> bool:
@@ -105,5 +105,7 @@ def _of_signature(path: str, signature: Signature) -> Verdict:
         return unreadable(signature.unknown)
     if device_path(path) not in signature.links:
         trigger = shell_command("udevadm", "trigger", "--settle", path)
-        return fails("the device has got another label or UUID since udev created this link", f"Run `{trigger}`. {_USE_UUID}")
+        return fails(
+            "signature-changed", "the device has got another label or UUID since udev created this link", f"Run `{trigger}`. {_USE_UUID}"
+        )
     return returns("blkid finds this UUID or label on the device")

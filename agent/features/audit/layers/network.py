@@ -56,7 +56,7 @@ def _unknown_route(peer: Peer) -> Layer:
     verdict = unreadable("the session is not connected, or does not show its address", "Restore the session", INTERFACE_NOT_STARTED)
     if peer.is_connected:
         settle = "Check that the boot starts the interface that leads there. The kernel shows an address that was given with --host-traddr"
-        verdict = not_checked("the kernel does not show the host's address", settle, INTERFACE_NOT_STARTED)
+        verdict = not_checked("hidden-address", "the kernel does not show the host's address", settle, INTERFACE_NOT_STARTED)
     return Layer(Kind.ROUTE, f"to {peer.portal}", verdict)
 
 
@@ -115,7 +115,9 @@ class _Reading:
     def _top(self, connection: Connection) -> Layer:
         flow = self._flows.get(connection)
         if flow is None:
-            verdict = not_checked("no network interface has this address", "Check the boot settings of the adapter that has it")
+            verdict = not_checked(
+                "no-interface", "no network interface has this address", "Check the boot settings of the adapter that has it"
+            )
             return self._layers.setdefault((Kind.ADDRESS, connection.source), Layer(Kind.ADDRESS, connection.source, verdict))
         holder, *others = map(self._interface, flow.interfaces)
         if holder.verdict.result == DOES_NOT_RETURN and holder.verdict.code == INTERFACE_NOT_STARTED:

@@ -16,9 +16,11 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
 from apply.cells.audit.boot import Service, Start
-from apply.cells.audit.layers import RETURNS, Verdict
+from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Verdict
 from apply.host.network.routes import MAIN_TABLE, Route
 from apply.volumes.boot.network.files import mentioning, mentions, with_contents
 from apply.volumes.boot.network.naming import lost_name, mtu_from_udev, naming_doubt, naming_evidence, rule_doubt
@@ -41,6 +43,13 @@ _SCRIPTS = (
     "usr/local/sbin",
 )
 """The usual places of an admin's own commands."""
+
+
+class _Doubt(NamedTuple):
+    """A reason why a plan may not work, after the token of its kind."""
+
+    fault: str
+    reason: str
 
 
 class _Claim(NamedTuple):
@@ -88,12 +97,16 @@ class NetworkVerdicts:
         if link.kind == HARDWARE and not claim.link.sets_name and (obstacle := lost_name(self._host, link)):
             return fails(*obstacle, INTERFACE_NOT_STARTED)
         evidence = f"{claim.plan.manager} starts it with the same MTU"
-        verdict = self._with_doubt(evidence, next(self._doubts(link, claim), ""), claim.plan, flows, INTERFACE_NOT_STARTED)
-        for problem, value in self._differences(link, claim):
-            verdict = self._missing(Obstacle(problem, f"Correct the configuration of {claim.plan.manager}"), value, flows, claim)
+        doubt = next(self._doubts(link, claim), None)
+        verdict = self._with_doubt(evidence, doubt, claim.plan, flows, INTERFACE_NOT_STARTED)
+        cure, objections = f"Correct the configuration of {claim.plan.manager}", []
+        for fault, problem, value in self._differences(link, claim):
+            verdict = self._missing(Obstacle(fault, problem, cure), value, flows, claim)
             if verdict.result != RETURNS:
-                return verdict
-        return not_checked(claim.plan.lost_wait, "Enable and unmask that unit") if claim.plan.lost_wait else verdict
+                objections.append(verdict)
+        if objections:
+            return _combined(objections)
+        return not_checked("no-wait", claim.plan.lost_wait, "Enable and unmask that unit") if claim.plan.lost_wait else verdict
 
     def address(self, flow: Flow) -> Verdict:
         """Return whether the source of a flow returns on its interface, with its prefix."""
@@ -107,8 +120,9 @@ class NetworkVerdicts:
         manager = claim.plan.manager if claim else "the network manager"
         cure = f"Give {name} the address {address} in the configuration of {manager}"
         if claim and (planned := next((planned for planned in claim.link.addresses if planned.ip == address.ip), None)):
-            return fails(f"{manager} would give {name} the address {planned}, but it has {address} now", cure)
-        return self._missing(Obstacle(f"{manager} would not give {name} the address {address}", cure), str(address.ip), [flow], claim)
+            return fails("other-prefix", f"{manager} would give {name} the address {planned}, but it has {address} now", cure)
+        obstacle = Obstacle("address-missing", f"{manager} would not give {name} the address {address}", cure)
+        return self._missing(obstacle, str(address.ip), [flow], claim)
 
     def route(self, flow: Flow) -> Verdict:
         """Return whether the packets of a flow take the same way after the boot."""
@@ -124,17 +138,20 @@ class NetworkVerdicts:
         if same is not None:
             evidence = "the address's prefix includes the peer" if flow.is_direct else "the network manager adds it"
             rival = rival_route(flow, links, (plan.elsewhere for plan in self._started))
-            doubt = same or (f"after a boot, the packets may go {_way(rival)} instead" if rival else "")
+            doubt = _Doubt("unevaluated", same) if same else None
+            if doubt is None and rival:
+                doubt = _Doubt("rival-route", f"after a boot, the packets may go {_way(rival)} instead")
             return self._with_doubt(evidence, doubt, claim.plan if claim else None, [flow])
         if not planned and flow.is_bound and flow.peer.version == 4 and not route.gateway:
             # The kernel then treats the peer as a neighbour. Whether it accepts the replies depends on rp_filter.
             why = f"the connection is bound to {route.interface}, which would have no route to {flow.peer}"
-            return not_checked(why, "Bind it to the interface in the peer's network, or configure a route")
+            return not_checked("bound-without-route", why, "Bind it to the interface in the peer's network, or configure a route")
         instead = f"it would go {_way(planned[0][0])}" if planned else "there would be none"
         problem = f"the route to {flow.peer} goes {_way(route)} now, but after a boot {instead}"
-        obstacle = Obstacle(problem, f"Add the route to the configuration of {claim.plan.manager if claim else 'the network manager'}")
+        cure = f"Add the route to the configuration of {claim.plan.manager if claim else 'the network manager'}"
+        obstacle = Obstacle("other-route" if planned else "route-missing", problem, cure)
         if claim and flow.source.is_leased and flow.peer.version in claim.link.leases:
-            return not_checked(f"the route {_way(route)} may have been added by hand, or by DHCP", _SETTLE_SCRIPT)
+            return not_checked("unknown-route", f"the route {_way(route)} may have been added by hand, or by DHCP", _SETTLE_SCRIPT)
         return self._missing(obstacle, route.gateway or str(flow.peer), [flow], claim)
 
     def _claims(self, name: str) -> list[_Claim]:
@@ -166,12 +183,14 @@ class NetworkVerdicts:
         if self._incomplete:
             return self._unanswered(self._incomplete[0], INTERFACE_NOT_STARTED)
         if self._has_early_login:
-            return not_checked(f"the initramfs may bring up {link.name}", _SETTLE_SCRIPT, INTERFACE_NOT_STARTED)
+            return not_checked("early-login", f"the initramfs may bring up {link.name}", _SETTLE_SCRIPT, INTERFACE_NOT_STARTED)
         if obstacle is not None:
             return fails(*obstacle, INTERFACE_NOT_STARTED)
         if other := self._other_origin([str(flow.source.address.ip) for flow in flows], flows):
-            return not_checked(f"no network manager starts {link.name}, but {other}", _SETTLE_SCRIPT, INTERFACE_NOT_STARTED)
-        obstacle = Obstacle(f"no network manager starts {link.name} at boot", "Add it to the configuration of the host's manager")
+            return not_checked("no-entry", f"no network manager starts {link.name}, but {other}", _SETTLE_SCRIPT, INTERFACE_NOT_STARTED)
+        obstacle = Obstacle(
+            "no-entry", f"no network manager starts {link.name} at boot", "Add it to the configuration of the host's manager"
+        )
         return fails(*_with_cause(obstacle, self._started), INTERFACE_NOT_STARTED)
 
     def _removed_manager(self, link: Link) -> Obstacle | None:
@@ -179,7 +198,9 @@ class NetworkVerdicts:
         installed = {plan.manager for plan in self._plans if plan.service.start is not Start.UNKNOWN}
         for plan in self._plans:
             if plan.manager not in installed and (file := mentioning(plan.files, link.name)):
-                return Obstacle(f"{self._host.name_of(file)} mentions {link.name}, but {plan.manager} is not installed", "Install it")
+                return Obstacle(
+                    "not-installed", f"{self._host.name_of(file)} mentions {link.name}, but {plan.manager} is not installed", "Install it"
+                )
         return None
 
     def _is_described(self, link: Link, plan: Plan) -> bool:
@@ -200,7 +221,7 @@ class NetworkVerdicts:
         if any(self._last_boot_vouches(plan, flows) for plan in origins):
             return returns(_BY_LAST_BOOT)
         if doubts:
-            return not_checked(f"it seems that {obstacle.problem}; however, {doubts[0][1]}", _SETTLE)
+            return not_checked(obstacle.fault, f"it seems that {obstacle.problem}; however, {doubts[0][1]}", _SETTLE)
         if other_plan := next((plan for plan in self._incomplete if claim is None or plan is not claim.plan), None):
             return self._unanswered(other_plan)
         # The kernel records only when an address appeared, so anything else may have been changed by hand since.
@@ -209,7 +230,7 @@ class NetworkVerdicts:
         if claim is None and self._has_early_login:
             other = "the initramfs may set it up"
         return (
-            not_checked(f"{obstacle.problem}; however, {other}", _SETTLE_SCRIPT)
+            not_checked(obstacle.fault, f"{obstacle.problem}; however, {other}", _SETTLE_SCRIPT)
             if other
             else fails(*_with_cause(obstacle, [claim.plan] if claim else []))
         )
@@ -228,12 +249,12 @@ class NetworkVerdicts:
         return ""
 
     def _unanswered(self, plan: Plan, code: str = "") -> Verdict:
-        return unreadable(plan.may_start, code=code) if plan.is_unreadable else not_checked(plan.may_start, _SETTLE, code)
+        return unreadable(plan.may_start, code=code) if plan.is_unreadable else not_checked("unanswered", plan.may_start, _SETTLE, code)
 
-    def _with_doubt(self, evidence: str, doubt: str, plan: Plan | None, flows: Sequence[Flow], code: str = "") -> Verdict:
-        if not doubt:
+    def _with_doubt(self, evidence: str, doubt: _Doubt | None, plan: Plan | None, flows: Sequence[Flow], code: str = "") -> Verdict:
+        if doubt is None:
             return returns(evidence, code)
-        return returns(_BY_LAST_BOOT, code) if plan and self._last_boot_vouches(plan, flows) else not_checked(doubt, _SETTLE, code)
+        return returns(_BY_LAST_BOOT, code) if plan and self._last_boot_vouches(plan, flows) else not_checked(*doubt, _SETTLE, code)
 
     def _last_boot_vouches(self, plan: Plan, flows: Sequence[Flow]) -> bool:
         """Return whether the flows' addresses came up during the last boot, from the files that the next boot will use."""
@@ -244,61 +265,66 @@ class NetworkVerdicts:
         files = [*plan.files, *plan.programs, *others, *host.units.files(plan.service.unit), *naming_evidence(host)]
         return not host.changed_since(files, min(times))
 
-    def _doubts(self, link: Link, claim: _Claim) -> Iterator[str]:
+    def _doubts(self, link: Link, claim: _Claim) -> Iterator[_Doubt]:
         planned, managers = claim.link, [other.plan.manager for other in self._claims(link.name)]
         if planned.doubt:
-            yield planned.doubt
+            yield _Doubt("unevaluated", planned.doubt)
         if len(managers) > 1:
-            yield f"both {managers[0]} and {managers[1]} configure {link.name}"
-        yield from filter(None, [rule_doubt(self._host, link)])
+            yield _Doubt("two-managers", f"both {managers[0]} and {managers[1]} configure {link.name}")
+        if doubt := rule_doubt(self._host, link):
+            yield _Doubt("udev-rule", doubt)
         if planned.kind == OPEN_VSWITCH:
             return
         if link.kind not in (HARDWARE, BOND, BRIDGE, VLAN):
-            yield f"{link.name} is a kind of interface that the audit does not know"
+            yield _Doubt("unknown-kind", f"{link.name} is a kind of interface that the audit does not know")
         if link.kind == HARDWARE and not planned.sets_name and (doubt := naming_doubt(self._host, link)):
-            yield doubt
+            yield _Doubt("unproven-name", doubt)
+        yield from self._doubts_about_ports(link, claim)
+
+    def _doubts_about_ports(self, link: Link, claim: _Claim) -> Iterator[_Doubt]:
+        planned = claim.link
         if link.kind == BRIDGE and not link.lowers:
-            yield f"the bridge {link.name} has no uplink that the audit knows"
+            yield _Doubt("no-uplink", f"the bridge {link.name} has no uplink that the audit knows")
         if link.kind == BRIDGE and (planned.has_stp > link.details.has_stp or planned.filters_vlans != link.details.filters_vlans):
-            yield f"the bridge {link.name} would start with another setting for STP or VLAN filtering"
+            yield _Doubt("bridge-settings", f"the bridge {link.name} would start with another setting for STP or VLAN filtering")
         if further := sorted(set(planned.lowers) - set(link.lowers)):
-            yield f"{link.name} would start with the port {further[0]}, which it does not have now"
+            yield _Doubt("further-port", f"{link.name} would start with the port {further[0]}, which it does not have now")
         for name, upper in claim.plan.links.items():
             if upper.kind in (BOND, BRIDGE) and link.name in upper.lowers and name != link.master:
-                yield f"{link.name} would become a port of {name}"
+                yield _Doubt("becomes-port", f"{link.name} would become a port of {name}")
         if (bridge := self._filtering_bridge(link)) and bridge.vlans is None:
-            yield f"the bridge below {link.name} filters VLANs"
+            yield _Doubt("vlan-filter", f"the bridge below {link.name} filters VLANs")
 
     def _filtering_bridge(self, link: Link) -> PlannedLink | None:
         claim = self._claim(link.lowers[0]) if link.kind == VLAN and link.lowers else None
         return claim.link if claim and claim.link.filters_vlans else None
 
-    def _differences(self, link: Link, claim: _Claim) -> Iterator[tuple[str, str]]:
-        """Yield each way in which a link would start differently, with the value that it has now."""
+    def _differences(self, link: Link, claim: _Claim) -> Iterator[tuple[str, str, str]]:
+        """Yield each way in which a link would start differently: its token, its sentence, and the value that the link has now."""
         planned, starts = claim.link, f"{claim.plan.manager} would start {link.name}"
         if planned.kind == OPEN_VSWITCH and planned.mtu is None:
             return
         if planned.kind != OPEN_VSWITCH and link.kind in (HARDWARE, BOND, BRIDGE, VLAN):
             if planned.kind != link.kind:
-                yield f"{claim.plan.manager} would not create {link.name} with the type {link.kind}", link.name
+                yield "other-link-type", f"{claim.plan.manager} would not create {link.name} with the type {link.kind}", link.name
                 return
-            yield from ((f"{starts} without {lower}", lower) for lower in link.lowers if lower not in planned.lowers)
+            yield from (("port-missing", f"{starts} without {lower}", lower) for lower in link.lowers if lower not in planned.lowers)
             yield from self._other_settings(link, planned, starts)
         mtu, flows = self._planned_mtu(link), self._flows_over(link.name)
         # A lower link only has to carry the packets of the interface at the top. A bond sets the MTU of its members.
         is_top = any(link.name in flow.interfaces for flow in flows)
         needed = min(link.mtu, max(self.links[top].mtu for flow in flows for top in flow.interfaces))
         if mtu != link.mtu and (is_top or mtu < needed) and not self._is_member(link):
-            yield f"{starts} with the MTU {mtu}, but it has {link.mtu} now", str(link.mtu)
+            yield "other-mtu", f"{starts} with the MTU {mtu}, but it has {link.mtu} now", str(link.mtu)
 
-    def _other_settings(self, link: Link, planned: PlannedLink, starts: str) -> Iterator[tuple[str, str]]:
+    def _other_settings(self, link: Link, planned: PlannedLink, starts: str) -> Iterator[tuple[str, str, str]]:
         vlan, mode = link.details.vlan_id, BOND_MODES[link.details.bond_mode % len(BOND_MODES)]
         if link.kind == VLAN and planned.vlan_id != vlan:
-            yield f"{starts} with the VLAN ID {planned.vlan_id}, but it has {vlan} now", str(vlan)
+            yield "other-vlan", f"{starts} with the VLAN ID {planned.vlan_id}, but it has {vlan} now", str(vlan)
         if link.kind == BOND and planned.bond_mode != mode:
-            yield f"{starts} in the mode {planned.bond_mode}, but it is in {mode} now", mode
+            yield "other-bond-mode", f"{starts} in the mode {planned.bond_mode}, but it is in {mode} now", mode
         if (bridge := self._filtering_bridge(link)) and bridge.vlans is not None and vlan not in bridge.vlans:
-            yield f"{starts} on a bridge that does not pass the VLAN {vlan}", str(vlan)
+            yield "vlan-blocked", f"{starts} on a bridge that does not pass the VLAN {vlan}", str(vlan)
 
     def _planned_mtu(self, link: Link) -> int:
         """Return the MTU of a link after the boot. A link that would not start has a warning of its own, and counts as unchanged."""
@@ -313,10 +339,17 @@ class NetworkVerdicts:
         return min(inherited, default=ETHERNET_MTU)
 
 
+def _combined(objections: Sequence[Verdict]) -> Verdict:
+    """Return one verdict that names all of the worst objections, so that accepting one of them hides no other."""
+    worst = [verdict for verdict in objections if verdict.result == DOES_NOT_RETURN] or objections
+    evidence = "; ".join(dict.fromkeys(verdict.evidence for verdict in worst))
+    return replace(worst[0], evidence=evidence, faults=" ".join(dict.fromkeys(verdict.faults for verdict in worst)))
+
+
 def _with_cause(obstacle: Obstacle, plans: Sequence[Plan]) -> Obstacle:
     """Return the obstacle with its likely cause, if one of these managers skips a part of its files."""
     skipped = next((plan.skipped for plan in plans if plan.skipped), None)
-    return Obstacle(f"{obstacle.problem}, and {skipped.problem}", skipped.cure) if skipped else obstacle
+    return Obstacle(obstacle.fault, f"{obstacle.problem}, and {skipped.problem}", skipped.cure) if skipped else obstacle
 
 
 def _files_about(name: str, plan: Plan) -> list[Path]:

@@ -52,17 +52,17 @@ class NextBoot:
 
     def _service_verdict(self, service: Service, activators: Sequence[str], code: str) -> Verdict:
         if service.start is Start.UNKNOWN and not self.last.has_systemd:
-            return not_checked("the host has no such unit, and does not boot with systemd", OTHER_INIT, code)
+            return not_checked("other-init", "the host has no such unit, and does not boot with systemd", OTHER_INIT, code)
         if service.start is Start.UNKNOWN:
-            return fails("the unit is not installed", "Install its package again", code)
+            return fails("not-installed", "the unit is not installed", "Install its package again", code)
         if service.stays_stopped:
             problem, cure = describe_stop(service)
-            return fails(f"the unit {problem}", cure, code)
+            return fails(service.start.value, f"the unit {problem}", cure, code)
         if service.start is Start.ENABLED and not any(map(self.units.starts, (service.unit, *activators))):
             if obstacle := self.unit_obstacle(service.unit, code):
                 return obstacle
             cure = "Enable it for a target that the boot reaches, such as multi-user.target, and unmask the targets before it"
-            return fails("the unit is enabled, but the default target does not lead to it", cure, code)
+            return fails("not-reached", "the unit is enabled, but the default target does not lead to it", cure, code)
         return self.unit_obstacle(service.unit, code) or returns("the boot starts the unit, and its programs are installed", code)
 
     def unit_obstacle(self, unit: str, code: str = "") -> Verdict | None:
@@ -70,10 +70,15 @@ class NextBoot:
         blocker = self.units.blocker(unit)
         if blocker and (self.last.has_systemd or self.units.is_masked(blocker)):
             cure = f"Install {blocker} or run `{shell_command('systemctl', 'unmask', '--', blocker)}`, or remove the dependency"
-            return fails(f"{unit} requires {blocker}, which is masked or does not exist", cure, code)
+            return fails("requirement-missing", f"{unit} requires {blocker}, which is masked or does not exist", cure, code)
         if self._order.waits_for(unit, unit):
             settle = "Run `systemd-analyze verify default.target`, and remove one dependency of the cycle"
-            return not_checked(f"{unit} is part of an ordering cycle, which systemd breaks by not starting one of its units", settle, code)
+            return not_checked(
+                "ordering-cycle",
+                f"{unit} is part of an ordering cycle, which systemd breaks by not starting one of its units",
+                settle,
+                code,
+            )
         for file in self.units.files(unit):
             if not self._runs_with(unit, file) and (doubt := self._file_doubt(unit, file, code)):
                 return doubt
@@ -87,9 +92,9 @@ class NextBoot:
         # systemd skips a unit silently if a condition fails, so a boot with the same file proves nothing.
         if self.last.has_systemd and _CONDITION.search(text):
             settle = f"Check that the condition holds at boot. `{shell_command('systemctl', 'status', '--', unit)}` shows its last result"
-            return not_checked(f"{name} has a condition, and systemd has not started the unit with it", settle, code)
+            return not_checked("condition", f"{name} has a condition, and systemd has not started the unit with it", settle, code)
         if self._is_untested(file) and (not is_admins or _DECIDES_START.search(text)):
-            return not_checked(f"{name} was edited after the last boot", TEST_BY_REBOOT, code)
+            return not_checked("edited", f"{name} was edited after the last boot", TEST_BY_REBOOT, code)
         return None
 
     def unawaited(self, unit: str, layers: Iterable[Layer]) -> str:
@@ -121,7 +126,7 @@ class NextBoot:
         if name not in self._software:
             obstacle = self._program_obstacle(programs, "") or self._rule_obstacle(rules) or self.module_obstacle(modules)
             if absent := [file for file in files if not (self.root / file.lstrip("/")).exists()]:
-                obstacle = fails(f"its file {absent[0]} does not exist", "Restore that file")
+                obstacle = fails("file-missing", f"its file {absent[0]} does not exist", "Restore that file")
             parts = [noun for noun, items in (("programs", programs), ("udev rules", rules)) if items]
             self._software[name] = Layer(Kind.SOFTWARE, name, obstacle or returns(f"its {' and '.join(parts) or 'files'} are installed"))
         return [self._software[name]]
@@ -143,9 +148,11 @@ class NextBoot:
         for name in names:
             file = self.program(name)
             if file is None or (self.last.has_systemd and not file.stat().st_mode & 0o111):
-                return fails(f"the program {name} is not installed, or not executable", "Install its package again", code)
+                return fails(
+                    "program-missing", f"the program {name} is not installed, or not executable", "Install its package again", code
+                )
             if self._is_untested(file):
-                return not_checked(f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT, code)
+                return not_checked("edited", f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT, code)
         return None
 
     @cached_property
@@ -162,19 +169,25 @@ class NextBoot:
         for pattern in patterns:
             files = self.rule_files(pattern)
             if not files:
-                return fails(f"udev has no file {pattern.partition('|')[0]}.rules", "Install the package again")
+                return fails("rule-missing", f"udev has no file {pattern.partition('|')[0]}.rules", "Install the package again")
             for file in files:
                 if not file.exists() or is_nulled(file):
-                    return fails(f"{host_path(self.root, file)} is empty or masked", "Remove a file in /etc, or install the package again")
+                    return fails(
+                        "rule-missing",
+                        f"{host_path(self.root, file)} is empty or masked",
+                        "Remove a file in /etc, or install the package again",
+                    )
                 if self._is_untested(file):
-                    return not_checked(f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT)
+                    return not_checked("edited", f"{host_path(self.root, file)} was edited after the last boot", TEST_BY_REBOOT)
         return None
 
     def module_obstacle(self, modules: Sequence[str]) -> Verdict | None:
         """Return the verdict on kernel modules of which the boot may not load one, or None."""
         for module in modules:
             if file := self._blocked_modules.get(module):
-                return not_checked(f"{file} keeps the kernel module {module} from loading automatically", "Remove that line")
+                return not_checked(
+                    "module-blocked", f"{file} keeps the kernel module {module} from loading automatically", "Remove that line"
+                )
         return None
 
     @cached_property

@@ -33,20 +33,22 @@ class Array:
     def verdict(self) -> Verdict:
         """Return whether udev assembles the array."""
         if self._boot.program("mdadm") is None:
-            return fails("mdadm is not installed", "Install mdadm")
+            return fails("not-installed", "mdadm is not installed", "Install mdadm")
         if self._is_proven:
             return returns(_AS_AT_LAST_BOOT)
         if not all(map(self._is_scanned, self._members)):
-            return not_checked("the DEVICE lines of mdadm.conf may exclude a member", "Add the members to them, or remove the lines")
+            return not_checked(
+                "member-excluded", "the DEVICE lines of mdadm.conf may exclude a member", "Add the members to them, or remove the lines"
+            )
         names = [_short(words[0]) for words in self._lines("ARR") if words and words[0].startswith("/")]
         if len(set(names)) < len(names) or len(self._own_lines) > 1:
-            return not_checked("mdadm.conf lists a name or an array twice", "Remove the duplicate ARRAY line")
+            return not_checked("duplicate-entry", "mdadm.conf lists a name or an array twice", "Remove the duplicate ARRAY line")
         if self._own_lines and self._own_lines[0][0] == "<ignore>":
-            return fails("mdadm.conf tells mdadm to ignore it", self._add_line)
+            return fails("ignored", "mdadm.conf tells mdadm to ignore it", self._add_line)
         if self._own_lines:
             return returns("udev assembles it, and mdadm.conf lists it")
         if any(word.startswith("-") for words in self._lines("AUT") for word in words):
-            return not_checked("mdadm.conf does not list it, and restricts the automatic assembly", self._add_line)
+            return not_checked("restricted", "mdadm.conf does not list it, and restricts the automatic assembly", self._add_line)
         return returns("udev assembles it, and mdadm.conf allows that")
 
     def name_verdict(self, path: str) -> Verdict:
@@ -57,12 +59,12 @@ class Array:
         if listed == [_short(path)]:
             return returns("mdadm.conf gives the array this name")
         if listed:
-            return fails("mdadm.conf gives the array another name", "Use the UUID of its content, or correct the ARRAY line")
+            return fails("renamed", "mdadm.conf gives the array another name", "Use the UUID of its content, or correct the ARRAY line")
         is_taken = any(_short(words[0]) == _short(path) for words in self._lines("ARR") if words)
         has_other_host = any(words != ["<system>"] for words in self._lines("HOM"))
         if self._properties.get("MD_NAME") == f"{next_host_name(self._boot.root)}:{_short(path)}" and not is_taken and not has_other_host:
             return returns("the array's metadata has this name, and the name of this host")
-        return not_checked("mdadm.conf does not give the array this name, so it may get another", self._add_line)
+        return not_checked("unproven-name", "mdadm.conf does not give the array this name, so it may get another", self._add_line)
 
     @cached_property
     def _is_proven(self) -> bool:

@@ -80,7 +80,7 @@ class Volumes:
         """Return the layer of a group. Its UUID is known only if it has an active volume."""
         answer = self._answer
         if answer.error is not None and answer.error.code == PROGRAM_MISSING:
-            verdict = fails("LVM is not installed", "Install lvm2")
+            verdict = fails("not-installed", "LVM is not installed", "Install lvm2")
         elif answer.error is not None:
             verdict = unreadable(sanitize(answer.error.message))
         elif any(wwid in answer.dead_luns for wwid in luns):
@@ -88,7 +88,7 @@ class Volumes:
         elif (uuid or name) in answer.groups:
             verdict = returns("LVM finds all of its physical volumes")
         else:
-            verdict = fails("LVM does not find all of its devices", "", VG_HIDDEN)
+            verdict = fails(VG_HIDDEN, "LVM does not find all of its devices", "", VG_HIDDEN)
         return Layer(Kind.GROUP, sanitize(name), verdict, below)
 
     def verdict(self, group: str, name: str, activator: str) -> tuple[Verdict, Sequence[Layer]]:
@@ -97,15 +97,20 @@ class Volumes:
         The `activator` is the storage or the pool that activates the volume before it is used, if any.
         """
         if not activator and (reason := self._answer.reserved.get(group)):
-            return not_checked(f"LVM does not activate it at boot, because its group {reason}", "Check that a service activates it"), ()
+            return not_checked(
+                "reserved-group", f"LVM does not activate it at boot, because its group {reason}", "Check that a service activates it"
+            ), ()
         obstacles = self._answer.obstacles.get(f"{group}/{name}")
         if obstacles is None:
-            return not_checked("LVM does not list the volume", "Check it with `lvs --readonly`", VOLUME_NOT_ACTIVATED), ()
+            return not_checked("unlisted", "LVM does not list the volume", "Check it with `lvs --readonly`", VOLUME_NOT_ACTIVATED), ()
         if activator:
             obstacles = [obstacle for obstacle in obstacles if obstacle == "volume_list"]
         if obstacles:
             return fails(
-                f"LVM would not activate it because of {describe_obstacles(obstacles)}", _ALLOW_ACTIVATION, VOLUME_NOT_ACTIVATED
+                " ".join(obstacles),
+                f"LVM would not activate it because of {describe_obstacles(obstacles)}",
+                _ALLOW_ACTIVATION,
+                VOLUME_NOT_ACTIVATED,
             ), ()
         if activator:
             return returns(f"{activator} activates it"), ()

@@ -93,7 +93,7 @@ class Wires:
                 return returns("its disks appeared during the last boot, and its files have not changed since")
         elif not _WITHOUT_HARDWARE.search(attachment.location):
             return boot.module_obstacle([driver]) or returns("the driver logs in and finds the disks by itself")
-        return not_checked("a program must set this adapter up", "Check that an enabled service does that at boot")
+        return not_checked("needs-program", "a program must set this adapter up", "Check that an enabled service does that at boot")
 
     def _session(self, session: SessionDetail) -> Layer:
         facts, key = self._facts, (sanitize(session.target), sanitize(session.portal), sanitize(session.interface))
@@ -123,7 +123,9 @@ class Wires:
         boot, unit = self._boot, self._facts.login_service.unit
         layer = boot.service(unit, "iscsi-starter.service", code=SERVICE_NOT_ENABLED)
         if layer.verdict.result == RETURNS and boot.last.has_systemd and not logs_in(boot.units, unit, "automatic"):
-            verdict = not_checked("none of its commands is known to log in to the automatic records", "Check that its commands do that")
+            verdict = not_checked(
+                "unknown-commands", "none of its commands is known to log in to the automatic records", "Check that its commands do that"
+            )
             return Layer(Kind.SERVICE, unit, verdict)
         return layer
 
@@ -139,7 +141,9 @@ class Wires:
             verdict = returns(f"the last boot has resolved the portal's name, and {HOSTS} has not changed since")
         else:
             settle = f"Add the name to {HOSTS}, or check that a name server knows it and is reachable before the login"
-            verdict = not_checked(f"{HOSTS} does not give this name of a portal the address that the session uses", settle)
+            verdict = not_checked(
+                "unresolved-name", f"{HOSTS} does not give this name of a portal the address that the session uses", settle
+            )
         yield Layer(Kind.ADDRESS, sanitize(name), verdict)
 
     def _software(self, session: SessionDetail) -> Iterator[Layer]:
@@ -162,4 +166,5 @@ def _record_verdict(logins: Logins, target: str) -> Verdict | None:
         updates = [word for name, value in cure.items() for word in ("-n", name, "-v", value)]
         record = ("-T", target, "-p", logins.portal, "-I", logins.interface)
         cures.append(f"Run `{shell_command('iscsiadm', '-m', 'node', *record, '-o', 'update', *updates)}`")
-    return fails(f"its record {', and '.join(problems)}", ". ".join(cures)) if problems else None
+    faults = " ".join(f"record-{fault}" for fault in logins.faults)
+    return fails(faults, f"its record {', and '.join(problems)}", ". ".join(cures)) if problems else None

@@ -25,12 +25,14 @@ def import_verdict(boot: NextBoot, name: str, members: Sequence[Layer]) -> Verdi
     started = [unit for unit in candidates if boot.units.starts(unit)]
     if not started:
         settle = f"Enable {_FROM_CACHE}, and run `{shell_command('zpool', 'set', 'cachefile=/etc/zfs/zpool.cache', name)}`"
-        return not_checked("no service of ZFS that starts at boot is known to import it", f"If no other host imports it: {settle}")
+        return not_checked(
+            "no-entry", "no service of ZFS that starts at boot is known to import it", f"If no other host imports it: {settle}"
+        )
     for unit in started:
         if not boot.unawaited(unit, members):
             return returns(f"{sanitize(unit)} imports it")
     late = boot.unawaited(started[0], members)
-    return not_checked(f"{sanitize(started[0])} does not wait for {late}", "Check that a service imports it after the login")
+    return not_checked("start-order", f"{sanitize(started[0])} does not wait for {late}", "Check that a service imports it after the login")
 
 
 def _encoded(name: str) -> bytes:

@@ -14,7 +14,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import CellsSnapshot
 from agent.cluster.view.san.path_labels import port_labeller
 from agent.edits.writer import EditWriter
-from agent.features.audit.acceptances.covers import Acceptance, Acceptances, Place, acceptance_value
+from agent.features.audit.acceptances.covers import Acceptance, Acceptances, Place, accepting_values
 from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.acceptances.san_accept import accept_weaknesses
 from agent.features.audit.checks.core.results import FoldedWarning, Outcome, run_check
@@ -156,21 +156,21 @@ async def accept_warnings(
     """
     view = problems.view
     audit = await run_audit(view, await problems.copy())
-    current = {item.id: (outcome.check.code, item) for outcome in audit.outcomes for item in outcome.acceptable}
+    current = [(outcome.check.code, item) for outcome in audit.outcomes for item in outcome.acceptable]
     of_san = {item["id"] for item in audit.san["findings"]}
     values = view.config.san if revoke else accepted_in_effect(view)  # a new reason must not bring back what a repair has ended
     changes: dict[str, dict[str, str] | None] = {}
     for name in (name for name in ids if name not in of_san):
         key = ACCEPTED_PREFIX + name
-        if (stored := values.get(key)) is not None:
+        still_open = [(code, item.warning, item.places) for code, item in current if item.id == name and item.acceptance is None]
+        if still_open and not revoke:
+            changes |= accepting_values(still_open, reason, values)
+        elif (stored := values.get(key)) is not None:
             if revoke or stored.get("reason") != reason:
                 changes[key] = None if revoke else {**stored, "reason": reason}
-        elif name not in current:
+        elif not any(item.id == name for _, item in current):
             message = f"no warning of the audit has the ID {quote_for_message(name)}"
             raise UsageError(message, code="not-found", hint="Run `pathmesh audit` to list the current IDs")
-        elif not revoke:
-            code, item = current[name]
-            changes[key] = acceptance_value(code, item.warning, item.places, reason)
     san_ids, weaknesses = [name for name in ids if name in of_san], await all_weaknesses(view)
     changed, edit = await accept_weaknesses(view, writer, weaknesses, san_ids, reason=reason, revoke=revoke, dry_run=dry_run)
     if changes:

@@ -60,7 +60,7 @@ class _Ifupdown:
         host, plan = self._host, self._plan
         if _REJECTED in self._ask("ifquery", "--list").stderr:  # the exit status is also 1 if one interface is unknown
             command = shell_command("ifquery", "--list", "--interfaces", self._file)
-            plan.rejection = Obstacle("ifupdown rejects its files", f"Run `{command}`, and correct the line that it reports")
+            plan.rejection = Obstacle("rejected", "ifupdown rejects its files", f"Run `{command}`, and correct the line that it reports")
             return
         everything = ("--all", *exclusions(host.root))
         self._add(self._dry_run(*everything))
@@ -145,7 +145,9 @@ class _Ifupdown:
         # ifupdown itself creates a VLAN whose name has a dot.
         if link.kind in _HELPERS and not (link.kind == VLAN and "." in name) and not self._has_helper(link.kind):
             package = _PACKAGES[link.kind]
-            link.obstacle = Obstacle(f"ifupdown cannot create {name} without the package {package}", f"Install {package}")
+            link.obstacle = Obstacle(
+                "package-missing", f"ifupdown cannot create {name} without the package {package}", f"Install {package}"
+            )
 
     def _has_helper(self, kind: str) -> bool:
         script, places = _HELPERS[kind]
@@ -183,7 +185,7 @@ class _Ifupdown:
             if not commands.sets_up and link.kind not in (BRIDGE, OPEN_VSWITCH):  # their scripts set them up
                 problem = f"ifupdown's commands for {name} do not bring it up"
                 command = shell_command("ifup", "--no-act", "--force", "--", name)
-                link.obstacle = link.obstacle or Obstacle(problem, f"Correct its stanza. `{command}` shows the commands")
+                link.obstacle = link.obstacle or Obstacle("not-brought-up", problem, f"Correct its stanza. `{command}` shows the commands")
                 if link.may_add:
                     link.obstacle, link.doubt = None, link.may_add
         for link in plan.links.values():

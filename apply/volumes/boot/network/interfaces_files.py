@@ -99,7 +99,7 @@ def add_unstarted(host: NetworkHost, plan: Plan) -> None:
         if first_with(plan.files, rf"^\s*auto\s(.*\s)?{word}"):
             cure = "Put its `auto` line before its stanza, and correct any line that `ifquery --list` reports"
             cure += f". Also check EXCLUDE_INTERFACES in /{DEFAULTS}" if exclusions(host.root) else ""
-        plan.links[name] = PlannedLink(obstacle=Obstacle(problem, cure), unmarked_in=source)
+        plan.links[name] = PlannedLink(obstacle=Obstacle("not-started", problem, cure), unmarked_in=source)
 
 
 def auto_cure(interface: str, file: str) -> str:

@@ -84,7 +84,7 @@ def _ifupdown_plan(host: NetworkHost) -> Plan:
     if service.start is Start.UNKNOWN:
         return plan
     if not any((root / directory / "ip").exists() for directory in ("usr/bin", "usr/sbin", "bin", "sbin")):
-        plan.rejection = Obstacle(f"{plan.manager} needs the program ip, which is not installed", "Install iproute2")
+        plan.rejection = Obstacle("program-missing", f"{plan.manager} needs the program ip, which is not installed", "Install iproute2")
         return plan
     with _asking(plan):
         if is_second:

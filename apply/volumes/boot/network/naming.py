@@ -62,7 +62,7 @@ def lost_name(host: NetworkHost, link: Link) -> Obstacle | None:
     file = _link_file(host, link)
     if file is None or file.exists() or _has_standard_name(link):
         return None
-    return Obstacle(f"{host.name_of(file)}, by which udev has named {link.name}, is gone", "Restore that file")
+    return Obstacle("renamed", f"{host.name_of(file)}, by which udev has named {link.name}, is gone", "Restore that file")
 
 
 def naming_doubt(host: NetworkHost, link: Link) -> str:

@@ -162,7 +162,7 @@ class _Networkd:
         link.leases |= {6} if is_true(last(network, "IPv6AcceptRA") or "yes") else set()
         _add_routes(link, file)
         if last(settings, "ActivationPolicy") in ("down", "always-down", "manual"):
-            link.obstacle = Obstacle(f"the ActivationPolicy in {source} keeps {name} down", "Remove that line")
+            link.obstacle = Obstacle("kept-down", f"the ActivationPolicy in {source} keeps {name} down", "Remove that line")
         foreign = [address for address, entry in running.items() if entry.config_source == "foreign"]
         if status is None:
             link.doubt = "systemd-networkd does not run, or does not answer"

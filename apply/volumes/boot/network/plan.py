@@ -53,6 +53,8 @@ class NetworkHost:
 class Obstacle(NamedTuple):
     """A reason why something is not created, and the cure."""
 
+    fault: str
+    """The token for the kind of fault, as in `Verdict.faults`."""
     problem: str
     cure: str = ""
 

@@ -228,3 +228,33 @@ def add_volume(host, uuid, below, user):
 def doubts_about_volume(settings, *options):
     report = checks(settings, *options)
     return sorted(code for code, check in report.items() if "removed a disk below vg-data" in str(check["not_checked"]))
+
+
+@pytest.mark.parametrize("command", [["accept"], ["audit", "accept"]], ids=" ".join)
+def test_accepting_further_kinds_of_fault_keeps_the_first(node, monkeypatch, command):
+    settings, present = node.settings, ["a"]
+    check = Check(
+        FOREIGN_DISK_CLAIMED,
+        "",
+        "",
+        "",
+        lambda _: [Warn("n1", kind, key="x", faults=kind) for kind in present],
+        MAPS,
+        Effect.NONE,
+        Effect.NONE,
+    )
+    monkeypatch.setattr("agent.features.audit.report.cluster.CHECKS", [check if item.code == check.code else item for item in CHECKS])
+
+    def warnings(status):
+        found = checks(settings, "--no-refresh", status=status)[check.code]["warnings"]
+        return {item["evidence"]: (item["id"], bool(item["accepted"])) for item in found}
+
+    name, _ = warnings(1)["a"]
+    run(settings, *command, name, "--reason", "first")
+    present[:] = "bc"
+    assert warnings(1) == {"b": (name, False), "c": (name, False)}
+    run(settings, *command, name, "--reason", "second")
+    present[:] = "abcd"
+    assert warnings(1) == {"a": (name, True), "b": (name, True), "c": (name, True), "d": (name, False)}
+    run(settings, *command, "--revoke", name)
+    assert set(warnings(1).values()) == {(name, False)}

@@ -25,7 +25,7 @@ def layer_lines(report):
 
 
 def test_equal_mounts_nodes_and_lower_layers_are_shown_once():
-    report = report_with(mount("/a"), mount("/b"), mount("/<c>", fails("it has no entry", "Add one")))
+    report = report_with(mount("/a"), mount("/b"), mount("/<c>", fails("no-entry", "it has no entry", "Add one")))
     assert layer_lines(report) == [
         "fails mount /<c> on n1, n2",
         "fails mount /<c>: it has no entry",
@@ -40,7 +40,7 @@ def test_equal_mounts_nodes_and_lower_layers_are_shown_once():
 
 
 def test_a_layer_that_does_not_return_is_shown_below_each_of_its_users():
-    lower = Layer(Kind.UNKNOWN, "cache", not_checked("its kind is unknown", "Look"))
+    lower = Layer(Kind.UNKNOWN, "cache", not_checked("unknown-kind", "its kind is unknown", "Look"))
     users = [Layer(kind, "a", returns("it starts"), [lower]) for kind in (Kind.MOUNT, Kind.GUEST)]
     assert layer_lines(report_with(*users)).count("not checked device cache: its kind is unknown") == 2
     assert layer_lines(report_with(*users, accept=True))[0] == "accepted mount a on n1, n2"

@@ -7,6 +7,7 @@ and which judge the facts of older agents. If such a rule already reports the la
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
+from agent.features.audit.acceptances.released_faults import released_faults
 from agent.features.audit.layers.nouns import words_before_name
 from agent.features.audit.model.check import Examined, NotChecked, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
@@ -99,6 +100,9 @@ def _key(code: Code, group: LayerGroup) -> str:
 def _result(node: str, code: Code, group: LayerGroup, verdict: Verdict, luns: Sequence[str]) -> Warn | NotChecked:
     noun = words_before_name(group.kind)
     text = f"{' '.join([noun, *group.names[:1]]).strip()}: {verdict.evidence}"
+    faults = verdict.faults or released_faults(verdict.evidence) or None
     if verdict.result == DOES_NOT_RETURN:
-        return Warn(node, text, verdict.cure, luns, _key(code, group), verdict=verdict)
-    return NotChecked(node, text, luns, layer=_key(code, group), settle=verdict.cure, can_accept=not verdict.is_unreadable, verdict=verdict)
+        return Warn(node, text, verdict.cure, luns, _key(code, group), verdict=verdict, faults=faults)
+    return NotChecked(
+        node, text, luns, layer=_key(code, group), settle=verdict.cure, can_accept=not verdict.is_unreadable, verdict=verdict, faults=faults
+    )

@@ -110,7 +110,7 @@ def _with_step(gap: NotChecked) -> NotChecked:
 
 def _as_doubt(check: Check, gap: NotChecked, acceptances: Acceptances) -> FoldedWarning:
     """Return a layer that is not checked in the form of a warning. Its acceptance does not cover a real warning about the layer."""
-    warning = Warn(gap.node, gap.reason, gap.settle, key=f"not checked: {gap.layer}")
+    warning = Warn(gap.node, gap.reason, gap.settle, key=f"not checked: {gap.layer}", faults=gap.faults)
     [(_, acceptance)] = acceptances.split(check.code, warning)
     places = [Place((gap.node,), tuple(sorted(gap.luns)))]
     name = acceptance.id if acceptance else warning_id(check.code, warning, places)

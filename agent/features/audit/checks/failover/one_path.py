@@ -68,13 +68,17 @@ def one_path_luns(evidence: AuditEvidence) -> Iterator[Result]:
 def _judge(exemptions: "Exemptions", node: SanNode, group: Group) -> Iterator[Warn | NotChecked]:
     """Yield the results for LUNs with one listed path, which may be in use."""
     pattern = group.pattern
-    text = "the LUN is in use, and has only one path"
+    text, faults = "the LUN is in use, and has only one path", "one-path"
     if pattern.attachment is Attachment.DIRECT:
-        text += " and no map"
+        text, faults = f"{text} and no map", f"{faults} no-map"
     cure = _UNLESS_BY_DESIGN if pattern.attachment is Attachment.NVME else ""
     for lun in exemptions.remaining(node, group):
         doubt = exemptions.doubt(node, group, lun)
-        yield NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy) if doubt else Warn(node.name, text, cure, luns=[lun])
+        yield (
+            NotChecked(node.name, doubt.why, [lun], settle=doubt.remedy)
+            if doubt
+            else Warn(node.name, text, cure, luns=[lun], faults=faults)
+        )
 
 
 def is_own_target(path: SanPath) -> bool:

@@ -25,7 +25,7 @@ from tests.agent.features.audit.evidence import evidence_of
 from tests.agent.features.audit.layers.layer_host import FSTAB_LINE
 
 [CHECK] = CHECKS
-SOUND, DOUBT = returns("it returns"), not_checked("a script may start it", "Check the script")
+SOUND, DOUBT = returns("it returns"), not_checked("script", "a script may start it", "Check the script")
 
 
 def outcome_of(stored=None, **nodes):
@@ -46,7 +46,7 @@ def large_host(verdict_of, **options):
 
 
 def test_equal_layers_are_folded_but_a_fault_keeps_its_name():
-    facts = large_host(lambda number: fails("it is inactive", "Activate it") if number == 2999 else SOUND)
+    facts = large_host(lambda number: fails("inactive", "it is inactive", "Activate it") if number == 2999 else SOUND)
     assert len(msgspec.msgpack.encode(facts)) < 2000 and not facts.unknown
     outcome, evidence = outcome_of(n1=facts, n2=facts)
     [warning] = outcome.warnings
@@ -98,7 +98,7 @@ def test_an_acceptance_covers_one_layer_on_one_node_while_it_is_not_checked():
     assert status(n1=host(DOUBT, "a"), n2=host(DOUBT, "a")) == ("not-checked", False)
     assert status(n1=host(DOUBT, "a", "b")) == ("not-checked", True)
     assert status(n1=host(unreadable("permission denied"), "a")) == ("not-checked", True)
-    assert status(n1=host(fails("it is disabled", "Enable it"), "a")) == ("warning", False)
+    assert status(n1=host(fails("disabled", "it is disabled", "Enable it"), "a")) == ("warning", False)
 
 
 @pytest.mark.anyio

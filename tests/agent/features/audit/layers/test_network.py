@@ -435,3 +435,11 @@ def test_the_cure_marks_the_interface_before_its_stanza(tmp_path):
     [command] = re.findall(r"`(.*)`", auto_cure("eth2.5", str(tmp_path / "link")))
     subprocess.run(["sh", "-c", command], check=True)
     assert (tmp_path / "san").read_text() == stanzas.replace("iface eth2.5\n", "auto eth2.5\niface eth2.5\n")
+
+
+async def test_an_interface_names_all_of_its_differences(tmp_path):
+    host = NetworkHost(tmp_path, "netplan")
+    host.details["bond0.5"] = InterfaceDetails("vlan", vlan_id=6)
+    host.set_mtu("bond0.5", 1400)
+    verdict = (await host.layers())["bond0.5"].verdict
+    assert verdict.faults == "other-vlan other-mtu" and "VLAN ID 5" in verdict.evidence and "MTU 1500" in verdict.evidence

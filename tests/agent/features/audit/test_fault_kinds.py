@@ -1,0 +1,118 @@
+"""An acceptance covers the kinds of fault that the admin saw, also if an older version has stored or reported them."""
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from agent.features.audit.acceptances.covers import Acceptances, accepting_values
+from agent.features.audit.acceptances.released_faults import released_faults
+from agent.features.audit.checks.core.results import run_check
+from agent.features.audit.checks.layers import CHECKS
+from agent.features.audit.layers.folding import layer_facts
+from agent.features.audit.layers.model import Layer, fails
+from agent.features.audit.model.check import NotChecked, Warn
+from agent.features.audit.report.document import status_of
+from apply.cells.audit.layers import Kind
+from tests.agent.features.audit.evidence import evidence_of
+
+[CHECK] = CHECKS
+OTHER_PREFIX = fails("other-prefix", "netplan would give eth1 the address 10.0.1.11/25, but it has 10.0.1.11/24 now", "")
+NO_ADDRESS = fails("address-missing", "netplan would not give eth1 the address 10.0.1.11/24", "")
+
+
+def outcome(*results, stored=None, verdict=None):
+    facts = layer_facts([Layer(Kind.ADDRESS, "10.0.1.11", verdict)] if verdict else [])
+    return run_check(CHECK._replace(run=lambda _: results), evidence_of(n1=[facts]), Acceptances(stored or {}))
+
+
+def status(*results, **options):
+    return status_of(outcome(*results, **options))
+
+
+def accepting(*results, reason="why", stored=None, **options):
+    items = [item for item in outcome(*results, stored=stored, **options).acceptable if item.acceptance is None]
+    return (stored or {}) | accepting_values([(CHECK.code, item.warning, item.places) for item in items], reason, stored or {})
+
+
+def as_released(stored):
+    return {key: {name: text for name, text in value.items() if name != "faults"} for key, value in stored.items()}
+
+
+def with_faults(faults):
+    return Warn("n1", f"it has {faults}", key="eth1", faults=faults)
+
+
+@pytest.mark.parametrize(
+    ("accepted", "present", "expected"),
+    [
+        ("a", "a", "accepted"),
+        ("a", "b", "warning"),
+        ("a", "a b", "warning"),
+        ("a b", "b", "accepted"),
+        ("", "", "accepted"),
+        ("", "a", "warning"),
+        ("a", "", "warning"),
+    ],
+)
+def test_every_kind_of_a_warning_must_have_been_accepted(accepted, present, expected):
+    assert status(with_faults(present), stored=accepting(with_faults(accepted))) == expected
+
+
+def test_a_new_wording_or_value_is_the_same_fault():
+    assert status(with_faults("a")._replace(evidence="another value"), stored=accepting(with_faults("a"))) == "accepted"
+
+
+def test_an_accepted_doubt_hides_no_other_doubt():
+    doubt = NotChecked("n1", "x", layer="a", settle="Look", can_accept=True, faults="edited")
+    stored = accepting(doubt)
+    assert [status(item, stored=stored) for item in (doubt, doubt._replace(faults="ordering-cycle"))] == ["accepted", "not-checked"]
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+def test_a_second_kind_has_the_same_id_and_keeps_the_first(is_released):
+    first = accepting(verdict=OTHER_PREFIX, reason="planned")
+    both = accepting(verdict=NO_ADDRESS, reason="a script", stored=as_released(first) if is_released else first)
+    assert both.keys() == first.keys()
+    assert [status(verdict=verdict, stored=both) for verdict in (OTHER_PREFIX, NO_ADDRESS)] == ["accepted", "accepted"]
+    assert status(verdict=fails("other-mtu", "x", ""), stored=both) == "warning"
+    [value] = both.values()
+    assert value["reason"] == "planned; a script" and all(item.evidence in value["message"] for item in (OTHER_PREFIX, NO_ADDRESS))
+
+
+@pytest.mark.parametrize("older_node", ["never", "before", "after", "always"])
+@pytest.mark.parametrize("older_author", [False, True])
+def test_mixed_versions_agree_on_the_kind(older_author, older_node):
+    """The node reports no token before or after the acceptance, and the agent that stores the acceptance may know none."""
+
+    def reported(verdict, when):
+        return replace(verdict, faults="") if older_node in (when, "always") else verdict
+
+    stored = accepting(verdict=reported(OTHER_PREFIX, "before"))
+    stored = as_released(stored) if older_author else stored
+    assert [status(verdict=reported(item, "after"), stored=stored) for item in (OTHER_PREFIX, NO_ADDRESS)] == ["accepted", "warning"]
+
+
+@pytest.mark.parametrize("evidence", ["a wording that no table has", f"{OTHER_PREFIX.evidence}, and {'x' * 400}"], ids=["unknown", "cut"])
+def test_a_released_acceptance_whose_kind_is_unknown_stays_valid(evidence):
+    stored = as_released(accepting(verdict=replace(OTHER_PREFIX, evidence=evidence)))
+    assert status(verdict=NO_ADDRESS, stored=stored) == "accepted"
+
+
+def test_a_fault_of_an_unknown_kind_stays_accepted_through_an_upgrade_and_a_downgrade():
+    newer = replace(OTHER_PREFIX, evidence="a wording that no table has")
+    older = replace(newer, faults="")
+    assert status(verdict=newer, stored=accepting(verdict=older)) == "accepted"
+    assert status(verdict=older, stored=accepting(verdict=newer)) == "accepted"
+
+
+def test_a_released_acceptance_of_a_check_with_one_kind_stays_valid_whatever_its_message_resembles():
+    warning = Warn("n1", f"line 3: {NO_ADDRESS.evidence}", key="a file")
+    assert status(warning, stored=as_released(accepting(warning))) == "accepted"
+
+
+def test_the_released_messages_keep_their_kinds():
+    """Each line has the tokens and a message as a release has written it. Do not adapt the file to a new wording."""
+    lines = [line.split("\t") for line in Path(__file__).with_name("released_faults.txt").read_text().splitlines()]
+    assert len(lines) > 100
+    assert [message for faults, message in lines if set(released_faults(message).split()) != set(faults.split())] == []
