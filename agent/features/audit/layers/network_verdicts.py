@@ -133,7 +133,10 @@ class NetworkVerdicts:
             return returns("the peer is this host")
         links = {name: link for plan in self._started for name, link in plan.links.items() if link.obstacle is None}
         links |= {name: claim.link for name in self.links if (claim := self._claim(name)) and claim.link.obstacle is None}
-        planned, claim = planned_routes(flow, links), self._claim(route.interface)
+        claim = self._claim(route.interface)
+        if claim is None and flow.is_direct and self.address(flow).result == RETURNS:
+            links[route.interface] = PlannedLink()  # the kernel adds this route with the address, whichever manager sets that
+        planned = planned_routes(flow, links)
         same = next((doubt for other, doubt in planned if other[:2] == route[:2]), None)
         if same is not None:
             evidence = "the address's prefix includes the peer" if flow.is_direct else "the network manager adds it"

@@ -1,5 +1,6 @@
 """The network managers of a host, and the units that start them."""
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,7 +15,7 @@ from store.errors import UnavailableError
 
 _OTHER_MANAGERS = {
     "wicked.service": ("etc/sysconfig/network", "etc/wicked", "usr/sbin/wicked"),
-    "network.service": (network_manager.OLD_PROFILES, "etc/sysconfig/network"),
+    "network.service": (network_manager.OLD_PROFILES, "etc/sysconfig/network", "etc/rc.d/init.d/network"),
     "dhcpcd.service": ("etc/dhcpcd.conf", "usr/sbin/dhcpcd"),
     "connman.service": ("etc/connman", "var/lib/connman", "usr/sbin/connmand"),
 }
@@ -56,9 +57,19 @@ def read_plans(host: NetworkHost) -> list[Plan]:
     of_netplan, generated = _netplan_plans(host)
     plans = [_ifupdown_plan(host), *of_netplan, _networkd_plan(host, generated), _network_manager_plan(host)]
     for unit, names in _OTHER_MANAGERS.items():
-        if (service := host.units.service(unit)).start is Start.ENABLED:
+        service = host.units.service(unit)
+        if service.start is Start.UNKNOWN and _has_enabled_script(host, unit):
+            service = Service(unit, Start.ON_DEMAND)
+        if service.start in (Start.ENABLED, Start.ON_DEMAND):
             plans.append(Plan(unit, service, with_contents(host.root, *names), may_start=f"{unit} cannot be asked"))
     return plans
+
+
+def _has_enabled_script(host: NetworkHost, unit: str) -> bool:
+    """Return whether systemd makes this unit of an enabled init script, as for RHEL's network-scripts (systemd-sysv-generator(8))."""
+    name = unit.removesuffix(".service")
+    is_linked = any(host.root.glob(f"etc/rc.d/rc[234].d/S[0-9][0-9]{name}"))
+    return is_linked and os.access(host.root / "etc/rc.d/init.d" / name, os.X_OK)
 
 
 @contextmanager

@@ -443,3 +443,38 @@ async def test_an_interface_names_all_of_its_differences(tmp_path):
     host.set_mtu("bond0.5", 1400)
     verdict = (await host.layers())["bond0.5"].verdict
     assert verdict.faults == "other-vlan other-mtu" and "VLAN ID 5" in verdict.evidence and "MTU 1500" in verdict.evidence
+
+
+WICKED = {
+    f"{UNITS}/wicked.service": "[Unit]",
+    f"{WANTS}/wicked.service": "[Unit]",
+    "etc/sysconfig/network/ifcfg-eth1": "IPADDR=10.0.1.11/24",
+}
+INIT_SCRIPT, INIT_LINK = "etc/rc.d/init.d/network", "etc/rc.d/rc3.d/S10network"
+NETWORK_SCRIPTS = {INIT_SCRIPT: "#!", INIT_LINK: Path(INIT_SCRIPT), "etc/sysconfig/network-scripts/ifcfg-eth1": "IPADDR=10.0.1.11"}
+
+
+def host_with_own_subnet(root, files):
+    """Return a host without ifupdown, whose one portal is in the subnet of eth1."""
+    host = NetworkHost(root, "ifupdown")
+    host.peers, host.routes["10.0.1.11"] = {"10.0.1.11": "10.0.1.10"}, Route("eth1")
+    host.set_mtu("eth1", 1500)
+    host.change({f"{UNITS}/networking.service": None, **files})
+    return host
+
+
+@pytest.mark.parametrize("files", [WICKED, NETWORK_SCRIPTS], ids=["wicked", "network-scripts"])
+async def test_the_route_to_the_own_subnet_returns_with_an_address_from_the_last_boot(tmp_path, files):
+    host = host_with_own_subnet(tmp_path, files)
+    assert await host.verdict() == "10.0.1.11? eth1?"
+    host.reboot()
+    assert await host.verdict() == ""
+    host.routes["10.0.1.11"] = Route("eth1", "10.0.1.2")
+    assert await host.verdict() == "10.0.1.10?"
+
+
+@pytest.mark.parametrize("files", [{INIT_LINK: None}, {INIT_SCRIPT: None}, {"etc/systemd/system/network.service": Path("/dev/null")}])
+async def test_an_init_script_that_does_not_start_restores_nothing(tmp_path, files):
+    host = host_with_own_subnet(tmp_path, NETWORK_SCRIPTS | files)
+    host.reboot()
+    assert await host.verdict() == "eth1"
