@@ -5,7 +5,7 @@
 | has it as it runs | returns |
 | has it, with a doubt | returns if the last boot vouches for it, and is otherwise not checked |
 | lacks it, but the answer is incomplete | the same, and the manager's files must also mention it |
-| lacks it, but a script may create it | not checked |
+| lacks it, but a script may create it, or the files use the next name of its hardware | not checked |
 | lacks it, or has it differently | does not return |
 
 The last boot vouches for a layer if the address above it appeared during that boot, and none of the manager's files has changed since.
@@ -23,7 +23,7 @@ from apply.cells.audit.boot import Service, Start
 from apply.cells.audit.layers import DOES_NOT_RETURN, RETURNS, Verdict
 from apply.host.network.routes import MAIN_TABLE, Route
 from apply.volumes.boot.network.files import mentioning, mentions, with_contents
-from apply.volumes.boot.network.naming import lost_name, mtu_from_udev, naming_doubt, naming_evidence, rule_doubt
+from apply.volumes.boot.network.naming import lost_name, mtu_from_udev, naming_doubt, naming_evidence, pending_name, rule_doubt
 from apply.volumes.boot.network.plan import BOND_MODES, NetworkHost, Obstacle, Plan, PlannedLink
 from apply.volumes.boot.network.routing import planned_routes, rival_route
 from apply.volumes.boot.network.running import BOND, BRIDGE, ETHERNET_MTU, HARDWARE, OPEN_VSWITCH, VLAN, Flow, Link, stack_of
@@ -101,7 +101,8 @@ class NetworkVerdicts:
         verdict = self._with_doubt(evidence, doubt, claim.plan, flows, INTERFACE_NOT_STARTED)
         cure, objections = f"Correct the configuration of {claim.plan.manager}", []
         for fault, problem, value in self._differences(link, claim):
-            verdict = self._missing(Obstacle(fault, problem, cure), value, flows, claim)
+            renamed = self._pending_rename(value) if fault == "port-missing" else None
+            verdict = renamed or self._missing(Obstacle(fault, problem, cure), value, flows, claim)
             if verdict.result != RETURNS:
                 objections.append(verdict)
         if objections:
@@ -122,7 +123,8 @@ class NetworkVerdicts:
         if claim and (planned := next((planned for planned in claim.link.addresses if planned.ip == address.ip), None)):
             return fails("other-prefix", f"{manager} would give {name} the address {planned}, but it has {address} now", cure)
         obstacle = Obstacle("address-missing", f"{manager} would not give {name} the address {address}", cure)
-        return self._missing(obstacle, str(address.ip), [flow], claim)
+        verdict = self._missing(obstacle, str(address.ip), [flow], claim)
+        return self._unless_renamed(verdict, name)
 
     def route(self, flow: Flow) -> Verdict:
         """Return whether the packets of a flow take the same way after the boot."""
@@ -155,7 +157,8 @@ class NetworkVerdicts:
         obstacle = Obstacle("other-route" if planned else "route-missing", problem, cure)
         if claim and flow.source.is_leased and flow.peer.version in claim.link.leases:
             return not_checked("unknown-route", f"the route {_way(route)} may have been added by hand, or by DHCP", _SETTLE_SCRIPT)
-        return self._missing(obstacle, route.gateway or str(flow.peer), [flow], claim)
+        verdict = self._missing(obstacle, route.gateway or str(flow.peer), [flow], claim)
+        return self._unless_renamed(verdict, route.interface)
 
     def _claims(self, name: str) -> list[_Claim]:
         """Return the managers that would start a link."""
@@ -189,12 +192,30 @@ class NetworkVerdicts:
             return not_checked("early-login", f"the initramfs may bring up {link.name}", _SETTLE_SCRIPT, INTERFACE_NOT_STARTED)
         if obstacle is not None:
             return fails(*obstacle, INTERFACE_NOT_STARTED)
+        if renamed := self._pending_rename(link.name, INTERFACE_NOT_STARTED):
+            return renamed
         if other := self._other_origin([str(flow.source.address.ip) for flow in flows], flows):
             return not_checked("no-entry", f"no network manager starts {link.name}, but {other}", _SETTLE_SCRIPT, INTERFACE_NOT_STARTED)
         obstacle = Obstacle(
             "no-entry", f"no network manager starts {link.name} at boot", "Add it to the configuration of the host's manager"
         )
         return fails(*_with_cause(obstacle, self._started), INTERFACE_NOT_STARTED)
+
+    def _unless_renamed(self, verdict: Verdict, name: str) -> Verdict:
+        """Return the verdict on an address or a route of a link, unless the plans may have that link under its next name."""
+        is_lost = verdict.result == DOES_NOT_RETURN and self._claim(name) is None
+        return (self._pending_rename(name) if is_lost else None) or verdict
+
+    def _pending_rename(self, name: str, code: str = "") -> Verdict | None:
+        """Return the doubt about a link if the managers' files already use the next name of the hardware at or below it."""
+        files = [file for plan in self._started for file in plan.files if file.suffix != ".link"]
+        for link in stack_of(name, self.links):
+            new_name = pending_name(self._host, link)
+            if new_name and mentioning(files, new_name):
+                reason = f"the next boot may rename {link.name} to {new_name}, so the configuration cannot be compared with what runs"
+                settle = f"Check that the configuration gives {new_name} the settings of {link.name}, and reboot while the host is empty"
+                return not_checked("pending-rename", reason, settle, code)
+        return None
 
     def _removed_manager(self, link: Link) -> Obstacle | None:
         # netplan has a plan for each renderer, and needs only one of them.

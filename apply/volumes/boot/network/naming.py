@@ -78,6 +78,18 @@ def naming_doubt(host: NetworkHost, link: Link) -> str:
     return f"no file of udev gives {link.name} its name" if _has_own_name(link) and not mentioning(files, link.name) else ""
 
 
+def pending_name(host: NetworkHost, link: Link) -> str:
+    """Return the other name that a .link file, which udev has not applied yet, may give to hardware at the next boot, if any."""
+    if link.kind != HARDWARE or not link.udev.properties:
+        return ""
+    for file in naming_files(host.root):
+        name = last(_section(file, "Link"), "Name") if file.suffix == ".link" else ""
+        is_other_name = _INTERFACE_NAME.fullmatch(name) and name != link.name
+        if is_other_name and _may_apply(file, link) and host.changed_since([file], link.udev.appeared):
+            return name
+    return ""
+
+
 def _may_apply(file: Path, link: Link) -> bool:
     """Return whether a file can affect the name of a link. Only a .link file shows that it is about other hardware."""
     is_applied = file.name == Path(link.udev.properties.get("ID_NET_LINK_FILE", "")).name

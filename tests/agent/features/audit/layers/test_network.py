@@ -478,3 +478,36 @@ async def test_an_init_script_that_does_not_start_restores_nothing(tmp_path, fil
     host = host_with_own_subnet(tmp_path, NETWORK_SCRIPTS | files)
     host.reboot()
     assert await host.verdict() == "eth1"
+
+
+def pin(number, name, mac=None):
+    """Return the file with which Proxmox VE's pinning tool renames a card."""
+    text = f"[Match]\nMACAddress={mac or f'02:00:00:00:00:0{number}'}\nType=ether\n[Link]\nName={name}"
+    return {f"usr/local/lib/systemd/network/50-pmx-{name}.link": text}
+
+
+@pytest.mark.parametrize(
+    ("files", "is_applied", "verdict"),
+    [
+        (pin(1, "nic1") | pin(2, "nic2"), False, "10.0.1.11? 10.9.0.10? br0? eth1?"),
+        (pin(1, "nic1"), False, "10.0.1.11? 10.9.0.10? br0 eth1?"),
+        ({}, False, "br0 eth1"),
+        (pin(1, "other1") | pin(2, "other2"), False, "br0 eth1"),
+        (pin(1, "nic1", mac="02:00:00:00:00:09"), False, "br0 eth1"),
+        (pin(1, "nic1") | pin(2, "nic2"), True, "br0 eth1"),
+    ],
+    ids=["pinned", "one card", "no files", "other names", "another card", "ignored by the last boot"],
+)
+async def test_files_with_the_next_names_of_the_cards_are_no_fault(tmp_path, files, is_applied, verdict):
+    host = NetworkHost(tmp_path, "netplan")
+    host.peers.pop("10.0.3.11")
+    for number in (1, 2):
+        host.edit_answers(f"eth{number}", f"nic{number}")
+        host.change({f"run/udev/data/n{number}": f"I:2000000\nE:ID_NET_NAME_SLOT=eth{number}"})
+        host.set_address(f"10.0.{number}.11", created=BOOT_SECONDS + 1)
+    for file in (tmp_path / "etc/netplan").iterdir():
+        file.write_text(file.read_text().replace("eth1", "nic1").replace("eth2", "nic2"))
+    host.change(files)
+    if is_applied:
+        host.reboot()
+    assert await host.verdict() == verdict
