@@ -23,6 +23,8 @@ _DIRECTORIES = tuple(f"{prefix}/systemd/system-generators" for prefix in ("etc",
 """In order of precedence."""
 _ENVIRONMENT = {"SYSTEMD_LOG_TARGET": "null", "SYSTEMD_SYSFS_CHECK": "0"}
 """A generator would write to the kernel's log, and skip all devices if a sandbox has made /sys read-only."""
+_PROBE = "pathmeshprobe"
+_PROBE_LINES = {FSTAB: f"/dev/{_PROBE} /{_PROBE} ext4 noauto 0 0\n", CRYPTTAB: f"{_PROBE} /dev/{_PROBE} none noauto\n"}
 
 
 def generator_of(root: Path, table: str) -> Path | None:
@@ -41,16 +43,34 @@ async def generate_units(root: Path, tools: Tools, table: str) -> GeneratedUnits
 
 
 async def _run(root: Path, generator: Path, table: str, programs: ProgramRunner) -> GeneratedUnits:
+    """Return the units. As at boot, those of the other lines count even if the generator fails on one line."""
     async with temporary_directory(generator.name) as work:
-        source, output = await run_in_thread(_prepare, root, table, work)
-        environment = {**_ENVIRONMENT, f"SYSTEMD_{Path(table).name.upper()}": str(source)}
-        # As at boot, the units of the other lines count even if the generator fails on one line.
-        await run_tool(programs, str(generator), *[str(output)] * 3, environment=environment, directory=work)
-        return await run_in_thread(_read_units, output)
+
+        async def generate(source: Path, output: Path) -> tuple[int, GeneratedUnits]:
+            environment = {**_ENVIRONMENT, f"SYSTEMD_{Path(table).name.upper()}": str(source)}
+            answer = await run_tool(programs, str(generator), *[str(output)] * 3, environment=environment, directory=work)
+            return answer.status, await run_in_thread(_read_units, output)
+
+        source, output, has_lines = await run_in_thread(_prepare, root, table, work)
+        status, units = await generate(source, output)
+        if status or (has_lines and not units.texts):
+            # The table is at fault only if the generator works on a sound one.
+            status, of_probe = await generate(*await run_in_thread(_prepare_probe, table, work))
+            if status or not any(_PROBE in unit for unit in of_probe.texts):
+                raise UnavailableError(f"{generator.name} fails even on a correct line", code=PROGRAM_FAILED)
+        return units
 
 
-def _prepare(root: Path, table: str, work: Path) -> tuple[Path, Path]:
-    """Return the generator's input file and its output directory."""
+def _prepare_probe(table: str, work: Path) -> tuple[Path, Path]:
+    """Return an input file with one correct line, and another output directory."""
+    source, output = work / "probe", work / "probe-units"
+    source.write_text(_PROBE_LINES[table])
+    output.mkdir()
+    return source, output
+
+
+def _prepare(root: Path, table: str, work: Path) -> tuple[Path, Path, bool]:
+    """Return the generator's input file, its output directory, and whether the input has a line that is no comment."""
     source, output = root / table.lstrip("/"), work / "units"
     output.mkdir()
     try:
@@ -59,8 +79,9 @@ def _prepare(root: Path, table: str, work: Path) -> tuple[Path, Path]:
         raise UnavailableError(f"cannot read {table}: {error.strerror}", code=PROGRAM_FAILED) from None
     if table == CRYPTTAB:
         source = work / "crypttab"
-        source.write_bytes(b"".join(line for line in lines if not mounts_key_device(os.fsdecode(line))))
-    return source, output
+        lines = [line for line in lines if not mounts_key_device(os.fsdecode(line))]
+        source.write_bytes(b"".join(lines))
+    return source, output, any(line.strip()[:1] not in (b"", b"#") for line in lines)
 
 
 def mounts_key_device(line: str) -> bool:

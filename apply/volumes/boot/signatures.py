@@ -44,5 +44,7 @@ async def _probe(node: Path, programs: ProgramRunner) -> Signature:
     output = await run_tool(programs, "blkid", "--probe", "--output", "udev", str(node))
     if output.status:
         return Signature(unknown="blkid cannot read the device, or does not find exactly one signature on it")
+    if not any(line.startswith("ID_") for line in output.stdout.splitlines()):
+        return Signature(unknown="the answer of blkid is not understood")
     properties = (line.partition("=") for line in output.stdout.splitlines())
     return Signature(frozenset(device_path(_DIRECTORIES[name] + value) for name, _, value in properties if name in _DIRECTORIES))

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from agent.features.audit.layers.model import Layer, fails, returns
+from agent.features.audit.layers.model import Layer, fails, returns, unreadable
 from apply.cells.audit.layers import Kind, Verdict
 from apply.cells.connections import NVME_CONFIG
 from apply.host.kernel.nvme_connections import FabricController
@@ -19,6 +19,9 @@ def host_nqn_layers(root: Path, controller: FabricController, entry: Entry | Non
     `own_host_cure` is the result of `cure_for_own_host`.
     """
     running = StoredHost(controller.host_nqn, controller.host_id)
+    if running.nqn and (reason := _unreadable_file(root)):
+        yield Layer(Kind.HOST_NQN, sanitize(running.nqn), unreadable(reason, code=INITIATOR_NAME_CHANGED))
+        return
     default = default_host(root)
     expected = StoredHost(entry.host_nqn or default.nqn, entry.host_id or default.id) if entry is not None else default
     if not running.nqn or not expected.nqn:
@@ -30,6 +33,18 @@ def host_nqn_layers(root: Path, controller: FabricController, entry: Entry | Non
     elif expected.nqn == running.nqn and running.id and expected.id and expected.id.lower() != running.id.lower():
         verdict = _other_name("other-host-id", "host ID", running.id, expected.id, HOST_ID_FILE, own_host_cure)
     yield Layer(Kind.HOST_NQN, sanitize(running.nqn), verdict)
+
+
+def _unreadable_file(root: Path) -> str:
+    """Return the reason if a file that decides the names exists but cannot be read, because it would then count as empty."""
+    for file in (HOST_NQN_FILE, HOST_ID_FILE, NVME_CONFIG):
+        try:
+            (root / file.lstrip("/")).read_bytes()
+        except FileNotFoundError:
+            continue
+        except OSError as error:
+            return f"{file} cannot be read: {error.strerror}"
+    return ""
 
 
 def cure_for_own_host(root: Path, controller: FabricController, controllers: Sequence[FabricController]) -> str:

@@ -64,8 +64,8 @@ class _Ifupdown:
             return
         everything = ("--all", *exclusions(host.root))
         self._add(self._dry_run(*everything))
-        if not self._stanzas and self._ask("ifup", *_DRY_RUN, *everything).status:  # it always starts the loopback interface
-            raise UnavailableError("`ifup --no-act` fails", code=PROGRAM_FAILED)
+        if not self._stanzas:  # it always starts the loopback interface
+            raise UnavailableError("`ifup --no-act` fails, or its answer is not understood", code=PROGRAM_FAILED)
         if first_with(plan.files, r"^\s*allow-hotplug\s"):
             self._add_hotplug()
         self._add_bonds_of_members()

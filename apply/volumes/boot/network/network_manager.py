@@ -136,6 +136,8 @@ class _NetworkManager:
             return None
         output = self._host.ask("nmcli", "--offline", "connection", "modify", stdin=file)
         if output.status not in (0, _NOT_INSTALLED) and "--offline" not in output.stderr:
+            if "Error:" not in output.stderr:  # nmcli begins each of its own objections that way
+                raise UnavailableError(f"`nmcli --offline` fails with the status {output.status}", code=PROGRAM_FAILED)
             cure = f"Run `nmcli --offline connection modify < {shell_command(name)}`, and correct what it reports"
             self._rejected[file] = Obstacle("rejected", f"NetworkManager rejects {name}", cure)
         if output.status:

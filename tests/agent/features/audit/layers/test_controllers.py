@@ -409,3 +409,10 @@ async def test_a_guests_group_on_a_namespace_must_not_be_active(host, is_guest_d
     host.change({VM: f"scsi0: {LINK}" if is_guest_disk else "", "etc/pve/local": Path("etc/pve/nodes/n1")})
     cures = [result.cure for code, result in await host.results() if code == "guest-vg-active" and hasattr(result, "cure")]
     assert [f'"r|^{LINK}(-part' in cure for cure in cures] == [True] * is_guest_disk
+
+
+@pytest.mark.parametrize("name", ["hostnqn", "hostid"])
+async def test_an_unreadable_name_of_the_host_is_not_checked(host, name):
+    host.change({f"etc/nvme/{name}": None})
+    (host.root / "etc/nvme" / name).mkdir()
+    assert await host.faults() == "host-nqn?"

@@ -102,6 +102,12 @@ async def test_a_label_must_still_be_on_the_device(host, status, label, expected
     assert await host.faults() == expected
 
 
+async def test_nonsense_from_blkid_is_no_other_uuid(host):
+    host.use("dm-0", FSTAB_LINE.replace("/dev/mapper/data", "UUID=u1"))
+    host.signature = ProgramOutput(0, "nonsense\n", "")
+    assert "device-name? the answer of blkid is not understood" in await host.reasons()
+
+
 async def test_no_program_opens_a_lun_without_paths(host):
     host.use("dm-0", FSTAB_LINE.replace("/dev/mapper/data", "UUID=u1"))
     host.cells["n1"] = [DEAD]

@@ -511,3 +511,13 @@ async def test_files_with_the_next_names_of_the_cards_are_no_fault(tmp_path, fil
     if is_applied:
         host.reboot()
     assert await host.verdict() == verdict
+
+
+@pytest.mark.parametrize(
+    ("manager", "tool", "answer"),
+    [("ifupdown", "if", [0, "nonsense", "nonsense"]), ("network-manager", "--offline", [1, "", "out of memory"])],
+)
+async def test_a_tool_that_fails_for_its_own_reasons_has_not_rejected_its_files(tmp_path, manager, tool, answer):
+    host = NetworkHost(tmp_path, manager)
+    host.answers |= {command: answer for command in host.answers if tool in command}
+    assert (await host.layers())["eth1"].verdict.is_unreadable

@@ -263,3 +263,14 @@ async def test_the_name_of_a_portal_is_not_checked_without_a_connection(host):
     host.write("sys/class/iscsi_connection/connection1:0", persistent_address="san-a", address="")
     host.change({"etc/hosts": "10.0.1.10 san-a"})
     assert_reason(await host.reasons(), "address? /etc/hosts does not give")
+
+
+@pytest.mark.parametrize("script", ["exit 1", "echo nonsense"])
+async def test_a_broken_generator_is_no_missing_line(host, script):
+    host.install({f"{OWN_GENERATORS}/systemd-fstab-generator": f"#!/bin/sh\n{script}"})
+    assert_reason(await host.reasons(), "mount? systemd-fstab-generator fails even on a correct line")
+
+
+async def test_a_line_that_the_generator_rejects_is_still_a_fault(host):
+    host.change({"etc/fstab": "/dev/sdz1 /other ext4 defaults\n" * 2})
+    assert_reason(await host.reasons(), "mount! neither /etc/fstab nor a unit has an entry")
