@@ -11,7 +11,8 @@ from agent.features.audit.checks.boot_disks import CHECKS
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.facts.boot_disks import SOURCES
 from agent.features.audit.model.check import Examined, NotChecked, Note, Warn
-from apply.cells.audit.boot_disks import InitramfsFacts
+from apply.cells.audit.boot_disks import DiskClaimFacts, InitramfsFacts
+from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.multipathd.topology import LunPaths
 from store.codes.entry import Effect
 from store.codes.finding import finding
@@ -140,3 +141,38 @@ def test_a_stale_initramfs_is_reported_once():
     evidence = evidence_of(from_lun=[InitramfsFacts(True)], from_disk=[InitramfsFacts()], older=[])
     results = DOCTOR_CHECK.run(replace(evidence, problems=[finding(INITRAMFS_STALE, nodes=evidence.nodes)]))
     assert [result.node for result in results if isinstance(result, Warn)] == ["from_disk", "older"]
+
+
+def claim_cure(used_by, paths, config=None, **facts):
+    cells = direct_disk_cells([DirectDisk(DISK, "sdc", paths=paths, used_by=[used_by], confirmed=True)], 0)
+    results = CHECKS[0].run(evidence_of(config, n1=[DiskClaimFacts(claimed=[DISK], **facts), *cells]))
+    [cure] = [result.cure for result in results if isinstance(result, Warn)]
+    return cure
+
+
+@pytest.mark.parametrize("unlisted", [[], [DISK]], ids=["listed", "greedy"])
+@pytest.mark.parametrize(
+    ("used_by", "step"),
+    [
+        ("zfs:tank", "import its ZFS pool"),
+        ("dm:bcache0", "keep mounting that device"),
+        ("mount:/", "boot-from-san.md"),
+        ("pv:system", "boot-from-san.md"),
+        ("mount:/srv", "by its UUID or by the map"),
+    ],
+)
+def test_a_lun_with_several_paths_is_led_onto_its_map_first(used_by, step, unlisted):
+    first, _, last_resort = claim_cure(used_by, 2, unlisted=unlisted).partition("Only if it needs no failover")
+    assert step in first and "downtime" in first and "`" not in first and "blacklist" not in first
+    assert ("blacklist" if unlisted else "multipath -w") in last_resort
+    assert ("UUID" in first) == (used_by == "mount:/srv")
+
+
+def test_a_disk_with_one_path_may_need_no_map():
+    cure = claim_cure("dm:bcache0", 1)
+    assert cure.startswith("If the disk needs no map") and "UUID" not in cure
+
+
+def test_the_line_of_a_configured_lun_with_several_paths_is_not_removed():
+    config = SimpleNamespace(for_node=lambda _: SimpleNamespace(model=SimpleNamespace(enabled_wwids={DISK})))
+    assert "multipath -w" not in claim_cure("zfs:tank", 2, config)
