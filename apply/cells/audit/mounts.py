@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from apply.cells.audit.boot import Service
 from apply.cells.audit.facts import Facts
@@ -51,6 +52,8 @@ class MountEntry(Detail, frozen=True):
     """The mount point above the entry's source or target, if the entry is listed only because that is mounted after the network."""
     has_copy: bool = False
     """Whether the source leads to another device with the same file system as the mounted one."""
+    rival_sources: Sequence[str] | UnsetType = UNSET
+    """The sources of all lines of fstab with this target, in their order. It is set only for a fault, and only if there are several."""
 
 
 class ExclusiveMount(Detail, frozen=True):

@@ -102,7 +102,7 @@ def _netdev(evidence: AuditEvidence) -> Iterator[Result]:
                 yield Warn(node, problem, cure, entry.luns, entry.target, consequence=_SWAP_CONSEQUENCE, faults=EARLY_SWAP)
             elif entry.order_fault == NO_NETDEV:
                 cure = _edit("Add `_netdev` to the entry's options", add_netdev(entry))
-                yield Warn(node, problem, cure, entry.luns, entry.target, faults=NO_NETDEV)
+                yield _with_rivals(Warn(node, problem, cure, entry.luns, entry.target, faults=NO_NETDEV), entry)
             elif entry.order_doubt:
                 yield _doubt(node, entry, entry.order_doubt)
                 continue
@@ -130,7 +130,7 @@ def _sources(evidence: AuditEvidence) -> Iterator[Result]:
             elif entry.source_fault:
                 problem = f"the source of {entry.target} in {entry.file}, {entry.source}, {_describe_fault(entry)}"
                 cure = _CHOOSE_COPY if _may_be_on_copy(evidence, node, entry) else _source_cure(entry)
-                yield Warn(node, problem, cure, entry.luns, f"{entry.target} {entry.source_fault}")
+                yield _with_rivals(Warn(node, problem, cure, entry.luns, f"{entry.target} {entry.source_fault}"), entry)
                 examined += 1
             elif entry.source_doubt:
                 yield _doubt(node, entry, entry.source_doubt)
@@ -153,6 +153,15 @@ def _guest_disks(evidence: AuditEvidence) -> Iterator[Result]:
                 continue
             examined += 1
         yield from totals(node, examined, facts.guests_unknown)
+
+
+def _with_rivals(warning: Warn, entry: MountEntry) -> Warn:
+    """Return the warning about an entry. If several lines have its mount point, no command can know which of them is meant."""
+    if not entry.rival_sources:
+        return warning
+    lines = f"{len(entry.rival_sources)} lines for {entry.target}, with the sources {' and '.join(entry.rival_sources)}"
+    cure = "Find out which source has the current data, and keep only its line. Then repeat the audit"
+    return warning._replace(evidence=f"{warning.evidence}; the file has {lines}, and the boot uses only the first", cure=cure)
 
 
 def _describe_fault(entry: MountEntry) -> str:

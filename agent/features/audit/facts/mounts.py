@@ -2,6 +2,7 @@
 
 import os
 import re
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 from pathlib import Path
@@ -83,6 +84,7 @@ class MountReader:
         scan = _EntryScan(self._root, references, needs, has_iscsi_option)
         entries = [entry for reference in references if (entry := scan.examine(reference)) is not None]
         entries += scan.dependents([item.entry for item in references if item.entry and item.entry.starts_at_boot])
+        entries = _with_rivals(entries, [item.entry for item in references if item.entry])
         disks = [disk for reference in guests if (disk := scan.examine_guest_disk(reference)) is not None]
         is_local = self._host.is_local
         listed, is_complete = _fit_entries(entries, is_local=is_local)
@@ -113,6 +115,22 @@ def read_boot_entries(root: Path) -> tuple[list[Reference], Sequence[str]]:
 def is_name_of_content(device: str) -> bool:
     """Return whether a path in /dev is one that a copy of the device has too."""
     return device.startswith((*_BY_CONTENT, "/dev/disk/by-partuuid/", "/dev/disk/by-partlabel/"))
+
+
+def _with_rivals(entries: Iterable[MountEntry], lines: Iterable[BootEntry]) -> list[MountEntry]:
+    """Return the entries, with the sources of all lines for each faulty one whose mount point has several lines in fstab.
+
+    Such an entry gets no `stable_source`, because the mounted device may be that of the outdated line. Older agents then offer no command.
+    """
+    sources = defaultdict(list)
+    for line in lines:
+        if line.file == FSTAB and line.kind != SWAP:
+            sources[sanitize(line.target)].append(sanitize(line.source))
+    marked = []
+    for entry in entries:
+        has_rival = entry.file == FSTAB and len(sources[entry.target]) > 1 and bool(entry.source_fault or entry.order_fault)
+        marked.append(replace(entry, rival_sources=sources[entry.target], stable_source="") if has_rival else entry)
+    return marked
 
 
 def _fit_entries(entries: Sequence[MountEntry], *, is_local: bool) -> tuple[list[MountEntry], bool]:

@@ -339,3 +339,20 @@ async def test_a_label_with_a_space_is_found_under_udevs_name(host):
     assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == "passed"
     host.mount({"/srv": "dm-9"})
     assert verdict(await results(host, MOUNT_SOURCE_WRONG)) == "Warn"
+
+
+@pytest.mark.parametrize(
+    ("code", "lines"),
+    [
+        (MOUNT_SOURCE_WRONG, [f"{MAP} /srv ext4 _netdev", "/dev/mapper/other /srv/ ext4 _netdev"]),
+        (MOUNT_SOURCE_WRONG, ["/dev/mapper/other /srv ext4 _netdev", f"{MAP} /srv ext4 noauto"]),
+        (MOUNT_WITHOUT_NETDEV, ["/dev/sdz1 /srv ext4 defaults", f"{MAP} /srv ext4 defaults"]),
+    ],
+)
+async def test_two_lines_for_one_place_are_both_named_and_get_no_command(host, code, lines):
+    host.change({"etc/fstab": "\n".join(lines)})
+    host.mount({"/srv": "dm-0"})
+    facts = await MountReader(host.audit_host()).read(True)
+    [warning] = [result for result in host.run_check(code, facts) if isinstance(result, Warn)]
+    assert " and ".join(line.split()[0] for line in lines) in warning.evidence and "`" not in warning.cure
+    assert not any(entry.stable_source for entry in facts.entries), "an older agent would offer to pin the mounted volume"
